@@ -323,7 +323,7 @@ static void producer_advance(struct producer *producer) {
   struct cursor body = cursor_over(slice_of(bytes + 9, (size_t)length - 9));
   const struct message_layout *layout = layouts[producer->step];
   int version = versions[producer->step];
-  void *response = message_allocate(&arena, layout, 1);
+  void *response = message_allocate(&arena, layout);
   struct buffer again = {0};
   if (!message_decode(layout, version, &body, &arena, response) ||
       message_encode(layout, version, response, &again) != 0) {

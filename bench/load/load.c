@@ -150,10 +150,10 @@ static const char *build_batch(const struct load *load, int32_t partition,
       .acks = slice_text(options->acks),
       .idempotent = options->idempotent,
       .record_count = (uint32_t)count,
-      .records = arena_allocate_zeroed(&arena, count * sizeof *batch.records),
+      .records = arena_try_allocate_zeroed(&arena, count * sizeof *batch.records),
   };
-  uint8_t *messages = arena_allocate(&arena, count * size);
-  char *keys = arena_allocate(&arena, count * (KEY_LENGTH + 1));
+  uint8_t *messages = arena_try_allocate(&arena, count * size);
+  char *keys = arena_try_allocate(&arena, count * (KEY_LENGTH + 1));
   uint64_t state = 1;
   uint32_t counter = 0;
   filler_write(messages, count * size, &state);

@@ -163,7 +163,7 @@ void acl_entries_list(struct request *request, request_callback on_done) {
 struct acl_entries acl_entries_listed(struct request *request,
                                       const struct control_result *result) {
   struct acl_entries list;
-  ROWS_ALLOCATE(request, list, result->rows);
+  if (!ROWS_ALLOCATE(request, list, result->rows)) return list;
   for (size_t i = 0; i < list.count; i++) {
     for (int part = 0; part < ACL_PARTS; part++) {
       list.items[i].parts[part] = db_get_bytes(result->rows, (int)i, part);

@@ -66,7 +66,7 @@ struct client_quotas client_quotas_listed(struct request *request,
                                           const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct client_quotas list;
-  ROWS_ALLOCATE(request, list, rows);
+  if (!ROWS_ALLOCATE(request, list, rows)) return list;
   for (int row = 0; row < PQntuples(rows); row++) {
     list.items[row] = (struct client_quota){.user = db_get_bytes(rows, row, LISTED_USER),
                                             .client_id = db_get_bytes(rows, row, LISTED_CLIENT_ID),

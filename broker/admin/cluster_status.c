@@ -64,7 +64,9 @@ struct cluster_partition_list cluster_status_partitions(struct request *request,
                                                         const struct control_result *result) {
   const PGresult *rows = result->rows;
   int count = PQntuples(rows);
-  struct cluster_partition *items = arena_allocate(&request->arena, (size_t)count * sizeof *items);
+  struct cluster_partition *items =
+      arena_try_allocate(&request->arena, (size_t)count * sizeof *items);
+  if (items == NULL) count = 0;
   for (int row = 0; row < count; row++) {
     items[row] = (struct cluster_partition){
         .topic = db_get_bytes(rows, row, CLUSTER_PARTITION_TOPIC),

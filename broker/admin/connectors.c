@@ -62,7 +62,7 @@ static struct slice visible_error(const struct request *request, struct slice er
 struct connectors connectors_listed(struct request *request, const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct connectors list;
-  ROWS_ALLOCATE(request, list, rows);
+  if (!ROWS_ALLOCATE(request, list, rows)) return list;
   for (int row = 0; row < PQntuples(rows); row++) {
     list.items[row] = (struct connector){
         .name = db_get_bytes(rows, row, COLUMN_NAME),
@@ -81,5 +81,6 @@ struct connectors connectors_listed(struct request *request, const struct contro
         .config.values =
             rows_array_to_names(&request->arena, db_get_bytes(rows, row, COLUMN_CONFIG_VALUES))};
   }
+  if (request->exceeded) list.count = 0; /* a name may lack its value */
   return list;
 }

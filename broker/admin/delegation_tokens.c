@@ -49,7 +49,8 @@ enum token_column {
 enum { DIGEST_PREFIX_LENGTH = sizeof DIGEST_PREFIX - 1 };
 
 static struct slice listed_hmac(struct arena *arena, struct slice digest) {
-  uint8_t *bytes = arena_allocate(arena, DIGEST_PREFIX_LENGTH + digest.length);
+  uint8_t *bytes = arena_try_allocate(arena, DIGEST_PREFIX_LENGTH + digest.length);
+  if (bytes == NULL) return slice_text("");
   memcpy(bytes, DIGEST_PREFIX, DIGEST_PREFIX_LENGTH);
   if (digest.data) memcpy(bytes + DIGEST_PREFIX_LENGTH, digest.data, digest.length);
   return slice_of(bytes, DIGEST_PREFIX_LENGTH + digest.length);
@@ -187,7 +188,7 @@ struct delegation_tokens delegation_tokens_listed(struct request *request,
                                                   const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct delegation_tokens list;
-  ROWS_ALLOCATE(request, list, rows);
+  if (!ROWS_ALLOCATE(request, list, rows)) return list;
   for (int row = 0; row < PQntuples(rows); row++) {
     list.items[row] = (struct delegation_token){
         .id = db_get_bytes(rows, row, TOKEN_ID),

@@ -80,7 +80,7 @@ struct compaction_states log_maintenance_described(struct request *request,
                                                    const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct compaction_states list;
-  ROWS_ALLOCATE(request, list, rows);
+  if (!ROWS_ALLOCATE(request, list, rows)) return list;
   for (int row = 0; row < PQntuples(rows); row++) {
     list.items[row] =
         (struct compaction_state){.topic = db_get_bytes(rows, row, STATUS_TOPIC),

@@ -31,7 +31,7 @@ static const char *const attribute_names[CLIENT_ATTRIBUTES] = {
     "client_source_address", "client_source_port"};
 
 static struct slice copy_text(struct arena *arena, struct slice text) {
-  return text.data ? slice_of(arena_copy_text(arena, text), text.length) : text;
+  return text.data ? arena_copy(arena, text) : text;
 }
 
 /* ------------------------------------------------------------------ parsing */
@@ -93,7 +93,7 @@ static void on_read(struct table_cache *table, const PGresult *rows) {
   arena_release(&cache->arena);
   cache->arena = (struct arena){0};
   cache->items =
-      arena_allocate(&cache->arena, ((size_t)PQntuples(rows) + 1) * sizeof *cache->items);
+      arena_try_allocate(&cache->arena, ((size_t)PQntuples(rows) + 1) * sizeof *cache->items);
   cache->count = 0;
   for (int row = 0; row < PQntuples(rows); row++) {
     struct metrics_subscription item = {
@@ -160,6 +160,7 @@ static struct name_list split_prefixes(struct arena *arena, struct slice list) {
   int32_t count = 0;
   for (size_t i = 0; i < list.length; i++) count += list.data[i] == ',';
   struct name_list prefixes = name_list_create(arena, count);
+  if (prefixes.items == NULL) return prefixes;
   for (struct slice prefix; list.length && text_take_item(&list, ',', &prefix);) {
     prefix = text_trim(prefix);
     if (prefix.length) prefixes.items[prefixes.count++] = prefix;

@@ -134,8 +134,9 @@ struct topic_sizes partition_logs_measured(struct request *request,
                                            const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct topic_sizes list;
-  ROWS_ALLOCATE(request, list, rows);
-  int64_t *bytes = arena_allocate(&request->arena, list.count * sizeof *bytes);
+  if (!ROWS_ALLOCATE(request, list, rows)) return list;
+  int64_t *bytes = arena_try_allocate(&request->arena, list.count * sizeof *bytes);
+  if (bytes == NULL) return (struct topic_sizes){0};
   list.count = 0;
   for (int row = 0; row < PQntuples(rows); row++) {
     struct slice topic = db_get_bytes(rows, row, SIZE_TOPIC);

@@ -31,7 +31,7 @@ struct scram_users scram_credentials_listed(struct request *request,
                                             const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct scram_users list;
-  ROWS_ALLOCATE(request, list, rows);
+  if (!ROWS_ALLOCATE(request, list, rows)) return list;
   for (int row = 0; row < PQntuples(rows); row++) {
     list.items[row] =
         (struct scram_user){.name = db_get_bytes(rows, row, CREDENTIAL_USER),

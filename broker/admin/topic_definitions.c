@@ -56,7 +56,9 @@ struct partition_states topic_definitions_partitions(struct request *request,
   int count = PQntuples(rows);
   if (count == 0 || db_is_null(rows, 0, TOPIC_PARTITION)) return (struct partition_states){0};
   bool has_since = PQnfields(rows) > DESCRIBE_SINCE_OFFSET;
-  struct partition_state *items = arena_allocate(&request->arena, (size_t)count * sizeof *items);
+  struct partition_state *items =
+      arena_try_allocate(&request->arena, (size_t)count * sizeof *items);
+  if (items == NULL) count = 0;
   for (int row = 0; row < count; row++) {
     items[row] = (struct partition_state){
         .partition = db_get_int4(rows, row, TOPIC_PARTITION),

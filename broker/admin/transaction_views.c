@@ -77,7 +77,7 @@ struct txn_listings transaction_views_listed(struct request *request,
                                              const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct txn_listings list;
-  ROWS_ALLOCATE(request, list, rows);
+  if (!ROWS_ALLOCATE(request, list, rows)) return list;
   for (int row = 0; row < PQntuples(rows); row++) {
     list.items[row] =
         (struct txn_listing){.id = db_get_bytes(rows, row, SESSIONS_ID),
@@ -111,7 +111,8 @@ static struct txn_description read_description(struct request *request, const PG
   struct cursor topics, partitions;
   uint32_t count = db_array_open(&topics, db_get_bytes(rows, row, SESSION_TOPICS));
   if (db_array_open(&partitions, db_get_bytes(rows, row, SESSION_PARTITIONS)) != count) return txn;
-  txn.partitions = arena_allocate(&request->arena, count * sizeof *txn.partitions);
+  txn.partitions = arena_try_allocate(&request->arena, count * sizeof *txn.partitions);
+  if (txn.partitions == NULL) return txn;
   while (txn.partition_count < count) {
     txn.partitions[txn.partition_count++] =
         (struct txn_partition){db_array_next(&topics), db_array_next_int4(&partitions)};
@@ -122,7 +123,7 @@ static struct txn_description read_description(struct request *request, const PG
 struct txn_descriptions transaction_views_described(struct request *request,
                                                     const struct control_result *result) {
   struct txn_descriptions list;
-  ROWS_ALLOCATE(request, list, result->rows);
+  if (!ROWS_ALLOCATE(request, list, result->rows)) return list;
   for (size_t i = 0; i < list.count; i++)
     list.items[i] = read_description(request, result->rows, (int)i);
   return list;
@@ -150,7 +151,7 @@ struct active_producers transaction_views_producers(struct request *request,
                                                     const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct active_producers list;
-  ROWS_ALLOCATE(request, list, rows);
+  if (!ROWS_ALLOCATE(request, list, rows)) return list;
   for (int row = 0; row < PQntuples(rows); row++) {
     list.items[row] = (struct active_producer){
         .producer = db_get_int8(rows, row, PRODUCERS_NUMBER),

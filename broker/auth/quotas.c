@@ -226,7 +226,8 @@ void quotas_lookup(struct quotas *quotas, struct quota_use *use) {
 /* Fills in `use` for the entity with this key. */
 static void list_key(struct quotas *quotas, struct arena *arena, const char *key, size_t length,
                      struct quota_use *use) {
-  char *copy = arena_allocate(arena, length);
+  char *copy = arena_try_allocate(arena, length);
+  if (copy == NULL) return;
   memcpy(copy, key, length);
   use->principal = slice_text(copy);
   use->client_id = slice_of(copy + use->principal.length + 1, length - use->principal.length - 1);
@@ -239,7 +240,8 @@ unsigned quotas_list(struct quotas *quotas, struct arena *arena, struct quota_us
   const struct bucket *bucket, *other;
   unsigned capacity = HASH_COUNT(quotas->quotas), count = 0;
   for (int i = 0; i < QUOTA_DIRECTIONS; i++) capacity += HASH_COUNT(quotas->buckets[i]);
-  *uses = arena_allocate_zeroed(arena, capacity * sizeof **uses + 1);
+  *uses = arena_try_allocate_zeroed(arena, capacity * sizeof **uses + 1);
+  if (*uses == NULL) return 0;
   for (quota = quotas->quotas; quota; quota = quota->hh.next) {
     list_key(quotas, arena, quota->key, quota->hh.keylen, &(*uses)[count++]);
   }

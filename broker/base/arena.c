@@ -2,6 +2,7 @@
  * allocation grows the arena by at most its size plus one chunk. */
 #include "base/arena.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -50,13 +51,17 @@ static size_t arena_chunk_size(const struct arena *arena) {
   return arena->allocated < ARENA_LARGEST_CHUNK ? arena->allocated : ARENA_LARGEST_CHUNK;
 }
 
-void *arena_allocate(struct arena *arena, size_t size) {
+static bool arena_has_space(const struct arena *arena, size_t size) {
+  return arena->chunks && size <= arena->chunks->size - arena->chunks->used;
+}
+
+static void *arena_take(struct arena *arena, size_t size) {
   const size_t alignment = _Alignof(max_align_t);
   /* Near SIZE_MAX, adding the chunk header would overflow; make the allocation fail instead. */
   if (size > SIZE_MAX / 2) return memory_allocate(SIZE_MAX);
   size = (size + alignment - 1) & ~(alignment - 1);
   struct arena_chunk *chunk = arena->chunks;
-  if (!chunk || size > chunk->size - chunk->used) {
+  if (!arena_has_space(arena, size)) {
     if (size > ARENA_SMALLEST_CHUNK / 2) return arena_allocate_apart(arena, size);
     chunk = arena_add_chunk(arena, arena_chunk_size(arena));
     if (!chunk) return NULL;
@@ -68,30 +73,61 @@ void *arena_allocate(struct arena *arena, size_t size) {
   return block;
 }
 
-void *arena_allocate_zeroed(struct arena *arena, size_t size) {
-  void *block = arena_allocate(arena, size);
+void *arena_allocate_small(struct arena *arena, size_t size) {
+  assert(size <= ARENA_SMALL_BYTES);
+  return arena_take(arena, size);
+}
+
+void *arena_allocate_small_zeroed(struct arena *arena, size_t size) {
+  void *block = arena_allocate_small(arena, size);
   return block ? memset(block, 0, size) : NULL;
 }
 
-char *arena_copy_text(struct arena *arena, struct slice bytes) {
-  char *copy = arena_allocate(arena, bytes.length + 1);
-  if (!copy) return NULL;
+void *arena_try_allocate(struct arena *arena, size_t size) {
+  if (arena->may_grow && !arena->is_exhausted && !arena_has_space(arena, size)) {
+    arena->is_exhausted = !arena->may_grow(arena, size);
+  }
+  return arena->is_exhausted ? NULL : arena_take(arena, size);
+}
+
+void *arena_try_allocate_zeroed(struct arena *arena, size_t size) {
+  void *block = arena_try_allocate(arena, size);
+  return block ? memset(block, 0, size) : NULL;
+}
+
+/* Allocates `*length` bytes and a terminator. Sets `*length` to 0 at the ceiling. */
+static char *arena_take_text(struct arena *arena, size_t *length) {
+  if (*length > ARENA_SHORT_TEXT) {
+    char *text = arena_try_allocate(arena, *length + 1);
+    if (!arena->is_exhausted) return text;
+    *length = 0;
+  }
+  return arena_take(arena, *length + 1);
+}
+
+struct slice arena_copy(struct arena *arena, struct slice bytes) {
+  char *copy = arena_take_text(arena, &bytes.length);
+  if (!copy) return slice_of(NULL, 0);
   if (bytes.length) memcpy(copy, bytes.data, bytes.length);
   copy[bytes.length] = '\0';
-  return copy;
+  return slice_of(copy, bytes.length);
+}
+
+char *arena_copy_text(struct arena *arena, struct slice bytes) {
+  return (char *)arena_copy(arena, bytes).data;
 }
 
 char *arena_format(struct arena *arena, const char *format, ...) {
   va_list arguments;
   va_start(arguments, format);
-  int length = vsnprintf(NULL, 0, format, arguments);
+  int needed = vsnprintf(NULL, 0, format, arguments);
   va_end(arguments);
-  if (length < 0) length = 0;
-  char *text = arena_allocate(arena, (size_t)length + 1);
+  size_t length = needed < 0 ? 0 : (size_t)needed;
+  char *text = arena_take_text(arena, &length);
   if (!text) return NULL;
   text[0] = '\0';
   va_start(arguments, format);
-  vsnprintf(text, (size_t)length + 1, format, arguments);
+  if (length) vsnprintf(text, length + 1, format, arguments);
   va_end(arguments);
   return text;
 }

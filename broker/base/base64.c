@@ -13,7 +13,8 @@ char *base64_decode(struct slice text, struct arena *arena, size_t *length) {
   for (size_t i = 0; i < text.length - padding; i++) {
     if (!isalnum(text.data[i]) && text.data[i] != '+' && text.data[i] != '/') return NULL;
   }
-  char *bytes = arena_allocate(arena, text.length / 4 * 3 + 1);
+  char *bytes = arena_try_allocate(arena, text.length / 4 * 3 + 1);
+  if (bytes == NULL) return NULL;
   if (text.length && EVP_DecodeBlock((uint8_t *)bytes, text.data, (int)text.length) < 0) {
     return NULL;
   }

@@ -150,7 +150,8 @@ struct slice json_scan_string(struct slice value, struct arena *arena) {
   struct json_scan scan = json_scan_open(value);
   size_t length = value.length - 2;
   if (memchr(scan.at, '\\', length) == NULL) return slice_of(scan.at, length);
-  uint8_t *text = arena_allocate(arena, length), *out = text; /* escapes only shrink */
+  uint8_t *text = arena_try_allocate(arena, length), *out = text; /* escapes only shrink */
+  if (text == NULL) return slice_text("");
   while (scan.at < scan.end) {
     uint32_t code_point;
     if (!take(&scan, '\\')) {

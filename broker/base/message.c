@@ -126,12 +126,21 @@ static void message_set_defaults(const struct message_layout *layout, void *mess
   }
 }
 
-void *message_allocate(struct arena *arena, const struct message_layout *layout, int32_t count) {
-  char *items = arena_allocate_zeroed(arena, (size_t)count * layout->size);
+void *message_initialize(void *items, const struct message_layout *layout, int32_t count) {
   for (int32_t i = 0; i < count; i++) {
-    message_set_defaults(layout, items + (size_t)i * layout->size);
+    message_set_defaults(layout, (char *)items + (size_t)i * layout->size);
   }
   return items;
+}
+
+void *message_allocate(struct arena *arena, const struct message_layout *layout) {
+  return message_initialize(arena_allocate_small_zeroed(arena, layout->size), layout, 1);
+}
+
+void *message_try_allocate(struct arena *arena, const struct message_layout *layout,
+                           int32_t count) {
+  void *items = arena_try_allocate_zeroed(arena, (size_t)count * layout->size);
+  return items ? message_initialize(items, layout, count) : NULL;
 }
 
 /* Tagged fields with these values are not written. */
@@ -241,7 +250,7 @@ static void message_read_value(struct reading *reading, const struct message_fie
       break;
     case MESSAGE_POINTER:
       if ((int8_t)cursor_u8(cursor) < 0) break;
-      *(void **)address = message_allocate(reading->arena, field->members, 1);
+      *(void **)address = message_allocate(reading->arena, field->members);
       message_read_members(reading, field->members, *(void **)address);
       break;
   }
@@ -311,8 +320,9 @@ static void message_read_field(struct reading *reading, const struct message_fie
   reading->elements_left -= count;
   size_t size = message_element_size(field);
   array->items = field->type == MESSAGE_STRUCT
-                     ? message_allocate(reading->arena, field->members, count)
-                     : arena_allocate_zeroed(reading->arena, (size_t)count * size);
+                     ? message_try_allocate(reading->arena, field->members, count)
+                     : arena_try_allocate_zeroed(reading->arena, (size_t)count * size);
+  if (array->items == NULL) reading->cursor->failed = true;
   for (int32_t i = 0; i < count && !reading->cursor->failed; i++) {
     message_read_value(reading, field, (char *)array->items + (size_t)i * size);
   }

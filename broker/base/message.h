@@ -91,9 +91,29 @@ static inline bool message_is_flexible(const struct message_layout *layout, int 
   return version >= layout->first_flexible;
 }
 
-/* Allocates `count` structs with all fields set to their defaults. */
-void *message_allocate(struct arena *arena, const struct message_layout *layout, int32_t count)
+/* Allocates a struct with all fields set to their defaults. */
+void *message_allocate(struct arena *arena, const struct message_layout *layout)
     __attribute__((warn_unused_result));
+
+/* Likewise for `count` structs. Returns NULL at the arena's ceiling. */
+void *message_try_allocate(struct arena *arena, const struct message_layout *layout, int32_t count)
+    __attribute__((warn_unused_result));
+
+/* Sets the fields of `count` zeroed structs to their defaults, and returns `items`. */
+void *message_initialize(void *items, const struct message_layout *layout, int32_t count);
+
+/* Gives an array `number` elements of the type `struct element`, with their defaults. At the
+ * arena's ceiling, it leaves the array empty and yields false. */
+#define MESSAGE_ARRAY(arena, array, element, number)                              \
+  ((array).count = (int32_t)(number),                                             \
+   (array).items = message_try_allocate(arena, &element##_layout, (array).count), \
+   (array).count = (array).items ? (array).count : 0, arena_succeeded((array).items))
+
+/* Likewise for a small constant number, which cannot fail. */
+#define MESSAGE_FIXED_ARRAY(arena, array, element, number)                                        \
+  ((array).count = (number), (array).items = message_initialize(                                  \
+                                 arena_allocate_zeroed(arena, (number) * sizeof(struct element)), \
+                                 &element##_layout, number))
 
 /* Limit on the total number of array elements in one message. An element can be two bytes on the
  * wire but occupy hundreds in memory until the response is sent. */
@@ -101,7 +121,7 @@ void *message_allocate(struct arena *arena, const struct message_layout *layout,
 
 /* Decodes a body into `message`, a struct of the given layout. Strings and bytes point into the
  * input; arrays and escaped strings are allocated in the arena. Trailing input is left unread.
- * Returns false if the body is malformed or has too many elements. */
+ * Returns false if the body is malformed, has too many elements or reaches the arena's ceiling. */
 bool message_decode(const struct message_layout *layout, int version, struct cursor *body,
                     struct arena *arena, void *message) __attribute__((warn_unused_result));
 

@@ -21,7 +21,7 @@ struct match {
 };
 
 static void *allocate(PCRE2_SIZE size, void *arena) {
-  return arena_is_full(arena) ? NULL : arena_allocate(arena, size);
+  return arena_is_full(arena) ? NULL : arena_try_allocate(arena, size);
 }
 
 /* The memory is freed with the arena. */

@@ -49,7 +49,8 @@ struct slice storable_text_of(struct slice bytes, struct arena *arena) {
   size_t size = 0;
   for (struct slice rest = bytes; rest.length > 0;) size += take_escaped(&rest).length;
   if (size == bytes.length) return bytes; /* every change adds bytes */
-  uint8_t *text = arena_allocate(arena, size);
+  uint8_t *text = arena_try_allocate(arena, size);
+  if (text == NULL) return slice_text("");
   for (size_t at = 0; bytes.length > 0;) {
     struct slice escaped = take_escaped(&bytes);
     memcpy(text + at, escaped.data, escaped.length);

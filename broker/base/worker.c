@@ -31,6 +31,12 @@ struct worker_pool {
   pthread_t *threads;
 };
 
+static _Thread_local bool is_worker;
+
+bool worker_is_current_thread(void) {
+  return is_worker;
+}
+
 bool worker_pool_is_stopping(const struct worker_pool *pool) {
   return atomic_load(&pool->stopping);
 }
@@ -65,6 +71,7 @@ static struct worker_job *worker_next_job(struct worker_pool *pool) {
 static void *worker_main(void *argument) {
   struct worker_pool *pool = argument;
   struct worker_job *job;
+  is_worker = true;
   while ((job = worker_next_job(pool))) {
     job->run(job);
     pthread_mutex_lock(&pool->lock);

@@ -29,6 +29,9 @@ struct worker_pool *worker_pool_start(struct ev_loop *loop, unsigned threads)
 /* Queues a job. Jobs start in the order they were submitted. */
 void worker_pool_submit(struct worker_pool *pool, struct worker_job *job);
 
+/* Whether the calling thread belongs to a pool. */
+bool worker_is_current_thread(void);
+
 /* True once the pool is stopping; blocked jobs should then abort. Thread-safe. */
 bool worker_pool_is_stopping(const struct worker_pool *pool);
 

@@ -100,7 +100,8 @@ struct broker_registry {
 
 struct registration_list registration_list_read(const PGresult *rows, struct arena *arena) {
   struct registration_list list = {.count = (size_t)PQntuples(rows)};
-  list.entries = arena_allocate(arena, list.count * sizeof *list.entries);
+  list.entries = arena_try_allocate(arena, list.count * sizeof *list.entries);
+  if (list.entries == NULL) return (struct registration_list){0};
   for (int row = 0; row < (int)list.count; row++) {
     list.entries[row] = (struct broker_registration){
         .id = PQgetvalue(rows, row, 0),
@@ -133,8 +134,9 @@ struct registration_list broker_registry_list(const struct broker_registry *regi
                                               const struct endpoint *endpoint,
                                               struct arena *arena) {
   const struct registration_list *all = &registry->list;
-  struct registration_list list = {.entries =
-                                       arena_allocate(arena, all->count * sizeof *list.entries)};
+  struct registration_list list = {
+      .entries = arena_try_allocate(arena, all->count * sizeof *list.entries)};
+  if (list.entries == NULL) return list;
   for (size_t i = 0; i < all->count; i++) {
     if (!entry_matches(all, i, endpoint)) continue;
     list.entries[list.count++] = registration_copy(all->entries[i], arena);

@@ -89,7 +89,7 @@ struct stats {
 
 static void read_groups(struct stats *stats, const PGresult *rows) {
   int count = PQntuples(rows);
-  struct stats_group *groups = arena_allocate(&stats->arena, (size_t)count * sizeof *groups);
+  struct stats_group *groups = arena_try_allocate(&stats->arena, (size_t)count * sizeof *groups);
   for (int row = 0; row < count; row++) {
     groups[row] = (struct stats_group){.group = PQgetvalue(rows, row, 0),
                                        .topic = PQgetvalue(rows, row, 1),
@@ -125,7 +125,7 @@ static void read_topics(struct stats *stats, const PGresult *rows,
                         const struct stats_results *before) {
   int count = PQntuples(rows);
   double seconds = (double)(clock_monotonic_us() - before->taken_us) / 1e6;
-  struct stats_topic *topics = arena_allocate(&stats->arena, (size_t)count * sizeof *topics);
+  struct stats_topic *topics = arena_try_allocate(&stats->arena, (size_t)count * sizeof *topics);
   size_t position = 0;
   for (int row = 0; row < count; row++) {
     topics[row] = (struct stats_topic){.topic = PQgetvalue(rows, row, 0),

@@ -69,9 +69,7 @@ static inline void db_array_release(struct db_array *array) {
 
 /* Copies the encoded array into the arena and releases `array`. */
 static inline struct slice db_array_keep(struct db_array *array, struct arena *arena) {
-  void *copy = arena_allocate(arena, array->bytes.length);
-  struct slice kept =
-      slice_of(memcpy(copy, array->bytes.data, array->bytes.length), array->bytes.length);
+  struct slice kept = arena_copy(arena, buffer_slice(&array->bytes));
   db_array_release(array);
   return kept;
 }

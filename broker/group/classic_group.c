@@ -113,7 +113,8 @@ static void classic_read_members(struct request *request, const PGresult *rows,
   db_array_open(&instances, db_get_bytes(rows, 0, CLASSIC_COLUMN_INSTANCES));
   db_array_open(&metadata, db_get_bytes(rows, 0, CLASSIC_COLUMN_METADATA));
   outcome->members =
-      arena_allocate(&request->arena, outcome->member_count * sizeof *outcome->members);
+      arena_try_allocate(&request->arena, outcome->member_count * sizeof *outcome->members);
+  if (outcome->members == NULL) outcome->member_count = 0;
   for (uint32_t i = 0; i < outcome->member_count; i++) {
     outcome->members[i] = (struct classic_member){.id = db_array_next(&members),
                                                   .instance = db_array_next(&instances),
@@ -228,8 +229,7 @@ void classic_join_set_topics(struct request *request, struct classic_join *join,
                              struct name_list topics, bool (*is_valid)(struct slice name)) {
   join->subscription = name_list_create(&request->arena, (int32_t)topics.count);
   for (size_t i = 0; i < topics.count; i++) {
-    if (is_valid(topics.items[i]))
-      join->subscription.items[join->subscription.count++] = topics.items[i];
+    if (is_valid(topics.items[i])) name_list_add(&join->subscription, topics.items[i]);
   }
   join->has_subscription = true;
 }
@@ -377,7 +377,12 @@ static void leave_on_result(struct request *request, const struct control_result
     return;
   }
   enum classic_status *statuses =
-      arena_allocate(&request->arena, (leave->count + 1) * sizeof *statuses);
+      arena_try_allocate(&request->arena, (leave->count + 1) * sizeof *statuses);
+  if (statuses == NULL) {
+    const struct control_result failure = request_limit_result(request);
+    leave->on_done(request, classic_status_of_failure(&failure), NULL);
+    return;
+  }
   struct cursor words;
   db_array_open(&words, db_get_bytes(result->rows, 0, ONLY_COLUMN));
   for (uint32_t i = 0; i < leave->count; i++)

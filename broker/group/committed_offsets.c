@@ -50,7 +50,8 @@ struct committed_offsets committed_offsets_decode(struct request *request,
                                                   const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct committed_offset *partitions =
-      arena_allocate(&request->arena, (size_t)PQntuples(rows) * sizeof *partitions);
+      arena_try_allocate(&request->arena, (size_t)PQntuples(rows) * sizeof *partitions);
+  if (partitions == NULL) return (struct committed_offsets){0};
   for (int row = 0; row < PQntuples(rows); row++) {
     partitions[row] =
         (struct committed_offset){.partition = db_get_int4(rows, row, FETCH_PARTITION),
@@ -61,7 +62,9 @@ struct committed_offsets committed_offsets_decode(struct request *request,
                                   .is_pending = db_get_bool(rows, row, FETCH_IS_PENDING)};
   }
   int32_t count = db_count_runs(rows, FETCH_TOPIC);
-  struct committed_topic *topics = arena_allocate(&request->arena, (size_t)count * sizeof *topics);
+  struct committed_topic *topics =
+      arena_try_allocate(&request->arena, (size_t)count * sizeof *topics);
+  if (topics == NULL) count = 0;
   for (int i = 0, row = 0, end; i < count; i++, row = end) {
     end = db_run_end(rows, row, FETCH_TOPIC);
     topics[i] = (struct committed_topic){.name = db_get_bytes(rows, row, FETCH_TOPIC),

@@ -155,9 +155,10 @@ struct consumer_assignment consumer_assignment_decode(struct arena *arena, struc
   uint32_t count = db_array_open(&log_cursor, log_ids);
   db_array_open(&partition_cursor, partitions);
   bool has_names = db_array_open(&name_cursor, names) > 0;
-  int32_t *numbers = arena_allocate(arena, count * sizeof *numbers);
+  int32_t *numbers = arena_try_allocate(arena, count * sizeof *numbers);
   struct consumer_assignment assignment = {
-      .topics = arena_allocate(arena, count * sizeof *assignment.topics)};
+      .topics = arena_try_allocate(arena, count * sizeof *assignment.topics)};
+  if (assignment.topics == NULL) return assignment;
   struct assigned_topic *topic = NULL;
   for (uint32_t i = 0; i < count; i++) {
     int64_t log_id = db_array_next_int8(&log_cursor);
@@ -395,7 +396,7 @@ void consumer_group_heartbeat(struct request *request, struct consumer_heartbeat
   if (heartbeat->epoch < 0) call->given.topic_count = -1; /* leaving needs no access to topics */
   call->allowed = name_list_create(&request->arena, call->given.topic_count);
   for (int32_t i = 0; i < call->given.topic_count; i++) {
-    call->allowed.items[call->allowed.count++] = heartbeat->topics[i];
+    name_list_add(&call->allowed, heartbeat->topics[i]);
   }
   request->state = call;
   access_filter_topics(request, &call->allowed, heartbeat_on_filtered);

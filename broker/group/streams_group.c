@@ -249,12 +249,12 @@ void streams_groups_describe(struct request *request, struct name_list names,
 struct streams_group_views streams_groups_decode(struct request *request,
                                                  const struct control_result *result) {
   struct streams_group_views groups;
-  ROWS_ALLOCATE(request, groups, result->rows);
+  if (!ROWS_ALLOCATE(request, groups, result->rows)) return groups;
   for (int row = 0; row < PQntuples(result->rows); row++) {
     struct streams_group_view *group = &groups.items[row];
     *group = (struct streams_group_view){.name = db_get_bytes(result->rows, row, GROUP_NAME),
                                          .state = db_get_bytes(result->rows, row, GROUP_STATE)};
-    if (request_is_over_limit(request)) continue;
+    if (request->exceeded) continue;
     struct json_object *description =
         streams_json_parse(db_get_bytes(result->rows, row, GROUP_DESCRIPTION));
     streams_json_read_group(&request->arena, description, group);

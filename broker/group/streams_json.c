@@ -217,7 +217,7 @@ int32_t streams_json_int(struct json_object *object, const char *name) {
 static struct name_list read_names(struct arena *arena, struct json_object *array) {
   struct name_list names = name_list_create(arena, length_of(array));
   for (int32_t i = 0; i < length_of(array); i++) {
-    names.items[names.count++] = read_text(arena, element_of(array, i));
+    name_list_add(&names, read_text(arena, element_of(array, i)));
   }
   return names;
 }
@@ -245,7 +245,8 @@ struct streams_partitions streams_json_partitions(struct arena *arena, struct js
     struct json_object *partitions = element_of(element_of(array, i), 1);
     set->name = read_text(arena, element_of(element_of(array, i), 0));
     set->count = length_of(partitions);
-    set->partitions = arena_allocate(arena, (size_t)set->count * sizeof *set->partitions);
+    set->partitions = arena_try_allocate(arena, (size_t)set->count * sizeof *set->partitions);
+    if (set->partitions == NULL) set->count = 0;
     for (int32_t p = 0; p < set->count; p++) {
       set->partitions[p] = json_object_get_int(element_of(partitions, p));
     }

@@ -19,11 +19,11 @@ static size_t subtopology_topic_count(const struct streams_subtopology *subtopol
 }
 
 static void add_names(struct name_list *list, struct name_list names) {
-  for (size_t i = 0; i < names.count; i++) list->items[list->count++] = names.items[i];
+  for (size_t i = 0; i < names.count; i++) name_list_add(list, names.items[i]);
 }
 
 static void add_topics(struct name_list *list, struct streams_internal_topics topics) {
-  for (int32_t i = 0; i < topics.count; i++) list->items[list->count++] = topics.items[i].name;
+  for (int32_t i = 0; i < topics.count; i++) name_list_add(list, topics.items[i].name);
 }
 
 struct name_list streams_topology_topics(struct arena *arena,

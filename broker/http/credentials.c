@@ -28,7 +28,8 @@ const char *credentials_decode_cookie(const char *cookie, struct arena *arena) {
   size_t length = strspn(cookie, HEX_DIGITS) / 2;
   if (length == 0 || cookie[2 * length] != '.') return NULL;
   if (strlen(cookie + 2 * length + 1) != (size_t)2 * CREDENTIALS_SECRET_SIZE) return NULL;
-  char *principal = arena_allocate(arena, length + 1);
+  char *principal = arena_try_allocate(arena, length + 1);
+  if (principal == NULL) return NULL;
   for (size_t i = 0; i < length; i++) {
     principal[i] = (char)strtoul((char[]){cookie[2 * i], cookie[2 * i + 1], '\0'}, NULL, 16);
     if (principal[i] == '\0') return NULL;

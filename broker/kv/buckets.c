@@ -156,7 +156,7 @@ void buckets_read_history(struct request *request, struct slice bucket, struct s
 struct key_history buckets_history(struct request *request, const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct key_history list;
-  ROWS_ALLOCATE(request, list, rows);
+  if (!ROWS_ALLOCATE(request, list, rows)) return list;
   for (int row = 0; row < PQntuples(rows); row++) {
     list.items[row] =
         (struct key_revision){.revision = db_get_int8(rows, row, HISTORY_REVISION),

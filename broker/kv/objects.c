@@ -118,7 +118,7 @@ void objects_list(struct request *request, struct slice store, request_callback 
 struct object_infos objects_listed(struct request *request, const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct object_infos list;
-  ROWS_ALLOCATE(request, list, rows);
+  if (!ROWS_ALLOCATE(request, list, rows)) return list;
   for (int row = 0; row < PQntuples(rows); row++) {
     list.items[row] =
         (struct object_info){.name = db_get_bytes(rows, row, LISTED_NAME),

@@ -72,7 +72,7 @@ static void read_headers(struct packed_reader *reader, struct cursor *cursor, in
     reader->is_too_large = cursor->failed = true;
     return;
   }
-  uint8_t *block = arena_allocate(reader->arena, size);
+  uint8_t *block = arena_try_allocate(reader->arena, size);
   uint8_t *at = block + 4;
   for (int32_t i = 0; i < count; i++) {
     struct slice key = read_bytes(cursor), value = read_bytes(cursor);

@@ -21,8 +21,9 @@ void queue_worker_take(struct request *request, struct share_acquire *acquire,
   acquire->has_no_member = true;
   acquire->source_count = (unsigned)topic->partition_count;
   acquire->sources =
-      arena_allocate(&request->arena, acquire->source_count * sizeof *acquire->sources);
-  for (int32_t i = 0; i < topic->partition_count; i++) {
+      arena_try_allocate(&request->arena, acquire->source_count * sizeof *acquire->sources);
+  if (acquire->sources == NULL) acquire->source_count = 0;
+  for (int32_t i = 0; i < (int32_t)acquire->source_count; i++) {
     acquire->sources[i] = (struct share_source){.topic = topic, .partition = i};
   }
   share_acquire(request, acquire);

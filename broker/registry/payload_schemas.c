@@ -82,7 +82,8 @@ static void read_row(struct request *request, const PGresult *rows, int row,
   schema->import_count = db_array_open(&names, db_get_bytes(rows, row, FOUND_IMPORT_NAMES));
   db_array_open(&texts, db_get_bytes(rows, row, FOUND_IMPORT_TEXTS));
   schema->imports =
-      arena_allocate(&request->arena, (schema->import_count + 1) * sizeof *schema->imports);
+      arena_try_allocate(&request->arena, (schema->import_count + 1) * sizeof *schema->imports);
+  if (schema->imports == NULL) schema->import_count = 0;
   for (size_t i = 0; i < schema->import_count; i++) {
     schema->imports[i] =
         (struct schema_import){.name = db_array_next(&names), .text = db_array_next(&texts)};

@@ -167,7 +167,9 @@ bool registry_read_references(struct request *request, struct json_object *list,
                               const struct registry_reference **references, size_t *count) {
   if (list && !json_object_is_type(list, json_type_array)) return false;
   *count = list ? json_object_array_length(list) : 0;
-  struct registry_reference *found = arena_allocate(&request->arena, (*count + 1) * sizeof *found);
+  struct registry_reference *found =
+      arena_try_allocate(&request->arena, (*count + 1) * sizeof *found);
+  if (found == NULL) return false;
   *references = found;
   for (size_t i = 0; i < *count; i++) {
     struct json_object *row = json_object_array_get_idx(list, i), *name, *subject, *version;
@@ -192,8 +194,7 @@ bool registry_read_references(struct request *request, struct json_object *list,
 /* ------------------------------------------------------------------ completion */
 
 static struct slice registry_keep(struct request *request, struct buffer *text) {
-  const char *copy = arena_copy_text(&request->arena, buffer_slice(text));
-  struct slice kept = slice_of(copy, text->length);
+  struct slice kept = arena_copy(&request->arena, buffer_slice(text));
   buffer_release(text);
   return kept;
 }
@@ -332,7 +333,7 @@ static struct schema *registry_parse_earlier(const PGresult *rows, int row, stru
   struct cursor names, texts;
   uint32_t count = db_array_open(&names, db_get_bytes(rows, row, EARLIER_IMPORT_NAMES));
   db_array_open(&texts, db_get_bytes(rows, row, EARLIER_IMPORT_TEXTS));
-  struct schema_import *imports = arena_allocate(arena, (count + 1) * sizeof *imports);
+  struct schema_import *imports = arena_try_allocate(arena, (count + 1) * sizeof *imports);
   for (uint32_t i = 0; i < count; i++) {
     imports[i] =
         (struct schema_import){.name = db_array_next(&names), .text = db_array_next(&texts)};
@@ -502,7 +503,9 @@ static int registry_order_references(const void *left, const void *right) {
 static void registry_take_fingerprints(struct request *request) {
   struct registry_draft *draft = request->state;
   size_t count = draft->reference_count;
-  struct registry_reference *sorted = arena_allocate(&request->arena, (count + 1) * sizeof *sorted);
+  struct registry_reference *sorted =
+      arena_try_allocate(&request->arena, (count + 1) * sizeof *sorted);
+  if (sorted == NULL) return;
   for (size_t i = 0; i < count; i++) sorted[i] = draft->references[i];
   qsort(sorted, count, sizeof *sorted, registry_order_references);
   draft->fingerprint = registry_hash(request, draft->normal_form, sorted, count);
@@ -543,7 +546,8 @@ static void registry_run_parse(struct worker_job *job) {
   const PGresult *rows = draft->imports;
   int count = rows ? PQntuples(rows) : 0;
   struct schema_import *imports =
-      arena_allocate(&request->arena, ((size_t)count + 1) * sizeof *imports);
+      arena_try_allocate(&request->arena, ((size_t)count + 1) * sizeof *imports);
+  if (imports == NULL) return;
   for (int i = 0; i < count; i++) {
     imports[i] =
         (struct schema_import){.name = db_get_bytes(rows, i, 0), .text = db_get_bytes(rows, i, 1)};

@@ -32,7 +32,7 @@ void subjects_delete(struct request *request, struct slice subject, const int32_
 struct version_list subjects_versions(struct request *request,
                                       const struct control_result *result) {
   struct version_list list;
-  ROWS_ALLOCATE(request, list, result->rows);
+  if (!ROWS_ALLOCATE(request, list, result->rows)) return list;
   for (size_t i = 0; i < list.count; i++)
     list.items[i] = db_get_int4(result->rows, (int)i, ONLY_COLUMN);
   return list;

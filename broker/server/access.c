@@ -323,7 +323,7 @@ void access_load_groups(struct request *request, const struct name_list *groups,
     for (size_t i = 0; i < groups->count; i++) {
       struct slice name = groups->items[i];
       if (name.length && text_is_utf8(name) && !memchr(name.data, 0, name.length)) {
-        valid.items[valid.count++] = name;
+        name_list_add(&valid, name);
       }
     }
     names = rows_text_array(request, &valid, NULL);
@@ -540,7 +540,12 @@ static void access_on_group_listed(struct request *request, const struct control
   }
   size_t count = (size_t)PQntuples(result->rows);
   group_topics_put(request->front_end->services.group_topics, lookup->claim.group, result->rows);
-  struct slice *names = arena_allocate(&request->arena, (count + 1) * sizeof *names);
+  struct slice *names = arena_try_allocate(&request->arena, (count + 1) * sizeof *names);
+  if (names == NULL) {
+    access_end_undecided(lookup, request_limit_result(request).status,
+                         request_limit_message(request));
+    return;
+  }
   for (size_t i = 0; i < count; i++) {
     names[i] = db_get_bytes(result->rows, (int)i, GROUP_TOPICS_NAME);
   }

@@ -31,6 +31,7 @@ struct request *request_begin_detached(struct client *client, struct memory_acco
       client->connection ? connection_endpoint(client->connection) : front_end->services.endpoints;
   request->refusals = &request->refusal_storage;
   request->config = config_retain(front_end->services.config);
+  request->arena.may_grow = request_may_grow;
   request->account = account;
   memory_account_begin_request(account);
   request->started_us = clock_monotonic_us();
@@ -57,7 +58,7 @@ struct request *request_begin(struct client *client, size_t size) {
 
 void request_authenticate(struct request *request, const char *principal,
                           enum identity_source source) {
-  if (request->client == NULL) return;
+  if (request->client == NULL || request->exceeded) return;
   client_authenticate(request->client, principal, source);
   identity_release(request->identity);
   request->identity = identity_retain(request->client->identity);
@@ -179,6 +180,9 @@ static bool query_is_abandoned(const struct control_call *call) {
 void request_query(struct request *request, const struct control_statement *statement,
                    const struct db_value *values,
                    void (*on_done)(struct request *request, const struct control_result *result)) {
+  bool names_client =
+      statement->audit.object_type || (!statement->is_read_only && access_user(request));
+  const struct db_parameter *client = names_client ? request_describe_client(request) : NULL;
   bool is_late =
       ++request->query_count > QUERIES_TO_FINISH && clock_monotonic_us() > request->deadline_us;
   if (request_is_over_limit(request) || is_late) {
@@ -194,6 +198,7 @@ void request_query(struct request *request, const struct control_statement *stat
   query->call = (struct control_call){.statement = statement,
                                       .deadline_us = request->deadline_us,
                                       .on_done = request_on_result,
+                                      .client = client,
                                       .keeps_rows = true};
   query->call.max_result_bytes =
       statement->is_read_only ? request_room(request) : request->config->max_request_memory_bytes;
@@ -201,9 +206,6 @@ void request_query(struct request *request, const struct control_statement *stat
   query->request = request;
   query->on_done = on_done;
   LL_PREPEND(request->queries, query);
-  if (statement->audit.object_type || (!statement->is_read_only && access_user(request))) {
-    query->call.client = request_describe_client(request);
-  }
   control_submit(request->front_end->services.control, &query->call, values);
 }
 

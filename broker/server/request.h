@@ -47,7 +47,7 @@ struct request {
   size_t measured;             /* private: the other bytes charged to `account` */
   enum request_limit exceeded; /* if set, the response may be incomplete and must not be sent */
   bool reads_values;           /* one of its statements has `returns_values` */
-  bool may_have_changed;       /* one of its statements may have committed a change */
+  bool may_have_changed;       /* it may have committed a change */
   struct slice client_id;      /* may be empty */
   size_t received;             /* input bytes consumed */
   int64_t started_us;

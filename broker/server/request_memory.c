@@ -19,6 +19,20 @@ static size_t remaining(size_t limit, size_t used) {
   return limit > used ? limit - used : 0;
 }
 
+static void request_mark(struct request *request, enum request_limit limit) {
+  if (request->exceeded) return;
+  request->exceeded = limit;
+  request->arena.is_exhausted = true;
+  struct metric *total = metric_counter(
+      "pgcursus_request_memory_failures_total",
+      "Requests that failed for lack of memory, by limit: request (max_request_memory_bytes) or "
+      "budget (request_memory_bytes).",
+      "limit", NULL);
+  metric_add(metric_with(total, limit == REQUEST_OVER_CEILING ? "request" : "budget", NULL), 1);
+  report_event(REPORT_WARN, "request failed", "peer", client_peer(request->client), "principal",
+               request->identity->principal, "reason", request_limit_message(request), NULL);
+}
+
 void request_measure(struct request *request) {
   /* A handler that returns records has already charged their copy in the response. */
   size_t bytes = request->arena.allocated + request->held +
@@ -29,6 +43,7 @@ void request_measure(struct request *request) {
     memory_account_release(request->account, request->measured - bytes);
   }
   request->measured = bytes;
+  if (request->arena.is_exhausted) request_mark(request, REQUEST_OVER_CEILING);
 }
 
 static size_t request_ceiling(const struct request *request) {
@@ -46,19 +61,6 @@ static size_t request_overdraft(const struct request *request) {
 
 bool request_budget_is_overdrawn(const struct request *request) {
   return request_overdraft(request) == 0;
-}
-
-static void request_mark(struct request *request, enum request_limit limit) {
-  if (request->exceeded) return;
-  request->exceeded = limit;
-  struct metric *total = metric_counter(
-      "pgcursus_request_memory_failures_total",
-      "Requests that failed for lack of memory, by limit: request (max_request_memory_bytes) or "
-      "budget (request_memory_bytes).",
-      "limit", NULL);
-  metric_add(metric_with(total, limit == REQUEST_OVER_CEILING ? "request" : "budget", NULL), 1);
-  report_event(REPORT_WARN, "request failed", "peer", client_peer(request->client), "principal",
-               request->identity->principal, "reason", request_limit_message(request), NULL);
 }
 
 bool request_is_over_limit(struct request *request) {
@@ -89,6 +91,25 @@ size_t request_room(struct request *request) {
 void request_exceed(struct request *request, size_t room) {
   request_mark(request,
                room < request_own_room(request) ? REQUEST_OVER_BUDGET : REQUEST_OVER_CEILING);
+}
+
+/* A worker must not touch the budget, so only the request's own ceiling applies there. */
+bool request_may_grow(struct arena *arena, size_t bytes) {
+  struct request *request = container_of(arena, struct request, arena);
+  if (worker_is_current_thread()) {
+    return bytes <= remaining(request_ceiling(request), arena->allocated + request->held);
+  }
+  if (request_is_over_limit(request)) return false;
+  size_t room = request_room(request);
+  if (bytes > room) request_exceed(request, room);
+  return bytes <= room;
+}
+
+bool request_begin_change(struct request *request) {
+  request_measure(request);
+  if (request->exceeded) return false;
+  request->may_have_changed = true;
+  return true;
 }
 
 const char *request_limit_message(const struct request *request) {

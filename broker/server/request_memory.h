@@ -6,15 +6,20 @@
  * max_request_memory_bytes, and to less once the budget is overdrawn, so that many requests at once
  * are bounded too.
  *
- * Allocations never fail. Instead, a request that has exceeded a limit is marked: request_query()
- * then fails without running the statement, and the protocol replaces the response with an error.
- * All functions must be called on the event loop, while no worker runs the request's job. */
+ * The request's arena has that limit as its ceiling (base/arena.h). A request that has exceeded a
+ * limit is marked: its arena is exhausted, request_query() fails without running the statement,
+ * request_begin_change() fails, and the protocol replaces the response with an error. Code that
+ * gets no memory therefore only has to finish the request, with any response.
+ *
+ * Except for request_may_grow(), all functions must be called on the event loop, while no worker
+ * runs the request's job. */
 #ifndef PGCURSUS_SERVER_REQUEST_MEMORY_H
 #define PGCURSUS_SERVER_REQUEST_MEMORY_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
+struct arena;
 struct control_result;
 struct request;
 
@@ -24,11 +29,17 @@ enum request_limit {
   REQUEST_OVER_BUDGET,  /* other requests hold the memory; retriable */
 };
 
-/* Updates the request's charge and returns whether it has exceeded a limit. A loop that allocates
- * memory in proportion to stored data for each element of a request must stop when this is true. */
+/* The ceiling of a request's arena. */
+bool request_may_grow(struct arena *arena, size_t bytes);
+
+/* Call this before making a change other than by request_query(), such as an append. Returns false
+ * if the request is marked: the data for the change may be incomplete. */
+bool request_begin_change(struct request *request) __attribute__((warn_unused_result));
+
+/* Updates the request's charge and returns whether it has exceeded a limit. */
 bool request_is_over_limit(struct request *request);
 
-/* Updates the request's charge, without checking the limits. */
+/* Updates the request's charge, and marks it if a worker has exhausted its arena. */
 void request_measure(struct request *request);
 
 /* Returns the number of bytes that the request may still allocate. */

@@ -14,7 +14,7 @@ void *rows_find(const void *items, size_t count, size_t item_size, struct slice 
 
 struct name_list rows_to_names(struct request *request, const struct control_result *result) {
   struct name_list list;
-  ROWS_ALLOCATE(request, list, result->rows);
+  if (!ROWS_ALLOCATE(request, list, result->rows)) return list;
   for (size_t i = 0; i < list.count; i++)
     list.items[i] = db_get_bytes(result->rows, (int)i, ONLY_COLUMN);
   return list;
@@ -24,7 +24,7 @@ struct name_list rows_array_to_names(struct arena *arena, struct slice array) {
   struct cursor cursor;
   uint32_t count = db_array_open(&cursor, array);
   struct name_list names = name_list_create(arena, (int32_t)count + 1);
-  while (names.count < count) names.items[names.count++] = db_array_next(&cursor);
+  for (uint32_t i = 0; i < count; i++) name_list_add(&names, db_array_next(&cursor));
   return names;
 }
 

@@ -27,7 +27,7 @@ bool topic_name_is_valid(struct slice name) {
   return true;
 }
 
-void topic_set_begin(struct topic_set *set, struct request *request,
+bool topic_set_begin(struct topic_set *set, struct request *request,
                      const struct topic_set_errors *errors, int32_t count) {
   set->request = request;
   set->errors = errors;
@@ -35,8 +35,10 @@ void topic_set_begin(struct topic_set *set, struct request *request,
   set->is_reserved = NULL;
   set->count = count > 0 ? (unsigned)count : 0;
   set->error_if_unavailable = errors->unavailable;
-  set->items = arena_allocate_zeroed(&request->arena, set->count * sizeof *set->items);
+  set->items = arena_try_allocate_zeroed(&request->arena, set->count * sizeof *set->items);
+  if (set->items == NULL) set->count = 0;
   for (unsigned i = 0; i < set->count; i++) set->items[i].set = set;
+  return set->items != NULL;
 }
 
 void topic_set_release(struct topic_set *set) {
@@ -172,7 +174,6 @@ static void topic_set_lookup(struct topic_set_item *item) {
 
 void topic_set_find(struct topic_set *set) {
   set->pending = 1;
-  (void)request_is_over_limit(set->request); /* a marked request starts no lookups */
   for (unsigned i = 0; i < set->count; i++) topic_set_lookup(&set->items[i]);
   topic_set_finish_one(set);
 }
@@ -196,7 +197,8 @@ static int topic_set_compare(const void *left, const void *right) {
 
 void topic_set_note_repeated(struct topic_set *set) {
   struct topic_set_item **sorted =
-      arena_allocate(&set->request->arena, set->count * sizeof(struct topic_set_item *));
+      arena_try_allocate(&set->request->arena, set->count * sizeof(struct topic_set_item *));
+  if (sorted == NULL) return;
   for (unsigned i = 0; i < set->count; i++) sorted[i] = &set->items[i];
   if (set->count > 0) qsort(sorted, set->count, sizeof *sorted, topic_set_compare);
   for (unsigned i = 1; i < set->count; i++) {

@@ -49,9 +49,11 @@ struct topic_set {
   unsigned pending;                       /* private to topic_set.c */
 };
 
-/* Allocates `count` items in the request's arena. */
-void topic_set_begin(struct topic_set *set, struct request *request,
-                     const struct topic_set_errors *errors, int32_t count);
+/* Allocates `count` items in the request's arena. At its ceiling, the set is empty and the result
+ * is false. */
+bool topic_set_begin(struct topic_set *set, struct request *request,
+                     const struct topic_set_errors *errors, int32_t count)
+    __attribute__((warn_unused_result));
 
 /* Resolves all items. `on_done` is called once, possibly before this returns. */
 void topic_set_find(struct topic_set *set);

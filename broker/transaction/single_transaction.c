@@ -46,7 +46,7 @@ void single_txn_end(struct request *request, struct single_txn_producer producer
                     request_callback on_done) {
   struct slice principal = slice_text(access_user(request));
   if (principal.data) { /* the client may disconnect or reauthenticate */
-    principal = slice_of(arena_copy_text(&request->arena, principal), principal.length);
+    principal = arena_copy(&request->arena, principal);
   }
   request_query(request, &transaction_end,
                 DB_VALUES(db_text(producer.transactional_id), db_text(producer.producer_id),
@@ -112,12 +112,15 @@ struct single_txn_listings single_txn_listed(struct request *request,
                                              const struct control_result *result) {
   const PGresult *rows = result->rows;
   int count = PQntuples(rows);
-  struct single_txn_listing *items = arena_allocate(&request->arena, (size_t)count * sizeof *items);
+  struct single_txn_listing *items =
+      arena_try_allocate(&request->arena, (size_t)count * sizeof *items);
+  if (items == NULL) count = 0;
   for (int row = 0; row < count; row++) {
     struct cursor cursor;
     size_t touched_count =
         db_array_open(&cursor, db_get_bytes(rows, row, TRANSACTION_LIST_TOUCHED));
-    struct slice *touched = arena_allocate(&request->arena, touched_count * sizeof *touched);
+    struct slice *touched = arena_try_allocate(&request->arena, touched_count * sizeof *touched);
+    if (touched == NULL) return (struct single_txn_listings){0};
     for (size_t i = 0; i < touched_count; i++) touched[i] = db_array_next(&cursor);
     items[row] = (struct single_txn_listing){
         .id = db_get_bytes(rows, row, TRANSACTION_LIST_ID),

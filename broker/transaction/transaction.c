@@ -56,7 +56,7 @@ void txn_producer_end(struct request *request, const struct txn_producer *identi
                       bool bumps_epoch, txn_producer_done *on_done) {
   struct slice principal = slice_text(access_user(request));
   if (principal.data) { /* the client may disconnect or reauthenticate */
-    principal = slice_of(arena_copy_text(&request->arena, principal), principal.length);
+    principal = arena_copy(&request->arena, principal);
   }
   request_query(request, bumps_epoch ? &transaction_end_and_bump : &transaction_end_producer,
                 DB_VALUES(db_text(identity->transactional_id), db_number(identity->producer),

@@ -231,7 +231,7 @@ static enum pgcursus_result queue_fields(struct pgcursus *client, uint16_t comma
   struct arena arena = {0};
   struct buffer payload = {0};
   struct request_fields request = {.field_count = (uint16_t)field_count};
-  request.fields = arena_allocate(&arena, (field_count + 1) * sizeof *request.fields);
+  request.fields = arena_try_allocate(&arena, (field_count + 1) * sizeof *request.fields);
   if (!request.fields) return fail_without_memory(client);
   for (size_t i = 0; i < field_count; i++) {
     request.fields[i].name = client_slice(fields[i].name);
@@ -264,7 +264,7 @@ static enum pgcursus_result decode_error_reply(struct pgcursus *client, struct s
   const char *reason = error_decode(payload, &client->scratch, &error);
   if (reason) return client_fail_codec(client, PGCURSUS_BROKEN, "malformed error", reason);
   struct pgcursus_field *fields =
-      arena_allocate(&client->scratch, ((size_t)error.field_count + 1) * sizeof *fields);
+      arena_try_allocate(&client->scratch, ((size_t)error.field_count + 1) * sizeof *fields);
   struct buffer readable = {0};
   error_render(&error, &readable);
   char *text =

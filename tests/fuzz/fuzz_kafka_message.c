@@ -17,8 +17,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   int version = layout->versions.first + data[1] % versions;
   struct arena arena = {0};
   struct buffer first = {0}, second = {0};
-  void *message = arena_allocate(&arena, layout->size),
-       *again = arena_allocate(&arena, layout->size);
+  void *message = arena_try_allocate(&arena, layout->size),
+       *again = arena_try_allocate(&arena, layout->size);
   struct cursor cursor = cursor_over(slice_of(data + 2, size - 2));
   if (message_decode(layout, version, &cursor, &arena, message)) {
     message_encode(layout, version, message, &first);

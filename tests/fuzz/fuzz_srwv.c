@@ -8,8 +8,8 @@
 static void check_message(const struct message_layout *layout, struct slice bytes) {
   struct arena arena = {0};
   struct buffer first = {0}, second = {0};
-  void *message = arena_allocate(&arena, layout->size + 1),
-       *again = arena_allocate(&arena, layout->size + 1);
+  void *message = arena_try_allocate(&arena, layout->size + 1),
+       *again = arena_try_allocate(&arena, layout->size + 1);
   struct cursor cursor = cursor_over(bytes);
   if (message_decode(layout, 0, &cursor, &arena, message)) {
     message_encode(layout, 0, message, &first);

@@ -58,13 +58,19 @@ static void finish(struct api_call *call) {
   request_free(&call->request);
 }
 
+/* If the request has exceeded a memory limit, sends that error and returns true. */
+static bool reject_if_marked(struct api_call *call) {
+  request_measure(&call->request);
+  if (!call->request.exceeded || call->reports_limit) return false;
+  call->reports_limit = true;
+  const struct control_result result = request_limit_result(&call->request);
+  api_reject_result(call, &result);
+  return true;
+}
+
 void api_respond(struct api_call *call) {
-  if (buffer_is_full(&call->reply.body)) {
-    request_exceed(&call->request, call->reply.body.limit);
-    const struct control_result result = request_limit_result(&call->request);
-    api_reject_result(call, &result);
-    return;
-  }
+  if (buffer_is_full(&call->reply.body)) request_exceed(&call->request, call->reply.body.limit);
+  if (reject_if_marked(call)) return;
   if (call->reply.status == 0) {
     call->reply.status = call->reply.body.length ? MHD_HTTP_OK : MHD_HTTP_NO_CONTENT;
   }
@@ -75,6 +81,7 @@ void api_respond(struct api_call *call) {
 
 void api_reject(struct api_call *call, unsigned status, const char *error, const char *format,
                 ...) {
+  if (reject_if_marked(call)) return;
   char text[1000];
   va_list arguments;
   va_start(arguments, format);

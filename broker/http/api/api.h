@@ -94,6 +94,7 @@ struct api_call {
   void (*on_body)(struct api_call *call); /* this and the next two are private to api_body.c */
   const char *body_problem;
   bool is_body_read;
+  bool reports_limit;       /* private to api.c */
   struct json_object *body; /* an object, or NULL */
   struct db_value values[API_MAX_PARAMETERS];
   struct exchange_response reply;         /* handlers may add headers */

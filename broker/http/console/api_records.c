@@ -241,7 +241,11 @@ static void free_search(struct api_call *call) {
 }
 
 static void on_topic(struct api_call *call, struct topic *topic) {
-  struct search *search = arena_allocate_zeroed(&call->request.arena, sizeof *search);
+  struct search *search = arena_try_allocate_zeroed(&call->request.arena, sizeof *search);
+  if (search == NULL) {
+    api_respond(call); /* sends the error */
+    return;
+  }
   struct record_page *page = &search->page;
   const struct record_filter filter = {api_text(call, "key"), api_text(call, "contains"),
                                        api_text(call, "header"), api_text(call, "field")};

@@ -84,7 +84,11 @@ static void find_schema_of_call(struct api_call *call, void (*proceed)(struct ap
                "\"%.*s\" is not a schema ID or a GUID.", SLICE_PRINT(name));
     return;
   }
-  struct lookup *lookup = arena_allocate_zeroed(&call->request.arena, sizeof *lookup);
+  struct lookup *lookup = arena_try_allocate_zeroed(&call->request.arena, sizeof *lookup);
+  if (lookup == NULL) {
+    api_respond(call); /* sends the error */
+    return;
+  }
   lookup->proceed = proceed;
   call->request.state = lookup;
   payload_schemas_add(&lookup->set, &wanted);

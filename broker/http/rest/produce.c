@@ -355,9 +355,12 @@ void rest_produce(struct api_call *call) {
   request_charge_quota(request, QUOTA_SENT, call->exchange->body.length);
   batch->call = call;
   batch->part_of =
-      arena_allocate_zeroed(&request->arena, batch->records.count * sizeof(struct part *));
+      arena_try_allocate_zeroed(&request->arena, batch->records.count * sizeof(struct part *));
+  if (!request_begin_change(request)) {
+    api_respond(call); /* sends the error */
+    return;
+  }
   call->on_free = free_batch;
-  request_measure(request);
   struct topic *topic = topics_find(request->front_end->services.topics, api_text(call, "topic"));
   if (topic) {
     begin_round(batch, topic);

@@ -159,7 +159,7 @@ static void settle(struct api_call *call, enum queue_outcome outcome, const char
                  i);
       return;
     }
-    settlement->receipts.items[settlement->receipts.count++] = slice_text(text);
+    name_list_add(&settlement->receipts, slice_text(text));
   }
   call->request.state = settlement;
   rest_find_topic(call, 0, settle_in_topic); /* its policy applies without authentication too */

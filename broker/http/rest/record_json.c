@@ -4,6 +4,7 @@
 
 #include "base/base64.h"
 #include "base/json_scan.h"
+#include "base/memory.h"
 #include "base/text.h"
 #include "log/headers.h"
 #include "log/record_headers.h"
@@ -77,7 +78,7 @@ static const char *decode_headers(struct slice headers, struct arena *arena,
     record_header_to_field(name, bytes, record);
   }
   if (block.length) {
-    record->headers = slice_of(arena_copy_text(arena, buffer_slice(&block)), block.length);
+    record->headers = arena_copy(arena, buffer_slice(&block));
   }
   buffer_release(&block);
   return NULL;
@@ -165,7 +166,8 @@ const char *record_json_decode(struct slice body, struct arena *arena,
     return arena_format(arena, "records must have 1 to %d elements, but has %zu.", REST_MAX_RECORDS,
                         count);
   }
-  records->items = arena_allocate(arena, count * sizeof *records->items);
+  records->items = arena_try_allocate(arena, count * sizeof *records->items);
+  if (records->items == NULL) return memory_is_exhausted;
   for (scan = json_scan_open(array); json_scan_next_element(&scan, &item); records->count++) {
     const char *problem = decode_record(item, arena, &records->items[records->count]);
     if (problem) return arena_format(arena, "records[%u]%s.", records->count, problem);

@@ -99,7 +99,8 @@ bool stream_page_read(const PGresult *result, struct arena *arena, struct stream
   page->last_version = db_get_int8(result, 0, STREAM_PAGE_LAST_VERSION);
   page->next_bytes = db_get_int8(result, 0, STREAM_PAGE_NEXT_BYTES);
   page->next_offset = db_get_int8(result, 0, STREAM_PAGE_NEXT_OFFSET);
-  page->rows = arena_allocate_zeroed(arena, (size_t)rows * sizeof *page->rows);
+  page->rows = arena_try_allocate_zeroed(arena, (size_t)rows * sizeof *page->rows);
+  if (page->rows == NULL) return false;
   for (int row = 0; row < rows; row++) {
     if (db_get_int4(result, row, STREAM_PAGE_EVENT_COUNT) == 0) continue;
     if (!read_events(result, row, page)) return false;

@@ -87,7 +87,7 @@ static void aggregate_on_topic(struct topic_load *load, enum control_status stat
 void aggregate_query(struct call *call, size_t size, void (*submit)(struct aggregate *aggregate),
                      void (*on_success)(struct aggregate *aggregate,
                                         const struct control_result *result)) {
-  struct aggregate *aggregate = arena_allocate_zeroed(&call->request.arena, size);
+  struct aggregate *aggregate = arena_allocate_small_zeroed(&call->request.arena, size);
   call->request.state = aggregate;
   aggregate->call = call;
   aggregate->submit = submit;

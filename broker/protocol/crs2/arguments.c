@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/memory.h"
 #include "base/text.h"
 #include "protocol/crs2/fields.h"
 #include "protocol/crs2/offset_list.h"
@@ -46,7 +47,8 @@ static const char *read_word(const struct field *field, struct slice text, struc
 static const char *read_words(const struct field *field, struct slice text, struct arena *arena,
                               struct slice *target) {
   struct slice words = slice_text(field->words), items = field_canonical_csv(arena, text);
-  char *out = arena_allocate(arena, words.length + 1);
+  char *out = arena_try_allocate(arena, words.length + 1);
+  if (out == NULL) return memory_is_exhausted;
   size_t length = 0, unknown = 0;
   for (struct slice item, rest = items; text_take_item(&rest, ',', &item);) unknown++;
   for (struct slice word; text_take_item(&words, ' ', &word);) {
@@ -154,8 +156,8 @@ static const char *read_value(const struct field *field, struct slice sent, stru
     case IS_WORDS:
       return read_words(field, text, arena, target);
     case IS_OFFSETS:
-      *(struct offset_list **)target = list = arena_allocate(arena, sizeof *list);
-      return offset_list_parse(text, list);
+      *(struct offset_list **)target = list = arena_try_allocate(arena, sizeof *list);
+      return list ? offset_list_parse(text, list) : memory_is_exhausted;
     case IS_BOOLEAN:
       if (!field_parse_bool(text, &flag)) return "must be true or false";
       *(int64_t *)target = flag;

@@ -70,6 +70,15 @@ static void finish(struct call *call) {
   request_finish(&call->request);
 }
 
+bool call_fail_if_marked(struct call *call) {
+  request_measure(&call->request);
+  if (!call->request.exceeded || call->reports_limit) return false;
+  call->reports_limit = true;
+  const struct control_result result = request_limit_result(&call->request);
+  call_fail_control(call, &result);
+  return true;
+}
+
 static void encode_small(struct call *call, enum frame_status status, struct slice payload) {
   if (call->wants_no_response || call_session(call) == NULL) return;
   struct frame_header header = response_header(call, status);
@@ -100,6 +109,7 @@ static void build_done(struct worker_job *job) {
 static void reply_built(struct call *call, size_t expected_bytes,
                         void (*build)(struct call *call, struct buffer *out),
                         void (*built)(struct call *call)) {
+  if (call_fail_if_marked(call)) return;
   call->build = build;
   call->built = built;
   call->request.job.run = run_build;
@@ -125,6 +135,7 @@ static void build_text(struct call *call, struct buffer *out) {
 }
 
 void call_reply_bytes(struct call *call, struct slice payload) {
+  if (call_fail_if_marked(call)) return;
   if (call_needs_worker(call, payload.length)) {
     buffer_append_slice(&call->text, payload);
     call_reply_built(call, payload.length, build_text, NULL);
@@ -155,6 +166,7 @@ void call_reply_stream_frames(struct call *call, unsigned frame_count, size_t ex
 
 void call_fail_with(struct call *call, const char *code, const struct error_field *fields,
                     size_t field_count, const char *message) {
+  if (call_fail_if_marked(call)) return;
   struct wire_error error = {.code = slice_text(code), .message = slice_text(message)};
   error.error_class = error_class_of(error.code);
   error.retryable = error_is_retryable(error.error_class);
@@ -164,17 +176,15 @@ void call_fail_with(struct call *call, const char *code, const struct error_fiel
   call->request.is_denied =
       error.error_class == ERROR_AUTHORIZATION && strcmp(code, "authentication_failed") != 0;
   call->request.outcome = is_client_error ? "rejected" : error_class_name(error.error_class);
-  struct error_field *copies = NULL;
-  if (field_count) {
-    copies = arena_allocate(&call->request.arena, field_count * sizeof *copies);
-    memcpy(copies, fields, field_count * sizeof *copies);
-  }
+  struct error_field *copies = memory_allocate(field_count * sizeof *copies);
+  if (field_count) memcpy(copies, fields, field_count * sizeof *copies);
   error.fields = copies;
   error.field_count = (uint16_t)field_count;
   struct buffer payload = {0};
   call->request.cut_off = error_encode(&error, &payload);
   if (call->request.cut_off == NULL) encode_small(call, FRAME_ERROR, buffer_slice(&payload));
   buffer_release(&payload);
+  free(copies);
   finish(call);
 }
 

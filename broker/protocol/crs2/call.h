@@ -31,6 +31,7 @@ struct call {
   struct batch batch;
   struct arena batch_arena; /* the batch's records; freed with the payload */
   const char *decode_error; /* why the payload could not be decoded */
+  bool reports_limit;       /* private to call.c */
   bool is_malformed_batch;  /* a malformed batch: respond, do not disconnect */
   bool wants_no_response;   /* acks=0: never send a frame */
   bool is_rejected;         /* a client error, whatever its error class */
@@ -129,6 +130,10 @@ static inline void call_set_charge(struct call *call, size_t bytes) {
 static inline bool call_needs_worker(const struct call *call, size_t plain_length) {
   return compression_cost(call->header.compression, plain_length) > 512u << 10;
 }
+
+/* If the request has exceeded a memory limit, sends that error and returns true. Every function
+ * that responds starts with this. */
+bool call_fail_if_marked(struct call *call);
 
 /* private to session.c: frees the CRS2 part of a request */
 void call_free_request(struct request *request);

@@ -164,6 +164,10 @@ static bool publish_on_built(struct produce *produce) {
     call_fail(call, publish->error_code, FIELD_TEXT("reason", publish->error_reason));
     return false;
   }
+  if (!request_begin_change(&call->request)) {
+    call_fail_if_marked(call);
+    return false;
+  }
   call_set_charge(call, payload_memory(call) + call->batch_arena.allocated + produce->item.bytes);
   call->request.is_enqueued = true; /* appends to a partition keep submission order */
   return true;

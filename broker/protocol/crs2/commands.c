@@ -699,6 +699,7 @@ void command_fail_in_envelope(struct call *call, const char *error) {
 void command_reject(struct call *call, const struct field_error *failure) {
   struct error_field fields[MAX_ERROR_FIELDS];
   size_t count = 0;
+  if (call_fail_if_marked(call)) return;
   char *rest = arena_copy_text(&call->request.arena, slice_text(failure->error));
   const char *code = strtok_r(rest, " {,}", &rest);
   for (char *name; (name = strtok_r(NULL, " {,}", &rest)) != NULL;) {
@@ -715,7 +716,7 @@ bool command_check_deferred(struct call *call, unsigned phases) {
   struct field_error failure;
   if (arguments_read(call->command->fields, phases, &call->fields, &call->request.arena,
                      &call->arguments, &failure)) {
-    return true;
+    return !call_fail_if_marked(call);
   }
   command_reject(call, &failure);
   return false;
@@ -743,7 +744,7 @@ static void run_handler(struct call *call) {
     command_reject(call, &failure);
   } else if (call->is_batch || arguments_read(command->fields, AT_ONCE, &call->fields,
                                               &call->request.arena, &call->arguments, &failure)) {
-    command->handle(call);
+    if (!call_fail_if_marked(call)) command->handle(call);
   } else if (failure.field->phase & (AFTER_GROUP | alone)) {
     group_reject_after_topic(call, &failure);
   } else {

@@ -35,8 +35,7 @@ static struct slice fill_in(struct call *call, struct slice text, const struct v
       buffer_append_u8(&out, text.data[i]);
     }
   }
-  struct slice filled =
-      slice_of(arena_copy_text(&call->request.arena, buffer_slice(&out)), out.length);
+  struct slice filled = arena_copy(&call->request.arena, buffer_slice(&out));
   buffer_release(&out);
   return filled;
 }

@@ -78,7 +78,8 @@ bool field_is_text(struct slice text) {
 }
 
 struct slice field_canonical_csv(struct arena *arena, struct slice text) {
-  char *out = arena_allocate(arena, text.length + 1);
+  char *out = arena_try_allocate(arena, text.length + 1);
+  if (out == NULL) return slice_text("");
   size_t length = 0;
   for (struct slice item; text_take_item(&text, ',', &item);) {
     item = text_trim(item);

@@ -42,7 +42,7 @@ struct publish *publish_create(struct call *call, struct slice topic, struct sli
 
 /* Copies the text, NUL-terminated, to the call's arena so that it outlives the payload. */
 static inline struct slice publish_keep(struct call *call, struct slice text) {
-  return slice_of(arena_copy_text(&call->request.arena, text), text.length);
+  return arena_copy(&call->request.arena, text);
 }
 
 /* Builds the record from the arguments. If it is invalid or too large, responds and returns false.

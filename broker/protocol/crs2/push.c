@@ -376,7 +376,7 @@ static void push_begin(struct reading *reading) {
                                        .compression = call->header.compression,
                                        .command = call->header.command,
                                        .request_id = call->header.request_id};
-  push->group = memory_copy_text(arena_copy_text(&call->request.arena, reading->group));
+  push->group = memory_copy_slice(reading->group);
   push->topic = memory_copy_text(found->topic->name);
   push->is_extended = call->arguments.headers == true;
   push->source = *found;

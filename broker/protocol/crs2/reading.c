@@ -25,7 +25,7 @@ static void reading_release(struct call *call) {
 }
 
 void *reading_create(struct call *call, size_t size, void (*on_found)(struct reading *reading)) {
-  struct reading *reading = arena_allocate_zeroed(&call->request.arena, size);
+  struct reading *reading = arena_allocate_small_zeroed(&call->request.arena, size);
   reading->call = call;
   reading->on_found = on_found;
   reading->request_bytes = call->request.charged;
@@ -129,7 +129,9 @@ static void reading_on_committed(struct offset_lookup *request, enum control_sta
 static void reading_find_starts(struct reading *reading) {
   struct call *call = reading->call;
   unsigned count = reading->fetcher.source_count;
-  reading->starts = arena_allocate_zeroed(&call->request.arena, count * sizeof *reading->starts);
+  reading->starts =
+      arena_try_allocate_zeroed(&call->request.arena, count * sizeof *reading->starts);
+  if (call_fail_if_marked(call)) return;
   for (unsigned i = 0; i < count; i++) {
     reading->starts[i].requested = (uint64_t)call->arguments.offset;
     reading->starts[i].committed = -1;
@@ -170,7 +172,9 @@ static void reading_take_topics(struct reading *reading, struct topic **topics, 
   /* Offsets fit in a bigint, so a clamped offset is still out of range. */
   uint64_t offset = (uint64_t)call->arguments.offset;
   if (offset >= INT64_MAX) offset = INT64_MAX - 1;
-  fetcher->sources = arena_allocate_zeroed(&call->request.arena, count * sizeof *fetcher->sources);
+  fetcher->sources =
+      arena_try_allocate_zeroed(&call->request.arena, count * sizeof *fetcher->sources);
+  if (call_fail_if_marked(call)) return;
   for (unsigned i = 0; i < count; i++) {
     fetcher->sources[i] = (struct fetcher_source){.topic = topic_retain(topics[i]),
                                                   .partition = (int32_t)partition,

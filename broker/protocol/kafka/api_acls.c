@@ -73,7 +73,9 @@ static void describe_acls_on_rows(struct request *base, const struct control_res
   }
   const struct acl_entries entries = acl_entries_listed(base, result);
   const struct acl_entry *last = NULL;
-  KAFKA_ARRAY(call, response->resources, describe_acls_response_resources, entries.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->resources, describe_acls_response_resources,
+                           entries.count))
+    return;
   response->resources.count = 0;
   struct describe_acls_response_resources *resource = NULL;
   for (size_t i = 0; i < entries.count; i++) {
@@ -87,7 +89,9 @@ static void describe_acls_on_rows(struct request *base, const struct control_res
       resource->pattern_type = shown.pattern;
       size_t end = i + 1;
       while (end < entries.count && is_same_resource(entry, &entries.items[end])) end++;
-      KAFKA_ARRAY(call, resource->acls, describe_acls_response_resources_acls, end - i);
+      if (!KAFKA_ARRAY_OR_FAIL(call, resource->acls, describe_acls_response_resources_acls,
+                               end - i))
+        return;
       resource->acls.count = 0;
     }
     last = entry;
@@ -141,10 +145,12 @@ static void create_acls_on_done(struct request *request, const struct control_re
 void kafka_handle_create_acls(struct kafka_call *call) {
   const struct create_acls_request *request = call->body;
   struct create_acls_response *response = call->response;
-  struct acl_change *change = acl_change_begin(&call->request);
   const char *denial;
   enum kafka_error error = acls_check(call, &denial);
-  KAFKA_ARRAY(call, response->results, create_acls_response_results, request->creations.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->results, create_acls_response_results,
+                           request->creations.count))
+    return;
+  struct acl_change *change = acl_change_begin(&call->request);
   for (int32_t i = 0; i < request->creations.count; i++) {
     const struct create_acls_request_creations *wanted = &request->creations.items[i];
     struct create_acls_response_results *row = &response->results.items[i];
@@ -185,7 +191,9 @@ static void delete_acls_list(struct kafka_call *call, struct acl_entries entries
   int fitting = 0;
   for (size_t i = 0; i < entries.count; i++)
     fitting += acl_filter_matches(filter, &entries.items[i]);
-  KAFKA_ARRAY(call, out->matching_acls, delete_acls_response_filter_results_matching_acls, fitting);
+  if (!KAFKA_ARRAY(call, out->matching_acls, delete_acls_response_filter_results_matching_acls,
+                   fitting))
+    return;
   out->matching_acls.count = 0;
   for (size_t i = 0; i < entries.count; i++) {
     const struct acl_entry *entry = &entries.items[i];
@@ -215,8 +223,8 @@ static void delete_acls_on_rows(struct request *base, const struct control_resul
   }
   const struct acl_entries entries = acl_entries_listed(base, result);
   struct acl_change *change = acl_change_begin(base);
-  bool *is_deleted = arena_allocate_zeroed(&base->arena, entries.count);
-  for (int32_t i = 0; i < request->filters.count && !request_is_over_limit(base); i++) {
+  bool *is_deleted = arena_try_allocate_zeroed(&base->arena, entries.count);
+  for (int32_t i = 0; i < request->filters.count && is_deleted; i++) {
     const struct delete_acls_request_filters *filter = &request->filters.items[i];
     struct delete_acls_response_filter_results *out = &response->filter_results.items[i];
     struct acl_message wanted = {.resource = filter->resource_type_filter,
@@ -246,8 +254,9 @@ void kafka_handle_delete_acls(struct kafka_call *call) {
   struct delete_acls_response *response = call->response;
   const char *reason;
   enum kafka_error error = acls_check(call, &reason);
-  KAFKA_ARRAY(call, response->filter_results, delete_acls_response_filter_results,
-              request->filters.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->filter_results, delete_acls_response_filter_results,
+                           request->filters.count))
+    return;
   if (error == KAFKA_NONE) {
     acl_entries_list(&call->request, delete_acls_on_rows);
     return;

@@ -46,15 +46,17 @@ static void commit_free(struct kafka_call *call) {
 static void *commit_txn_response(struct kafka_call *call) {
   const struct offset_commit_response *given = call->response;
   struct txn_offset_commit_response *response =
-      message_allocate(&call->request.arena, &txn_offset_commit_response_layout, 1);
-  KAFKA_ARRAY(call, response->topics, txn_offset_commit_response_topics, given->topics.count);
+      message_allocate(&call->request.arena, &txn_offset_commit_response_layout);
+  if (!KAFKA_ARRAY(call, response->topics, txn_offset_commit_response_topics, given->topics.count))
+    return response;
   for (int32_t t = 0; t < given->topics.count; t++) {
     const struct offset_commit_response_topics *topic = &given->topics.items[t];
     struct txn_offset_commit_response_topics *out = &response->topics.items[t];
     out->name = topic->name;
     out->topic_id = topic->topic_id;
-    KAFKA_ARRAY(call, out->partitions, txn_offset_commit_response_topics_partitions,
-                topic->partitions.count);
+    if (!KAFKA_ARRAY(call, out->partitions, txn_offset_commit_response_topics_partitions,
+                     topic->partitions.count))
+      return response;
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       out->partitions.items[p].partition_index = topic->partitions.items[p].partition_index;
       out->partitions.items[p].error_code = topic->partitions.items[p].error_code;
@@ -154,18 +156,21 @@ static void commit_begin(struct kafka_call *call, bool by_id,
   commit->base.on_done = commit_on_done;
   commit->txn_request = txn_request;
   if (txn_request) commit->base.base.query = commit_in_transaction;
-  kafka_topics_begin(&commit->set, call, request->topics.count);
+  if (!kafka_topics_begin(&commit->set, call, request->topics.count)) return;
   commit->set.on_done = commit_on_topics;
   commit->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
-  KAFKA_ARRAY(call, response->topics, offset_commit_response_topics, request->topics.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->topics, offset_commit_response_topics,
+                           request->topics.count))
+    return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct offset_commit_request_topics *topic = &request->topics.items[t];
     struct offset_commit_response_topics *out = &response->topics.items[t];
     out->name = commit->set.items[t].name = topic->name;
     out->topic_id = topic->topic_id;
     if (by_id) commit->set.items[t].id = &topic->topic_id;
-    KAFKA_ARRAY(call, out->partitions, offset_commit_response_topics_partitions,
-                topic->partitions.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, out->partitions, offset_commit_response_topics_partitions,
+                             topic->partitions.count))
+      return;
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       out->partitions.items[p].partition_index = topic->partitions.items[p].partition_index;
     }
@@ -201,19 +206,22 @@ void kafka_handle_offset_commit(struct kafka_call *call) {
 void kafka_handle_txn_offset_commit(struct kafka_call *call) {
   const struct txn_offset_commit_request *request = call->body;
   struct offset_commit_request *commit =
-      message_allocate(&call->request.arena, &offset_commit_request_layout, 1);
+      message_allocate(&call->request.arena, &offset_commit_request_layout);
   commit->group_id = request->group_id;
   commit->generation_id_or_member_epoch = request->generation_id_or_member_epoch;
   commit->member_id = request->member_id;
   commit->group_instance_id = request->group_instance_id;
-  KAFKA_ARRAY(call, commit->topics, offset_commit_request_topics, request->topics.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, commit->topics, offset_commit_request_topics,
+                           request->topics.count))
+    return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct txn_offset_commit_request_topics *topic = &request->topics.items[t];
     struct offset_commit_request_topics *copy = &commit->topics.items[t];
     copy->name = topic->name;
     copy->topic_id = topic->topic_id;
-    KAFKA_ARRAY(call, copy->partitions, offset_commit_request_topics_partitions,
-                topic->partitions.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, copy->partitions, offset_commit_request_topics_partitions,
+                             topic->partitions.count))
+      return;
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       const struct txn_offset_commit_request_topics_partitions *row = &topic->partitions.items[p];
       copy->partitions.items[p] = (struct offset_commit_request_topics_partitions){
@@ -224,7 +232,7 @@ void kafka_handle_txn_offset_commit(struct kafka_call *call) {
     }
   }
   call->body = commit;
-  call->response = message_allocate(&call->request.arena, &offset_commit_response_layout, 1);
+  call->response = message_allocate(&call->request.arena, &offset_commit_response_layout);
   commit_begin(call, call->version >= TXN_NAMES_BY_ID, request);
 }
 
@@ -278,7 +286,9 @@ static void fetch_offsets_take_all(struct request *base) {
   struct kafka_call *call = kafka_call_of(base);
   struct fetch_offsets *fetch = call->request.state;
   struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
-  KAFKA_ARRAY(call, out->topics, offset_fetch_response_groups_topics, fetch->set.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, out->topics, offset_fetch_response_groups_topics,
+                           fetch->set.count))
+    return;
   out->topics.count = 0;
   for (int32_t t = 0; t < fetch->offsets.topic_count; t++) {
     const struct committed_topic *found = &fetch->offsets.topics[t];
@@ -289,8 +299,10 @@ static void fetch_offsets_take_all(struct request *base) {
     struct offset_fetch_response_groups_topics *topic = &out->topics.items[out->topics.count++];
     topic->name = found->name;
     topic->topic_id = brokers_topic_id(base, found->salted_log_id);
-    KAFKA_ARRAY(call, topic->partitions, offset_fetch_response_groups_topics_partitions,
-                found->partition_count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, topic->partitions,
+                             offset_fetch_response_groups_topics_partitions,
+                             found->partition_count))
+      return;
     topic->partitions.count = 0;
     for (int32_t p = 0; p < found->partition_count; p++) {
       struct offset_fetch_response_groups_topics_partitions *row =
@@ -306,7 +318,7 @@ static void fetch_offsets_take_all(struct request *base) {
 
 static void fetch_offsets_authorize_all(struct kafka_call *call) {
   struct fetch_offsets *fetch = call->request.state;
-  kafka_topics_begin(&fetch->set, call, fetch->offsets.topic_count);
+  if (!kafka_topics_begin(&fetch->set, call, fetch->offsets.topic_count)) return;
   fetch->set.on_done = fetch_offsets_take_all;
   fetch->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   for (int32_t t = 0; t < fetch->offsets.topic_count; t++) {
@@ -357,22 +369,25 @@ static enum kafka_error fetch_offsets_error(const struct topic_set_item *topic) 
 }
 
 /* Adds every requested partition to the response, with offset -1. */
-static void fetch_offsets_list(struct kafka_call *call,
+static bool fetch_offsets_list(struct kafka_call *call,
                                const struct offset_fetch_request_groups *wanted,
                                struct offset_fetch_response_groups *out) {
-  if (wanted->topics.count < 0) return;
-  KAFKA_ARRAY(call, out->topics, offset_fetch_response_groups_topics, wanted->topics.count);
+  if (wanted->topics.count < 0) return true;
+  if (!KAFKA_ARRAY(call, out->topics, offset_fetch_response_groups_topics, wanted->topics.count))
+    return false;
   for (int32_t t = 0; t < wanted->topics.count; t++) {
     const struct offset_fetch_request_groups_topics *topic = &wanted->topics.items[t];
     struct offset_fetch_response_groups_topics *row = &out->topics.items[t];
     row->name = topic->name;
     row->topic_id = topic->topic_id;
-    KAFKA_ARRAY(call, row->partitions, offset_fetch_response_groups_topics_partitions,
-                topic->partition_indexes.count);
+    if (!KAFKA_ARRAY(call, row->partitions, offset_fetch_response_groups_topics_partitions,
+                     topic->partition_indexes.count))
+      return false;
     for (int32_t p = 0; p < topic->partition_indexes.count; p++) {
       fetch_offsets_clear(&row->partitions.items[p], topic->partition_indexes.items[p]);
     }
   }
+  return true;
 }
 
 static void fetch_offsets_query(struct kafka_call *call) {
@@ -425,13 +440,14 @@ static void fetch_offsets_respond_old(struct kafka_call *call,
                                       const struct offset_fetch_response_groups *out) {
   struct offset_fetch_response *response = call->response;
   response->error_code = out->error_code;
-  KAFKA_ARRAY(call, response->topics, offset_fetch_response_topics, out->topics.count);
+  if (!KAFKA_ARRAY(call, response->topics, offset_fetch_response_topics, out->topics.count)) return;
   for (int32_t t = 0; t < response->topics.count; t++) {
     const struct offset_fetch_response_groups_topics *from = &out->topics.items[t];
     struct offset_fetch_response_topics *topic = &response->topics.items[t];
     topic->name = from->name;
-    KAFKA_ARRAY(call, topic->partitions, offset_fetch_response_topics_partitions,
-                from->partitions.count);
+    if (!KAFKA_ARRAY(call, topic->partitions, offset_fetch_response_topics_partitions,
+                     from->partitions.count))
+      return;
     for (int32_t p = 0; p < from->partitions.count; p++) {
       topic->partitions.items[p] = (struct offset_fetch_response_topics_partitions){
           .partition_index = from->partitions.items[p].partition_index,
@@ -479,14 +495,14 @@ static void fetch_offsets_respond(struct kafka_call *call) {
 
 static void fetch_offsets_next(struct kafka_call *call) {
   struct fetch_offsets *fetch = call->request.state;
-  for (; fetch->group < fetch->count && !request_is_over_limit(&call->request); fetch->group++) {
+  for (; fetch->group < fetch->count; fetch->group++) {
     const struct offset_fetch_request_groups *wanted = &fetch->wanted[fetch->group];
     struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
     out->group_id = wanted->group_id;
     out->error_code = (int16_t)commits_check_group(call, wanted->group_id);
-    fetch_offsets_list(call, wanted, out);
+    if (!fetch_offsets_list(call, wanted, out)) break;
     if (out->error_code) continue;
-    kafka_topics_begin(&fetch->set, call, wanted->topics.count);
+    if (!kafka_topics_begin(&fetch->set, call, wanted->topics.count)) return;
     fetch->set.on_done = fetch_offsets_on_topics;
     fetch->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
     for (int32_t t = 0; t < wanted->topics.count; t++) {
@@ -505,10 +521,12 @@ static void fetch_offsets_next(struct kafka_call *call) {
 static void fetch_offsets_take_old(struct kafka_call *call, struct fetch_offsets *fetch) {
   const struct offset_fetch_request *request = call->body;
   struct offset_fetch_request_groups *group =
-      message_allocate(&call->request.arena, &offset_fetch_request_groups_layout, 1);
+      message_allocate(&call->request.arena, &offset_fetch_request_groups_layout);
   group->group_id = request->group_id;
-  if (request->topics.count > 0) {
-    KAFKA_ARRAY(call, group->topics, offset_fetch_request_groups_topics, request->topics.count);
+  if (request->topics.count > 0 &&
+      !KAFKA_ARRAY(call, group->topics, offset_fetch_request_groups_topics,
+                   request->topics.count)) {
+    return;
   }
   group->topics.count = request->topics.count;
   for (int32_t t = 0; t < request->topics.count; t++) {
@@ -532,7 +550,7 @@ void kafka_handle_offset_fetch(struct kafka_call *call) {
   } else {
     fetch_offsets_take_old(call, fetch);
   }
-  fetch->results =
-      message_allocate(&call->request.arena, &offset_fetch_response_groups_layout, fetch->count);
-  fetch_offsets_next(call);
+  fetch->results = message_try_allocate(&call->request.arena, &offset_fetch_response_groups_layout,
+                                        fetch->count);
+  if (kafka_check_allocation(call, fetch->results != NULL)) fetch_offsets_next(call);
 }

@@ -35,9 +35,11 @@ static void resources_respond(struct kafka_call *call) {
   const struct broker_list *brokers = brokers_list(&call->request);
   const struct metrics_subscriptions *subscriptions =
       call->request.front_end->services.metrics_subscriptions;
-  KAFKA_ARRAY(call, response->config_resources, list_config_resources_response_config_resources,
-              found->groups.count + subscriptions->count + 2 * (size_t)brokers->count +
-                  found->topics.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->config_resources,
+                           list_config_resources_response_config_resources,
+                           found->groups.count + subscriptions->count + 2 * (size_t)brokers->count +
+                               found->topics.count))
+    return;
   response->config_resources.count = 0;
   for (size_t i = 0; i < subscriptions->count && found->types & RESOURCE_CLIENT_METRICS; i++) {
     resources_add(response, RESOURCE_CLIENT_METRICS,

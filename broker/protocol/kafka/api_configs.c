@@ -43,7 +43,7 @@ static void add_config(struct kafka_call *call, struct describe_configs_response
   row->config_type = types[type];
   row->documentation = slice_text(request->include_documentation ? documentation : NULL);
   if (!request->include_synonyms) return;
-  KAFKA_ARRAY(call, row->synonyms, describe_configs_response_results_configs_synonyms, 1);
+  KAFKA_FIXED_ARRAY(call, row->synonyms, describe_configs_response_results_configs_synonyms, 1);
   row->synonyms.items->name = row->name;
   row->synonyms.items->value = value;
   row->synonyms.items->source = (int8_t)source;
@@ -55,7 +55,7 @@ static void add_config(struct kafka_call *call, struct describe_configs_response
 static void list_synonyms(struct kafka_call *call, const struct topic_config *config,
                           const struct topic_overrides *set,
                           struct describe_configs_response_results_configs *row) {
-  KAFKA_ARRAY(call, row->synonyms, describe_configs_response_results_configs_synonyms, 3);
+  KAFKA_FIXED_ARRAY(call, row->synonyms, describe_configs_response_results_configs_synonyms, 3);
   struct describe_configs_response_results_configs_synonyms *next = row->synonyms.items;
   bool is_set = row->config_source == KAFKA_SOURCE_TOPIC;
   if (is_set) {
@@ -115,8 +115,9 @@ static void describe_topic(struct kafka_call *call, struct config_overrides over
     result->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     return;
   }
-  KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs,
-              topic_config_count + set->count);
+  if (!KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs,
+                   topic_config_count + set->count))
+    return;
   result->configs.count = 0;
   for (unsigned i = 0; i < topic_config_count; i++) {
     const struct topic_config *config = &topic_configs[i];
@@ -161,8 +162,9 @@ static void describe_broker(struct kafka_call *call, const struct control_result
   struct broker_setting *settings = NULL;
   unsigned count =
       resource->resource_name.length ? broker_settings_list(&call->request, &settings) : 0;
-  KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs,
-              count + BROKER_THROTTLES);
+  if (!KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs,
+                   count + BROKER_THROTTLES))
+    return;
   result->configs.count = 0;
   /* The settings can be described even while the database is unavailable. */
   if (throttles->status == CONTROL_OK) describe_throttles(call, throttles, resource, result);
@@ -199,7 +201,8 @@ static void describe_group(struct kafka_call *call, const struct control_result 
   if (result->error_code) return;
   struct group_configs configs =
       config_overrides_of_group(&call->request, settings, resource->resource_name);
-  KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs, configs.count);
+  if (!KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs, configs.count))
+    return;
   result->configs.count = 0;
   for (size_t i = 0; i < configs.count; i++) {
     const struct group_config *config = &configs.items[i];
@@ -223,8 +226,8 @@ static void describe_subscription(struct kafka_call *call,
   if (result->error_code) return;
   const struct metrics_subscription found =
       metrics_subscriptions_find(&call->request, resource->resource_name);
-  KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs,
-              SUBSCRIPTION_CONFIGS);
+  KAFKA_FIXED_ARRAY(call, result->configs, describe_configs_response_results_configs,
+                    SUBSCRIPTION_CONFIGS);
   result->configs.count = 0;
   for (int i = 0; i < SUBSCRIPTION_CONFIGS; i++) {
     if (!is_wanted(resource, subscription_config_names[i])) continue;
@@ -290,8 +293,10 @@ static void describe_on_groups(struct request *base, const struct control_result
   const struct describe_configs_request *request = call->body;
   struct describe_configs_response *response = call->response;
   ((struct describe_call *)call->request.state)->groups = *settings;
-  KAFKA_ARRAY(call, response->results, describe_configs_response_results, request->resources.count);
-  for (int32_t i = 0; i < request->resources.count && !request_is_over_limit(base); i++) {
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->results, describe_configs_response_results,
+                           request->resources.count))
+    return;
+  for (int32_t i = 0; i < request->resources.count; i++) {
     const struct describe_configs_request_resources *resource = &request->resources.items[i];
     struct describe_configs_response_results *result = &response->results.items[i];
     result->resource_type = resource->resource_type;
@@ -306,8 +311,7 @@ static struct name_list describe_names(struct kafka_call *call, enum resource_ty
   struct name_list names = name_list_create(&call->request.arena, request->resources.count);
   for (int32_t i = 0; i < request->resources.count; i++) {
     const struct describe_configs_request_resources *resource = &request->resources.items[i];
-    if (resource->resource_type == (int8_t)type)
-      names.items[names.count++] = resource->resource_name;
+    if (resource->resource_type == (int8_t)type) name_list_add(&names, resource->resource_name);
   }
   return names;
 }
@@ -354,8 +358,9 @@ static void alter_respond(struct kafka_call *call) {
   const struct alter_call *alter = call->request.state;
   if (alter->replaces) {
     struct alter_configs_response *response = call->response;
-    KAFKA_ARRAY(call, response->responses, alter_configs_response_responses,
-                alter->response->responses.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, response->responses, alter_configs_response_responses,
+                             alter->response->responses.count))
+      return;
     for (int32_t i = 0; i < response->responses.count; i++) {
       const struct incremental_alter_configs_response_responses *row =
           &alter->response->responses.items[i];
@@ -438,7 +443,8 @@ static enum kafka_error alter_check(
     *reason = "cannot alter the internal topic \"" KAFKA_OFFSETS_TOPIC "\"";
     return KAFKA_INVALID_TOPIC;
   }
-  bool *is_named = arena_allocate_zeroed(&call->request.arena, topic_config_count);
+  bool *is_named = arena_try_allocate_zeroed(&call->request.arena, topic_config_count);
+  if (is_named == NULL) return KAFKA_UNKNOWN_SERVER_ERROR;
   for (int32_t i = 0; i < resource->configs.count; i++) {
     const struct topic_config *config = topic_config_find(resource->configs.items[i].name);
     if (config == NULL) continue;
@@ -606,7 +612,8 @@ static void alter_name_results(struct kafka_call *call, const struct alter_call 
   if (alter->base.count <= 0) return;
   size_t count = (size_t)alter->base.count;
   struct incremental_alter_configs_response_responses **rows =
-      arena_allocate(&call->request.arena, count * sizeof(void *));
+      arena_try_allocate(&call->request.arena, count * sizeof(void *));
+  if (rows == NULL) return;
   for (size_t i = 0; i < count; i++) {
     rows[i] = &alter->response->responses.items[i];
     rows[i]->resource_type = alter->request->resources.items[i].resource_type;
@@ -621,6 +628,7 @@ static void alter_name_results(struct kafka_call *call, const struct alter_call 
   }
 }
 
+/* Returns NULL if it has ended the call. */
 static struct alter_call *alter_create(struct kafka_call *call,
                                        const struct incremental_alter_configs_request *request,
                                        struct incremental_alter_configs_response *response) {
@@ -629,15 +637,16 @@ static struct alter_call *alter_create(struct kafka_call *call,
   alter->base.on_done = alter_respond;
   alter->request = request;
   alter->response = response;
-  KAFKA_ARRAY(call, response->responses, incremental_alter_configs_response_responses,
-              request->resources.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->responses, incremental_alter_configs_response_responses,
+                           request->resources.count))
+    return NULL;
   alter_name_results(call, alter);
   return alter;
 }
 
 void kafka_handle_incremental_alter_configs(struct kafka_call *call) {
   const struct incremental_alter_configs_request *request = call->body;
-  alter_create(call, request, call->response);
+  if (alter_create(call, request, call->response) == NULL) return;
   struct name_list edited = name_list_create(&call->request.arena, request->resources.count);
   for (int32_t r = 0; r < request->resources.count; r++) {
     const struct incremental_alter_configs_request_resources *resource =
@@ -647,7 +656,7 @@ void kafka_handle_incremental_alter_configs(struct kafka_call *call) {
       edits = edits || resource->configs.items[i].config_operation > ALTER_RESET;
     }
     if (edits && topic_name_is_valid(resource->resource_name)) {
-      edited.items[edited.count++] = resource->resource_name;
+      name_list_add(&edited, resource->resource_name);
     }
   }
   if (edited.count > 0) {
@@ -660,17 +669,20 @@ void kafka_handle_incremental_alter_configs(struct kafka_call *call) {
 void kafka_handle_alter_configs(struct kafka_call *call) {
   const struct alter_configs_request *request = call->body;
   struct incremental_alter_configs_request *later =
-      message_allocate(&call->request.arena, &incremental_alter_configs_request_layout, 1);
+      message_allocate(&call->request.arena, &incremental_alter_configs_request_layout);
   later->validate_only = request->validate_only;
-  KAFKA_ARRAY(call, later->resources, incremental_alter_configs_request_resources,
-              request->resources.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, later->resources, incremental_alter_configs_request_resources,
+                           request->resources.count))
+    return;
   for (int32_t r = 0; r < request->resources.count; r++) {
     const struct alter_configs_request_resources *from = &request->resources.items[r];
     struct incremental_alter_configs_request_resources *resource = &later->resources.items[r];
     resource->resource_type = from->resource_type;
     resource->resource_name = from->resource_name;
-    KAFKA_ARRAY(call, resource->configs, incremental_alter_configs_request_resources_configs,
-                from->configs.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, resource->configs,
+                             incremental_alter_configs_request_resources_configs,
+                             from->configs.count))
+      return;
     for (int32_t i = 0; i < from->configs.count; i++) {
       resource->configs.items[i].name = from->configs.items[i].name;
       resource->configs.items[i].value = from->configs.items[i].value;
@@ -678,7 +690,8 @@ void kafka_handle_alter_configs(struct kafka_call *call) {
   }
   struct alter_call *alter = alter_create(
       call, later,
-      message_allocate(&call->request.arena, &incremental_alter_configs_response_layout, 1));
+      message_allocate(&call->request.arena, &incremental_alter_configs_response_layout));
+  if (alter == NULL) return;
   alter->replaces = true;
   changes_continue(&call->request);
 }

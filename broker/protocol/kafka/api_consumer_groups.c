@@ -58,10 +58,11 @@ static void heartbeat_on_done(struct request *request, const struct consumer_mem
   response->heartbeat_interval_ms = member->heartbeat_interval_ms;
   if (member->has_assignment) {
     response->assignment =
-        message_allocate(&request->arena, &consumer_group_heartbeat_response_assignment_layout, 1);
-    KAFKA_ARRAY(call, response->assignment->topic_partitions,
-                consumer_group_heartbeat_response_assignment_topic_partitions,
-                member->assignment.topic_count);
+        message_allocate(&request->arena, &consumer_group_heartbeat_response_assignment_layout);
+    if (!KAFKA_ARRAY_OR_FAIL(call, response->assignment->topic_partitions,
+                             consumer_group_heartbeat_response_assignment_topic_partitions,
+                             member->assignment.topic_count))
+      return;
   }
   for (int32_t i = 0; i < member->assignment.topic_count; i++) {
     const struct assigned_topic *topic = &member->assignment.topics[i];
@@ -135,7 +136,7 @@ void kafka_handle_consumer_group_heartbeat(struct kafka_call *call) {
 /* The current and the target assignment have the same fields, but are different C types. */
 #define DESCRIBE_ASSIGNMENT(call, out, element, assignment)                               \
   do {                                                                                    \
-    KAFKA_ARRAY(call, out, element, (assignment).topic_count);                            \
+    if (!KAFKA_ARRAY(call, out, element, (assignment).topic_count)) break;                \
     for (int32_t i_ = 0; i_ < (out).count; i_++) {                                        \
       const struct assigned_topic *topic_ = &(assignment).topics[i_];                     \
       (out).items[i_] = (struct element){                                                 \
@@ -190,8 +191,9 @@ static void describe_group(struct kafka_call *call, const struct control_result 
   if (request->include_authorized_operations) {
     group->authorized_operations = kafka_group_operations(call, group->group_id);
   }
-  KAFKA_ARRAY(call, group->members, consumer_group_describe_response_groups_members,
-              view.member_count);
+  if (!KAFKA_ARRAY(call, group->members, consumer_group_describe_response_groups_members,
+                   view.member_count))
+    return;
   for (int32_t i = 0; i < view.member_count; i++) {
     describe_member(call, &view.members[i], &group->members.items[i]);
   }
@@ -200,7 +202,7 @@ static void describe_group(struct kafka_call *call, const struct control_result 
 static void describe_on_rows(struct request *request, const struct control_result *result) {
   struct kafka_call *call = kafka_call_of(request);
   struct consumer_group_describe_response *response = call->response;
-  for (int32_t i = 0; i < response->groups.count && !request_is_over_limit(request); i++) {
+  for (int32_t i = 0; i < response->groups.count; i++) {
     struct consumer_group_describe_response_groups *group = &response->groups.items[i];
     if (group->error_code) continue;
     if (result->status == CONTROL_OK) {
@@ -217,8 +219,9 @@ static void describe_on_loaded(struct request *base) {
   const struct consumer_group_describe_request *request = call->body;
   struct consumer_group_describe_response *response = call->response;
   struct name_list names = name_list_create(&base->arena, request->group_ids.count);
-  KAFKA_ARRAY(call, response->groups, consumer_group_describe_response_groups,
-              request->group_ids.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->groups, consumer_group_describe_response_groups,
+                           request->group_ids.count))
+    return;
   for (int32_t i = 0; i < request->group_ids.count; i++) {
     struct consumer_group_describe_response_groups *group = &response->groups.items[i];
     group->group_id = request->group_ids.items[i];
@@ -227,7 +230,7 @@ static void describe_on_loaded(struct request *base) {
     if (group->group_id.length == 0 || !kafka_text_is_valid(group->group_id)) {
       group->error_code = KAFKA_INVALID_GROUP_ID;
     } else {
-      names.items[names.count++] = group->group_id;
+      name_list_add(&names, group->group_id);
     }
   }
   consumer_group_views_describe(base, names, describe_on_rows);

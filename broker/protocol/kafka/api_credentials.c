@@ -55,8 +55,8 @@ static int32_t mentions_merge(struct mention *mentions, int32_t count) {
 
 static void credentials_list(struct kafka_call *call, const struct scram_user *user,
                              struct describe_user_scram_credentials_response_results *result) {
-  KAFKA_ARRAY(call, result->credential_infos,
-              describe_user_scram_credentials_response_results_credential_infos, 2);
+  KAFKA_FIXED_ARRAY(call, result->credential_infos,
+                    describe_user_scram_credentials_response_results_credential_infos, 2);
   result->credential_infos.count = 0;
   for (int mechanism = SCRAM_SHA256; mechanism <= SCRAM_SHA512; mechanism++) {
     int32_t iterations =
@@ -83,13 +83,16 @@ static void credentials_on_rows(struct request *base, const struct control_resul
   const struct scram_users users = scram_credentials_listed(base, result);
   bool is_all = request->users.count <= 0;
   int32_t count = is_all ? (int32_t)users.count : request->users.count;
-  struct mention *mentions = arena_allocate(&base->arena, (size_t)count * sizeof *mentions);
+  struct mention *mentions = arena_try_allocate(&base->arena, (size_t)count * sizeof *mentions);
+  if (!kafka_check_allocation(call, mentions != NULL)) return;
   for (int32_t i = 0; i < count; i++) {
     mentions[i] = (struct mention){
         .name = is_all ? users.items[i].name : request->users.items[i].name, .index = i};
   }
   count = mentions_merge(mentions, count);
-  KAFKA_ARRAY(call, response->results, describe_user_scram_credentials_response_results, count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->results,
+                           describe_user_scram_credentials_response_results, count))
+    return;
   for (int32_t i = 0; i < count; i++) {
     struct describe_user_scram_credentials_response_results *row = &response->results.items[i];
     row->user = mentions[i].name;
@@ -119,7 +122,7 @@ void kafka_handle_describe_user_scram_credentials(struct kafka_call *call) {
   }
   struct name_list names = name_list_create(&call->request.arena, request->users.count);
   for (int32_t i = 0; i < request->users.count; i++)
-    names.items[names.count++] = request->users.items[i].name;
+    name_list_add(&names, request->users.items[i].name);
   scram_credentials_list(&call->request, names.count ? &names : NULL, credentials_on_rows);
 }
 
@@ -244,7 +247,9 @@ void kafka_handle_alter_user_scram_credentials(struct kafka_call *call) {
   const struct alter_user_scram_credentials_request *request = call->body;
   struct alter_user_scram_credentials_response *response = call->response;
   int32_t deletions = request->deletions.count, count = deletions + request->upsertions.count;
-  struct mention *mentions = arena_allocate(&call->request.arena, (size_t)count * sizeof *mentions);
+  struct mention *mentions =
+      arena_try_allocate(&call->request.arena, (size_t)count * sizeof *mentions);
+  if (!kafka_check_allocation(call, mentions != NULL)) return;
   for (int32_t i = 0; i < count; i++) {
     mentions[i] =
         (struct mention){.name = i < deletions ? request->deletions.items[i].name
@@ -252,7 +257,9 @@ void kafka_handle_alter_user_scram_credentials(struct kafka_call *call) {
                          .index = i};
   }
   count = mentions_merge(mentions, count);
-  KAFKA_ARRAY(call, response->results, alter_user_scram_credentials_response_results, count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->results, alter_user_scram_credentials_response_results,
+                           count))
+    return;
   for (int32_t i = 0; i < count; i++) response->results.items[i].user = mentions[i].name;
   if (!kafka_permits(call)) {
     for (int32_t i = 0; i < count; i++) {

@@ -101,8 +101,9 @@ static void fetch_fail(struct fetch_response_responses_partitions *row, enum kaf
  * duplicates are harmless, so only the last few entries are checked for duplicates. */
 static void fetch_list_aborted(struct kafka_call *call, const struct visible *visible,
                                struct fetch_response_responses_partitions *row) {
-  KAFKA_ARRAY(call, row->aborted_transactions,
-              fetch_response_responses_partitions_aborted_transactions, visible->part_count);
+  if (!KAFKA_ARRAY(call, row->aborted_transactions,
+                   fetch_response_responses_partitions_aborted_transactions, visible->part_count))
+    return;
   int32_t count = 0;
   for (unsigned i = 0; i < visible->part_count; i++) {
     const struct log_batch *batch = visible->parts[i].batch;
@@ -129,9 +130,10 @@ static int64_t greater(int64_t a, int64_t b) {
 
 static struct message_pieces fetch_pieces(struct kafka_call *call,
                                           const struct fetch_batch *batches, unsigned count) {
-  struct slice *pieces = arena_allocate(&call->request.arena, (size_t)count * 2 * sizeof *pieces);
+  struct slice *pieces =
+      arena_try_allocate(&call->request.arena, (size_t)count * 2 * sizeof *pieces);
   int32_t used = 0;
-  for (unsigned i = 0; i < count; i++) {
+  for (unsigned i = 0; i < count && pieces; i++) {
     pieces[used++] = batches[i].head;
     if (batches[i].batch->packed.bytes.length) pieces[used++] = batches[i].batch->packed.bytes;
   }
@@ -244,8 +246,13 @@ static void fetch_on_ready(struct fetcher *fetcher) {
   *encoding = (struct fetch_encoding){
       .cache = call->request.front_end->services.cache,
       .workers = call->request.front_end->services.workers,
-      .batches = arena_allocate(&call->request.arena, count * sizeof *encoding->batches),
+      .batches = arena_try_allocate(&call->request.arena, count * sizeof *encoding->batches),
       .on_done = fetch_on_encoded};
+  if (encoding->batches == NULL) {
+    cached_fetcher_free(container_of(fetcher, struct kafka_fetcher, base));
+    kafka_respond(call);
+    return;
+  }
   for (unsigned i = 0; i < fetcher->source_count; i++) {
     const struct fetcher_source *source = &fetcher->sources[i];
     for (unsigned k = 0; k < source->visible.part_count; k++) {
@@ -307,7 +314,8 @@ static int source_compare(const void *left, const void *right) {
 static void cached_fetcher_link(const struct kafka_fetcher *cached, struct kafka_fetcher *fetcher,
                                 struct arena *arena) {
   size_t count = cached->partition_count, size = sizeof(struct fetcher_source *);
-  struct fetcher_source **sorted = arena_allocate(arena, count * size);
+  struct fetcher_source **sorted = arena_try_allocate(arena, count * size);
+  if (sorted == NULL) return;
   for (size_t i = 0; i < count; i++) sorted[i] = &cached->partitions[i];
   qsort(sorted, count, size, source_compare);
   for (unsigned i = 0; i < fetcher->partition_count; i++) {
@@ -443,18 +451,20 @@ static void fetch_on_topics(struct request *base) {
     if (topic && topic->partition_count > max_partitions) max_partitions = topic->partition_count;
     capacity += (unsigned)request->topics.items[t].partitions.count;
   }
-  int32_t *last = arena_allocate(&call->request.arena, (size_t)max_partitions * sizeof *last);
+  int32_t *last = arena_try_allocate(&call->request.arena, (size_t)max_partitions * sizeof *last);
   struct fetcher_source *wanted =
-      arena_allocate_zeroed(&call->request.arena, capacity * sizeof *wanted);
-  fetch->rows = arena_allocate(&call->request.arena, capacity * sizeof *fetch->rows);
+      arena_try_allocate_zeroed(&call->request.arena, capacity * sizeof *wanted);
+  fetch->rows = arena_try_allocate(&call->request.arena, capacity * sizeof *fetch->rows);
+  if (!kafka_check_allocation(call, fetch->rows != NULL)) return;
   bool may_wait = true;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct fetch_request_topics *topic = &request->topics.items[t];
     struct fetch_response_responses *out = &response->responses.items[t];
     out->topic = topic->topic;
     out->topic_id = topic->topic_id;
-    KAFKA_ARRAY(call, out->partitions, fetch_response_responses_partitions,
-                topic->partitions.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, out->partitions, fetch_response_responses_partitions,
+                             topic->partitions.count))
+      return;
     out->partitions.count = 0;
     fetch_find_last(topic, last, max_partitions);
     for (int32_t p = 0; p < topic->partitions.count; p++) {
@@ -502,10 +512,12 @@ void kafka_handle_fetch(struct kafka_call *call) {
   struct fetch_call *fetch = arena_allocate_zeroed(&call->request.arena, sizeof *fetch);
   call->request.state = fetch;
   call->on_free = fetch_free;
-  kafka_topics_begin(&fetch->set, call, request->topics.count);
+  if (!kafka_topics_begin(&fetch->set, call, request->topics.count)) return;
   fetch->set.on_done = fetch_on_topics;
   fetch->set.error_if_unavailable = fetch_error(call, FETCHER_UNAVAILABLE);
-  KAFKA_ARRAY(call, response->responses, fetch_response_responses, request->topics.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->responses, fetch_response_responses,
+                           request->topics.count))
+    return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct fetch_request_topics *topic = &request->topics.items[t];
     struct topic_set_item *item = &fetch->set.items[t];

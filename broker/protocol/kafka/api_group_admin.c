@@ -71,7 +71,7 @@ void kafka_handle_delete_groups(struct kafka_call *call) {
   size_t count = (size_t)request->groups_names.count;
   const enum repeat *repeats =
       kafka_find_repeats(&call->request.arena, names, count, sizeof *names, kafka_compare_names);
-  KAFKA_ARRAY(call, response->results, delete_groups_response_results, count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->results, delete_groups_response_results, count)) return;
   response->results.count = 0;
   for (size_t i = 0; i < count; i++) {
     if (repeats[i] != REPEAT_LATER)
@@ -184,15 +184,18 @@ void kafka_handle_offset_delete(struct kafka_call *call) {
     offset_delete_reject(call, error);
     return;
   }
-  kafka_topics_begin(set, call, request->topics.count);
+  if (!kafka_topics_begin(set, call, request->topics.count)) return;
   set->on_done = offset_delete_on_topics;
   set->error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
-  KAFKA_ARRAY(call, response->topics, offset_delete_response_topics, request->topics.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->topics, offset_delete_response_topics,
+                           request->topics.count))
+    return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct offset_delete_request_topics *topic = &request->topics.items[t];
     response->topics.items[t].name = set->items[t].name = topic->name;
-    KAFKA_ARRAY(call, response->topics.items[t].partitions,
-                offset_delete_response_topics_partitions, topic->partitions.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, response->topics.items[t].partitions,
+                             offset_delete_response_topics_partitions, topic->partitions.count))
+      return;
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       response->topics.items[t].partitions.items[p].partition_index =
           topic->partitions.items[p].partition_index;

@@ -38,7 +38,8 @@ static void list_on_rows(struct request *base, const struct control_result *resu
   struct group_views groups = group_views_decode(base, result);
   const struct broker_list *brokers = brokers_list(base);
   int32_t count = 0;
-  KAFKA_ARRAY(call, response->groups, list_groups_response_groups, groups.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->groups, list_groups_response_groups, groups.count))
+    return;
   for (int32_t i = 0; i < groups.count; i++) {
     const struct group_view *view = &groups.items[i];
     /* A classic group may use any protocol type, even "share". */
@@ -84,8 +85,9 @@ void kafka_handle_list_groups(struct kafka_call *call) {
 static struct slice describe_assignment(struct kafka_call *call,
                                         const struct group_member_view *member) {
   struct consumer_protocol_assignment assignment = {0};
-  KAFKA_ARRAY(call, assignment.assigned_partitions,
-              consumer_protocol_assignment_assigned_partitions, member->partition_count);
+  if (!KAFKA_ARRAY(call, assignment.assigned_partitions,
+                   consumer_protocol_assignment_assigned_partitions, member->partition_count))
+    return slice_text("");
   int32_t topic_count = 0;
   struct consumer_protocol_assignment_assigned_partitions *topic = NULL;
   for (uint32_t i = 0; i < member->partition_count; i++) {
@@ -100,9 +102,7 @@ static struct slice describe_assignment(struct kafka_call *call,
   struct buffer out = {0};
   buffer_append_u16(&out, 0); /* version */
   message_encode(&consumer_protocol_assignment_layout, 0, &assignment, &out);
-  uint8_t *copy = arena_allocate(&call->request.arena, out.length);
-  memcpy(copy, out.data, out.length);
-  struct slice bytes = slice_of(copy, out.length);
+  struct slice bytes = arena_copy(&call->request.arena, buffer_slice(&out));
   buffer_release(&out);
   return bytes;
 }
@@ -123,7 +123,9 @@ static void describe_group(struct kafka_call *call, const struct group_view *vie
   group->group_state = view->state;
   group->protocol_type = view->protocol_type;
   if (is_stable) group->protocol_data = view->protocol;
-  KAFKA_ARRAY(call, group->members, describe_groups_response_groups_members, view->member_count);
+  if (!KAFKA_ARRAY(call, group->members, describe_groups_response_groups_members,
+                   view->member_count))
+    return;
   for (int32_t i = 0; i < view->member_count; i++) {
     const struct group_member_view *member = &view->members[i];
     struct describe_groups_response_groups_members *out = &group->members.items[i];
@@ -146,7 +148,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
   struct describe_groups_response *response = call->response;
   struct group_views groups = {0};
   if (result->status == CONTROL_OK) groups = group_views_decode(base, result);
-  for (int32_t i = 0; i < response->groups.count && !request_is_over_limit(base); i++) {
+  for (int32_t i = 0; i < response->groups.count; i++) {
     struct describe_groups_response_groups *group = &response->groups.items[i];
     if (group->error_code) continue;
     if (result->status == CONTROL_OK) {
@@ -166,7 +168,9 @@ static void describe_on_loaded(struct request *base) {
   const struct describe_groups_request *request = call->body;
   struct describe_groups_response *response = call->response;
   struct name_list names = name_list_create(&call->request.arena, request->groups.count);
-  KAFKA_ARRAY(call, response->groups, describe_groups_response_groups, request->groups.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->groups, describe_groups_response_groups,
+                           request->groups.count))
+    return;
   for (int32_t i = 0; i < request->groups.count; i++) {
     struct describe_groups_response_groups *group = &response->groups.items[i];
     group->group_id = request->groups.items[i];
@@ -175,7 +179,7 @@ static void describe_on_loaded(struct request *base) {
     if (!kafka_text_is_valid(group->group_id)) {
       group->error_code = KAFKA_INVALID_GROUP_ID;
     } else {
-      names.items[names.count++] = group->group_id;
+      name_list_add(&names, group->group_id);
     }
   }
   group_views_describe(&call->request, names, describe_on_rows);

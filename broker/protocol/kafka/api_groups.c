@@ -98,7 +98,9 @@ static void join_on_done(struct request *request, const struct classic_result *r
   response->leader = result->leader_id;
   response->member_id = result->member_id;
   response->skip_assignment = result->skips_assignment;
-  KAFKA_ARRAY(call, response->members, join_group_response_members, result->member_count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->members, join_group_response_members,
+                           result->member_count))
+    return;
   for (uint32_t i = 0; i < result->member_count; i++) {
     response->members.items[i].member_id = result->members[i].id;
     response->members.items[i].group_instance_id = result->members[i].instance;
@@ -261,7 +263,9 @@ static void leave_on_done(struct request *base, enum classic_status status,
   if (status == CLASSIC_OK && call->version < 3) status = of_members[0];
   response->error_code = (int16_t)kafka_group_error(status);
   if (status == CLASSIC_OK && call->version >= 3) {
-    KAFKA_ARRAY(call, response->members, leave_group_response_members, request->members.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, response->members, leave_group_response_members,
+                             request->members.count))
+      return;
     for (int32_t i = 0; i < request->members.count; i++) {
       response->members.items[i].member_id = request->members.items[i].member_id;
       response->members.items[i].group_instance_id = request->members.items[i].group_instance_id;
@@ -284,7 +288,8 @@ static void leave_on_loaded(struct request *base) {
       group_check(call, request->group_id, request->member_id, slice_of(NULL, 0));
   uint32_t count = call->version < 3 ? 1 : (uint32_t)request->members.count;
   struct classic_member *members =
-      arena_allocate_zeroed(&call->request.arena, (count + 1) * sizeof *members);
+      arena_try_allocate_zeroed(&call->request.arena, (count + 1) * sizeof *members);
+  if (!kafka_check_allocation(call, members != NULL)) return;
   members[0].id = request->member_id;
   for (int32_t i = 0; i < request->members.count && error == KAFKA_NONE; i++) {
     members[i].id = request->members.items[i].member_id;

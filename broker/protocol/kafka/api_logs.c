@@ -82,20 +82,24 @@ void kafka_handle_delete_records(struct kafka_call *call) {
   const struct delete_records_request *request = call->body;
   struct delete_records_response *response = call->response;
   struct trim_call *trim = kafka_topics_create(call, sizeof *trim);
-  kafka_topics_begin(&trim->set, call, request->topics.count);
+  if (!kafka_topics_begin(&trim->set, call, request->topics.count)) return;
   trim->set.on_done = trim_on_topics;
   trim->set.error_if_unavailable = KAFKA_REQUEST_TIMED_OUT;
   unsigned capacity = 0;
-  KAFKA_ARRAY(call, response->topics, delete_records_response_topics, request->topics.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->topics, delete_records_response_topics,
+                           request->topics.count))
+    return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct delete_records_request_topics *topic = &request->topics.items[t];
     response->topics.items[t].name = trim->set.items[t].name = topic->name;
-    KAFKA_ARRAY(call, response->topics.items[t].partitions,
-                delete_records_response_topics_partitions, topic->partitions.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, response->topics.items[t].partitions,
+                             delete_records_response_topics_partitions, topic->partitions.count))
+      return;
     capacity += (unsigned)topic->partitions.count;
   }
-  trim->queries = arena_allocate(&call->request.arena, capacity * sizeof *trim->queries);
-  trim->rows = arena_allocate(&call->request.arena, capacity * sizeof *trim->rows);
+  trim->queries = arena_try_allocate(&call->request.arena, capacity * sizeof *trim->queries);
+  trim->rows = arena_try_allocate(&call->request.arena, capacity * sizeof *trim->rows);
+  if (!kafka_check_allocation(call, trim->rows != NULL)) return;
   topic_set_find(&trim->set);
 }
 
@@ -114,7 +118,9 @@ static void sizes_add(struct kafka_call *call, const struct broker_list *brokers
       &directory->topics.items[directory->topics.count];
   int32_t count = wanted ? wanted->partitions.count : size->partition_count;
   row->name = size->topic;
-  KAFKA_ARRAY(call, row->partitions, describe_log_dirs_response_results_topics_partitions, count);
+  if (!KAFKA_ARRAY(call, row->partitions, describe_log_dirs_response_results_topics_partitions,
+                   count))
+    return;
   row->partitions.count = 0;
   for (int32_t i = 0; i < count; i++) {
     int32_t index = wanted ? wanted->partitions.items[i] : i;
@@ -146,9 +152,11 @@ static void sizes_on_rows(struct request *base, const struct control_result *res
   }
   const struct topic_sizes sizes = partition_logs_measured(base, result);
   const struct broker_list *brokers = brokers_list(base);
-  KAFKA_ARRAY(call, directory->topics, describe_log_dirs_response_results_topics, set->count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, directory->topics, describe_log_dirs_response_results_topics,
+                           set->count))
+    return;
   directory->topics.count = 0;
-  for (unsigned t = 0; t < set->count && !request_is_over_limit(base); t++) {
+  for (unsigned t = 0; t < set->count; t++) {
     const struct topic_size *size = topic_sizes_find(sizes, set->items[t].name);
     if (size == NULL || set->items[t].topic == NULL) continue;
     sizes_add(call, brokers, set->items[t].topic, size,
@@ -165,7 +173,7 @@ static void sizes_on_found(struct request *request) {
       sizes_fail(kafka_call_of(request));
       return;
     }
-    if (set->items[i].topic) names.items[names.count++] = set->items[i].name;
+    if (set->items[i].topic) name_list_add(&names, set->items[i].name);
   }
   partition_logs_measure(request, &names, sizes_on_rows);
 }
@@ -187,14 +195,14 @@ void kafka_handle_describe_log_dirs(struct kafka_call *call) {
     kafka_respond(call);
     return;
   }
-  KAFKA_ARRAY(call, response->results, describe_log_dirs_response_results, 1);
+  KAFKA_FIXED_ARRAY(call, response->results, describe_log_dirs_response_results, 1);
   response->results.items->log_dir = slice_text(LOG_DIRECTORY);
   struct topic_set *set = kafka_topics_create(call, sizeof *set);
   if (request->topics.count < 0) {
     topic_admin_list(&call->request, sizes_on_list);
     return;
   }
-  kafka_topics_begin(set, call, request->topics.count);
+  if (!kafka_topics_begin(set, call, request->topics.count)) return;
   for (unsigned i = 0; i < set->count; i++) set->items[i].name = request->topics.items[i].topic;
   set->on_done = sizes_on_found;
   topic_set_find(set);
@@ -223,8 +231,9 @@ void kafka_handle_alter_replica_log_dirs(struct kafka_call *call) {
   int32_t count = 0;
   for (int32_t d = 0; d < request->dirs.count; d++) count += request->dirs.items[d].topics.count;
   struct topic_set *set = kafka_topics_create(call, sizeof *set);
-  kafka_topics_begin(set, call, count);
-  KAFKA_ARRAY(call, response->results, alter_replica_log_dirs_response_results, count);
+  if (!kafka_topics_begin(set, call, count)) return;
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->results, alter_replica_log_dirs_response_results, count))
+    return;
   struct alter_replica_log_dirs_response_results *row = response->results.items;
   struct topic_set_item *item = set->items;
   for (int32_t d = 0; d < request->dirs.count; d++) {
@@ -234,8 +243,10 @@ void kafka_handle_alter_replica_log_dirs(struct kafka_call *call) {
       row->topic_name = item->name = topic->name;
       if (!slice_equals_text(directory->path, LOG_DIRECTORY)) item->error = KAFKA_LOG_DIR_NOT_FOUND;
       if (!kafka_permits(call)) item->error = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
-      KAFKA_ARRAY(call, row->partitions, alter_replica_log_dirs_response_results_partitions,
-                  topic->partitions.count);
+      if (!KAFKA_ARRAY_OR_FAIL(call, row->partitions,
+                               alter_replica_log_dirs_response_results_partitions,
+                               topic->partitions.count))
+        return;
       for (int32_t p = 0; p < topic->partitions.count; p++)
         row->partitions.items[p].partition_index = topic->partitions.items[p];
     }

@@ -70,21 +70,25 @@ static bool markers_begin(struct kafka_call *call, int32_t index) {
   return true;
 }
 
-/* Prepares a marker's response and targets. Returns the next unused topic item. */
+/* Prepares a marker's response and targets. Returns the next unused topic item, or NULL at the
+ * memory ceiling. */
 static struct topic_set_item *markers_add(struct kafka_call *call,
                                           const struct write_txn_markers_request_markers *marker,
                                           struct write_txn_markers_response_markers *out,
                                           struct topic_set_item *item) {
   struct markers_call *markers = call->request.state;
   out->producer_id = marker->producer_id;
-  KAFKA_ARRAY(call, out->topics, write_txn_markers_response_markers_topics, marker->topics.count);
+  if (!KAFKA_ARRAY(call, out->topics, write_txn_markers_response_markers_topics,
+                   marker->topics.count))
+    return NULL;
   for (int32_t t = 0; t < marker->topics.count; t++, item++) {
     const struct write_txn_markers_request_markers_topics *topic = &marker->topics.items[t];
     struct write_txn_markers_response_markers_topics *rows = &out->topics.items[t];
     rows->name = item->name = topic->name;
     if (!kafka_permits(call)) item->error = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
-    KAFKA_ARRAY(call, rows->partitions, write_txn_markers_response_markers_topics_partitions,
-                topic->partition_indexes.count);
+    if (!KAFKA_ARRAY(call, rows->partitions, write_txn_markers_response_markers_topics_partitions,
+                     topic->partition_indexes.count))
+      return NULL;
     for (int32_t p = 0; p < topic->partition_indexes.count; p++) {
       struct write_txn_markers_response_markers_topics_partitions *row = &rows->partitions.items[p];
       row->partition_index = topic->partition_indexes.items[p];
@@ -111,14 +115,16 @@ void kafka_handle_write_txn_markers(struct kafka_call *call) {
       partition_count += (size_t)marker->topics.items[t].partition_indexes.count;
   }
   markers->targets =
-      arena_allocate(&call->request.arena, partition_count * sizeof *markers->targets);
-  kafka_topics_begin(&markers->set, call, topic_count);
+      arena_try_allocate(&call->request.arena, partition_count * sizeof *markers->targets);
+  if (!kafka_topics_begin(&markers->set, call, topic_count)) return;
   markers->set.error_if_unavailable = KAFKA_NOT_LEADER_OR_FOLLOWER;
   markers->set.on_done = changes_continue;
   call->on_free = markers_free;
-  KAFKA_ARRAY(call, response->markers, write_txn_markers_response_markers, request->markers.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->markers, write_txn_markers_response_markers,
+                           request->markers.count))
+    return;
   struct topic_set_item *item = markers->set.items;
-  for (int32_t m = 0; m < request->markers.count; m++)
+  for (int32_t m = 0; m < request->markers.count && item; m++)
     item = markers_add(call, &request->markers.items[m], &response->markers.items[m], item);
   topic_set_find(&markers->set);
 }

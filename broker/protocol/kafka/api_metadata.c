@@ -54,7 +54,9 @@ static void metadata_describe(struct kafka_call *call, const struct broker_list 
   const struct metadata_request *request = call->body;
   row->topic_id = brokers_topic_id(&call->request, topic->salted_log_id);
   row->is_internal = topic == &kafka_offsets_topic;
-  KAFKA_ARRAY(call, row->partitions, metadata_response_topics_partitions, topic->partition_count);
+  if (!KAFKA_ARRAY(call, row->partitions, metadata_response_topics_partitions,
+                   topic->partition_count))
+    return;
   for (int32_t i = 0; i < topic->partition_count; i++) {
     struct metadata_response_topics_partitions *partition = &row->partitions.items[i];
     partition->partition_index = i;
@@ -76,7 +78,8 @@ static void metadata_respond(struct request *base) {
   struct metadata_response *response = call->response;
   struct metadata *metadata = call->request.state;
   const struct broker_list *cluster = metadata->cluster;
-  KAFKA_ARRAY(call, response->brokers, metadata_response_brokers, cluster->count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->brokers, metadata_response_brokers, cluster->count))
+    return;
   for (unsigned i = 0; i < cluster->count; i++) {
     response->brokers.items[i].node_id = cluster->all[i].number;
     response->brokers.items[i].host = cluster->all[i].host;
@@ -87,10 +90,11 @@ static void metadata_respond(struct request *base) {
   if (request->include_cluster_authorized_operations) {
     response->cluster_authorized_operations = kafka_cluster_operations(call);
   }
-  KAFKA_ARRAY(call, response->topics, metadata_response_topics, metadata->set.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->topics, metadata_response_topics, metadata->set.count))
+    return;
   int32_t count = 0;
   topic_set_note_repeated(&metadata->set);
-  for (unsigned i = 0; i < metadata->set.count && !request_is_over_limit(base); i++) {
+  for (unsigned i = 0; i < metadata->set.count; i++) {
     const struct topic_set_item *item = &metadata->set.items[i];
     if (item->is_repeated || (metadata->names_all && item->error)) continue;
     struct metadata_response_topics *row = &response->topics.items[count++];
@@ -147,7 +151,7 @@ void kafka_handle_metadata(struct kafka_call *call) {
     topic_admin_list(&call->request, metadata_on_list);
     return;
   }
-  kafka_topics_begin(&metadata->set, call, count);
+  if (!kafka_topics_begin(&metadata->set, call, count)) return;
   kafka_topics_validate_names(&metadata->set);
   for (int32_t i = 0; i < count; i++) {
     const struct metadata_request_topics *topic = &request->topics.items[i];
@@ -182,7 +186,9 @@ void kafka_handle_describe_cluster(struct kafka_call *call) {
   }
   response->cluster_id = brokers_cluster_id(&call->request);
   response->controller_id = cluster->all[0].number;
-  KAFKA_ARRAY(call, response->brokers, describe_cluster_response_brokers, cluster->count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->brokers, describe_cluster_response_brokers,
+                           cluster->count))
+    return;
   for (unsigned i = 0; i < cluster->count; i++) {
     response->brokers.items[i].broker_id = cluster->all[i].number;
     response->brokers.items[i].host = cluster->all[i].host;
@@ -239,8 +245,9 @@ void kafka_handle_find_coordinator(struct kafka_call *call) {
   const struct broker_list *cluster = brokers_list(&call->request);
   if (disconnect_if_cut_off(call, cluster)) return;
   if (call->version >= 4) {
-    KAFKA_ARRAY(call, response->coordinators, find_coordinator_response_coordinators,
-                request->coordinator_keys.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, response->coordinators, find_coordinator_response_coordinators,
+                             request->coordinator_keys.count))
+      return;
     for (int32_t i = 0; i < request->coordinator_keys.count; i++) {
       find_one(call, cluster, request->coordinator_keys.items[i], &response->coordinators.items[i]);
     }

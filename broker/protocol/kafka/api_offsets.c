@@ -44,12 +44,13 @@ static void offsets_free(struct kafka_call *call) {
   topic_set_release(call->request.state);
 }
 
+/* Returns NULL if it has ended the call. */
 static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topics, int since,
                                           void (*on_topics)(struct request *)) {
   struct offsets_call *offsets = arena_allocate_zeroed(&call->request.arena, sizeof *offsets);
   call->request.state = offsets;
   call->on_free = offsets_free;
-  kafka_topics_begin(&offsets->set, call, topics);
+  if (!kafka_topics_begin(&offsets->set, call, topics)) return NULL;
   offsets->set.on_done = on_topics;
   offsets->since = since;
   offsets->set.error_if_unavailable = offsets_unavailable_error(call);
@@ -59,8 +60,9 @@ static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topic
 /* `capacity` is the number of partitions in the request. */
 static void offsets_find_topics(struct kafka_call *call, unsigned capacity) {
   struct offsets_call *offsets = call->request.state;
-  offsets->queries = arena_allocate(&call->request.arena, capacity * sizeof *offsets->queries);
-  offsets->rows = arena_allocate(&call->request.arena, capacity * sizeof *offsets->rows);
+  offsets->queries = arena_try_allocate(&call->request.arena, capacity * sizeof *offsets->queries);
+  offsets->rows = arena_try_allocate(&call->request.arena, capacity * sizeof *offsets->rows);
+  if (!kafka_check_allocation(call, offsets->rows != NULL)) return;
   topic_set_find(&offsets->set);
 }
 
@@ -138,6 +140,7 @@ static int list_offsets_compare(const void *left, const void *right) {
 static void list_offsets_reject_repeated(struct offsets_call *offsets, struct arena *arena) {
   const enum repeat *repeats = kafka_find_repeats(arena, offsets->queries, offsets->count,
                                                   sizeof *offsets->queries, list_offsets_compare);
+  if (repeats == NULL) return;
   for (unsigned i = 0; i < offsets->count; i++) {
     struct list_offsets_response_topics_partitions *row = offsets->rows[i];
     if (repeats[i]) row->error_code = KAFKA_INVALID_REQUEST;
@@ -191,13 +194,17 @@ void kafka_handle_list_offsets(struct kafka_call *call) {
   struct list_offsets_response *response = call->response;
   struct offsets_call *offsets =
       offsets_begin(call, request->topics.count, 6, list_offsets_on_topics);
+  if (offsets == NULL) return;
   unsigned capacity = 0;
-  KAFKA_ARRAY(call, response->topics, list_offsets_response_topics, request->topics.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->topics, list_offsets_response_topics,
+                           request->topics.count))
+    return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct list_offsets_request_topics *topic = &request->topics.items[t];
     response->topics.items[t].name = offsets->set.items[t].name = topic->name;
-    KAFKA_ARRAY(call, response->topics.items[t].partitions, list_offsets_response_topics_partitions,
-                topic->partitions.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, response->topics.items[t].partitions,
+                             list_offsets_response_topics_partitions, topic->partitions.count))
+      return;
     capacity += (unsigned)topic->partitions.count;
   }
   offsets_find_topics(call, capacity);
@@ -264,14 +271,18 @@ void kafka_handle_offset_for_leader_epoch(struct kafka_call *call) {
   const struct offset_for_leader_epoch_request *request = call->body;
   struct offset_for_leader_epoch_response *response = call->response;
   struct offsets_call *offsets = offsets_begin(call, request->topics.count, 3, epochs_on_topics);
+  if (offsets == NULL) return;
   unsigned capacity = 0;
-  KAFKA_ARRAY(call, response->topics, offset_for_leader_epoch_response_topics,
-              request->topics.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->topics, offset_for_leader_epoch_response_topics,
+                           request->topics.count))
+    return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct offset_for_leader_epoch_request_topics *topic = &request->topics.items[t];
     response->topics.items[t].topic = offsets->set.items[t].name = topic->topic;
-    KAFKA_ARRAY(call, response->topics.items[t].partitions,
-                offset_for_leader_epoch_response_topics_partitions, topic->partitions.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, response->topics.items[t].partitions,
+                             offset_for_leader_epoch_response_topics_partitions,
+                             topic->partitions.count))
+      return;
     capacity += (unsigned)topic->partitions.count;
   }
   offsets_find_topics(call, capacity);

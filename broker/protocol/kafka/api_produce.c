@@ -328,7 +328,7 @@ static void produce_validate_record(struct produced *part, int32_t index,
   if (error == KAFKA_NONE) return;
   if (part->build_error == KAFKA_NONE) {
     part->max_record_errors = produce_reserve_record_errors(part);
-    part->row->record_errors.items = message_allocate(
+    part->row->record_errors.items = message_try_allocate(
         &part->arena, &produce_response_responses_partition_responses_record_errors_layout,
         part->max_record_errors);
     part->row->record_errors.count = 0;
@@ -476,7 +476,6 @@ static void produce_build(struct produce *produce) {
     part->reason = arena_format(&part->arena, "could not decompress batch with codec %u: %s",
                                 part->batch.attributes & RECORD_BATCH_CODEC, part->reason);
   }
-
   if (part->build_error == KAFKA_NONE) produce_build_rows(part);
   buffer_release(&part->plain);
 }
@@ -497,6 +496,10 @@ static bool produce_on_built(struct produce *produce) {
     produce_discard_rows(part);
     produce_reject(part, produce_error(part->of->call, APPEND_UNAVAILABLE),
                    "the decompressed batch needs more memory than is left of request_memory_bytes");
+    return false;
+  }
+  if (!request_begin_change(request)) {
+    produce_reject(part, KAFKA_UNKNOWN_SERVER_ERROR, request_limit_message(request));
     return false;
   }
   request_set_charge(request, request->charged + part->base.item.bytes);
@@ -668,10 +671,11 @@ void kafka_handle_produce(struct kafka_call *call) {
   if (request->timeout_ms > 0 && limit_us < call->request.deadline_us)
     call->request.deadline_us = limit_us;
   int32_t count = request->topic_data.count;
-  kafka_topics_begin(&produce->set, call, count);
+  if (!kafka_topics_begin(&produce->set, call, count)) return;
   produce->set.on_done = produce_on_topics;
   produce->set.error_if_unavailable = produce_error(call, APPEND_UNAVAILABLE);
-  KAFKA_ARRAY(call, response->responses, produce_response_responses, count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->responses, produce_response_responses, count)) return;
+  unsigned part_count = 0;
   for (int32_t t = 0; t < count; t++) {
     const struct produce_request_topic_data *topic = &request->topic_data.items[t];
     struct produce_response_responses *out = &response->responses.items[t];
@@ -679,11 +683,15 @@ void kafka_handle_produce(struct kafka_call *call) {
     out->topic_id = topic->topic_id;
     produce->set.items[t].name = topic->name;
     if (call->version >= NAMES_BY_ID) produce->set.items[t].id = &topic->topic_id;
-    KAFKA_ARRAY(call, out->partition_responses, produce_response_responses_partition_responses,
-                topic->partition_data.count);
-    produce->part_count += (unsigned)topic->partition_data.count;
+    if (!KAFKA_ARRAY_OR_FAIL(call, out->partition_responses,
+                             produce_response_responses_partition_responses,
+                             topic->partition_data.count))
+      return;
+    part_count += (unsigned)topic->partition_data.count;
   }
   produce->parts =
-      arena_allocate_zeroed(&call->request.arena, produce->part_count * sizeof *produce->parts);
+      arena_try_allocate_zeroed(&call->request.arena, part_count * sizeof *produce->parts);
+  if (!kafka_check_allocation(call, produce->parts != NULL)) return;
+  produce->part_count = part_count;
   topic_set_find(&produce->set);
 }

@@ -25,9 +25,10 @@ static void quorum_describe(struct kafka_call *call, struct cluster_position pos
   row->leader_id = brokers->all[0].number;
   row->leader_epoch = position.epoch;
   row->high_watermark = position.wal_bytes;
-  KAFKA_ARRAY(call, row->current_voters, describe_quorum_response_topics_partitions_current_voters,
-              brokers->count);
-  KAFKA_ARRAY(call, response->nodes, describe_quorum_response_nodes, brokers->count);
+  if (!KAFKA_ARRAY(call, row->current_voters,
+                   describe_quorum_response_topics_partitions_current_voters, brokers->count))
+    return;
+  if (!KAFKA_ARRAY(call, response->nodes, describe_quorum_response_nodes, brokers->count)) return;
   int64_t now_ms = clock_wall_us() / 1000;
   for (unsigned i = 0; i < brokers->count; i++) {
     const struct broker *broker = &brokers->all[i];
@@ -39,7 +40,7 @@ static void quorum_describe(struct kafka_call *call, struct cluster_position pos
             .last_caught_up_timestamp = now_ms};
     struct describe_quorum_response_nodes *node = &response->nodes.items[i];
     node->node_id = broker->number;
-    KAFKA_ARRAY(call, node->listeners, describe_quorum_response_nodes_listeners, 1);
+    KAFKA_FIXED_ARRAY(call, node->listeners, describe_quorum_response_nodes_listeners, 1);
     *node->listeners.items = (struct describe_quorum_response_nodes_listeners){
         .name = quorum_listener_name(&call->request),
         .host = broker->host,
@@ -72,12 +73,15 @@ void kafka_handle_describe_quorum(struct kafka_call *call) {
   bool is_valid = request->topics.count == 1 &&
                   slice_equals_text(topics->topic_name, "__cluster_metadata") &&
                   topics->partitions.count == 1 && topics->partitions.items->partition_index == 0;
-  KAFKA_ARRAY(call, response->topics, describe_quorum_response_topics, request->topics.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->topics, describe_quorum_response_topics,
+                           request->topics.count))
+    return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     struct describe_quorum_response_topics *topic = &response->topics.items[t];
     topic->topic_name = topics[t].topic_name;
-    KAFKA_ARRAY(call, topic->partitions, describe_quorum_response_topics_partitions,
-                topics[t].partitions.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, topic->partitions, describe_quorum_response_topics_partitions,
+                             topics[t].partitions.count))
+      return;
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       topic->partitions.items[p].partition_index = topics[t].partitions.items[p].partition_index;
       if (!is_valid) topic->partitions.items[p].error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;

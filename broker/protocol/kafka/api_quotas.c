@@ -57,8 +57,10 @@ static bool quota_matches(const struct describe_client_quotas_request *request,
 
 static void quota_list(struct kafka_call *call, const struct client_quota *quota,
                        struct describe_client_quotas_response_entries *entry) {
-  KAFKA_ARRAY(call, entry->entity, describe_client_quotas_response_entries_entity, QUOTA_NAMES);
-  KAFKA_ARRAY(call, entry->values, describe_client_quotas_response_entries_values, QUOTA_KEYS);
+  KAFKA_FIXED_ARRAY(call, entry->entity, describe_client_quotas_response_entries_entity,
+                    QUOTA_NAMES);
+  KAFKA_FIXED_ARRAY(call, entry->values, describe_client_quotas_response_entries_values,
+                    QUOTA_KEYS);
   entry->entity.count = entry->values.count = 0;
   for (int part = 0; part < QUOTA_NAMES; part++) {
     struct slice name = quota_name(quota, part);
@@ -88,7 +90,9 @@ static void quotas_on_rows(struct request *base, const struct control_result *re
     return;
   }
   const struct client_quotas quotas = client_quotas_listed(base, result);
-  KAFKA_ARRAY(call, response->entries, describe_client_quotas_response_entries, quotas.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->entries, describe_client_quotas_response_entries,
+                           quotas.count))
+    return;
   response->entries.count = 0;
   for (size_t i = 0; i < quotas.count; i++) {
     if (!quota_matches(call->body, &quotas.items[i])) continue;
@@ -230,7 +234,9 @@ static bool quota_begin(struct kafka_call *call, int32_t index) {
   struct alter_client_quotas_response *response = call->response;
   const struct alter_client_quotas_request_entries *entry = &request->entries.items[index];
   struct alter_client_quotas_response_entries *row = &response->entries.items[index];
-  KAFKA_ARRAY(call, row->entity, alter_client_quotas_response_entries_entity, entry->entity.count);
+  if (!KAFKA_ARRAY(call, row->entity, alter_client_quotas_response_entries_entity,
+                   entry->entity.count))
+    return false;
   for (int32_t i = 0; i < entry->entity.count; i++) {
     row->entity.items[i].entity_type = entry->entity.items[i].entity_type;
     row->entity.items[i].entity_name = entry->entity.items[i].entity_name;
@@ -267,8 +273,9 @@ static const enum repeat *quota_find_repeats(struct kafka_call *call) {
   const struct alter_client_quotas_request *request = call->body;
   size_t count = (size_t)request->entries.count;
   struct client_quota *entities =
-      arena_allocate_zeroed(&call->request.arena, count * sizeof *entities);
-  for (size_t i = 0; i < count && !request_is_over_limit(&call->request); i++) {
+      arena_try_allocate_zeroed(&call->request.arena, count * sizeof *entities);
+  if (entities == NULL) return NULL;
+  for (size_t i = 0; i < count; i++) {
     struct slice names[QUOTA_NAMES];
     if (quota_read_names(call, &request->entries.items[i], names)) continue;
     entities[i] =
@@ -281,8 +288,9 @@ static const enum repeat *quota_find_repeats(struct kafka_call *call) {
 void kafka_handle_alter_client_quotas(struct kafka_call *call) {
   const struct alter_client_quotas_request *request = call->body;
   struct alter_client_quotas_response *response = call->response;
-  KAFKA_ARRAY(call, response->entries, alter_client_quotas_response_entries,
-              request->entries.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->entries, alter_client_quotas_response_entries,
+                           request->entries.count))
+    return;
   struct quota_changes *changes =
       changes_create(call, sizeof *changes, request->entries.count, quota_begin);
   changes->repeats = quota_find_repeats(call);

@@ -74,9 +74,11 @@ static bool reassign_begin(struct kafka_call *call, int32_t index) {
       &response->responses.items[index];
   struct buffer members = {0};
   result->name = topic->name;
-  KAFKA_ARRAY(call, result->partitions, alter_partition_reassignments_response_responses_partitions,
-              topic->partitions.count);
-  for (int32_t p = 0; p < topic->partitions.count && !request_is_over_limit(&call->request); p++) {
+  if (!KAFKA_ARRAY(call, result->partitions,
+                   alter_partition_reassignments_response_responses_partitions,
+                   topic->partitions.count))
+    return false;
+  for (int32_t p = 0; p < topic->partitions.count; p++) {
     const struct alter_partition_reassignments_request_topics_partitions *wanted =
         &topic->partitions.items[p];
     struct alter_partition_reassignments_response_responses_partitions *row =
@@ -109,8 +111,10 @@ void kafka_handle_alter_partition_reassignments(struct kafka_call *call) {
   struct reassign_call *reassign = changes_create(call, sizeof *reassign, count, reassign_begin);
   call->on_free = reassign_free;
   reassign->brokers = brokers_list(&call->request);
-  KAFKA_ARRAY(call, response->responses, alter_partition_reassignments_response_responses, count);
-  kafka_topics_begin(&reassign->set, call, count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->responses,
+                           alter_partition_reassignments_response_responses, count))
+    return;
+  if (!kafka_topics_begin(&reassign->set, call, count)) return;
   for (int32_t t = 0; t < count; t++) {
     const struct alter_partition_reassignments_request_topics *topic = &request->topics.items[t];
     struct topic_set_item *item = &reassign->set.items[t];
@@ -158,17 +162,20 @@ static void elect_respond(struct request *base) {
   const struct topic_set *set = base->state;
   const struct broker_list *brokers = brokers_list(base);
   bool is_all = request->topic_partitions.count < 0;
-  KAFKA_ARRAY(call, response->replica_election_results,
-              elect_leaders_response_replica_election_results, set->count);
-  for (unsigned t = 0; t < set->count && !request_is_over_limit(base); t++) {
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->replica_election_results,
+                           elect_leaders_response_replica_election_results, set->count))
+    return;
+  for (unsigned t = 0; t < set->count; t++) {
     const struct topic_set_item *item = &set->items[t];
     struct elect_leaders_response_replica_election_results *topic =
         &response->replica_election_results.items[t];
     int32_t count =
         is_all ? item->topic->partition_count : request->topic_partitions.items[t].partitions.count;
     topic->topic = item->name;
-    KAFKA_ARRAY(call, topic->partition_result,
-                elect_leaders_response_replica_election_results_partition_result, count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, topic->partition_result,
+                             elect_leaders_response_replica_election_results_partition_result,
+                             count))
+      return;
     topic->partition_result.count = 0;
     for (int32_t p = 0; p < count; p++) {
       int32_t partition = is_all ? p : request->topic_partitions.items[t].partitions.items[p];
@@ -205,7 +212,7 @@ void kafka_handle_elect_leaders(struct kafka_call *call) {
     topic_admin_list(&call->request, elect_on_list);
     return;
   }
-  kafka_topics_begin(set, call, request->topic_partitions.count);
+  if (!kafka_topics_begin(set, call, request->topic_partitions.count)) return;
   for (unsigned t = 0; t < set->count; t++) {
     set->items[t].name = request->topic_partitions.items[t].topic;
     set->items[t].error = response->error_code; /* v0 has no error for the whole request */

@@ -206,7 +206,8 @@ static void share_merge_parts(struct share_call *share, struct arena *arena,
                               int32_t topic_count) {
   size_t capacity = partition_count;
   for (int32_t i = 0; i < topic_count; i++) capacity += (size_t)topics[i].partitions.count;
-  struct share_part *parts = arena_allocate_zeroed(arena, (capacity + 1) * sizeof *parts);
+  struct share_part *parts = arena_try_allocate_zeroed(arena, (capacity + 1) * sizeof *parts);
+  if (parts == NULL) return;
   unsigned count = 0;
   for (unsigned i = 0; i < partition_count; i++) {
     parts[count].base.topic_id = session_partitions[i].topic_id;
@@ -242,12 +243,13 @@ static void share_find_topics(struct kafka_call *call) {
   struct share_call *share = call->request.state;
   int32_t count = 0;
   struct message_uuid **ids =
-      arena_allocate(&call->request.arena, (share->part_count + 1) * sizeof *ids);
+      arena_try_allocate(&call->request.arena, (share->part_count + 1) * sizeof *ids);
+  if (!kafka_check_allocation(call, ids != NULL)) return;
   for (unsigned i = 0; i < share->part_count; i++) {
     struct message_uuid *id = &share->parts[i].base.topic_id;
     if (count == 0 || memcmp(ids[count - 1], id, sizeof *id) != 0) ids[count++] = id;
   }
-  kafka_topics_begin(&share->set, call, count);
+  if (!kafka_topics_begin(&share->set, call, count)) return;
   share->set.error_if_unavailable = KAFKA_STORAGE_ERROR;
   share->set.on_done = share_on_topics;
   for (int32_t i = 0; i < count; i++) share->set.items[i].id = ids[i];
@@ -309,14 +311,18 @@ static void acknowledge_respond(struct kafka_call *call) {
   for (unsigned i = 0; i < share->part_count; i++) share->parts[i].is_read = false;
   share_keep_reported(share);
   response->acquisition_lock_timeout_ms = share->base.lock_duration_ms;
-  KAFKA_ARRAY(call, response->responses, share_acknowledge_response_responses, share->part_count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->responses, share_acknowledge_response_responses,
+                           share->part_count))
+    return;
   response->responses.count = 0;
   for (unsigned first = 0, count; first < share->part_count; first += count) {
     struct share_acknowledge_response_responses *topic =
         &response->responses.items[response->responses.count++];
     count = share_count_partitions(share, first);
     topic->topic_id = share->parts[first].base.topic_id;
-    KAFKA_ARRAY(call, topic->partitions, share_acknowledge_response_responses_partitions, count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, topic->partitions,
+                             share_acknowledge_response_responses_partitions, count))
+      return;
     for (unsigned i = 0; i < count; i++) {
       topic->partitions.items[i].partition_index = share->parts[first + i].base.partition;
       topic->partitions.items[i].error_code = (int16_t)share->parts[first + i].ack_error;
@@ -388,8 +394,9 @@ static void fetch_fill(struct kafka_call *call, const struct share_part *part,
   row->records = (struct message_pieces){records, 1};
   size_t capacity = part->range_count;
   for (unsigned i = 0; i < part->range_count; i++) capacity += part->ranges[i].records.part_count;
-  KAFKA_ARRAY(call, row->acquired_records,
-              share_fetch_response_responses_partitions_acquired_records, capacity);
+  if (!KAFKA_ARRAY(call, row->acquired_records,
+                   share_fetch_response_responses_partitions_acquired_records, capacity))
+    return;
   row->acquired_records.count = 0;
   for (unsigned i = 0; i < part->range_count; i++)
     fetch_list_range(call->body, &part->ranges[i], row);
@@ -401,14 +408,18 @@ static void fetch_rows(struct kafka_call *call) {
   size_t bytes = 0;
   share_keep_reported(share);
   response->acquisition_lock_timeout_ms = share->base.lock_duration_ms;
-  KAFKA_ARRAY(call, response->responses, share_fetch_response_responses, share->part_count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->responses, share_fetch_response_responses,
+                           share->part_count))
+    return;
   response->responses.count = 0;
   for (unsigned first = 0, count; first < share->part_count; first += count) {
     struct share_fetch_response_responses *topic =
         &response->responses.items[response->responses.count++];
     count = share_count_partitions(share, first);
     topic->topic_id = share->parts[first].base.topic_id;
-    KAFKA_ARRAY(call, topic->partitions, share_fetch_response_responses_partitions, count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, topic->partitions, share_fetch_response_responses_partitions,
+                             count))
+      return;
     for (unsigned i = 0; i < count; i++) {
       fetch_fill(call, &share->parts[first + i], &topic->partitions.items[i]);
       bytes += share->parts[first + i].records.length;
@@ -514,8 +525,9 @@ static void fetch_acquire(struct kafka_call *call) {
     fetch_rows(call);
     return;
   }
-  share->base.sources =
-      arena_allocate_zeroed(&call->request.arena, share->part_count * sizeof *share->base.sources);
+  share->base.sources = arena_try_allocate_zeroed(&call->request.arena,
+                                                  share->part_count * sizeof *share->base.sources);
+  if (!kafka_check_allocation(call, share->base.sources != NULL)) return;
   for (unsigned i = 0; i < share->part_count; i++) {
     const struct share_part *part = &share->parts[i];
     if (!part->is_read || part->error) continue;
@@ -547,7 +559,8 @@ static enum kafka_error fetch_change_session(struct kafka_call *call) {
     capacity += (size_t)request->forgotten_topics_data.items[i].partitions.count;
   }
   struct share_session_partition *added =
-      arena_allocate(&call->request.arena, (capacity + 1) * sizeof *added);
+      arena_try_allocate(&call->request.arena, (capacity + 1) * sizeof *added);
+  if (added == NULL) return KAFKA_UNKNOWN_SERVER_ERROR;
   unsigned added_count = 0, removed_count = 0;
   for (int32_t i = 0; i < request->topics.count; i++) {
     const struct share_fetch_request_topics *topic = &request->topics.items[i];

@@ -85,9 +85,10 @@ static void heartbeat_on_topics(struct request *request) {
   const struct topic_set *set = &((struct share_group_call *)call->request.state)->set;
   if (!heartbeat_may_read(call)) return;
   response->assignment =
-      message_allocate(&call->request.arena, &share_group_heartbeat_response_assignment_layout, 1);
-  KAFKA_ARRAY(call, response->assignment->topic_partitions,
-              share_group_heartbeat_response_assignment_topic_partitions, set->count);
+      message_allocate(&call->request.arena, &share_group_heartbeat_response_assignment_layout);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->assignment->topic_partitions,
+                           share_group_heartbeat_response_assignment_topic_partitions, set->count))
+    return;
   response->assignment->topic_partitions.count = 0;
   for (unsigned i = 0; i < set->count; i++) {
     const struct topic_set_item *item = &set->items[i];
@@ -106,7 +107,7 @@ static void heartbeat_find_topics(struct kafka_call *call, const struct slice *n
                                   void (*on_done)(struct request *request)) {
   struct topic_set *set = &((struct share_group_call *)call->request.state)->set;
   topic_set_release(set);
-  kafka_topics_begin(set, call, count);
+  if (!kafka_topics_begin(set, call, count)) return;
   set->on_done = on_done;
   for (int32_t i = 0; i < count; i++) set->items[i].name = names[i];
   topic_set_find(set);
@@ -227,10 +228,11 @@ static void describe_member(struct kafka_call *call, const struct share_member_v
   member->rack_id = view->rack_id;
   member->client_id = view->client_id;
   member->client_host = view->client_host;
-  member->subscribed_topic_names.items = arena_allocate_zeroed(
+  member->subscribed_topic_names.items = arena_try_allocate_zeroed(
       &call->request.arena, count * sizeof *member->subscribed_topic_names.items);
-  KAFKA_ARRAY(call, member->assignment.topic_partitions,
-              share_group_describe_response_groups_members_assignment_topic_partitions, count);
+  if (!KAFKA_ARRAY(call, member->assignment.topic_partitions,
+                   share_group_describe_response_groups_members_assignment_topic_partitions, count))
+    return;
   member->assignment.topic_partitions.count = 0;
   for (int32_t i = 0; i < view->topic_count; i++) {
     const struct topic_set_item *item = &set->items[view->first_topic + i];
@@ -267,8 +269,9 @@ static void describe_on_topics(struct request *request) {
     group->group_state = view.state;
     group->assignor_name = slice_text("simple");
     group->group_epoch = group->assignment_epoch = (int32_t)view.epoch;
-    KAFKA_ARRAY(call, group->members, share_group_describe_response_groups_members,
-                view.member_count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, group->members, share_group_describe_response_groups_members,
+                             view.member_count))
+      return;
     for (int32_t m = 0; m < view.member_count; m++) {
       group->members.items[m].member_epoch = (int32_t)view.epoch;
       describe_member(call, &view.members[m], &group->members.items[m]);
@@ -290,7 +293,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
   }
   struct share_group_call *own = share_group_begin(call);
   own->groups = share_groups_decode(request, result);
-  kafka_topics_begin(&own->set, call, own->groups->topic_count);
+  if (!kafka_topics_begin(&own->set, call, own->groups->topic_count)) return;
   own->set.on_done = describe_on_topics;
   for (unsigned i = 0; i < own->set.count; i++) own->set.items[i].name = own->groups->topics[i];
   topic_set_find(&own->set);
@@ -301,8 +304,9 @@ static void describe_on_loaded(struct request *base) {
   const struct share_group_describe_request *request = call->body;
   struct share_group_describe_response *response = call->response;
   struct name_list names = name_list_create(&call->request.arena, request->group_ids.count);
-  KAFKA_ARRAY(call, response->groups, share_group_describe_response_groups,
-              request->group_ids.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->groups, share_group_describe_response_groups,
+                           request->group_ids.count))
+    return;
   for (int32_t i = 0; i < request->group_ids.count; i++) {
     struct share_group_describe_response_groups *group = &response->groups.items[i];
     group->group_id = request->group_ids.items[i];
@@ -314,7 +318,7 @@ static void describe_on_loaded(struct request *base) {
     if (group->group_id.length == 0 || !kafka_text_is_valid(group->group_id)) {
       group->error_code = KAFKA_INVALID_GROUP_ID;
     } else {
-      names.items[names.count++] = group->group_id;
+      name_list_add(&names, group->group_id);
     }
   }
   share_groups_describe(&call->request, names, describe_on_rows);

@@ -44,8 +44,10 @@ static void describe_topic(struct kafka_call *call, struct share_topic_offsets t
                            offsets_topic *out) {
   out->topic_name = topic.name;
   if (topic.is_known) out->topic_id = brokers_topic_id(&call->request, topic.salted_log_id);
-  KAFKA_ARRAY(call, out->partitions, describe_share_group_offsets_response_groups_topics_partitions,
-              topic.partition_count);
+  if (!KAFKA_ARRAY(call, out->partitions,
+                   describe_share_group_offsets_response_groups_topics_partitions,
+                   topic.partition_count))
+    return;
   for (int32_t i = 0; i < topic.partition_count; i++) {
     const struct share_partition_offset *partition = &topic.partitions[i];
     offsets_partition *row = &out->partitions.items[i];
@@ -63,8 +65,9 @@ static void describe_group(struct kafka_call *call, struct share_offsets offsets
                            const struct describe_share_group_offsets_request_groups *request,
                            offsets_group *group) {
   bool is_all = request->topics.count < 0;
-  KAFKA_ARRAY(call, group->topics, describe_share_group_offsets_response_groups_topics,
-              is_all ? offsets.topic_count : request->topics.count);
+  if (!KAFKA_ARRAY(call, group->topics, describe_share_group_offsets_response_groups_topics,
+                   is_all ? offsets.topic_count : request->topics.count))
+    return;
   group->topics.count = 0;
   for (int32_t i = 0; is_all && i < offsets.topic_count; i++) {
     if (!access_allows(&call->request, ON_TOPIC, offsets.topics[i].name)) continue;
@@ -120,7 +123,7 @@ static void describe_find_topics(struct kafka_call *call) {
   const struct describe_share_group_offsets_request_groups *group =
       &request->groups.items[describe->groups.next];
   topic_set_release(&describe->set);
-  kafka_topics_begin(&describe->set, call, group->topics.count);
+  if (!kafka_topics_begin(&describe->set, call, group->topics.count)) return;
   describe->set.on_done = describe_on_topics;
   for (int32_t i = 0; i < group->topics.count; i++) {
     describe->set.items[i].name = group->topics.items[i].topic_name;
@@ -161,6 +164,7 @@ static void describe_reject_repeated(struct kafka_call *call) {
   size_t count = (size_t)response->groups.count;
   const enum repeat *repeats =
       kafka_find_repeats(&call->request.arena, groups, count, sizeof *groups, kafka_compare_names);
+  if (repeats == NULL) return;
   for (size_t i = 0; i < count; i++) {
     if (repeats[i] == REPEAT_LATER) groups[i].error_code = KAFKA_INVALID_REQUEST;
   }
@@ -169,8 +173,9 @@ static void describe_reject_repeated(struct kafka_call *call) {
 void kafka_handle_describe_share_group_offsets(struct kafka_call *call) {
   const struct describe_share_group_offsets_request *request = call->body;
   struct describe_share_group_offsets_response *response = call->response;
-  KAFKA_ARRAY(call, response->groups, describe_share_group_offsets_response_groups,
-              request->groups.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->groups, describe_share_group_offsets_response_groups,
+                           request->groups.count))
+    return;
   for (int32_t i = 0; i < request->groups.count; i++) {
     response->groups.items[i].group_id = request->groups.items[i].group_id;
   }
@@ -186,12 +191,13 @@ static void offsets_free(struct kafka_call *call) {
   topic_set_release(call->request.state);
 }
 
+/* Returns NULL if it has ended the call. */
 static struct topic_set *offsets_begin_topics(struct kafka_call *call, int32_t count,
                                               void (*on_done)(struct request *request)) {
   struct topic_set *set = arena_allocate_zeroed(&call->request.arena, sizeof *set);
   call->request.state = set;
   call->on_free = offsets_free;
-  kafka_topics_begin(set, call, count);
+  if (!kafka_topics_begin(set, call, count)) return NULL;
   set->on_done = on_done;
   set->error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   return set;
@@ -229,8 +235,10 @@ static void alter_on_topics(struct request *base) {
     const struct topic_set_item *item = &set->items[t];
     topic->topic_name = requested->topic_name;
     if (!item->error) topic->topic_id = brokers_topic_id(base, item->topic->salted_log_id);
-    KAFKA_ARRAY(call, topic->partitions, alter_share_group_offsets_response_responses_partitions,
-                requested->partitions.count);
+    if (!KAFKA_ARRAY(call, topic->partitions,
+                     alter_share_group_offsets_response_responses_partitions,
+                     requested->partitions.count))
+      break;
     for (int32_t p = 0; p < requested->partitions.count; p++) {
       topic->partitions.items[p].partition_index = requested->partitions.items[p].partition_index;
       topic->partitions.items[p].error_code = (int16_t)item->error;
@@ -251,9 +259,11 @@ void kafka_handle_alter_share_group_offsets(struct kafka_call *call) {
     kafka_respond(call);
     return;
   }
-  KAFKA_ARRAY(call, response->responses, alter_share_group_offsets_response_responses,
-              request->topics.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->responses, alter_share_group_offsets_response_responses,
+                           request->topics.count))
+    return;
   struct topic_set *set = offsets_begin_topics(call, request->topics.count, alter_on_topics);
+  if (set == NULL) return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     set->items[t].name = request->topics.items[t].topic_name;
   }
@@ -306,9 +316,11 @@ void kafka_handle_delete_share_group_offsets(struct kafka_call *call) {
     kafka_respond(call);
     return;
   }
-  KAFKA_ARRAY(call, response->responses, delete_share_group_offsets_response_responses,
-              request->topics.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->responses, delete_share_group_offsets_response_responses,
+                           request->topics.count))
+    return;
   struct topic_set *set = offsets_begin_topics(call, request->topics.count, delete_on_topics);
+  if (set == NULL) return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     set->items[t].name = request->topics.items[t].topic_name;
   }

@@ -19,7 +19,7 @@
 #define CONVERT(call, to, from, ...)                        \
   do {                                                      \
     STREAMS_LIST(&(call)->request.arena, to, (from).count); \
-    for (int32_t i_ = 0; i_ < (from).count; i_++) {         \
+    for (int32_t i_ = 0; i_ < (to).count; i_++) {           \
       __typeof__((from).items) in = &(from).items[i_];      \
       __typeof__((to).items) out = &(to).items[i_];         \
       __VA_ARGS__;                                          \
@@ -42,7 +42,7 @@
   do {                                                                              \
     CONVERT(call, to, from, out->name = in->name; out->partitions = in->partitions; \
             out->replication_factor = in->replication_factor);                      \
-    for (int32_t t_ = 0; t_ < (from).count; t_++) {                                 \
+    for (int32_t t_ = 0; t_ < (to).count; t_++) {                                   \
       COPY_PAIRS(call, (to).items[t_].configs, (from).items[t_].topic_configs);     \
     }                                                                               \
   } while (0)
@@ -66,7 +66,7 @@
   do {                                                                              \
     CONVERT(call, to, from, out->name = in->name; out->partitions = in->partitions; \
             out->replication_factor = in->replication_factor);                      \
-    for (int32_t t_ = 0; t_ < (from).count; t_++) {                                 \
+    for (int32_t t_ = 0; t_ < (to).count; t_++) {                                   \
       COPY_PAIRS(call, (to).items[t_].topic_configs, (from).items[t_].configs);     \
     }                                                                               \
   } while (0)
@@ -98,8 +98,8 @@ static void heartbeat_reject(struct kafka_call *call, enum kafka_error error, co
 
 static void heartbeat_write_statuses(struct kafka_call *call, const struct streams_result *result) {
   struct streams_group_heartbeat_response *response = call->response;
-  KAFKA_ARRAY(call, response->status, streams_group_heartbeat_response_status,
-              STREAMS_STATUS_COUNT);
+  KAFKA_FIXED_ARRAY(call, response->status, streams_group_heartbeat_response_status,
+                    STREAMS_STATUS_COUNT);
   response->status.count = 0;
   for (int i = 0; i < STREAMS_STATUS_COUNT; i++) {
     bool is_known = i != STREAMS_MISSING_CLIENT_TAGS || call->version >= 1;
@@ -112,7 +112,7 @@ static void heartbeat_write_statuses(struct kafka_call *call, const struct strea
 static void heartbeat_write_hosts(struct kafka_call *call, struct streams_hosts hosts) {
   struct streams_group_heartbeat_response *response = call->response;
   STREAMS_LIST(&call->request.arena, response->partitions_by_user_endpoint, hosts.count);
-  for (int32_t i = 0; i < hosts.count; i++) {
+  for (int32_t i = 0; i < response->partitions_by_user_endpoint.count; i++) {
     struct streams_group_heartbeat_response_partitions_by_user_endpoint *row =
         &response->partitions_by_user_endpoint.items[i];
     row->user_endpoint.host = hosts.items[i].endpoint.host;
@@ -153,12 +153,12 @@ static bool heartbeat_read_copartitioned(struct arena *arena, const wire_subtopo
   for (int32_t i = 0; i < group->source_topics.count; i++) {
     int16_t index = group->source_topics.items[i];
     if (index < 0 || index >= subtopology->source_topics.count) return false;
-    topics->items[topics->count++] = subtopology->source_topics.items[index];
+    name_list_add(topics, subtopology->source_topics.items[index]);
   }
   for (int32_t i = 0; i < group->repartition_source_topics.count; i++) {
     int16_t index = group->repartition_source_topics.items[i];
     if (index < 0 || index >= subtopology->repartition_source_topics.count) return false;
-    topics->items[topics->count++] = subtopology->repartition_source_topics.items[index].name;
+    name_list_add(topics, subtopology->repartition_source_topics.items[index].name);
   }
   return group->source_topic_regex.count == 0;
 }
@@ -179,7 +179,7 @@ static bool heartbeat_read_topology(struct kafka_call *call, struct streams_topo
     READ_TOPICS(call, subtopology->repartitions, wire->repartition_source_topics);
     READ_TOPICS(call, subtopology->changelogs, wire->state_changelog_topics);
     STREAMS_LIST(arena, subtopology->copartitioned, wire->copartition_groups.count);
-    for (int32_t g = 0; g < wire->copartition_groups.count; g++) {
+    for (int32_t g = 0; g < subtopology->copartitioned.count; g++) {
       if (!heartbeat_read_copartitioned(arena, wire, &wire->copartition_groups.items[g],
                                         &subtopology->copartitioned.items[g])) {
         return false;
@@ -259,7 +259,7 @@ static void describe_topology(struct kafka_call *call, const struct streams_topo
                               struct streams_group_describe_response_groups_topology *wire) {
   wire->epoch = topology->epoch;
   STREAMS_LIST(&call->request.arena, wire->subtopologies, topology->count);
-  for (int32_t i = 0; i < topology->count; i++) {
+  for (int32_t i = 0; i < wire->subtopologies.count; i++) {
     const struct streams_subtopology *subtopology = &topology->items[i];
     struct streams_group_describe_response_groups_topology_subtopologies *row =
         &wire->subtopologies.items[i];
@@ -312,8 +312,9 @@ static void describe_group(struct kafka_call *call, const struct streams_group_v
   group->assignor_name = view->assignor;
   group->topology = arena_allocate(&call->request.arena, sizeof *group->topology);
   describe_topology(call, &view->topology, group->topology);
-  KAFKA_ARRAY(call, group->members, streams_group_describe_response_groups_members,
-              view->members.count);
+  if (!KAFKA_ARRAY(call, group->members, streams_group_describe_response_groups_members,
+                   view->members.count))
+    return;
   for (int32_t i = 0; i < view->members.count; i++) {
     describe_member(call, &view->members.items[i], &group->members.items[i]);
   }
@@ -330,7 +331,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
   struct streams_group_describe_response *response = call->response;
   struct streams_group_views groups = {0};
   if (result->status == CONTROL_OK) groups = streams_groups_decode(request, result);
-  for (int32_t i = 0; i < response->groups.count && !request_is_over_limit(request); i++) {
+  for (int32_t i = 0; i < response->groups.count; i++) {
     struct streams_group_describe_response_groups *group = &response->groups.items[i];
     if (group->error_code) continue;
     if (result->status == CONTROL_OK) {
@@ -347,8 +348,9 @@ static void describe_on_loaded(struct request *base) {
   const struct streams_group_describe_request *request = call->body;
   struct streams_group_describe_response *response = call->response;
   struct name_list names = name_list_create(&base->arena, request->group_ids.count);
-  KAFKA_ARRAY(call, response->groups, streams_group_describe_response_groups,
-              request->group_ids.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->groups, streams_group_describe_response_groups,
+                           request->group_ids.count))
+    return;
   for (int32_t i = 0; i < request->group_ids.count; i++) {
     struct streams_group_describe_response_groups *group = &response->groups.items[i];
     group->group_id = request->group_ids.items[i];
@@ -357,7 +359,7 @@ static void describe_on_loaded(struct request *base) {
     if (group->group_id.length == 0 || !kafka_text_is_valid(group->group_id)) {
       group->error_code = KAFKA_INVALID_GROUP_ID;
     } else {
-      names.items[names.count++] = group->group_id;
+      name_list_add(&names, group->group_id);
     }
   }
   streams_groups_describe(base, names, describe_on_rows);

@@ -85,7 +85,7 @@ static enum kafka_error create_read_renewers(struct kafka_call *call, struct nam
     if (!slice_equals_text(renewer->principal_type, USER_TYPE)) return KAFKA_INVALID_PRINCIPAL_TYPE;
     if (renewer->principal_name.length == 0 || !kafka_text_is_valid(renewer->principal_name))
       return KAFKA_INVALID_REQUEST;
-    renewers->items[renewers->count++] = renewer->principal_name;
+    name_list_add(renewers, renewer->principal_name);
   }
   return KAFKA_NONE;
 }
@@ -203,8 +203,9 @@ static void describe_token(struct kafka_call *call, const struct delegation_toke
   row->max_timestamp = token->max_ms;
   row->token_id = token->id;
   row->hmac = token->hmac;
-  KAFKA_ARRAY(call, row->renewers, describe_delegation_token_response_tokens_renewers,
-              token->renewers.count);
+  if (!KAFKA_ARRAY(call, row->renewers, describe_delegation_token_response_tokens_renewers,
+                   token->renewers.count))
+    return;
   for (int32_t i = 0; i < row->renewers.count; i++) {
     row->renewers.items[i].principal_type = slice_text(USER_TYPE);
     row->renewers.items[i].principal_name = token->renewers.items[i];
@@ -220,9 +221,11 @@ static void describe_on_rows(struct request *request, const struct control_resul
   } else {
     response->error_code = (int16_t)tokens_failure(result);
   }
-  KAFKA_ARRAY(call, response->tokens, describe_delegation_token_response_tokens, tokens.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->tokens, describe_delegation_token_response_tokens,
+                           tokens.count))
+    return;
   response->tokens.count = 0;
-  for (size_t i = 0; i < tokens.count && !request_is_over_limit(request); i++) {
+  for (size_t i = 0; i < tokens.count; i++) {
     if (describe_selects(call, &tokens.items[i]))
       describe_token(call, &tokens.items[i], &response->tokens.items[response->tokens.count++]);
   }

@@ -18,7 +18,9 @@ static void page_add_partitions(struct kafka_call *call, const struct broker_lis
   row->topic_id = brokers_topic_id(&call->request, topic->salted_log_id);
   row->is_internal = topic == &kafka_offsets_topic;
   row->topic_authorized_operations = kafka_topic_operations(call, slice_text(topic->name), topic);
-  KAFKA_ARRAY(call, row->partitions, describe_topic_partitions_response_topics_partitions, count);
+  if (!KAFKA_ARRAY(call, row->partitions, describe_topic_partitions_response_topics_partitions,
+                   count))
+    return;
   for (int32_t i = 0; i < count; i++) {
     struct describe_topic_partitions_response_topics_partitions *partition =
         &row->partitions.items[i];
@@ -36,8 +38,8 @@ static void page_add_partitions(struct kafka_call *call, const struct broker_lis
 
 static void page_end_at(struct kafka_call *call, struct slice topic, int32_t partition) {
   struct describe_topic_partitions_response *response = call->response;
-  response->next_cursor = message_allocate(
-      &call->request.arena, &describe_topic_partitions_response_next_cursor_layout, 1);
+  response->next_cursor = message_allocate(&call->request.arena,
+                                           &describe_topic_partitions_response_next_cursor_layout);
   response->next_cursor->topic_name = topic;
   response->next_cursor->partition_index = partition;
 }
@@ -50,7 +52,9 @@ static void page_respond(struct request *base) {
   const struct broker_list *brokers = brokers_list(base);
   int32_t room = request->response_partition_limit < 1 ? 1 : request->response_partition_limit;
   if (room > MAX_PAGE_PARTITIONS) room = MAX_PAGE_PARTITIONS;
-  KAFKA_ARRAY(call, response->topics, describe_topic_partitions_response_topics, set->count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->topics, describe_topic_partitions_response_topics,
+                           set->count))
+    return;
   response->topics.count = 0;
   for (unsigned i = 0; i < set->count && !response->next_cursor; i++) {
     const struct topic_set_item *item = &set->items[i];
@@ -114,7 +118,7 @@ void kafka_handle_describe_topic_partitions(struct kafka_call *call) {
     topic_admin_list(&call->request, page_on_list);
     return;
   }
-  kafka_topics_begin(set, call, request->topics.count);
+  if (!kafka_topics_begin(set, call, request->topics.count)) return;
   kafka_topics_validate_names(set);
   for (unsigned i = 0; i < set->count; i++) {
     set->items[i].name = request->topics.items[i].name;

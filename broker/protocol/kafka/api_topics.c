@@ -3,6 +3,7 @@
 
 #include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"
+#include "base/memory.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/configs.h"
@@ -81,7 +82,8 @@ static const char *create_check_assignments(struct kafka_call *call,
   const struct topic_changes *changes = call->request.state;
   int32_t count = topic->assignments.count;
   if (count <= 0) return NULL;
-  bool *is_named = arena_allocate_zeroed(&call->request.arena, (size_t)count);
+  bool *is_named = arena_try_allocate_zeroed(&call->request.arena, (size_t)count);
+  if (is_named == NULL) return memory_is_exhausted;
   for (int32_t i = 0; i < count; i++) {
     const struct create_topics_request_topics_assignments *item = &topic->assignments.items[i];
     int32_t partition = item->partition_index;
@@ -121,7 +123,8 @@ static void changes_list_wanted(struct kafka_call *call, struct topic_changes *c
   struct arena *arena = &call->request.arena;
   const enum repeat *repeats =
       kafka_find_repeats(arena, topics, (size_t)count, size, kafka_compare_names);
-  changes->wanted = arena_allocate(arena, (size_t)count * sizeof *changes->wanted);
+  changes->wanted = arena_try_allocate(arena, (size_t)count * sizeof *changes->wanted);
+  if (changes->wanted == NULL) return;
   for (int32_t i = 0; i < count; i++) {
     if (repeats[i] == REPEAT_LATER) continue;
     changes->wanted[changes->base.count++] =
@@ -184,12 +187,14 @@ static void create_list_configs(struct kafka_call *call,
   }
   struct topic_overrides set = {.count =
                                     topic->configs.count > 0 ? (size_t)topic->configs.count : 0};
-  set.items = arena_allocate(&call->request.arena, set.count * sizeof *set.items);
+  set.items = arena_try_allocate(&call->request.arena, set.count * sizeof *set.items);
+  if (set.items == NULL) return;
   for (size_t i = 0; i < set.count; i++) { /* reversed, because the last value of a name wins */
     set.items[set.count - 1 - i] =
         (struct config_override){topic->configs.items[i].name, topic->configs.items[i].value};
   }
-  KAFKA_ARRAY(call, row->configs, create_topics_response_topics_configs, topic_config_count);
+  if (!KAFKA_ARRAY(call, row->configs, create_topics_response_topics_configs, topic_config_count))
+    return;
   row->configs.count = 0;
   for (unsigned i = 0; i < topic_config_count; i++) {
     const struct kafka_config_value found = kafka_topic_config(call, &topic_configs[i], &set);
@@ -247,7 +252,9 @@ void kafka_handle_create_topics(struct kafka_call *call) {
   changes->brokers = brokers_list(&call->request);
   changes_list_wanted(call, changes, request->topics.items, request->topics.count,
                       sizeof *request->topics.items);
-  KAFKA_ARRAY(call, response->topics, create_topics_response_topics, changes->base.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->topics, create_topics_response_topics,
+                           changes->base.count))
+    return;
   changes_continue(&call->request);
 }
 
@@ -289,6 +296,7 @@ static int delete_compare(const void *left, const void *right) {
 static void delete_reject_repeated(struct topic_set *set, struct arena *arena) {
   const enum repeat *repeats =
       kafka_find_repeats(arena, set->items, set->count, sizeof *set->items, delete_compare);
+  if (repeats == NULL) return;
   unsigned count = 0;
   for (unsigned i = 0; i < set->count; i++) {
     if (repeats[i] == REPEAT_FIRST) set->items[i].error = KAFKA_INVALID_REQUEST;
@@ -305,8 +313,9 @@ void kafka_handle_delete_topics(struct kafka_call *call) {
   int32_t count = has_ids ? request->topics.count : request->topic_names.count;
   struct topic_changes *changes = changes_create(call, sizeof *changes, count, delete_begin);
   call->on_free = changes_free;
-  KAFKA_ARRAY(call, response->responses, delete_topics_response_responses, count);
-  kafka_topics_begin(&changes->set, call, count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->responses, delete_topics_response_responses, count))
+    return;
+  if (!kafka_topics_begin(&changes->set, call, count)) return;
   changes->set.on_done = changes_continue;
   changes->set.error_if_unavailable = KAFKA_REQUEST_TIMED_OUT;
   static const struct message_uuid none;
@@ -392,7 +401,9 @@ void kafka_handle_create_partitions(struct kafka_call *call) {
   struct topic_changes *changes = changes_create(call, sizeof *changes, 0, partitions_begin);
   changes_list_wanted(call, changes, request->topics.items, request->topics.count,
                       sizeof *request->topics.items);
-  KAFKA_ARRAY(call, response->results, create_partitions_response_results, changes->base.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->results, create_partitions_response_results,
+                           changes->base.count))
+    return;
   changes->brokers = brokers_list(&call->request);
   changes_continue(&call->request);
 }

@@ -52,8 +52,9 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     return;
   }
   const struct txn_listings listings = transaction_views_listed(base, result);
-  KAFKA_ARRAY(call, response->transaction_states, list_transactions_response_transaction_states,
-              listings.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->transaction_states,
+                           list_transactions_response_transaction_states, listings.count))
+    return;
   response->transaction_states.count = 0;
   const struct broker_list *brokers = brokers_list(base);
   for (size_t i = 0; i < listings.count; i++) {
@@ -67,7 +68,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     out->producer_id = txn->producer;
     out->transaction_state = slice_text(txn->state);
   }
-  if (base->state == NULL || request_is_over_limit(base)) {
+  if (base->state == NULL || base->exceeded) {
     kafka_respond(call);
     return;
   }
@@ -82,12 +83,13 @@ static struct name_list list_states(struct kafka_call *call) {
   int32_t count = request->state_filters.count;
   struct name_list states = name_list_create(&call->request.arena, count);
   response->unknown_state_filters.items =
-      arena_allocate(&call->request.arena, (size_t)count * sizeof(struct slice));
+      arena_try_allocate(&call->request.arena, (size_t)count * sizeof(struct slice));
+  if (response->unknown_state_filters.items == NULL) return states;
   for (int32_t i = 0; i < count; i++) {
     struct slice filter = request->state_filters.items[i];
     const char *state = txn_state_from_name(filter);
     if (state) {
-      states.items[states.count++] = slice_text(state);
+      name_list_add(&states, slice_text(state));
     } else {
       response->unknown_state_filters.items[response->unknown_state_filters.count++] = filter;
     }
@@ -127,8 +129,11 @@ void kafka_handle_list_transactions(struct kafka_call *call) {
 static void describe_partitions(struct kafka_call *call, const struct txn_description *txn,
                                 struct describe_transactions_response_transaction_states *out) {
   uint32_t count = txn->partition_count;
-  KAFKA_ARRAY(call, out->topics, describe_transactions_response_transaction_states_topics, count);
-  int32_t *numbers = arena_allocate(&call->request.arena, count * sizeof *numbers);
+  if (!KAFKA_ARRAY(call, out->topics, describe_transactions_response_transaction_states_topics,
+                   count))
+    return;
+  int32_t *numbers = arena_try_allocate(&call->request.arena, count * sizeof *numbers);
+  if (numbers == NULL) return;
   struct describe_transactions_response_transaction_states_topics *topic = NULL;
   out->topics.count = 0;
   for (uint32_t i = 0; i < count; i++) {
@@ -158,7 +163,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
   struct describe_transactions_response *response = call->response;
   struct txn_descriptions found = {0};
   if (result->status == CONTROL_OK) found = transaction_views_described(base, result);
-  for (int32_t i = 0; i < response->transaction_states.count && !request_is_over_limit(base); i++) {
+  for (int32_t i = 0; i < response->transaction_states.count; i++) {
     struct describe_transactions_response_transaction_states *out =
         &response->transaction_states.items[i];
     if (out->error_code) continue;
@@ -181,8 +186,9 @@ void kafka_handle_describe_transactions(struct kafka_call *call) {
   struct describe_transactions_response *response = call->response;
   int32_t count = request->transactional_ids.count;
   struct name_list ids = name_list_create(&call->request.arena, count);
-  KAFKA_ARRAY(call, response->transaction_states, describe_transactions_response_transaction_states,
-              count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->transaction_states,
+                           describe_transactions_response_transaction_states, count))
+    return;
   for (int32_t i = 0; i < count; i++) {
     struct slice id = request->transactional_ids.items[i];
     response->transaction_states.items[i].transactional_id = id;
@@ -192,7 +198,7 @@ void kafka_handle_describe_transactions(struct kafka_call *call) {
     } else if (id.length == 0) {
       response->transaction_states.items[i].error_code = KAFKA_INVALID_REQUEST;
     } else {
-      ids.items[ids.count++] = id;
+      name_list_add(&ids, id);
     }
   }
   transaction_views_describe(&call->request, ids, describe_on_rows);
@@ -213,8 +219,9 @@ static void producers_free(struct kafka_call *call) {
 
 static void producers_fill(struct kafka_call *call, struct active_producers all, size_t first,
                            size_t end, struct describe_producers_response_topics_partitions *out) {
-  KAFKA_ARRAY(call, out->active_producers,
-              describe_producers_response_topics_partitions_active_producers, end - first);
+  if (!KAFKA_ARRAY(call, out->active_producers,
+                   describe_producers_response_topics_partitions_active_producers, end - first))
+    return;
   for (size_t i = first; i < end; i++) {
     struct describe_producers_response_topics_partitions_active_producers *producer =
         &out->active_producers.items[i - first];
@@ -271,22 +278,27 @@ void kafka_handle_describe_producers(struct kafka_call *call) {
   size_t capacity = 0;
   call->request.state = producers;
   call->on_free = producers_free;
-  kafka_topics_begin(&producers->set, call, request->topics.count);
+  if (!kafka_topics_begin(&producers->set, call, request->topics.count)) return;
   kafka_topics_validate_names(&producers->set);
   producers->set.on_done = producers_on_topics;
-  KAFKA_ARRAY(call, response->topics, describe_producers_response_topics, request->topics.count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->topics, describe_producers_response_topics,
+                           request->topics.count))
+    return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct describe_producers_request_topics *topic = &request->topics.items[t];
     struct describe_producers_response_topics *out = &response->topics.items[t];
     out->name = producers->set.items[t].name = topic->name;
-    KAFKA_ARRAY(call, out->partitions, describe_producers_response_topics_partitions,
-                topic->partition_indexes.count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, out->partitions, describe_producers_response_topics_partitions,
+                             topic->partition_indexes.count))
+      return;
     for (int32_t p = 0; p < topic->partition_indexes.count; p++) {
       out->partitions.items[p].partition_index = topic->partition_indexes.items[p];
     }
     capacity += (size_t)topic->partition_indexes.count;
   }
-  producers->queries = arena_allocate(&call->request.arena, capacity * sizeof *producers->queries);
-  producers->rows = arena_allocate(&call->request.arena, capacity * sizeof *producers->rows);
+  producers->queries =
+      arena_try_allocate(&call->request.arena, capacity * sizeof *producers->queries);
+  producers->rows = arena_try_allocate(&call->request.arena, capacity * sizeof *producers->rows);
+  if (!kafka_check_allocation(call, producers->rows != NULL)) return;
   topic_set_find(&producers->set);
 }

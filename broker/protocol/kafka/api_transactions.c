@@ -200,20 +200,23 @@ void kafka_handle_add_partitions_to_txn(struct kafka_call *call) {
   int32_t count = request->v3_and_below_topics.count;
   call->request.state = set;
   call->on_free = add_partitions_free;
-  kafka_topics_begin(set, call, count);
+  if (!kafka_topics_begin(set, call, count)) return;
   set->on_done = add_partitions_on_topics;
   set->error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
-  KAFKA_ARRAY(call, response->results_by_topic_v3_and_below,
-              add_partitions_to_txn_response_results_by_topic_v3_and_below, count);
+  if (!KAFKA_ARRAY_OR_FAIL(call, response->results_by_topic_v3_and_below,
+                           add_partitions_to_txn_response_results_by_topic_v3_and_below, count))
+    return;
   for (int32_t t = 0; t < count; t++) {
     const struct add_partitions_to_txn_request_v3_and_below_topics *topic =
         &request->v3_and_below_topics.items[t];
     struct add_partitions_to_txn_response_results_by_topic_v3_and_below *out =
         &response->results_by_topic_v3_and_below.items[t];
     out->name = set->items[t].name = topic->name;
-    KAFKA_ARRAY(call, out->results_by_partition,
-                add_partitions_to_txn_response_results_by_topic_v3_and_below_results_by_partition,
-                topic->partitions.count);
+    if (!KAFKA_ARRAY_OR_FAIL(
+            call, out->results_by_partition,
+            add_partitions_to_txn_response_results_by_topic_v3_and_below_results_by_partition,
+            topic->partitions.count))
+      return;
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       out->results_by_partition.items[p].partition_index = topic->partitions.items[p];
     }

@@ -185,8 +185,12 @@ static void list_features(struct kafka_call *call) {
   struct api_versions_response *response = call->response;
   const size_t count = sizeof features / sizeof *features;
   response->finalized_features_epoch = 1;
-  KAFKA_ARRAY(call, response->finalized_features, api_versions_response_finalized_features, count);
-  KAFKA_ARRAY(call, response->supported_features, api_versions_response_supported_features, count);
+  if (!KAFKA_ARRAY(call, response->finalized_features, api_versions_response_finalized_features,
+                   count))
+    return;
+  if (!KAFKA_ARRAY(call, response->supported_features, api_versions_response_supported_features,
+                   count))
+    return;
   for (size_t i = 0; i < count; i++) {
     const struct slice name = slice_text(features[i].name);
     int16_t level = features[i].level;
@@ -214,14 +218,16 @@ void kafka_handle_api_versions(struct kafka_call *call) {
   enum kafka_error error = check_api_versions(call);
   response->error_code = (int16_t)error;
   if (error == KAFKA_NONE) {
-    KAFKA_ARRAY(call, response->api_keys, api_versions_response_api_keys, kafka_api_count);
+    if (!KAFKA_ARRAY_OR_FAIL(call, response->api_keys, api_versions_response_api_keys,
+                             kafka_api_count))
+      return;
     for (unsigned i = 0; i < kafka_api_count; i++) {
       list_api(&response->api_keys.items[i], &kafka_apis[i]);
     }
     list_features(call);
     note_software(call);
   } else if (error == KAFKA_UNSUPPORTED_VERSION) {
-    KAFKA_ARRAY(call, response->api_keys, api_versions_response_api_keys, 1);
+    KAFKA_FIXED_ARRAY(call, response->api_keys, api_versions_response_api_keys, 1);
     list_api(response->api_keys.items, call->api);
   }
   kafka_respond(call);

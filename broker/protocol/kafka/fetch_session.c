@@ -148,9 +148,10 @@ static void session_expand(const struct fetch_session *session, struct fetch_req
   int32_t topic_count = 0;
   DL_FOREACH(session->in_order, partition) topic_count += begins_topic(session, partition);
   struct fetch_request_topics *topics =
-      message_allocate(arena, &fetch_request_topics_layout, topic_count);
+      message_try_allocate(arena, &fetch_request_topics_layout, topic_count);
   struct fetch_request_topics_partitions *wanted =
-      arena_allocate(arena, HASH_COUNT(session->by_key) * sizeof *wanted);
+      arena_try_allocate(arena, HASH_COUNT(session->by_key) * sizeof *wanted);
+  if (wanted == NULL) return;
   int32_t t = -1;
   DL_FOREACH(session->in_order, partition) {
     if (begins_topic(session, partition)) {
@@ -158,8 +159,7 @@ static void session_expand(const struct fetch_session *session, struct fetch_req
       if (session->has_topic_ids) {
         memcpy(&topics[t].topic_id, partition->topic.data, sizeof topics[t].topic_id);
       } else {
-        topics[t].topic = slice_of((const uint8_t *)arena_copy_text(arena, partition->topic),
-                                   partition->topic.length);
+        topics[t].topic = arena_copy(arena, partition->topic);
       }
     }
     *wanted++ = partition->wanted;

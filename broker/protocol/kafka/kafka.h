@@ -91,10 +91,22 @@ void kafka_finish_silently(struct kafka_call *call);
  * static string. */
 void kafka_disconnect(struct kafka_call *call, const char *reason);
 
-/* Allocates the elements of a message array in the call's arena, initialized with defaults. */
+/* If an allocation has failed, ends the call and returns false. */
+static inline __attribute__((warn_unused_result)) bool kafka_check_allocation(
+    struct kafka_call *call, bool has_succeeded) {
+  if (!has_succeeded) kafka_respond(call);
+  return has_succeeded;
+}
+
+/* MESSAGE_ARRAY() and MESSAGE_FIXED_ARRAY() in the call's arena. */
 #define KAFKA_ARRAY(call, array, element, number) \
-  ((array).count = (int32_t)(number),             \
-   (array).items = message_allocate(&(call)->request.arena, &element##_layout, (int32_t)(number)))
+  MESSAGE_ARRAY(&(call)->request.arena, array, element, number)
+#define KAFKA_FIXED_ARRAY(call, array, element, number) \
+  MESSAGE_FIXED_ARRAY(&(call)->request.arena, array, element, number)
+
+/* Like KAFKA_ARRAY(), but a failure ends the call. */
+#define KAFKA_ARRAY_OR_FAIL(call, array, element, number) \
+  kafka_check_allocation(call, KAFKA_ARRAY(call, array, element, number))
 
 /* Makes a message array refer to the elements of another array. */
 #define KAFKA_SHARE_ARRAY(array, other) \

@@ -12,11 +12,10 @@ enum repeat {
   REPEAT_LATER, /* an earlier element is equal */
 };
 
-/* Returns one value per element, allocated in `arena`. The other arguments are those of qsort(),
- * but the array is not changed. */
+/* Returns one value per element, allocated in `arena`, or NULL at its ceiling. The other arguments
+ * are those of qsort(), but the array is not changed. */
 const enum repeat *kafka_find_repeats(struct arena *arena, const void *items, size_t count,
-                                      size_t size, int (*compare)(const void *, const void *))
-    __attribute__((returns_nonnull));
+                                      size_t size, int (*compare)(const void *, const void *));
 
 /* Compares two slices, or two structs whose first member is a slice. */
 int kafka_compare_names(const void *left, const void *right);

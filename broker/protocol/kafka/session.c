@@ -103,7 +103,7 @@ static const char *kafka_read(struct kafka_call *call) {
         storable_text_of(cursor_take(&cursor, (size_t)length), &call->request.arena);
   }
   bool is_known = kafka_api_has_version(call->api, call->version);
-  void *body = message_allocate(&call->request.arena, call->api->request, 1);
+  void *body = message_allocate(&call->request.arena, call->api->request);
   call->body = body;
   if (cursor.failed) return "truncated request header";
   if (!is_known) return NULL;
@@ -116,7 +116,7 @@ static const char *kafka_read(struct kafka_call *call) {
 
 static void kafka_read_message(struct kafka_call *call) {
   struct sasl_authenticate_request *body =
-      message_allocate(&call->request.arena, &sasl_authenticate_request_layout, 1);
+      message_allocate(&call->request.arena, &sasl_authenticate_request_layout);
   body->auth_bytes = buffer_slice(&call->bytes);
   call->body = body;
 }
@@ -151,6 +151,7 @@ static void kafka_begin(struct client *base) {
   } else {
     reason = kafka_read(call);
   }
+  if (call->request.exceeded) reason = request_limit_message(&call->request);
   if (reason == NULL) reason = kafka_check_call(call);
   if (reason) {
     kafka_disconnect(call, reason);
@@ -162,7 +163,7 @@ static void kafka_begin(struct client *base) {
     return;
   }
   call->request.operation = call->api->operations[0];
-  call->response = message_allocate(&call->request.arena, call->api->response, 1);
+  call->response = message_allocate(&call->request.arena, call->api->response);
   call->api->handle(call);
 }
 

@@ -61,10 +61,15 @@ static int kafka_creation_error(struct request *request, const struct control_re
     .unavailable = KAFKA_LEADER_NOT_AVAILABLE, .of_creation = kafka_creation_error    \
   }
 
-void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, int32_t count) {
+static bool begin_set(struct topic_set *set, struct kafka_call *call, int32_t count) {
   static const struct topic_set_errors errors = LOOKUP_ERRORS(KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
-  topic_set_begin(set, &call->request, &errors, count);
+  if (!topic_set_begin(set, &call->request, &errors, count)) return false;
   kafka_internal_topics_begin(set, call);
+  return true;
+}
+
+bool kafka_topics_begin(struct topic_set *set, struct kafka_call *call, int32_t count) {
+  return kafka_check_allocation(call, begin_set(set, call, count));
 }
 
 void kafka_topics_validate_names(struct topic_set *set) {
@@ -76,7 +81,11 @@ void kafka_topics_from_list(struct topic_set *set, struct kafka_call *call,
                             const struct control_result *result) {
   struct listed_topics topics =
       topic_definitions_listed(&call->request, result, NULL, slice_of(NULL, 0));
-  kafka_topics_begin(set, call, (int32_t)topics.count + 1);
+  if (!begin_set(set, call, (int32_t)topics.count + 1)) {
+    for (size_t i = 0; i < topics.count; i++) topic_release(topics.items[i]);
+    free(topics.items);
+    return;
+  }
   struct topic *internal = set->built_in; /* until it has been inserted */
   if (internal == NULL) set->count--;
   for (size_t i = 0, next = 0; i < set->count; i++) {
@@ -100,7 +109,7 @@ static void kafka_topics_free(struct kafka_call *call) {
 }
 
 void *kafka_topics_create(struct kafka_call *call, size_t size) {
-  call->request.state = arena_allocate_zeroed(&call->request.arena, size);
+  call->request.state = arena_allocate_small_zeroed(&call->request.arena, size);
   call->on_free = kafka_topics_free;
   return call->request.state;
 }

@@ -12,8 +12,10 @@ struct kafka_call;
  * released with the call. */
 void *kafka_topics_create(struct kafka_call *call, size_t size) __attribute__((returns_nonnull));
 
-/* Calls topic_set_begin() with Kafka's error codes. An invalid name counts as an unknown topic. */
-void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, int32_t count);
+/* Calls topic_set_begin() with Kafka's error codes. An invalid name counts as an unknown topic. On
+ * failure, it ends the call and returns false. */
+bool kafka_topics_begin(struct topic_set *set, struct kafka_call *call, int32_t count)
+    __attribute__((warn_unused_result));
 
 /* Makes the set report an invalid name as INVALID_TOPIC, which only a few of Kafka's APIs do. A set
  * that creates missing topics needs this. */

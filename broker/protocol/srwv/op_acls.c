@@ -24,7 +24,7 @@ static void acls_list(struct srwv_call *call, const struct control_result *resul
   struct srwv_describe_acls_response *response = call->response;
   const struct acl_filter *filter = call->request.state;
   const struct acl_entries entries = acl_entries_listed(&call->request, result);
-  SRWV_ARRAY(call, response->acls, describe_acls_response_acls, entries.count);
+  if (!SRWV_ARRAY(call, response->acls, describe_acls_response_acls, entries.count)) return;
   response->acls.count = 0;
   for (size_t i = 0; i < entries.count; i++) {
     const struct acl_entry *entry = &entries.items[i];
@@ -129,9 +129,11 @@ static void create_on_done(struct request *request, const struct control_result 
 void srwv_handle_create_acls(struct srwv_call *call) {
   const struct srwv_create_acls_request *request = call->body;
   struct srwv_create_acls_response *response = call->response;
-  struct acl_change *change = acl_change_begin(&call->request);
   bool is_valid = users_must_log_in(call->request.front_end->services.users);
-  SRWV_ARRAY(call, response->results, create_acls_response_results, request->entries.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->results, create_acls_response_results,
+                          request->entries.count))
+    return;
+  struct acl_change *change = acl_change_begin(&call->request);
   for (int32_t i = 0; i < response->results.count; i++) {
     const struct srwv_create_acls_request_entries *wanted = &request->entries.items[i];
     const struct acl_message entry = {.resource = wanted->resource_type,

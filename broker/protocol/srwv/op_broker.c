@@ -13,7 +13,9 @@ static void elect_on_topics(struct request *base) {
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_elect_leader_request *request = call->body;
   struct srwv_elect_leader_response *response = call->response;
-  SRWV_ARRAY(call, response->results, elect_leader_response_results, call->topics.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->results, elect_leader_response_results,
+                          call->topics.count))
+    return;
   for (int32_t i = 0; i < response->results.count; i++) {
     const struct topic_set_item *item = &call->topics.items[i];
     struct srwv_elect_leader_response_results *row = &response->results.items[i];
@@ -29,7 +31,7 @@ static void elect_on_topics(struct request *base) {
 
 void srwv_handle_elect_leader(struct srwv_call *call) {
   const struct srwv_elect_leader_request *request = call->body;
-  srwv_begin_topics(call, request->partitions.count);
+  if (!srwv_begin_topics(call, request->partitions.count)) return;
   for (unsigned i = 0; i < call->topics.count; i++) {
     struct slice name = request->partitions.items[i].topic;
     call->topics.items[i].name = name;
@@ -59,7 +61,8 @@ void srwv_handle_describe_broker_config(struct srwv_call *call) {
   }
   struct broker_setting *settings;
   unsigned count = broker_settings_list(&call->request, &settings);
-  SRWV_ARRAY(call, response->configs, describe_broker_config_response_configs, count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->configs, describe_broker_config_response_configs, count))
+    return;
   response->configs.count = 0;
   for (unsigned i = 0; i < count; i++) {
     if (!config_is_wanted(request, settings[i].name)) continue;

@@ -13,8 +13,9 @@ static void metadata_describe(struct srwv_call *call, const struct broker_list *
   row->name = item->name;
   row->error_code = (int16_t)item->error;
   if (item->error) return;
-  SRWV_ARRAY(call, row->partitions, get_metadata_response_topics_partitions,
-             item->topic->partition_count);
+  if (!SRWV_ARRAY(call, row->partitions, get_metadata_response_topics_partitions,
+                  item->topic->partition_count))
+    return;
   for (int32_t i = 0; i < row->partitions.count; i++) {
     row->partitions.items[i].partition = i;
     row->partitions.items[i].leader_id = brokers_leader(brokers, item->topic, i)->number;
@@ -27,14 +28,16 @@ static void metadata_respond(struct request *base) {
   const struct srwv_get_metadata_request *request = call->body;
   struct srwv_get_metadata_response *response = call->response;
   const struct broker_list *brokers = brokers_list(base);
-  SRWV_ARRAY(call, response->brokers, get_metadata_response_brokers, brokers->count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->brokers, get_metadata_response_brokers, brokers->count))
+    return;
   for (unsigned i = 0; i < brokers->count; i++) {
     response->brokers.items[i].broker_id = brokers->all[i].number;
     response->brokers.items[i].host = brokers->all[i].host;
     response->brokers.items[i].port = brokers->all[i].port;
   }
   int32_t count = 0;
-  SRWV_ARRAY(call, response->topics, get_metadata_response_topics, call->topics.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->topics, get_metadata_response_topics, call->topics.count))
+    return;
   topic_set_note_repeated(&call->topics);
   for (unsigned i = 0; i < call->topics.count; i++) {
     const struct topic_set_item *item = &call->topics.items[i];
@@ -52,7 +55,7 @@ void srwv_handle_get_metadata(struct srwv_call *call) {
     srwv_list_topics(call, metadata_respond);
     return;
   }
-  srwv_begin_topics(call, request->topics.count);
+  if (!srwv_begin_topics(call, request->topics.count)) return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     call->topics.items[i].name = request->topics.items[i];
   }
@@ -76,7 +79,8 @@ void srwv_handle_find_coordinator(struct srwv_call *call) {
 void srwv_handle_list_brokers(struct srwv_call *call) {
   struct srwv_list_brokers_response *response = call->response;
   const struct broker_list *brokers = brokers_list(&call->request);
-  SRWV_ARRAY(call, response->brokers, list_brokers_response_brokers, brokers->count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->brokers, list_brokers_response_brokers, brokers->count))
+    return;
   for (unsigned i = 0; i < brokers->count; i++) {
     response->brokers.items[i].broker_id = brokers->all[i].number;
     response->brokers.items[i].host = brokers->all[i].host;

@@ -71,7 +71,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
   const struct config_overrides topics = config_overrides_listed(base, result);
   size_t count = topics.count ? topics.items->count : 0;
   response->topic = call->topics.items->name;
-  SRWV_ARRAY(call, response->configs, describe_config_response_configs, count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->configs, describe_config_response_configs, count)) return;
   for (size_t i = 0; i < count; i++) {
     response->configs.items[i].key = topics.items->items[i].name;
     response->configs.items[i].value = topics.items->items[i].value;

@@ -60,8 +60,8 @@ static void change_config(struct srwv_call *call, enum connector_action action) 
                 "invalid connector config at index %d: expected UTF-8 text", i);
       return;
     }
-    config.names.items[config.names.count++] = pair->key;
-    config.values.items[config.values.count++] = pair->value;
+    name_list_add(&config.names, pair->key);
+    name_list_add(&config.values, pair->value);
   }
   change(call, action, &config);
 }
@@ -101,7 +101,8 @@ static void read_on_row(struct request *request, const struct control_result *re
   struct srwv_call *call = srwv_call_of(request);
   const struct reading *reading = request->state;
   if (result->status == CONTROL_OK) {
-    reading->on_found(call, connectors_listed(request, result).items);
+    const struct connectors found = connectors_listed(request, result);
+    if (srwv_check_allocation(call, !request->exceeded)) reading->on_found(call, found.items);
   } else {
     srwv_fail_with(call, result);
   }
@@ -129,12 +130,14 @@ static void get_on_found(struct srwv_call *call, const struct connector *connect
   struct srwv_get_connector_response *response = call->response;
   response->name = connector->name;
   response->type = connector->type;
-  SRWV_ARRAY(call, response->config, get_connector_response_config, connector->config.names.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->config, get_connector_response_config,
+                          connector->config.names.count))
+    return;
   for (int32_t i = 0; i < response->config.count; i++) {
     response->config.items[i].key = connector->config.names.items[i];
     response->config.items[i].value = connector->config.values.items[i];
   }
-  SRWV_ARRAY(call, response->tasks, get_connector_response_tasks, 1);
+  SRWV_FIXED_ARRAY(call, response->tasks, get_connector_response_tasks, 1);
   response->state = response->tasks.items->state = state_of(connector);
   response->worker_id = response->tasks.items->worker_id = worker_of(connector);
   srwv_respond(call);
@@ -146,8 +149,9 @@ void srwv_handle_get_connector(struct srwv_call *call) {
 
 static void config_on_found(struct srwv_call *call, const struct connector *connector) {
   struct srwv_get_connector_config_response *response = call->response;
-  SRWV_ARRAY(call, response->config, get_connector_config_response_config,
-             connector->config.names.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->config, get_connector_config_response_config,
+                          connector->config.names.count))
+    return;
   for (int32_t i = 0; i < response->config.count; i++) {
     response->config.items[i].key = connector->config.names.items[i];
     response->config.items[i].value = connector->config.values.items[i];
@@ -163,7 +167,7 @@ static void status_on_found(struct srwv_call *call, const struct connector *conn
   struct srwv_get_connector_status_response *response = call->response;
   response->name = connector->name;
   response->type = connector->type;
-  SRWV_ARRAY(call, response->tasks, get_connector_status_response_tasks, 1);
+  SRWV_FIXED_ARRAY(call, response->tasks, get_connector_status_response_tasks, 1);
   response->state = response->tasks.items->state = state_of(connector);
   response->worker_id = response->tasks.items->worker_id = worker_of(connector);
   response->tasks.items->trace = connector->error;
@@ -176,7 +180,7 @@ void srwv_handle_get_connector_status(struct srwv_call *call) {
 
 static void tasks_on_found(struct srwv_call *call, const struct connector *connector) {
   struct srwv_get_connector_tasks_response *response = call->response;
-  SRWV_ARRAY(call, response->tasks, get_connector_tasks_response_tasks, 1);
+  SRWV_FIXED_ARRAY(call, response->tasks, get_connector_tasks_response_tasks, 1);
   response->tasks.items->name = connector->name;
   srwv_respond(call);
 }
@@ -209,9 +213,9 @@ static void list_on_rows(struct request *request, const struct control_result *r
   }
   const struct connectors connectors = connectors_listed(request, result);
   struct name_list names = name_list_create(&request->arena, (int32_t)connectors.count);
-  for (size_t i = 0; i < connectors.count; i++) names.items[i] = connectors.items[i].name;
+  for (size_t i = 0; i < connectors.count; i++) name_list_add(&names, connectors.items[i].name);
   response->names.items = names.items;
-  response->names.count = (int32_t)connectors.count;
+  response->names.count = (int32_t)names.count;
   srwv_respond(call);
 }
 

@@ -12,7 +12,7 @@
 /* The assignments of all messages have the same fields, but are different C types. */
 #define PUT_ASSIGNMENT(call, out, element, assignment)                                    \
   do {                                                                                    \
-    SRWV_ARRAY(call, out, element, (assignment).topic_count);                             \
+    if (!SRWV_ARRAY(call, out, element, (assignment).topic_count)) break;                 \
     for (int32_t i_ = 0; i_ < (out).count; i_++) {                                        \
       const struct assigned_topic *topic_ = &(assignment).topics[i_];                     \
       (out).items[i_] = (struct srwv_##element){                                          \
@@ -161,8 +161,9 @@ static enum srwv_error describe_group(struct srwv_call *call, const struct contr
   group->group_epoch = (int32_t)view.epoch;
   group->assignment_epoch = (int32_t)view.assignment_epoch;
   group->assignor_name = view.assignor;
-  SRWV_ARRAY(call, group->members, consumer_group_describe_response_groups_members,
-             view.member_count);
+  if (!SRWV_ARRAY(call, group->members, consumer_group_describe_response_groups_members,
+                  view.member_count))
+    return SRWV_NONE;
   for (int32_t i = 0; i < view.member_count; i++) {
     describe_member(call, &view.members[i], &group->members.items[i]);
   }
@@ -177,9 +178,10 @@ static void describe_on_rows(struct request *base, const struct control_result *
     srwv_fail_with(call, result);
     return;
   }
-  SRWV_ARRAY(call, response->groups, consumer_group_describe_response_groups,
-             request->group_ids.count);
-  for (int32_t i = 0; i < response->groups.count && !request_is_over_limit(base); i++) {
+  if (!SRWV_ARRAY_OR_FAIL(call, response->groups, consumer_group_describe_response_groups,
+                          request->group_ids.count))
+    return;
+  for (int32_t i = 0; i < response->groups.count; i++) {
     struct srwv_consumer_group_describe_response_groups *group = &response->groups.items[i];
     group->group_id = request->group_ids.items[i];
     group->error_code = (int16_t)describe_group(call, result, group);
@@ -194,7 +196,7 @@ static void describe_on_loaded(struct request *base) {
   for (int32_t i = 0; i < request->group_ids.count; i++) {
     struct slice name = request->group_ids.items[i];
     if (classic_name_is_valid(name) && srwv_group_access_error(call, name) == SRWV_NONE) {
-      names.items[names.count++] = name;
+      name_list_add(&names, name);
     }
   }
   consumer_group_views_describe(base, names, describe_on_rows);

@@ -36,7 +36,8 @@ static void list_on_rows(struct request *request, const struct control_result *r
     return;
   }
   struct group_views groups = group_views_decode(request, result);
-  SRWV_ARRAY(call, response->groups, list_groups_response_groups, groups.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->groups, list_groups_response_groups, groups.count))
+    return;
   response->groups.count = 0;
   for (int32_t i = 0; i < groups.count; i++) {
     const struct group_view *group = &groups.items[i];
@@ -75,7 +76,9 @@ static void describe_on_rows(struct request *request, const struct control_resul
   response->protocol_type = group->protocol_type;
   response->protocol_name = group->protocol;
   response->generation_id = (int32_t)group->generation;
-  SRWV_ARRAY(call, response->members, describe_group_response_members, group->member_count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->members, describe_group_response_members,
+                          group->member_count))
+    return;
   for (int32_t i = 0; i < group->member_count; i++) {
     struct srwv_describe_group_response_members *member = &response->members.items[i];
     member->member_id = group->members[i].id;
@@ -145,8 +148,9 @@ static void lag_encode_topic(struct srwv_call *call, const struct topic_lag *top
                              struct srwv_get_group_lag_response_topics *out) {
   out->topic = topic->name;
   out->total_lag = topic->lag;
-  SRWV_ARRAY(call, out->partitions, get_group_lag_response_topics_partitions,
-             topic->partition_count);
+  if (!SRWV_ARRAY(call, out->partitions, get_group_lag_response_topics_partitions,
+                  topic->partition_count))
+    return;
   for (int32_t i = 0; i < topic->partition_count; i++) {
     const struct partition_lag *partition = &topic->partitions[i];
     struct srwv_get_group_lag_response_topics_partitions *row = &out->partitions.items[i];
@@ -178,7 +182,9 @@ static void lag_on_rows(struct request *base, const struct control_result *resul
   response->member_count = group->member_count;
   response->partition_count = group->partition_count;
   response->total_lag = group->lag;
-  SRWV_ARRAY(call, response->topics, get_group_lag_response_topics, group->topic_count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->topics, get_group_lag_response_topics,
+                          group->topic_count))
+    return;
   for (int32_t i = 0; i < group->topic_count; i++) {
     lag_encode_topic(call, &group->topics[i], &response->topics.items[i]);
   }
@@ -226,7 +232,8 @@ static void summary_on_rows(struct request *request, const struct control_result
     return;
   }
   struct group_lags groups = group_lags_decode(request, result);
-  SRWV_ARRAY(call, response->groups, get_lag_summary_response_groups, groups.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->groups, get_lag_summary_response_groups, groups.count))
+    return;
   response->groups.count = 0;
   for (int32_t i = 0; i < groups.count; i++) {
     enum access_outcome outcome = access_check_group(request, groups.items[i].name);

@@ -71,7 +71,9 @@ static void join_on_done(struct request *request, const struct classic_result *r
     response->protocol_name = result->protocol;
     response->leader_id = result->leader_id;
     response->member_id = result->member_id;
-    SRWV_ARRAY(call, response->members, join_group_response_members, result->member_count);
+    if (!SRWV_ARRAY_OR_FAIL(call, response->members, join_group_response_members,
+                            result->member_count))
+      return;
   }
   for (int32_t i = 0; i < response->members.count; i++) {
     response->members.items[i].member_id = result->members[i].id;

@@ -243,7 +243,8 @@ static void kv_history_on_done(struct request *base, const struct control_result
   }
   const struct key_history history = buckets_history(base, result);
   size_t bytes = 0;
-  SRWV_ARRAY(call, response->entries, kv_history_response_entries, history.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->entries, kv_history_response_entries, history.count))
+    return;
   for (size_t i = 0; i < history.count; i++) {
     const struct key_revision *entry = &history.items[i];
     response->entries.items[i] =

@@ -54,7 +54,9 @@ static void status_on_rows(struct request *request, const struct control_result 
     return;
   }
   const struct compaction_states states = log_maintenance_described(request, result);
-  SRWV_ARRAY(call, response->topics, get_compaction_status_response_topics, states.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->topics, get_compaction_status_response_topics,
+                          states.count))
+    return;
   for (size_t i = 0; i < states.count; i++) {
     const struct compaction_state *state = &states.items[i];
     response->topics.items[i] = (struct srwv_get_compaction_status_response_topics){
@@ -72,7 +74,7 @@ static void status_on_topics(struct request *request) {
   struct name_list names = name_list_create(&call->request.arena, (int32_t)call->topics.count);
   for (unsigned i = 0; i < call->topics.count; i++) {
     const struct topic_set_item *item = &call->topics.items[i];
-    if (item->error == SRWV_NONE) names.items[names.count++] = item->name;
+    if (item->error == SRWV_NONE) name_list_add(&names, item->name);
   }
   log_maintenance_describe(request, names, status_on_rows);
 }
@@ -98,8 +100,9 @@ static void verify_respond(struct srwv_call *call) {
   const struct corrupt_batch *corrupt = (const struct corrupt_batch *)state->corrupt.data;
   response->topics_verified.items = (struct slice *)state->topics.data;
   response->topics_verified.count = (int32_t)(state->topics.length / sizeof(struct slice));
-  SRWV_ARRAY(call, response->details, verify_log_integrity_response_details,
-             state->corrupt.length / sizeof *corrupt);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->details, verify_log_integrity_response_details,
+                          state->corrupt.length / sizeof *corrupt))
+    return;
   for (int32_t i = 0; i < response->details.count; i++) {
     response->details.items[i] = (struct srwv_verify_log_integrity_response_details){
         .topic = corrupt[i].topic,

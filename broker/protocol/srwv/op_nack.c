@@ -20,8 +20,7 @@ static struct slice nack_header(struct srwv_call *call) {
   buffer_append_slice(&block, slice_text(COUNT_HEADER));
   buffer_append_u32(&block, sizeof count);
   buffer_append_slice(&block, slice_of(&count, sizeof count));
-  struct slice kept =
-      slice_of(arena_copy_text(&call->request.arena, buffer_slice(&block)), block.length);
+  struct slice kept = arena_copy(&call->request.arena, buffer_slice(&block));
   buffer_release(&block);
   return kept;
 }

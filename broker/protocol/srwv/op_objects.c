@@ -201,9 +201,10 @@ static void object_get_add(struct srwv_call *call, struct slice piece) {
   if (get->piece_count == get->room) {
     struct slice *old = get->pieces;
     get->room = get->room ? 2 * get->room : 64;
-    get->pieces = arena_allocate(&call->request.arena, (size_t)get->room * sizeof *get->pieces);
-    if (old) memcpy(get->pieces, old, (size_t)get->piece_count * sizeof *old);
+    get->pieces = arena_try_allocate(&call->request.arena, (size_t)get->room * sizeof *get->pieces);
+    if (get->pieces && old) memcpy(get->pieces, old, (size_t)get->piece_count * sizeof *old);
   }
+  if (get->pieces == NULL) return;
   get->pieces[get->piece_count++] = piece;
   get->position += (int64_t)piece.length;
   /* The row is charged as a query result, and this is for its copy in the response. Both replace
@@ -329,7 +330,9 @@ static void list_objects_on_done(struct request *request, const struct control_r
   }
   size_t bytes = 0;
   const struct object_infos objects = objects_listed(request, result);
-  SRWV_ARRAY(call, response->objects, obj_list_objects_response_objects, objects.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->objects, obj_list_objects_response_objects,
+                          objects.count))
+    return;
   for (size_t i = 0; i < objects.count; i++) {
     const struct object_info info = objects.items[i];
     int64_t size = info.bytes;

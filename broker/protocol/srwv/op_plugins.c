@@ -49,7 +49,7 @@ static bool contains_ignoring_case(const char *text, struct slice part) {
 
 void srwv_handle_list_connector_plugins(struct srwv_call *call) {
   struct srwv_list_connector_plugins_response *response = call->response;
-  SRWV_ARRAY(call, response->plugins, list_connector_plugins_response_plugins, PLUGIN_COUNT);
+  SRWV_FIXED_ARRAY(call, response->plugins, list_connector_plugins_response_plugins, PLUGIN_COUNT);
   for (int i = 0; i < PLUGIN_COUNT; i++) {
     response->plugins.items[i].class_name = slice_text(plugins[i].class_name);
     response->plugins.items[i].type = slice_text(plugins[i].type);
@@ -62,7 +62,7 @@ void srwv_handle_search_plugins(struct srwv_call *call) {
   const struct srwv_search_plugins_request *request = call->body;
   struct srwv_search_plugins_response *response = call->response;
   int32_t page_size = request->take > 0 ? request->take : DEFAULT_PAGE_SIZE;
-  SRWV_ARRAY(call, response->plugins, search_plugins_response_plugins, PLUGIN_COUNT);
+  SRWV_FIXED_ARRAY(call, response->plugins, search_plugins_response_plugins, PLUGIN_COUNT);
   response->plugins.count = 0;
   for (const struct plugin *plugin = plugins; plugin < plugins + PLUGIN_COUNT; plugin++) {
     if (!contains_ignoring_case(plugin->class_name, request->query) &&
@@ -78,7 +78,7 @@ void srwv_handle_search_plugins(struct srwv_call *call) {
 
 void srwv_handle_list_installed_plugins(struct srwv_call *call) {
   struct srwv_list_installed_plugins_response *response = call->response;
-  SRWV_ARRAY(call, response->plugins, list_installed_plugins_response_plugins, PLUGIN_COUNT);
+  SRWV_FIXED_ARRAY(call, response->plugins, list_installed_plugins_response_plugins, PLUGIN_COUNT);
   for (int i = 0; i < PLUGIN_COUNT; i++) {
     PLUGIN_DESCRIBE(call, &response->plugins.items[i], &plugins[i]);
   }

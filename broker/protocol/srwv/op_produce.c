@@ -25,9 +25,9 @@ static bool produce_is_batch(const struct srwv_call *call) {
 static void produce_respond_batch(struct srwv_call *call, enum srwv_error error, int64_t offset) {
   const struct srwv_produce_request *request = call->body;
   struct srwv_produce_batch_ack_response *response = call->response;
-  SRWV_ARRAY(call, response->topics, produce_batch_ack_response_topics, 1);
-  SRWV_ARRAY(call, response->topics.items->partitions, produce_batch_ack_response_topics_partitions,
-             1);
+  SRWV_FIXED_ARRAY(call, response->topics, produce_batch_ack_response_topics, 1);
+  SRWV_FIXED_ARRAY(call, response->topics.items->partitions,
+                   produce_batch_ack_response_topics_partitions, 1);
   response->topics.items->topic = request->topic;
   response->topics.items->partitions.items->partition = request->partition;
   response->topics.items->partitions.items->error_code = (int16_t)error;
@@ -171,6 +171,7 @@ static bool produce_on_built(struct produce *produce) {
     produce_fail(call, SRWV_INVALID_REQUEST, produced->build_error);
     return false;
   }
+  if (!srwv_check_allocation(call, request_begin_change(&call->request))) return false;
   request_set_charge(&call->request, call->request.charged + produced->base.item.bytes);
   call->request.is_enqueued = true;
   return true;

@@ -124,8 +124,9 @@ void srwv_handle_describe_client_quotas(struct srwv_call *call) {
     return;
   }
   int64_t monotonic_us = clock_monotonic_us(), now_us = clock_wall_us();
-  SRWV_ARRAY(call, response->clients, describe_client_quotas_response_clients,
-             clients.client_ids.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->clients, describe_client_quotas_response_clients,
+                          clients.client_ids.count))
+    return;
   for (int32_t i = 0; i < response->clients.count; i++) {
     struct slice name = clients.client_ids.items[i];
     struct quota_use use = {.client_id = name};
@@ -151,7 +152,8 @@ static void list_respond(struct srwv_call *call) {
   struct quota_use *uses;
   unsigned count =
       quotas_list(call->request.front_end->services.quotas, &call->request.arena, &uses);
-  SRWV_ARRAY(call, response->clients, list_client_quotas_response_clients, count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->clients, list_client_quotas_response_clients, count))
+    return;
   for (unsigned i = 0; i < count; i++) {
     response->clients.items[i] = (struct srwv_list_client_quotas_response_clients){
         .client_id = client_name(call, &uses[i]),

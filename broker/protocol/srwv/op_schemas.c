@@ -125,7 +125,8 @@ static void schema_show_references(struct srwv_call *call, struct slice text) {
   const struct registry_reference *references;
   size_t count;
   if (!registry_read_references(&call->request, list, &references, &count)) count = 0;
-  SRWV_ARRAY(call, response->references, get_schema_by_id_response_references, count);
+  if (!SRWV_ARRAY(call, response->references, get_schema_by_id_response_references, count))
+    count = 0;
   for (size_t i = 0; i < count; i++) {
     response->references.items[i].name = references[i].name;
     response->references.items[i].subject = references[i].subject;
@@ -234,8 +235,9 @@ static void check_on_done(struct request *request, const struct registry_result 
   response->is_compatible = registry_result->outcome == REGISTRY_DONE;
   if (registry_result->outcome == REGISTRY_INCOMPATIBLE) {
     struct slice rest = registry_result->reason, line;
-    response->messages.items = arena_allocate(
+    response->messages.items = arena_try_allocate(
         &call->request.arena, (registry_result->reason.length + 1) * sizeof(struct slice));
+    if (!srwv_check_allocation(call, response->messages.items != NULL)) return;
     while (text_take_item(&rest, '\n', &line)) {
       response->messages.items[response->messages.count++] = line;
     }

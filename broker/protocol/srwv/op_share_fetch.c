@@ -139,12 +139,15 @@ static void acknowledge_on_done(struct request *base, const struct control_resul
   struct srwv_share_acknowledge_response *response = call->response;
   if (!share_read_ack_result(call, result)) return;
   const struct share_part *part = ((const struct share_call *)call->request.state)->parts;
-  SRWV_ARRAY(call, response->topics, share_acknowledge_response_topics, request->topics.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->topics, share_acknowledge_response_topics,
+                          request->topics.count))
+    return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     struct srwv_share_acknowledge_response_topics *topic = &response->topics.items[i];
     topic->topic_id = request->topics.items[i].topic_id;
-    SRWV_ARRAY(call, topic->partitions, share_acknowledge_response_topics_partitions,
-               request->topics.items[i].partitions.count);
+    if (!SRWV_ARRAY_OR_FAIL(call, topic->partitions, share_acknowledge_response_topics_partitions,
+                            request->topics.items[i].partitions.count))
+      return;
     for (int32_t j = 0; j < topic->partitions.count; j++, part++) {
       topic->partitions.items[j].partition = part->partition;
       topic->partitions.items[j].error_code = (int16_t)part->error;
@@ -162,7 +165,8 @@ static void acknowledge_on_topics(struct request *base) {
     int32_t partitions = request->topics.items[i].partitions.count;
     count += partitions > 0 ? (size_t)partitions : 0;
   }
-  share->parts = arena_allocate_zeroed(&call->request.arena, count * sizeof *share->parts);
+  share->parts = arena_try_allocate_zeroed(&call->request.arena, count * sizeof *share->parts);
+  if (!srwv_check_allocation(call, share->parts != NULL)) return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     for (int32_t j = 0; j < request->topics.items[i].partitions.count; j++) {
       const struct srwv_share_acknowledge_request_topics_partitions *requested =
@@ -178,7 +182,7 @@ static void acknowledge_on_topics(struct request *base) {
 void srwv_handle_share_acknowledge(struct srwv_call *call) {
   const struct srwv_share_acknowledge_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
-  srwv_begin_topics(call, request->topics.count);
+  if (!srwv_begin_topics(call, request->topics.count)) return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     call->topics.items[i].id = &request->topics.items[i].topic_id;
   }
@@ -209,7 +213,9 @@ static void fetch_append(struct srwv_call *call, const struct share_range *first
                          struct buffer *records) {
   const struct share_range *range = first;
   while (range < end && fetch_is_of(range, first->log_id, first->partition)) range++;
-  SRWV_ARRAY(call, row->acquired, share_fetch_response_topics_partitions_acquired, range - first);
+  if (!SRWV_ARRAY(call, row->acquired, share_fetch_response_topics_partitions_acquired,
+                  range - first))
+    return;
   for (int32_t i = 0; i < row->acquired.count; i++) {
     struct visible_iterator iterator;
     struct log_record record;
@@ -231,13 +237,15 @@ static void fetch_build(struct srwv_call *call, struct buffer *out) {
   const struct share_call *share = call->request.state;
   const struct share_part *part = share->parts;
   struct buffer *records =
-      arena_allocate_zeroed(&call->request.arena, share->part_count * sizeof *records);
-  SRWV_ARRAY(call, response->topics, share_fetch_response_topics, request->topics.count);
+      arena_try_allocate_zeroed(&call->request.arena, share->part_count * sizeof *records);
+  if (!SRWV_ARRAY(call, response->topics, share_fetch_response_topics, request->topics.count))
+    return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     struct srwv_share_fetch_response_topics *topic = &response->topics.items[i];
     topic->topic_id = request->topics.items[i].topic_id;
-    SRWV_ARRAY(call, topic->partitions, share_fetch_response_topics_partitions,
-               request->topics.items[i].partitions.count);
+    if (!SRWV_ARRAY(call, topic->partitions, share_fetch_response_topics_partitions,
+                    request->topics.items[i].partitions.count))
+      break;
     for (int32_t j = 0; j < topic->partitions.count; j++, part++) {
       struct srwv_share_fetch_response_topics_partitions *row = &topic->partitions.items[j];
       row->partition = part->partition;
@@ -284,8 +292,9 @@ static void fetch_on_acknowledged(struct request *base, const struct control_res
   const struct srwv_share_fetch_request *request = call->body;
   struct share_call *share = call->request.state;
   if (!share_read_ack_result(call, result)) return;
-  share->base.sources =
-      arena_allocate_zeroed(&call->request.arena, share->part_count * sizeof *share->base.sources);
+  share->base.sources = arena_try_allocate_zeroed(&call->request.arena,
+                                                  share->part_count * sizeof *share->base.sources);
+  if (!srwv_check_allocation(call, share->base.sources != NULL)) return;
   for (unsigned i = 0; i < share->part_count; i++) {
     const struct share_part *part = &share->parts[i];
     if (part->error) continue;
@@ -317,7 +326,8 @@ static void fetch_on_topics(struct request *base) {
     int32_t partitions = request->topics.items[i].partitions.count;
     count += partitions > 0 ? (size_t)partitions : 0;
   }
-  share->parts = arena_allocate_zeroed(&call->request.arena, count * sizeof *share->parts);
+  share->parts = arena_try_allocate_zeroed(&call->request.arena, count * sizeof *share->parts);
+  if (!srwv_check_allocation(call, share->parts != NULL)) return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     for (int32_t j = 0; j < request->topics.items[i].partitions.count; j++) {
       const struct srwv_share_fetch_request_topics_partitions *requested =
@@ -334,7 +344,7 @@ static void fetch_on_topics(struct request *base) {
 void srwv_handle_share_fetch(struct srwv_call *call) {
   const struct srwv_share_fetch_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
-  srwv_begin_topics(call, request->topics.count);
+  if (!srwv_begin_topics(call, request->topics.count)) return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     call->topics.items[i].id = &request->topics.items[i].topic_id;
   }

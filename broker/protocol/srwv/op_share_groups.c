@@ -10,7 +10,7 @@
  * skipping topics with errors. */
 #define SHARE_ASSIGN(call, assignment, element, first, number)                              \
   do {                                                                                      \
-    SRWV_ARRAY(call, assignment, element, number);                                          \
+    if (!SRWV_ARRAY(call, assignment, element, number)) break;                              \
     (assignment).count = 0;                                                                 \
     for (int32_t i_ = 0; i_ < (int32_t)(number); i_++) {                                    \
       const struct topic_set_item *item_ = &(call)->topics.items[(first) + i_];             \
@@ -25,7 +25,7 @@
 static void share_find_topics(struct srwv_call *call, const struct slice *names, int32_t count,
                               void (*on_done)(struct request *request)) {
   topic_set_release(&call->topics);
-  srwv_begin_topics(call, count);
+  if (!srwv_begin_topics(call, count)) return;
   for (int32_t i = 0; i < count; i++) call->topics.items[i].name = names[i];
   call->topics.on_done = on_done;
   topic_set_find(&call->topics);
@@ -159,8 +159,9 @@ static void describe_member(struct srwv_call *call, const struct share_member_vi
   member->rack_id = view->rack_id;
   member->client_id = view->client_id;
   member->client_host = view->client_host;
-  member->topics.items = arena_allocate(&call->request.arena,
-                                        (size_t)view->topic_count * sizeof *member->topics.items);
+  member->topics.items = arena_try_allocate(
+      &call->request.arena, (size_t)view->topic_count * sizeof *member->topics.items);
+  if (member->topics.items == NULL) return;
   for (int32_t i = 0; i < view->topic_count; i++) {
     const struct topic_set_item *item = &call->topics.items[view->first_topic + i];
     if (item->error == SRWV_AUTHORIZATION_FAILED) continue;
@@ -176,8 +177,9 @@ static void describe_on_topics(struct request *base) {
   struct srwv_share_group_describe_response *response = call->response;
   struct share_group_views *groups = call->request.state;
   if (!share_check_topics(call)) return;
-  SRWV_ARRAY(call, response->groups, share_group_describe_response_groups,
-             request->group_ids.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->groups, share_group_describe_response_groups,
+                          request->group_ids.count))
+    return;
   for (int32_t i = 0; i < response->groups.count; i++) {
     struct srwv_share_group_describe_response_groups *group = &response->groups.items[i];
     group->group_id = request->group_ids.items[i];
@@ -187,8 +189,9 @@ static void describe_on_topics(struct request *base) {
     if (!share_groups_take(groups, group->group_id, &view)) continue;
     group->state = view.state;
     group->assignor = slice_text("uniform");
-    SRWV_ARRAY(call, group->members, share_group_describe_response_groups_members,
-               view.member_count);
+    if (!SRWV_ARRAY_OR_FAIL(call, group->members, share_group_describe_response_groups_members,
+                            view.member_count))
+      return;
     for (int32_t m = 0; m < view.member_count; m++) {
       describe_member(call, &view.members[m], &group->members.items[m]);
     }
@@ -217,7 +220,7 @@ static void describe_on_loaded(struct request *base) {
       srwv_fail(call, SRWV_COORDINATOR_NOT_AVAILABLE, "authorization is temporarily unavailable");
       return;
     }
-    if (describe_may_see(call, name)) names.items[names.count++] = name;
+    if (describe_may_see(call, name)) name_list_add(&names, name);
   }
   share_groups_describe(&call->request, names, describe_on_rows);
 }

@@ -10,13 +10,14 @@ typedef struct srwv_describe_share_group_offsets_response_groups_topics offsets_
 typedef struct srwv_describe_share_group_offsets_response_groups_topics_partitions
     offsets_partition;
 
-/* Initializes a response with one group, and returns its topics. */
+/* Initializes a response with one group, and returns its topics, or NULL at the memory ceiling. */
 static offsets_topic *offsets_begin(struct srwv_call *call, struct slice group, int32_t topics) {
   offsets_response *response = call->response;
-  SRWV_ARRAY(call, response->groups, describe_share_group_offsets_response_groups, 1);
+  SRWV_FIXED_ARRAY(call, response->groups, describe_share_group_offsets_response_groups, 1);
   response->groups.items->group_id = group;
-  SRWV_ARRAY(call, response->groups.items->topics,
-             describe_share_group_offsets_response_groups_topics, topics);
+  if (!SRWV_ARRAY(call, response->groups.items->topics,
+                  describe_share_group_offsets_response_groups_topics, topics))
+    return NULL;
   return response->groups.items->topics.items;
 }
 
@@ -35,8 +36,10 @@ static enum srwv_error offsets_error(enum share_offset_status status) {
 static void describe_topic(struct srwv_call *call, struct share_topic_offsets topic,
                            offsets_topic *out) {
   out->topic = topic.name;
-  SRWV_ARRAY(call, out->partitions, describe_share_group_offsets_response_groups_topics_partitions,
-             topic.partition_count);
+  if (!SRWV_ARRAY(call, out->partitions,
+                  describe_share_group_offsets_response_groups_topics_partitions,
+                  topic.partition_count))
+    return;
   for (int32_t i = 0; i < topic.partition_count; i++) {
     const struct share_partition_offset *partition = &topic.partitions[i];
     offsets_partition *row = &out->partitions.items[i];
@@ -59,6 +62,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
   bool is_all = request->topics.count <= 0;
   offsets_topic *topics =
       offsets_begin(call, request->group_id, is_all ? offsets.topic_count : request->topics.count);
+  if (!srwv_check_allocation(call, topics != NULL)) return;
   int32_t count = 0;
   for (int32_t i = 0; is_all && i < offsets.topic_count; i++) {
     if (!access_allows(base, ON_TOPIC, offsets.topics[i].name)) continue;
@@ -105,13 +109,15 @@ static void alter_on_done(struct request *base, const struct control_result *res
     return;
   }
   offsets_topic *topics = offsets_begin(call, request->group_id, request->topics.count);
+  if (!srwv_check_allocation(call, topics != NULL)) return;
   for (int32_t i = 0, index = 0; i < request->topics.count; i++) {
     const struct srwv_alter_share_group_offsets_request_topics *requested =
         &request->topics.items[i];
     topics[i].topic = requested->topic;
-    SRWV_ARRAY(call, topics[i].partitions,
-               describe_share_group_offsets_response_groups_topics_partitions,
-               requested->partitions.count);
+    if (!SRWV_ARRAY_OR_FAIL(call, topics[i].partitions,
+                            describe_share_group_offsets_response_groups_topics_partitions,
+                            requested->partitions.count))
+      return;
     for (int32_t j = 0; j < requested->partitions.count; j++) {
       offsets_partition *partition = &topics[i].partitions.items[j];
       partition->partition = requested->partitions.items[j].partition;
@@ -144,7 +150,7 @@ static void alter_on_checked(struct request *base, const struct access_result *r
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_alter_share_group_offsets_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
-  srwv_begin_topics(call, request->topics.count);
+  if (!srwv_begin_topics(call, request->topics.count)) return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     call->topics.items[i].name = request->topics.items[i].topic;
   }
@@ -173,8 +179,9 @@ static void delete_on_done(struct request *base, const struct control_result *re
     srwv_fail_with(call, result);
     return;
   }
-  SRWV_ARRAY(call, response->results, delete_share_group_offsets_response_results,
-             request->topics.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->results, delete_share_group_offsets_response_results,
+                          request->topics.count))
+    return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     response->results.items[i].topic = request->topics.items[i];
     response->results.items[i].error_code =
@@ -201,7 +208,7 @@ static void delete_on_checked(struct request *base, const struct access_result *
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_delete_share_group_offsets_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
-  srwv_begin_topics(call, request->topics.count);
+  if (!srwv_begin_topics(call, request->topics.count)) return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     call->topics.items[i].name = request->topics.items[i];
   }

@@ -23,15 +23,15 @@
     }                                                                                     \
   } while (0)
 
-#define WRITE_TASKS(call, tasks, sets)                                 \
-  do {                                                                 \
-    STREAMS_LIST(&(call)->request.arena, tasks, count_tasks(sets));    \
-    for (int32_t i_ = 0, n_ = 0; i_ < (sets).count; i_++) {            \
-      for (int32_t p_ = 0; p_ < (sets).items[i_].count; p_++, n_++) {  \
-        (tasks).items[n_].subtopology_id = (sets).items[i_].name;      \
-        (tasks).items[n_].partition = (sets).items[i_].partitions[p_]; \
-      }                                                                \
-    }                                                                  \
+#define WRITE_TASKS(call, tasks, sets)                                       \
+  do {                                                                       \
+    STREAMS_LIST(&(call)->request.arena, tasks, count_tasks(sets));          \
+    for (int32_t i_ = 0, n_ = 0; i_ < (sets).count && (tasks).items; i_++) { \
+      for (int32_t p_ = 0; p_ < (sets).items[i_].count; p_++, n_++) {        \
+        (tasks).items[n_].subtopology_id = (sets).items[i_].name;            \
+        (tasks).items[n_].partition = (sets).items[i_].partitions[p_];       \
+      }                                                                      \
+    }                                                                        \
   } while (0)
 
 static int32_t count_tasks(struct streams_partitions sets) {
@@ -104,9 +104,9 @@ static struct name_list heartbeat_list_sinks(struct arena *arena,
   struct name_list sinks = name_list_create(arena, (int32_t)count);
   for (int32_t i = 0; i < topology->count; i++) {
     const struct name_list own = topology->items[i].sinks;
-    for (size_t s = 0; s < own.count; s++) sinks.items[sinks.count++] = own.items[s];
+    for (size_t s = 0; s < own.count; s++) name_list_add(&sinks, own.items[s]);
   }
-  if (count > 0) qsort(sinks.items, count, sizeof *sinks.items, compare_names);
+  if (sinks.count > 0) qsort(sinks.items, sinks.count, sizeof *sinks.items, compare_names);
   return sinks;
 }
 
@@ -129,12 +129,13 @@ static void heartbeat_read_topology(struct srwv_call *call, struct streams_topol
     subtopology->sources = name_list_create(arena, wire[i].source_topics.count);
     STREAMS_LIST(arena, subtopology->repartitions, wire[i].source_topics.count);
     subtopology->repartitions.count = 0;
+    if (subtopology->repartitions.items == NULL) return;
     for (int32_t t = 0; t < wire[i].source_topics.count; t++) {
       struct slice name = wire[i].source_topics.items[t];
       if (ROWS_FIND(sinks, name)) {
         subtopology->repartitions.items[subtopology->repartitions.count++].name = name;
       } else {
-        subtopology->sources.items[subtopology->sources.count++] = name;
+        name_list_add(&subtopology->sources, name);
       }
     }
   }
@@ -181,8 +182,9 @@ static void describe_group(struct srwv_call *call, const struct streams_group_vi
   group->group_epoch = view->epoch;
   group->topology_epoch = view->topology.epoch;
   group->assignment_epoch = view->assignment_epoch;
-  SRWV_ARRAY(call, group->members, streams_group_describe_response_groups_members,
-             view->members.count);
+  if (!SRWV_ARRAY(call, group->members, streams_group_describe_response_groups_members,
+                  view->members.count))
+    return;
   for (int32_t i = 0; i < view->members.count; i++) {
     const struct streams_member_view *member = &view->members.items[i];
     struct srwv_streams_group_describe_response_groups_members *row = &group->members.items[i];
@@ -206,7 +208,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
     return;
   }
   const struct streams_group_views groups = streams_groups_decode(request, result);
-  for (int32_t i = 0; i < response->groups.count && !request_is_over_limit(request); i++) {
+  for (int32_t i = 0; i < response->groups.count; i++) {
     struct srwv_streams_group_describe_response_groups *group = &response->groups.items[i];
     if (!group->error_code) describe_group(call, ROWS_FIND(groups, group->group_id), group);
   }
@@ -218,14 +220,15 @@ static void describe_on_loaded(struct request *base) {
   const struct srwv_streams_group_describe_request *request = call->body;
   struct srwv_streams_group_describe_response *response = call->response;
   struct name_list names = name_list_create(&base->arena, request->group_ids.count);
-  SRWV_ARRAY(call, response->groups, streams_group_describe_response_groups,
-             request->group_ids.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->groups, streams_group_describe_response_groups,
+                          request->group_ids.count))
+    return;
   for (int32_t i = 0; i < response->groups.count; i++) {
     struct srwv_streams_group_describe_response_groups *group = &response->groups.items[i];
     group->group_id = request->group_ids.items[i];
     group->error_code = (int16_t)srwv_group_access_error(call, group->group_id);
     if (!group->error_code && classic_name_is_valid(group->group_id)) {
-      names.items[names.count++] = group->group_id;
+      name_list_add(&names, group->group_id);
     }
   }
   streams_groups_describe(base, names, describe_on_rows);

@@ -76,7 +76,7 @@ static bool create_read_renewers(struct srwv_call *call, struct name_list *renew
         !classic_name_is_valid(name)) {
       return false;
     }
-    renewers->items[renewers->count++] = name;
+    name_list_add(renewers, name);
   }
   return renewers->count <= DELEGATION_TOKEN_MAX_RENEWERS;
 }
@@ -154,7 +154,9 @@ static void describe_on_rows(struct request *base, const struct control_result *
     return;
   }
   const struct delegation_tokens tokens = delegation_tokens_listed(base, result);
-  SRWV_ARRAY(call, response->tokens, describe_delegation_tokens_response_tokens, tokens.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->tokens, describe_delegation_tokens_response_tokens,
+                          tokens.count))
+    return;
   for (int32_t i = 0; i < response->tokens.count; i++) {
     struct srwv_describe_delegation_tokens_response_tokens *token = &response->tokens.items[i];
     const struct delegation_token *stored = &tokens.items[i];
@@ -166,8 +168,10 @@ static void describe_on_rows(struct request *base, const struct control_result *
     token->issue_ms = stored->issued_ms;
     token->expiry_ms = stored->expires_ms;
     token->max_ms = stored->max_ms;
-    SRWV_ARRAY(call, token->renewers, describe_delegation_tokens_response_tokens_renewers,
-               stored->renewers.count);
+    if (!SRWV_ARRAY_OR_FAIL(call, token->renewers,
+                            describe_delegation_tokens_response_tokens_renewers,
+                            stored->renewers.count))
+      return;
     for (int32_t r = 0; r < token->renewers.count; r++) {
       token->renewers.items[r].type = slice_text(KIND_OF_USER);
       token->renewers.items[r].name = stored->renewers.items[r];
@@ -181,7 +185,7 @@ void srwv_handle_describe_delegation_tokens(struct srwv_call *call) {
   if (!tokens_are_open(call)) return;
   struct name_list owners = name_list_create(&call->request.arena, request->owners.count);
   for (int32_t i = 0; i < request->owners.count; i++)
-    owners.items[owners.count++] = request->owners.items[i].name;
+    name_list_add(&owners, request->owners.items[i].name);
   delegation_tokens_list(&call->request, tokens_scope(call),
                          request->owners.count < 0 ? NULL : &owners, describe_on_rows);
 }

@@ -78,7 +78,8 @@ static void list_respond(struct request *request) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_list_topics_response *response = call->response;
   int32_t count = 0;
-  SRWV_ARRAY(call, response->topics, list_topics_response_topics, call->topics.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->topics, list_topics_response_topics, call->topics.count))
+    return;
   for (unsigned i = 0; i < call->topics.count; i++) {
     const struct topic_set_item *item = &call->topics.items[i];
     if (item->error) continue;
@@ -108,9 +109,10 @@ static void describe_on_bounds(struct request *request, const struct control_res
   response->topic_id = brokers_topic_id(request, topic->salted_log_id);
   response->partition_count = topic->partition_count;
   response->replication_factor = (int16_t)topic->replication_factor;
-  SRWV_ARRAY(call, response->partitions, describe_topic_response_partitions,
-             topic->partition_count);
-  for (int32_t i = 0; i < topic->partition_count && !request_is_over_limit(request); i++) {
+  if (!SRWV_ARRAY_OR_FAIL(call, response->partitions, describe_topic_response_partitions,
+                          topic->partition_count))
+    return;
+  for (int32_t i = 0; i < topic->partition_count; i++) {
     struct srwv_describe_topic_response_partitions *row = &response->partitions.items[i];
     const struct partition_placement placement = brokers_place(request, brokers, topic, i);
     const struct log_offsets log = partition_logs_offsets(result, (size_t)i);
@@ -129,7 +131,9 @@ static void describe_on_bounds(struct request *request, const struct control_res
 
 static void describe_on_topic(struct srwv_call *call, struct topic *topic) {
   size_t count = (size_t)topic->partition_count;
-  struct partition_query *queries = arena_allocate(&call->request.arena, count * sizeof *queries);
+  struct partition_query *queries =
+      arena_try_allocate(&call->request.arena, count * sizeof *queries);
+  if (!srwv_check_allocation(call, queries != NULL)) return;
   for (size_t i = 0; i < count; i++) {
     queries[i] = (struct partition_query){topic->log_id, (int32_t)i, NO_NUMBER};
   }

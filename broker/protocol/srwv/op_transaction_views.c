@@ -12,7 +12,9 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     return;
   }
   const struct txn_listings listings = transaction_views_listed(base, result);
-  SRWV_ARRAY(call, response->transactions, list_transactions_response_transactions, listings.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->transactions, list_transactions_response_transactions,
+                          listings.count))
+    return;
   response->transactions.count = 0;
   for (size_t i = 0; i < listings.count; i++) {
     const struct txn_listing *txn = &listings.items[i];
@@ -40,8 +42,9 @@ static void describe_fill(struct srwv_call *call, const struct txn_description *
   out->producer_epoch = (int16_t)txn->epoch;
   if (*is_shown) return;
   *is_shown = true;
-  SRWV_ARRAY(call, out->partitions, describe_transactions_response_transactions_partitions,
-             txn->partition_count);
+  if (!SRWV_ARRAY(call, out->partitions, describe_transactions_response_transactions_partitions,
+                  txn->partition_count))
+    return;
   for (uint32_t i = 0; i < txn->partition_count; i++) {
     out->partitions.items[i].topic = txn->partitions[i].topic;
     out->partitions.items[i].partition = txn->partitions[i].partition;
@@ -58,8 +61,10 @@ static void describe_on_rows(struct request *base, const struct control_result *
   }
   int32_t count = request->transactional_ids.count;
   const struct txn_descriptions found = transaction_views_described(base, result);
-  bool *is_shown = arena_allocate_zeroed(&call->request.arena, found.count);
-  SRWV_ARRAY(call, response->transactions, describe_transactions_response_transactions, count);
+  bool *is_shown = arena_try_allocate_zeroed(&call->request.arena, found.count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->transactions, describe_transactions_response_transactions,
+                          count))
+    return;
   for (int32_t i = 0; i < count; i++) {
     struct srwv_describe_transactions_response_transactions *out = &response->transactions.items[i];
     struct slice id = request->transactional_ids.items[i];

@@ -195,10 +195,11 @@ void srwv_handle_init_producer_id(struct srwv_call *call) {
 /* AddPartitionsToTxn and TxnOffsetCommit have the same response layout. */
 typedef struct srwv_add_partitions_to_txn_response txn_partitions;
 
-static void txn_begin_topics(struct srwv_call *call, int32_t count) {
+/* These two respond if they fail. */
+static bool txn_begin_topics(struct srwv_call *call, int32_t count) {
   txn_partitions *response = call->response;
-  srwv_begin_topics(call, count);
-  SRWV_ARRAY(call, response->topics, add_partitions_to_txn_response_topics, count);
+  return srwv_begin_topics(call, count) &&
+         SRWV_ARRAY_OR_FAIL(call, response->topics, add_partitions_to_txn_response_topics, count);
 }
 
 /* Adds a topic to the response and returns its partitions, whose indexes the caller sets. */
@@ -207,8 +208,9 @@ static struct srwv_add_partitions_to_txn_response_topics_partitions *txn_add_top
   txn_partitions *response = call->response;
   call->topics.items[index].name = response->topics.items[index].topic = name;
   if (!srwv_topic_name_is_valid(name)) call->topics.items[index].error = SRWV_INVALID_REQUEST;
-  SRWV_ARRAY(call, response->topics.items[index].partitions,
-             add_partitions_to_txn_response_topics_partitions, partition_count);
+  if (!SRWV_ARRAY_OR_FAIL(call, response->topics.items[index].partitions,
+                          add_partitions_to_txn_response_topics_partitions, partition_count))
+    return NULL;
   return response->topics.items[index].partitions.items;
 }
 
@@ -285,11 +287,12 @@ static void add_partitions_on_topics(struct request *request) {
 
 void srwv_handle_add_partitions_to_txn(struct srwv_call *call) {
   const struct srwv_add_partitions_to_txn_request *request = call->body;
-  txn_begin_topics(call, request->topics.count);
+  if (!txn_begin_topics(call, request->topics.count)) return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct srwv_add_partitions_to_txn_request_topics *topic = &request->topics.items[t];
     struct srwv_add_partitions_to_txn_response_topics_partitions *rows =
         txn_add_topic(call, t, topic->topic, topic->partitions.count);
+    if (rows == NULL) return;
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       rows[p].partition = topic->partitions.items[p];
     }
@@ -387,11 +390,12 @@ static void txn_commit_on_topics(struct request *base) {
 void srwv_handle_txn_offset_commit(struct srwv_call *call) {
   const struct srwv_txn_offset_commit_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, slice_of(NULL, 0))) return;
-  txn_begin_topics(call, request->topics.count);
+  if (!txn_begin_topics(call, request->topics.count)) return;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct srwv_txn_offset_commit_request_topics *topic = &request->topics.items[t];
     struct srwv_add_partitions_to_txn_response_topics_partitions *rows =
         txn_add_topic(call, t, topic->topic, topic->partitions.count);
+    if (rows == NULL) return;
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       rows[p].partition = topic->partitions.items[p].partition;
     }

@@ -83,13 +83,13 @@ static void srwv_peek(struct client *client, struct next_request *next) {
 static void srwv_handle(struct srwv_call *call) {
   const struct srwv_opcode *opcode = call->opcode;
   struct cursor cursor = cursor_over(srwv_payload(call));
-  void *body = message_allocate(&call->request.arena, opcode->request, 1);
+  void *body = message_allocate(&call->request.arena, opcode->request);
   call->body = body;
+  request_set_charge(&call->request, call->bytes.capacity + call->plain.capacity);
   if (!message_decode(opcode->request, 0, &cursor, &call->request.arena, body)) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "the payload is too short for %s", opcode->name);
     return;
   }
-  request_set_charge(&call->request, call->bytes.capacity + call->plain.capacity);
   if (request_is_over_limit(&call->request)) {
     srwv_respond(call); /* sends the error */
     return;
@@ -144,7 +144,7 @@ static void srwv_dispatch(struct srwv_call *call) {
     return;
   }
   call->request.is_enqueued = !call->opcode->keeps_order;
-  call->response = message_allocate(&call->request.arena, call->opcode->response, 1);
+  call->response = message_allocate(&call->request.arena, call->opcode->response);
   call->request.operation = call->opcode->operations[0];
   access_check(&call->request, &(struct access_claim){0}, srwv_on_access);
 }
@@ -278,13 +278,16 @@ static void srwv_use_limit_error(struct srwv_call *call) {
   call->error_text = request_limit_message(&call->request);
   call->response_opcode = SRWV_OPCODE_ERROR;
   call->build = srwv_build_error;
+  call->reports_limit = true;
 }
 
 static void srwv_on_built(struct worker_job *job) {
   static struct request_kind kinds[256], unknown = {.name = "SRWV unknown"};
   struct srwv_call *call = srwv_call_of_job(job);
-  if (buffer_is_full(&call->request.output)) {
-    request_exceed(&call->request, call->request.output.limit);
+  const struct buffer *out = &call->request.output;
+  if (buffer_is_full(out)) request_exceed(&call->request, out->limit);
+  request_measure(&call->request);
+  if (call->request.exceeded && out->length > 0 && !call->reports_limit) {
     srwv_use_limit_error(call);
     srwv_run_build(job);
   }

@@ -91,6 +91,7 @@ struct srwv_call {
   void (*build)(struct srwv_call *call, struct buffer *out);
   uint16_t response_opcode;
   bool compresses;
+  bool reports_limit;
   const char *error_text;
 };
 
@@ -141,12 +142,23 @@ struct table_wait *srwv_resume_later(struct srwv_call *call,
                                      void (*on_done)(struct srwv_call *call))
     __attribute__((returns_nonnull, warn_unused_result));
 
-/* Allocates the elements of a response array. A negative `number`, which may come from a request,
- * counts as 0. */
-#define SRWV_ARRAY(call, array, element, number)         \
-  ((array).count = (number) > 0 ? (int32_t)(number) : 0, \
-   (array).items =                                       \
-       message_allocate(&(call)->request.arena, &srwv_##element##_layout, (array).count))
+/* If an allocation has failed, responds and returns false. */
+static inline __attribute__((warn_unused_result)) bool srwv_check_allocation(struct srwv_call *call,
+                                                                             bool has_succeeded) {
+  if (!has_succeeded) srwv_respond(call);
+  return has_succeeded;
+}
+
+/* MESSAGE_ARRAY() and MESSAGE_FIXED_ARRAY() in the call's arena. A negative `number`, which may
+ * come from a request, counts as 0. */
+#define SRWV_ARRAY(call, array, element, number) \
+  MESSAGE_ARRAY(&(call)->request.arena, array, srwv_##element, (number) > 0 ? (number) : 0)
+#define SRWV_FIXED_ARRAY(call, array, element, number) \
+  MESSAGE_FIXED_ARRAY(&(call)->request.arena, array, srwv_##element, number)
+
+/* Like SRWV_ARRAY(), but a failure ends the call. */
+#define SRWV_ARRAY_OR_FAIL(call, array, element, number) \
+  srwv_check_allocation(call, SRWV_ARRAY(call, array, element, number))
 
 /* op_produce.c */
 
@@ -185,8 +197,9 @@ void srwv_find_partition(struct srwv_call *call, struct slice name, int32_t part
 /* Auto-creates the missing topics of call->topics, if settings and permissions allow it. */
 void srwv_create_missing(struct srwv_call *call, void (*on_done)(struct request *request));
 
-/* Initializes call->topics with SRWV's error codes, for a request with several topics. */
-void srwv_begin_topics(struct srwv_call *call, int32_t count);
+/* Initializes call->topics with SRWV's error codes, for a request with several topics. On failure,
+ * it responds and returns false. */
+bool srwv_begin_topics(struct srwv_call *call, int32_t count) __attribute__((warn_unused_result));
 
 /* Loads all topics into call->topics, with an error for unauthorized ones. The definitions are
  * partial; see topic_from_list_row(). On failure, responds instead of calling `on_done`. */

@@ -68,20 +68,21 @@ static void srwv_take_or_create(struct request *request) {
   srwv_create_missing(srwv_call_of(request), srwv_take_topic);
 }
 
-void srwv_begin_topics(struct srwv_call *call, int32_t count) {
+bool srwv_begin_topics(struct srwv_call *call, int32_t count) {
   static const struct topic_set_errors errors = {.invalid_name = SRWV_INVALID_REQUEST,
                                                  .unknown = SRWV_TOPIC_NOT_FOUND,
                                                  .unknown_id = SRWV_TOPIC_NOT_FOUND,
                                                  .denied = SRWV_AUTHORIZATION_FAILED,
                                                  .unavailable = SRWV_UNKNOWN_ERROR,
                                                  .of_creation = srwv_creation_error};
-  topic_set_begin(&call->topics, &call->request, &errors, count);
+  bool has_items = topic_set_begin(&call->topics, &call->request, &errors, count);
   call->topics.error_if_unavailable = (int)srwv_unavailable_error(call);
+  return srwv_check_allocation(call, has_items);
 }
 
 void srwv_find_topic(struct srwv_call *call, struct slice name, bool creates,
                      void (*on_found)(struct srwv_call *call, struct topic *topic)) {
-  srwv_begin_topics(call, 1);
+  if (!srwv_begin_topics(call, 1)) return;
   /* The cached definition may predate a newly added partition. */
   if (call->needs_partition && call->partition < INT32_MAX) {
     call->topics.items->min_partitions = call->partition + 1;
@@ -108,7 +109,11 @@ static void srwv_take_list(struct request *request, const struct control_result 
   }
   struct listed_topics topics = topic_definitions_listed(request, result, NULL, slice_of(NULL, 0));
   void (*on_done)(struct request * request) = call->topics.on_done;
-  srwv_begin_topics(call, (int32_t)topics.count);
+  if (!srwv_begin_topics(call, (int32_t)topics.count)) {
+    for (size_t i = 0; i < topics.count; i++) topic_release(topics.items[i]);
+    free(topics.items);
+    return;
+  }
   for (size_t i = 0; i < topics.count; i++) {
     struct topic_set_item *item = &call->topics.items[i];
     item->topic = topics.items[i];

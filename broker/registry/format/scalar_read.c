@@ -74,7 +74,7 @@ static bool to_twos_complement(struct arena *arena, const char *digits, bool is_
   if (!BN_dec2bn(&magnitude, digits)) return false;
   is_negative = is_negative && !BN_is_zero(magnitude) && BN_sub_word(magnitude, 1);
   int length = BN_num_bits(magnitude) / 8 + 1;
-  uint8_t *bytes = arena_allocate(arena, (size_t)length);
+  uint8_t *bytes = arena_try_allocate(arena, (size_t)length);
   BN_bn2binpad(magnitude, bytes, length);
   BN_free(magnitude);
   for (int i = 0; is_negative && i < length; i++) bytes[i] ^= 0xFF;

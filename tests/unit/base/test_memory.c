@@ -108,7 +108,7 @@ static void arena_blocks_are_aligned_and_apart(void **state) {
   size_t sizes[2000];
   for (unsigned i = 0; i < 2000; i++) {
     sizes[i] = noise_below(&noise, i % 50 ? 200 : 20000);
-    blocks[i] = arena_allocate(&arena, sizes[i]);
+    blocks[i] = arena_try_allocate(&arena, sizes[i]);
     assert_int_equal((uintptr_t)blocks[i] % _Alignof(max_align_t), 0);
     memset(blocks[i], (int)(i & 0xFF), sizes[i]);
   }
@@ -125,7 +125,7 @@ static void an_arena_wastes_little(void **state) {
   struct arena arena = {0};
   assert_non_null(arena_allocate(&arena, 1));
   assert_true(arena.allocated <= 4200);
-  assert_non_null(arena_allocate(&arena, 1000000));
+  assert_non_null(arena_try_allocate(&arena, 1000000));
   assert_true(arena.allocated <= 1004300);
   /* The large block did not displace the chunk in use. */
   size_t before = arena.allocated;
@@ -159,6 +159,24 @@ static void zero_size_allocations_succeed(void **state) {
   free(copy);
 }
 
+static bool may_grow_a_little(struct arena *arena, size_t bytes) {
+  return arena->allocated + bytes <= 100000;
+}
+
+static void only_small_blocks_and_short_texts_pass_an_arenas_ceiling(void **state) {
+  (void)state;
+  struct arena arena = {.may_grow = may_grow_a_little};
+  char *text = arena_format(&arena, "%1000d", 1);
+  assert_int_equal(strlen(text), 1000);
+  assert_null(arena_try_allocate(&arena, 100000));
+  assert_null(arena_try_allocate_zeroed(&arena, 0)); /* the failure is permanent */
+  assert_int_equal(arena_copy(&arena, slice_text(text)).length, 0);
+  assert_string_equal(arena_format(&arena, "%s", text), "");
+  assert_string_equal(arena_format(&arena, "%d", 7), "7");
+  assert_non_null(arena_allocate(&arena, 100));
+  arena_release(&arena);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(integers_are_in_network_order),
@@ -169,6 +187,7 @@ int main(void) {
       cmocka_unit_test(a_buffer_can_be_patched_and_its_start_dropped),
       cmocka_unit_test(a_cursor_stays_failed_after_an_overrun),
       cmocka_unit_test(arena_blocks_are_aligned_and_apart),
+      cmocka_unit_test(only_small_blocks_and_short_texts_pass_an_arenas_ceiling),
       cmocka_unit_test(an_arena_wastes_little),
       cmocka_unit_test(an_arena_copies_text),
       cmocka_unit_test(zero_size_allocations_succeed),

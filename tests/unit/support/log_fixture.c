@@ -6,7 +6,7 @@
 
 static struct slice noise_bytes(uint64_t *noise, struct arena *arena, size_t max) {
   size_t length = noise_below(noise, max + 1);
-  uint8_t *bytes = arena_allocate(arena, length + 1);
+  uint8_t *bytes = arena_try_allocate(arena, length + 1);
   noise_fill(noise, bytes, length);
   return slice_of(bytes, length);
 }

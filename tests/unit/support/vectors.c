@@ -52,7 +52,7 @@ static uint8_t hex_digit(char digit) {
 
 struct slice vectors_bytes(struct json_object *hex, struct arena *arena) {
   struct slice text = vectors_string(hex);
-  uint8_t *bytes = arena_allocate(arena, text.length / 2);
+  uint8_t *bytes = arena_try_allocate(arena, text.length / 2);
   assert_int_equal(text.length % 2, 0);
   for (size_t i = 0; i < text.length / 2; i++) {
     uint8_t high = hex_digit((char)text.data[2 * i]), low = hex_digit((char)text.data[2 * i + 1]);
@@ -166,7 +166,7 @@ void vectors_build_batch(struct json_object *want, struct arena *arena, struct b
       .batch_start = vectors_number(want, "batch_start"),
       .batch_end = vectors_number(want, "batch_end"),
       .record_count = (uint32_t)count,
-      .records = arena_allocate(arena, count * sizeof(struct record)),
+      .records = arena_try_allocate(arena, count * sizeof(struct record)),
   };
   for (size_t i = 0; i < count; i++)
     build_record(json_object_array_get_idx(records, i), arena, &batch->records[i]);

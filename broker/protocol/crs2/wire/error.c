@@ -209,8 +209,9 @@ const char *error_decode(struct slice payload, struct arena *arena, struct wire_
   struct cursor cursor = cursor_over(payload);
   const char *reason = decode_head(&cursor, error);
   if (reason) return reason;
-  error->fields = arena_allocate(arena, error->field_count * sizeof *error->fields);
-  const struct error_field **sorted = arena_allocate(arena, error->field_count * sizeof *sorted);
+  error->fields = arena_try_allocate(arena, error->field_count * sizeof *error->fields);
+  const struct error_field **sorted =
+      arena_try_allocate(arena, error->field_count * sizeof *sorted);
   if (!error->fields || !sorted) return memory_is_exhausted;
   for (unsigned i = 0; i < error->field_count; i++) {
     error->fields[i].name = cursor_bytes(&cursor);

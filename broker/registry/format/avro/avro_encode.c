@@ -117,7 +117,7 @@ static bool encode_duration(struct conversion *conversion, struct slice text) {
 static bool read_default_bytes(struct conversion *conversion, struct slice text,
                                struct slice *bytes) {
   if (!scalar_read_string(conversion, text, &text)) return false;
-  uint8_t *out = arena_allocate(&conversion->arena, text.length + 1);
+  uint8_t *out = arena_try_allocate(&conversion->arena, text.length + 1);
   size_t length = 0;
   for (size_t i = 0; i < text.length; i++) {
     uint8_t byte = text.data[i];

@@ -168,7 +168,7 @@ static bool parse_names(struct parser *parser, struct json_object *array,
   if (!array) return true;
   if (!json_object_is_type(array, json_type_array)) return false;
   *count = json_object_array_length(array);
-  *names = arena_allocate(&parser->schema->arena, (*count + 1) * sizeof **names);
+  *names = arena_try_allocate(&parser->schema->arena, (*count + 1) * sizeof **names);
   for (size_t i = 0; i < *count; i++) {
     (*names)[i] = json_string_of(json_object_array_get_idx(array, i));
     if (!is_valid((*names)[i])) return false;
@@ -287,7 +287,7 @@ static bool parse_record(struct parser *parser, struct avro_type *type) {
   struct slice outer_record = parser->record, outer_field = parser->field;
   size_t count = json_object_array_length(fields);
   struct avro_field *list =
-      arena_allocate_zeroed(&parser->schema->arena, (count + 1) * sizeof *list);
+      arena_try_allocate_zeroed(&parser->schema->arena, (count + 1) * sizeof *list);
   for (size_t i = 0; i < count; i++) {
     parser->record = type->name;
     parser->field = slice_of(NULL, 0);
@@ -311,8 +311,8 @@ static const struct avro_type *parse_union(struct parser *parser, struct json_ob
   struct arena *arena = &parser->schema->arena;
   struct avro_type *type = new_type(parser, AVRO_UNION, NULL);
   size_t count = type->branch_count = json_object_array_length(array);
-  type->branches = arena_allocate(arena, (count + 1) * sizeof(void *));
-  type->branch_names = arena_allocate(arena, (count + 1) * sizeof(struct slice));
+  type->branches = arena_try_allocate(arena, (count + 1) * sizeof(void *));
+  type->branch_names = arena_try_allocate(arena, (count + 1) * sizeof(struct slice));
   for (size_t i = 0; i < count; i++) {
     const struct avro_type *branch = parse_type(parser, json_object_array_get_idx(array, i), space);
     if (!branch) return NULL;
@@ -380,7 +380,7 @@ static const struct avro_type *parse_type(struct parser *parser, struct json_obj
 
 bool avro_parse(struct schema *schema, const struct schema_source *source) {
   struct parser parser = {.schema = schema, .source = source};
-  parser.is_import_used = arena_allocate_zeroed(&schema->arena, source->import_count + 1);
+  parser.is_import_used = arena_try_allocate_zeroed(&schema->arena, source->import_count + 1);
   struct json_object *value = json_parse(schema, source, source->text);
   const struct avro_type *top = value ? parse_type(&parser, value, slice_of(NULL, 0)) : NULL;
   container_of(schema, struct avro_schema, base)->top = top;

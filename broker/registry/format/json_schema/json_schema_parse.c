@@ -75,7 +75,7 @@ static struct json_schema *new_node(struct parser *parser, enum json_kind kind,
 
 static struct json_parts new_parts(struct parser *parser, size_t count) {
   return (struct json_parts){
-      .items = arena_allocate_zeroed(parser->arena, (count + 1) * sizeof(struct json_part))};
+      .items = arena_try_allocate_zeroed(parser->arena, (count + 1) * sizeof(struct json_part))};
 }
 
 /* Parses an array of subschemas. */
@@ -131,7 +131,7 @@ static bool parse_one(struct parser *parser, struct json_location location, cons
 static bool parse_names(struct parser *parser, struct json_object *array,
                         struct name_index *index) {
   size_t count = array ? json_object_array_length(array) : 0;
-  struct slice *names = arena_allocate(parser->arena, (count + 1) * sizeof *names);
+  struct slice *names = arena_try_allocate(parser->arena, (count + 1) * sizeof *names);
   for (size_t i = 0; i < count; i++) {
     names[i] = json_string_of(json_object_array_get_idx(array, i));
     if (!names[i].data) return parse_error(parser, "\"required\" must contain only strings");
@@ -310,11 +310,11 @@ static bool add_other_types(struct parser *parser, struct json_location location
 static const struct slice *index_values(struct arena *arena, struct json_object *array,
                                         struct name_index *index) {
   size_t count = json_object_array_length(array);
-  struct slice *texts = arena_allocate(arena, (count + 1) * sizeof *texts);
+  struct slice *texts = arena_try_allocate(arena, (count + 1) * sizeof *texts);
   for (size_t i = 0; i < count; i++) {
     struct buffer text = {0};
     json_write_sorted(&text, json_object_array_get_idx(array, i));
-    texts[i] = slice_of(arena_copy_text(arena, buffer_slice(&text)), text.length);
+    texts[i] = arena_copy(arena, buffer_slice(&text));
     buffer_release(&text);
   }
   (void)name_index_build(index, arena, texts, count, sizeof *texts);

@@ -16,8 +16,7 @@ static bool check(struct conversion *conversion, const struct json_schema *schem
 static struct slice text_of(struct conversion *conversion, struct json_object *value) {
   struct buffer text = {0};
   json_write_sorted(&text, value);
-  struct slice kept =
-      slice_of(arena_copy_text(&conversion->arena, buffer_slice(&text)), text.length);
+  struct slice kept = arena_copy(&conversion->arena, buffer_slice(&text));
   buffer_release(&text);
   return kept;
 }
@@ -102,7 +101,7 @@ static bool check_string(struct conversion *conversion, const struct json_schema
 
 static bool has_duplicates(struct conversion *conversion, struct json_object *array) {
   size_t count = json_object_array_length(array);
-  struct slice *texts = arena_allocate(&conversion->arena, (count + 1) * sizeof *texts);
+  struct slice *texts = arena_try_allocate(&conversion->arena, (count + 1) * sizeof *texts);
   struct name_index index;
   for (size_t i = 0; i < count; i++)
     texts[i] = text_of(conversion, json_object_array_get_idx(array, i));

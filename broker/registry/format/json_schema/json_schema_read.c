@@ -481,7 +481,7 @@ static bool match_parts(struct comparison *comparison, const struct json_parts *
                         const struct json_parts *written, size_t *partners, bool *is_unmatched) {
   struct arena *arena = &comparison->arena;
   struct matching matching = {comparison, read, written, partners,
-                              arena_allocate(arena, read->count)};
+                              arena_try_allocate(arena, read->count)};
   size_t pairs = 0;
   for (size_t i = 0; i < written->count && comparison_step(comparison); i++) {
     memset(matching.was_tried, 0, read->count);
@@ -558,8 +558,8 @@ static bool alternatives_fit(struct comparison *comparison, const struct json_sc
     return comparison_mismatch(comparison, "the reader has more allOf constraints than the writer");
   if (written > read && writer->kind != JSON_ALL_OF)
     return comparison_mismatch(comparison, "the writer has more alternatives than the reader");
-  bool *is_unmatched = arena_allocate_zeroed(&comparison->arena, written);
-  size_t *partners = arena_allocate_zeroed(&comparison->arena, read * sizeof *partners);
+  bool *is_unmatched = arena_try_allocate_zeroed(&comparison->arena, written);
+  size_t *partners = arena_try_allocate_zeroed(&comparison->arena, read * sizeof *partners);
   if (!match_parts(comparison, &reader->parts, &writer->parts, partners, is_unmatched))
     return explain_unmatched(comparison, reader, writer, is_unmatched);
   return reader->kind != JSON_ONE_OF ||

@@ -118,7 +118,7 @@ static void write_bytes_default(struct buffer *out, struct arena *arena, struct 
   struct proto_scanner scanner = proto_scan(slice_text(quoted), NULL);
   struct slice bytes = {0};
   (void)proto_take_text(&scanner, arena, &bytes);
-  unsigned char *base64 = arena_allocate(arena, bytes.length / 3 * 4 + 5);
+  unsigned char *base64 = arena_try_allocate(arena, bytes.length / 3 * 4 + 5);
   int length = EVP_EncodeBlock(base64, bytes.data, (int)bytes.length);
   text_append_json_string(out, slice_of(base64, (size_t)length));
 }
@@ -317,7 +317,7 @@ void proto_write_description(const struct schema *schema, struct buffer *out) {
   const struct proto_list *extensions = &describer.schema->extensions;
   if (extensions->count) {
     size_t size = extensions->count * sizeof(void *);
-    describer.extensions = arena_allocate(&describer.queue.arena, size);
+    describer.extensions = arena_try_allocate(&describer.queue.arena, size);
     memcpy(describer.extensions, extensions->items, size);
     qsort(describer.extensions, extensions->count, sizeof(void *), compare_extensions);
   }

@@ -215,7 +215,7 @@ static void write_struct(const struct layout *layout, const void *source, struct
 /* Valid .proto text is never valid base64, so the formats cannot be confused. */
 static bool decode_base64(struct arena *arena, struct slice text, struct slice *bytes) {
   if (text.length < 4 || text.length % 4 || text.length > INT32_MAX) return false;
-  uint8_t *decoded = arena_allocate(arena, text.length);
+  uint8_t *decoded = arena_try_allocate(arena, text.length);
   int length = EVP_DecodeBlock(decoded, text.data, (int)text.length);
   if (length <= 0) return false;
   size_t padding =
@@ -227,7 +227,7 @@ static bool decode_base64(struct arena *arena, struct slice text, struct slice *
 bool proto_parse_file(struct arena *arena, const struct schema_source *source, struct slice text,
                       struct proto_file *file) {
   struct slice bytes;
-  struct slice copy = slice_of(arena_copy_text(arena, text), text.length);
+  struct slice copy = arena_copy(arena, text);
   if (!decode_base64(arena, copy, &bytes)) return proto_parse_text(arena, source, copy, file);
   if (!read_struct(arena, &file_layout, bytes, file, 0))
     return schema_error(source, "the base64 data is not a valid FileDescriptorProto");

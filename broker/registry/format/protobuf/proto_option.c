@@ -305,7 +305,7 @@ static void read_options(struct reader *reader, struct proto_options *options, c
   }
   options->unknown.count = kept;
   put_in_order(reader, message, buffer_slice(&known), &ordered);
-  options->bytes = slice_of(arena_copy_text(reader->arena, buffer_slice(&ordered)), ordered.length);
+  options->bytes = arena_copy(reader->arena, buffer_slice(&ordered));
   buffer_release(&known);
   buffer_release(&ordered);
 }
@@ -325,7 +325,7 @@ static bool read_default(struct reader *reader, struct proto_field *field,
     proto_write_value(reader->schema, &text, field, &entry);
     struct slice written = buffer_slice(&text);
     if (field->kind == PROTO_BYTES) written = slice_of(written.data + 1, written.length - 2);
-    field->default_value = slice_of(arena_copy_text(reader->arena, written), written.length);
+    field->default_value = arena_copy(reader->arena, written);
   }
   buffer_release(&value);
   buffer_release(&text);

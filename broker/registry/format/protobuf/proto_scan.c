@@ -196,7 +196,7 @@ bool proto_take_text(struct proto_scanner *scanner, struct arena *arena, struct 
         buffer_append_u8(&out, byte);
     }
   }
-  *text = slice_of(arena_copy_text(arena, buffer_slice(&out)), out.length);
+  *text = arena_copy(arena, buffer_slice(&out));
   buffer_release(&out);
   return true;
 }

@@ -10,7 +10,7 @@ static uint64_t noise;
 /* Up to `max` random bytes in the arena, possibly none. */
 static struct slice random_bytes(struct arena *arena, size_t max) {
   size_t length = noise_below(&noise, max + 1);
-  uint8_t *bytes = arena_allocate(arena, length);
+  uint8_t *bytes = arena_try_allocate(arena, length);
   noise_fill(&noise, bytes, length);
   return slice_of(bytes, length);
 }

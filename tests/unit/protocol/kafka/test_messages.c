@@ -36,7 +36,7 @@ static void every_message_round_trips(void **state) {
     int version = (int)vectors_number(vector, "version");
     struct slice bytes = vectors_hex(vector, "hex", &arena);
     struct cursor cursor = cursor_over(bytes);
-    void *message = arena_allocate(&arena, layout->size);
+    void *message = arena_try_allocate(&arena, layout->size);
     CHECK(layout->name, message_decode(layout, version, &cursor, &arena, message));
     CHECK(layout->name, cursor_is_finished(&cursor));
     message_encode(layout, version, message, &out);

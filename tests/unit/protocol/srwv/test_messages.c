@@ -44,7 +44,7 @@ static void check_message(const char *name, const struct message_layout *layout,
   struct arena arena = {0};
   struct buffer out = {0};
   struct cursor cursor = cursor_over(payload);
-  void *message = arena_allocate(&arena, layout->size);
+  void *message = arena_try_allocate(&arena, layout->size);
   CHECK(name, message_decode(layout, 0, &cursor, &arena, message));
   CHECK(name, cursor_is_finished(&cursor));
   message_encode(layout, 0, message, &out);
