@@ -18,6 +18,7 @@
 #include "protocol/kafka/fetch_session.h"
 #include "protocol/kafka/internal_topics.h"
 #include "protocol/kafka/kafka.h"
+#include "protocol/kafka/repeats.h"
 #include "protocol/kafka/topics.h"
 
 /* Caps the records in a response regardless of max_bytes, since copying blocks the event loop. */
@@ -425,14 +426,34 @@ static struct fetcher_source fetch_source(struct topic *topic,
   return source;
 }
 
-/* Notes, for each partition of a topic, the index of its last occurrence in `wanted`. The last
- * occurrence of a duplicate wins. */
-static void fetch_find_last(const struct fetch_request_topics *wanted, int32_t *last,
-                            int32_t count) {
-  for (int32_t p = 0; p < wanted->partitions.count; p++) {
-    int32_t partition = wanted->partitions.items[p].partition;
-    if (partition >= 0 && partition < count) last[partition] = p;
+struct fetch_key {
+  int64_t log_id; /* -1 if the topic has an error */
+  int32_t partition;
+};
+
+static int fetch_key_compare(const void *left, const void *right) {
+  const struct fetch_key *one = left, *other = right;
+  if (one->log_id != other->log_id) return one->log_id < other->log_id ? -1 : 1;
+  return (one->partition > other->partition) - (one->partition < other->partition);
+}
+
+/* Finds the duplicates among the request's `count` partitions. The result is in reverse order,
+ * because the last occurrence wins. Returns NULL at the memory ceiling. */
+static const enum repeat *fetch_find_repeats(struct kafka_call *call, unsigned count) {
+  const struct fetch_request *request = call->body;
+  const struct fetch_call *fetch = call->request.state;
+  struct fetch_key *keys = arena_try_allocate(&call->request.arena, count * sizeof *keys);
+  if (keys == NULL) return NULL;
+  struct fetch_key *key = keys + count;
+  for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct fetch_request_topics *wanted = &request->topics.items[t];
+    const struct topic *topic = fetch->set.items[t].topic;
+    for (int32_t p = 0; p < wanted->partitions.count; p++) {
+      *--key =
+          (struct fetch_key){topic ? topic->log_id : -1, wanted->partitions.items[p].partition};
+    }
   }
+  return kafka_find_repeats(&call->request.arena, keys, count, sizeof *keys, fetch_key_compare);
 }
 
 static void fetch_on_topics(struct request *base) {
@@ -445,13 +466,12 @@ static void fetch_on_topics(struct request *base) {
     return;
   }
   unsigned capacity = 0, count = 0;
-  int32_t max_partitions = 0;
   for (int32_t t = 0; t < request->topics.count; t++) {
-    const struct topic *topic = fetch->set.items[t].topic;
-    if (topic && topic->partition_count > max_partitions) max_partitions = topic->partition_count;
     capacity += (unsigned)request->topics.items[t].partitions.count;
   }
-  int32_t *last = arena_try_allocate(&call->request.arena, (size_t)max_partitions * sizeof *last);
+  /* A session has no duplicates. */
+  const enum repeat *repeats = request->session_id ? NULL : fetch_find_repeats(call, capacity);
+  unsigned left = capacity;
   struct fetcher_source *wanted =
       arena_try_allocate_zeroed(&call->request.arena, capacity * sizeof *wanted);
   fetch->rows = arena_try_allocate(&call->request.arena, capacity * sizeof *fetch->rows);
@@ -466,11 +486,11 @@ static void fetch_on_topics(struct request *base) {
                              topic->partitions.count))
       return;
     out->partitions.count = 0;
-    fetch_find_last(topic, last, max_partitions);
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       const struct fetch_request_topics_partitions *partition = &topic->partitions.items[p];
       enum kafka_error error = fetch_check(call, &fetch->set.items[t], partition);
-      if (error == KAFKA_NONE && last[partition->partition] != p) continue;
+      bool is_superseded = repeats && repeats[--left] == REPEAT_LATER;
+      if (error == KAFKA_NONE && is_superseded) continue;
       struct fetch_response_responses_partitions *row =
           &out->partitions.items[out->partitions.count++];
       row->partition_index = partition->partition;
