@@ -223,6 +223,11 @@ next-release: $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a
 $(BUILD)/pgcursusd-toy: $(call object,$(wildcard tests/toy/*.c)) $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -o $@
 
+# The broker in which each allocation of a request fails once.
+$(BUILD)/pgcursusd-failing: private OWN_LDFLAGS += -Wl,--wrap=arena_try_allocate,--wrap=arena_try_allocate_zeroed,--wrap=arena_copy
+$(BUILD)/pgcursusd-failing: $(call object,tests/fuzz/failing_arena.c) $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -o $@
+
 # libbroker.a supplies the buffers and codecs that the client library does not export.
 $(BUILD)/pgcursus: $(CLI_OBJECTS) $(BUILD)/libpgcursus.a $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -lev -lpq -ljson-c -lpcre2-8 -lrdkafka -lcurl -o $@
@@ -328,7 +333,7 @@ cluster: deps deps-cluster ## three PostgreSQL servers under Patroni, three brok
 	@tools/cluster
 
 .PHONY: unit
-unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursusd-toy $(BUILD)/pgcursus-bench $(BUILD)/list-operations ## build the unit tests and the programs that only tests run
+unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursusd-toy $(BUILD)/pgcursusd-failing $(BUILD)/pgcursus-bench $(BUILD)/list-operations ## build the unit tests and the programs that only tests run
 
 # tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
 CHECK_SUITES := unit sql smoke
@@ -398,8 +403,10 @@ bench-kafka: deps deps-java deps-bench ## pgcursus and Apache Kafka under the sa
 	@bench/kafka $(BENCH_OPTIONS)
 
 .PHONY: fuzz
-fuzz: deps-fuzz ## every fuzz target for FUZZ_SECONDS (30) each
+fuzz: deps-fuzz deps installable ## every fuzz target for FUZZ_SECONDS (30) each
 	@tests/fuzz/run
+	@PGCURSUS_TEST_SEED=$${PGCURSUS_TEST_SEED:-$$RANDOM} FUZZ_SECONDS=$${FUZZ_SECONDS:-30} \
+	  tests/run tests/e2e/security/test_request_limits.py::test_no_generated_request_exhausts_memory_or_holds_the_event_loop
 
 C_FILES := $(shell find broker client bench tests -name '*.[ch]' 2>/dev/null | LC_ALL=C sort)
 

@@ -2,20 +2,24 @@
 
 import contextlib
 import json
+import os
 import pathlib
 import re
 import socket
 import struct
+import time
 
 import pytest
 
 import crs2client as crs2
+import kafka_codecs
 import kafka_wire
 import srwv_wire
 from fleet import Fleet
-from harness import SANITIZED, SqlSession, metric_of, sql, wait_until
+from harness import COST, SANITIZED, SEED, SqlSession, metric_of, sql, wait_until
 from kafka_wire import MINUTES
 from registry_client import Registry
+from request_generator import Generator, headers_batch, payload_batch, zeros_batch
 
 CEILING, BUDGET = 4 << 20, 8 << 20
 OVER_CEILING = 'pgcursus_request_memory_failures_total{limit="request"}'
@@ -108,6 +112,19 @@ def growth_below(broker, limit, what=""):
     yield
     grown = (int(re.search(r"VmHWM:\s+(\d+)", (process / "status").read_text())[1]) << 10) - before
     assert SANITIZED or grown < limit, f"{what} grew by {grown >> 20} MiB"
+
+
+@contextlib.contextmanager
+def loop_time_below(broker, seconds, what=""):
+    """Asserts that the event loop uses less than this CPU time, which should be ten times the usual."""
+
+    def used():
+        fields = pathlib.Path(f"/proc/{broker.pid}/task/{broker.pid}/stat").read_text().rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+    before = used()
+    yield
+    assert used() - before < seconds * COST, f"{what} held the event loop for {used() - before:.1f} s"
 
 
 # ---- memory --------------------------------------------------------------------------------------
@@ -231,6 +248,69 @@ def test_the_invalid_records_of_a_request_are_reported_up_to_a_limit(guarded):
         assert [error["batch_index"] for error in response["record_errors"]] == list(range(100000))
 
 
+def test_a_fetch_that_repeats_a_topic_needs_no_memory_for_its_partitions(guarded):
+    with kafka(guarded, "root") as client:
+        topic = {"name": "wide", "num_partitions": 1024, "replication_factor": 1}
+        client.call("create_topics", 5, topics=[topic], timeout_ms=MINUTES)
+        topics = [{"topic": "wide", "partitions": [{}]}] + [{"topic": "wide", "partitions": []}] * 20000
+        with growth_below(guarded, 40 << 20):
+            response = client.call("fetch", 11, session_epoch=-1, topics=topics)
+    assert response["responses"][0]["partitions"][0]["error_code"] == 0
+
+
+def test_a_fetch_reads_a_partition_once_however_often_it_names_its_topic(small):
+    topics = [{"topic": "big", "partitions": [{"partition": 0, "partition_max_bytes": 1 << 20}]}] * 3
+    with kafka(small) as client:
+        response = client.call("fetch", 11, session_epoch=-1, max_bytes=1 << 24, topics=topics)
+    assert [len(topic["partitions"]) for topic in response["responses"]] == [0, 0, 1]
+
+
+# ---- compression ---------------------------------------------------------------------------------
+
+
+def produce_errors(broker, topic, batches, **configs):
+    with kafka(broker, "root") as client:
+        configs = [{"name": name, "value": value} for name, value in configs.items()]
+        wanted = {"name": topic, "num_partitions": 1, "replication_factor": 1, "configs": configs}
+        client.call("create_topics", 5, topics=[wanted], timeout_ms=MINUTES)
+        distinct = {id(batch): {"records": batch} for batch in batches}
+        data = [{"name": topic, "partition_data": [distinct[id(batch)] for batch in batches]}]
+        response = client.call("produce", 9, acks=1, timeout_ms=MINUTES, topic_data=data)
+    return [row["error_code"] for row in response["responses"][0]["partition_responses"]]
+
+
+@pytest.mark.slow
+def test_a_batch_is_rejected_before_its_headers_outgrow_the_limit(guarded):
+    with growth_below(guarded, 150 << 20):
+        assert produce_errors(guarded, "headers", [headers_batch(63 << 20)]) == [10]  # MESSAGE_TOO_LARGE
+
+
+@pytest.mark.slow
+def test_the_rows_of_all_batches_of_a_request_share_a_limit(guarded):
+    errors = produce_errors(guarded, "many-headers", [headers_batch(1 << 20)] * 60)
+    assert set(errors) == {0, 10} and errors.count(0) <= 24  # each takes 4 MiB
+
+
+@pytest.mark.slow
+def test_a_large_compressible_batch_is_stored(guarded):
+    assert produce_errors(guarded, "compressible", [payload_batch(60 << 20)]) == [0]
+
+
+@pytest.mark.slow
+def test_failed_decompression_does_not_hold_the_event_loop(guarded):
+    with loop_time_below(guarded, 2):
+        assert set(produce_errors(guarded, "inflated", [zeros_batch(2 << 20)] * 10000)) == {10, 87}
+
+
+@pytest.mark.slow
+def test_a_crs2_frame_that_decompresses_to_nothing_is_not_decompressed_on_the_event_loop(small):
+    body = kafka_codecs.compress(kafka_codecs.GZIP, b"") * 3000000
+    fields = dict(flags=1 | 1 << 1, decoded_length=1)
+    with small.client(compressions=[1]) as client, loop_time_below(small, 0.5):
+        client.send_raw(crs2.encode_frame(3, 13, 0, 7, body, **fields))
+        assert client.is_closed()
+
+
 # ---- every request with an array -----------------------------------------------------------------
 
 
@@ -275,42 +355,71 @@ def products(messages, is_array):
                 yield api, f"{api} {path} {len(name)}", repeating(fields, is_array, path, 30000, name)
 
 
+class Target:
+    """A broker with large topics, a group and a transaction. `faults` lists the requests that cost it too much."""
+
+    def __init__(self, start_broker, database):
+        filled = start_broker(database)
+        fill(filled, "big")
+        sql(database, "SELECT pgcursus.create_topic('wide', 1024)")
+        with kafka(filled) as client:
+            self.topic_ids = [topic["topic_id"] for topic in client.call("metadata", 12, topics=None)["topics"]]
+        filled.stop()
+        # The timeout ends the requests that wait, such as JoinGroup.
+        limits = dict(max_request_memory_bytes=16 << 20, client_request_timeout_ms=2000)
+        self.broker, self.faults = start_broker(database, group_initial_rebalance_delay_ms=0, **limits), []
+
+    def send(self, what, api, version, fields, memory=80 << 20):
+        """`version` is None for SRWV."""
+        try:
+            with growth_below(self.broker, memory, what), loop_time_below(self.broker, 3, what):
+                with contextlib.suppress(*CLOSED, srwv_wire.Rejected):
+                    self._exchange(api, version, fields)
+        except AssertionError as error:
+            self.faults.append(str(error).splitlines()[0])
+
+    def _exchange(self, api, version, fields):
+        if version is None:
+            with srwv_wire.Client(self.broker.listen) as client:
+                client.begin(api, **fields)
+                client.frame()
+        else:
+            with kafka(self.broker) as client:
+                client.begin(api, version, fields)
+                client.receive(4)
+
+
+def is_destructive(api):
+    return api.startswith("delete_") or api in ("leave_group", "offset_delete")
+
+
 @pytest.mark.slow
 def test_no_request_multiplies_an_array_by_a_name_or_by_stored_data(start_broker, database):
-    filled = start_broker(database)
-    fill(filled, "big")
-    filled.stop()
-    # The timeout ends the requests that wait, such as JoinGroup.
-    broker = start_broker(
-        database, max_request_memory_bytes=16 << 20, group_initial_rebalance_delay_ms=0, client_request_timeout_ms=2000
-    )
-    too_large = []
+    target = Target(start_broker, database)
+    cases = [
+        (what, api, kafka_wire.MESSAGES["request", api][1][-1], fields)
+        for api, what, fields in products(kafka_wire.MESSAGES, lambda field: field.is_array)
+    ]
+    cases += [(what, api, None, fields) for api, what, fields in products(srwv_wire.MESSAGES, lambda f: f.count)]
+    for case in sorted(cases, key=lambda case: is_destructive(case[1])):
+        target.send(*case)
+    assert target.faults == []
 
-    def is_destructive(api):
-        return api.startswith("delete_") or api in ("leave_group", "offset_delete")
 
-    def send(what, request):
-        try:
-            with growth_below(broker, 80 << 20, what), contextlib.suppress(*CLOSED, srwv_wire.Rejected):
-                request()
-        except AssertionError as error:
-            too_large.append(str(error).splitlines()[0])
-
-    def send_kafka(api, fields):
-        with kafka(broker) as client:
-            client.begin(api, kafka_wire.MESSAGES["request", api][1][-1], fields)
-            client.receive(4)
-
-    def send_srwv(api, fields):
-        with srwv_wire.Client(broker.listen) as client:
-            client.begin(api, **fields)
-            client.frame()
-
-    cases = [(send_kafka, *case) for case in products(kafka_wire.MESSAGES, lambda field: field.is_array)]
-    cases += [(send_srwv, *case) for case in products(srwv_wire.MESSAGES, lambda field: field.count)]
-    for sender, api, what, fields in sorted(cases, key=lambda case: is_destructive(case[1])):
-        send(what, lambda: sender(api, fields))
-    assert too_large == []
+@pytest.mark.slow
+def test_no_generated_request_exhausts_memory_or_holds_the_event_loop(start_broker, database):
+    """`make fuzz` runs this for FUZZ_SECONDS, with a random seed."""
+    target = Target(start_broker, database)
+    generator = Generator(SEED, ["big", "wide"], target.topic_ids)
+    number, until = 0, time.monotonic() + int(os.environ.get("FUZZ_SECONDS", 0))
+    while (number := number + 1) <= 40 or time.monotonic() < until:
+        api, version, fields = generator.request()
+        if is_destructive(api) or "quota" in api:  # they would spoil later requests
+            continue
+        # Records do not count against the ceiling.
+        memory = 500 << 20 if api == "produce" else 120 << 20
+        target.send(f"request {number} of seed {SEED}, {api} {version},", api, version, fields, memory)
+    assert target.faults == []
 
 
 # ---- schemas -------------------------------------------------------------------------------------
