@@ -67,8 +67,7 @@ static void register_pattern(struct call *call, const struct control_result *res
   for (unsigned i = 0; i < topics.count && !is_denied; i++) {
     is_denied = users_must_log_in(call->request.front_end->services.users) &&
                 !access_allows_topic(&call->request, topics.items[i]);
-    names.items[names.count++] =
-        slice_text(arena_copy_text(arena, slice_text(topics.items[i]->name)));
+    name_list_add(&names, arena_copy(arena, slice_text(topics.items[i]->name)));
   }
   listed_topics_release(topics);
   if (is_denied) {
