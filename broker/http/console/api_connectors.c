@@ -72,8 +72,8 @@ static bool read_config(struct json_object *object, struct connector_config *con
   json_object_object_foreach(object, name, value) {
     struct slice text = slice_text(json_object_get_string(value));
     if (!text.data || !text_is_utf8(text) || !text_is_utf8(slice_text(name))) return false;
-    config->names.items[config->names.count++] = slice_text(name);
-    config->values.items[config->values.count++] = text;
+    name_list_add(&config->names, slice_text(name));
+    name_list_add(&config->values, text);
   }
   return true;
 }
