@@ -6,7 +6,7 @@ CREATE ROLE test_app IN ROLE pgcursus_reader, pgcursus_writer;
 CREATE ROLE test_payroll IN ROLE pgcursus_reader, pgcursus_writer;
 CREATE SCHEMA app AUTHORIZATION test_app;
 GRANT USAGE ON SCHEMA app TO test_payroll;
-SELECT pgcursus.create_topic(t, 1), publish_now(t, 'k', 'secret') FROM unnest('{salaries,news}'::text[]) t \g /dev/null
+SELECT pgcursus.create_topic(t, 1), publish_now(t, 'k', 'secret') FROM unnest('{salaries,prices}'::text[]) t \g /dev/null
 SELECT add_acl_entry('topic', 'salaries', 'User:role:test_payroll', 'all') \g /dev/null
 
 SET LOCAL ROLE test_app;
@@ -19,7 +19,7 @@ DECLARE
   _found     text := '';
   _count     bigint;
 BEGIN
-  FOREACH _topic IN ARRAY '{news,salaries}'::text[] LOOP
+  FOREACH _topic IN ARRAY '{prices,salaries}'::text[] LOOP
     FOREACH _statement IN ARRAY ARRAY[
       'SELECT count(*) FROM pgcursus.read(%L, 0)', 'SELECT count(*) FROM pgcursus.records WHERE topic = %L',
       'SELECT pgcursus.publish(%L, ''k'', ''v'')', 'SELECT count(*) FROM pgcursus.topics WHERE topic = %L']
@@ -100,7 +100,7 @@ SELECT throws_ok(format('SELECT %s(%s)', p.proname,
 SELECT configure_queue('printers', topic => 'salaries') \g /dev/null
 SET LOCAL ROLE test_app;
 SELECT throws_ok(s, '42501', 'group "printers" consumes a topic that role "test_app" may not read', s)
-  FROM unnest(ARRAY[$$SELECT pgcursus.take('printers', 'news')$$, $$SELECT pgcursus.configure_queue('printers', 2)$$]) s;
+  FROM unnest(ARRAY[$$SELECT pgcursus.take('printers', 'prices')$$, $$SELECT pgcursus.configure_queue('printers', 2)$$]) s;
 RESET ROLE;
 SELECT add_acl_entry('group', 'printers', 'User:role:test_payroll', 'read') \g /dev/null
 SET LOCAL ROLE test_payroll;
