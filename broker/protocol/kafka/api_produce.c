@@ -491,8 +491,8 @@ static bool produce_on_built(struct produce *produce) {
   }
   struct request *request = &part->of->call->request;
   /* Admission control saw only the compressed size. */
-  if (part->base.item.bytes > part->bytes.length * MAX_RATIO_WHEN_OVERDRAWN &&
-      request_budget_is_overdrawn(request)) {
+  bool has_expanded = part->base.item.bytes > part->bytes.length * MAX_RATIO_WHEN_OVERDRAWN;
+  if (has_expanded && request_budget_is_overdrawn(request)) {
     produce_discard_rows(part);
     produce_reject(part, produce_error(part->of->call, APPEND_UNAVAILABLE),
                    "the decompressed batch needs more memory than is left of request_memory_bytes");
@@ -502,7 +502,8 @@ static bool produce_on_built(struct produce *produce) {
     produce_reject(part, KAFKA_UNKNOWN_SERVER_ERROR, request_limit_message(request));
     return false;
   }
-  request_set_charge(request, request->charged + part->base.item.bytes);
+  /* An append copies the rows twice, which the charge for the input otherwise stands for. */
+  request_set_charge(request, request->charged + part->base.item.bytes * (has_expanded ? 3 : 1));
   part->base.item.may_repeat = part->is_idempotent;
   produce_part_enqueued(part->of);
   return true;

@@ -8,6 +8,7 @@ import re
 import socket
 import struct
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -294,6 +295,14 @@ def test_the_rows_of_all_batches_of_a_request_share_a_limit(guarded):
 @pytest.mark.slow
 def test_a_large_compressible_batch_is_stored(guarded):
     assert produce_errors(guarded, "compressible", [payload_batch(60 << 20)]) == [0]
+
+
+@pytest.mark.slow
+def test_concurrent_compressible_batches_share_the_budget(guarded):
+    batch = payload_batch(60 << 20)
+    with growth_below(guarded, 900 << 20), ThreadPoolExecutor(12) as pool:
+        errors = list(pool.map(lambda number: produce_errors(guarded, f"concurrent-{number}", [batch]), range(12)))
+    assert [0] in errors
 
 
 @pytest.mark.slow
