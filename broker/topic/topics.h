@@ -105,7 +105,7 @@ struct topic {
   char *auth_policy;
   char *read_acl; /* comma separated */
   char *write_acl;
-  /* Of a dead-letter topic: the name, auth_policy and read_acl of its source, if that exists. */
+  /* Of a dead-letter topic: the name, auth_policy and read_acl of its source, or NULL. */
   struct topic *source;
   int64_t revision;
   int64_t lifecycle_epoch;

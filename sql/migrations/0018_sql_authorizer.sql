@@ -6,6 +6,10 @@ CREATE TYPE pgcursus_internal.sql_caller AS (
   may_have_acls boolean  -- If false, ACLs are known to be neither present nor required, which saves queries.
 );
 
+ALTER TABLE pgcursus_internal.topic_definitions ADD COLUMN deleted_source jsonb;
+COMMENT ON COLUMN pgcursus_internal.topic_definitions.deleted_source IS
+  'Of a dead-letter topic: the name, auth_policy and read_acl of its source when that was deleted; see dead_letter_source().';
+
 -- The owners of existing outboxes approve them; see outbox_roles(). The schema's owner cannot comment on their triggers,
 -- but the migrating user often can.
 DO $$
@@ -33,7 +37,7 @@ BEGIN
                      AND NOT pgcursus_internal.role_may_write(t.name, t.auth_policy, t.write_acl, r.rolname)) THEN
       RAISE EXCEPTION 'the outbox of table % may have been created by a role that may not write to topic "%"',
         _outbox.source, _outbox.topic
-        USING HINT = 'Migrate as a member of the table''s owner, or revoke the privilege TRIGGER from other roles.';
+        USING HINT = 'If the outbox is wanted, migrate as a member of the table''s owner. Otherwise drop it.';
     END IF;
   END LOOP;
 END
@@ -61,12 +65,12 @@ $$;
 DROP FUNCTION IF EXISTS
   pgcursus_internal.accept_delivery, pgcursus_internal.acknowledge_receipts, pgcursus_internal.acl_names_role,
   pgcursus_internal.acl_permits, pgcursus_internal.append_batch_now, pgcursus_internal.append_now,
-  pgcursus_internal.append_to_stream, pgcursus_internal.begin_connector_grant, pgcursus_internal.bucket_for_role,
-  pgcursus_internal.change_key, pgcursus_internal.check_pending_access, pgcursus_internal.check_role_access,
-  pgcursus_internal.enqueue_record, pgcursus_internal.enqueue_record_batch, pgcursus_internal.lock_queue,
-  pgcursus_internal.lock_stream_partitions, pgcursus_internal.outbox_topic, pgcursus_internal.publishable_topic,
-  pgcursus_internal.put_value, pgcursus_internal.readable_records, pgcursus_internal.readable_topic,
-  pgcursus_internal.role_may_write, pgcursus_internal.show_queue_configs, pgcursus_internal.sql_may_read,
-  pgcursus_internal.sql_may_read_schema, pgcursus_internal.sql_may_read_subject, pgcursus_internal.store_for_role,
-  pgcursus_internal.topic_acl_entries, pgcursus_internal.topic_for_role, pgcursus_internal.upload_for_role,
-  pgcursus_internal.worker_topic;
+  pgcursus_internal.append_to_stream, pgcursus_internal.audit_outbox, pgcursus_internal.begin_connector_grant,
+  pgcursus_internal.bucket_for_role, pgcursus_internal.change_key, pgcursus_internal.check_outbox,
+  pgcursus_internal.check_pending_access, pgcursus_internal.check_role_access, pgcursus_internal.enqueue_record,
+  pgcursus_internal.enqueue_record_batch, pgcursus_internal.lock_queue, pgcursus_internal.lock_stream_partitions,
+  pgcursus_internal.outbox_topic, pgcursus_internal.publishable_topic, pgcursus_internal.put_value,
+  pgcursus_internal.readable_records, pgcursus_internal.readable_topic, pgcursus_internal.role_may_write,
+  pgcursus_internal.show_queue_configs, pgcursus_internal.sql_may_read, pgcursus_internal.sql_may_read_schema,
+  pgcursus_internal.sql_may_read_subject, pgcursus_internal.store_for_role, pgcursus_internal.topic_acl_entries,
+  pgcursus_internal.topic_for_role, pgcursus_internal.upload_for_role, pgcursus_internal.worker_topic;

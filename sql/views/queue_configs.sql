@@ -8,4 +8,4 @@
 --   max_backoff   cap on the delay
 --   max_hold      how long unsettled jobs hold back retention before they are dead-lettered
 CREATE OR REPLACE VIEW pgcursus.queue_configs AS
-SELECT c.* FROM pgcursus_internal.show_queue_configs(current_user) c;
+SELECT c.* FROM pgcursus_internal.show_queue_configs(pgcursus_internal.caller_ticket()) c;

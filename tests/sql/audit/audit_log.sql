@@ -37,7 +37,7 @@ DELETE FROM audit_events;
 CREATE TABLE public.audited_rows (id int PRIMARY KEY);
 SELECT pgcursus.outbox('public.audited_rows', 'orders');
 SET LOCAL ROLE pgcursus_writer;
-SELECT pgcursus_internal.audit_outbox('public.audited_rows', 'orders', true);
+SELECT pgcursus_internal.audit_outbox(pgcursus_internal.caller_ticket(), 'public.audited_rows', 'orders', true);
 RESET ROLE;
 SELECT pgcursus.drop_outbox('public.audited_rows');
 SELECT is(replace(pg_temp.events(), 'public.', ''), 'create_outbox table audited_rows; remove_outbox table audited_rows',

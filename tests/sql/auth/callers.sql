@@ -83,9 +83,9 @@ SELECT set_eq($$SELECT proname::text FROM entry_points WHERE proargnames[1] IS D
   'version', 'text_of', 'json_of', 'schema_id_of', 'other_headers', 'fail_packed_topic', 'check_storage_snapshot',
   'registered_brokers', 'relay_outbox',
   -- These serve the views.
-  'is_authorized', 'show_queue_configs', 'partition_end', 'high_watermark', 'group_state', 'count_live_members', 'describe_members',
+  'is_authorized', 'partition_end', 'high_watermark', 'group_state', 'count_live_members', 'describe_members',
   -- These act for the owner of a table or function.
-  'check_outbox', 'audit_outbox', 'publish_rows', 'check_connector_step'
+  'publish_rows', 'check_connector_step'
 ], 'every_other_entry_point_takes_a_ticket');
 SELECT throws_ok(format('SELECT %s(%s)', p.proname,
                         (SELECT string_agg(CASE t::regtype::text WHEN 'text' THEN '''salaries''' WHEN 'boolean' THEN 'true'
@@ -94,7 +94,7 @@ SELECT throws_ok(format('SELECT %s(%s)', p.proname,
                            FROM unnest(p.proargtypes) WITH ORDINALITY AS a (t, n))),
                  '42501', 'invalid caller ticket', p.proname || ' verifies its ticket')
   FROM entry_points p
- WHERE p.proargnames[1] = '_ticket' AND p.proname NOT IN ('read_as', 'begin_connector_grant', 'reset_topics_as');
+ WHERE p.proargnames[1] = '_ticket' AND p.proname NOT IN ('read_as', 'begin_connector_grant', 'reset_topics_as', 'show_queue_configs');
 
 -- A queue and its configs are protected like its topics.
 SELECT configure_queue('printers', topic => 'salaries') \g /dev/null
@@ -113,6 +113,11 @@ SELECT lives_ok($$SET LOCAL ROLE test_payroll; SELECT pgcursus.read('salaries.dl
 SELECT add_acl_entry('topic', 'salaries', 'User:role:test_payroll', 'read', 'deny') \g /dev/null
 SELECT throws_like($$SET LOCAL ROLE test_payroll; SELECT pgcursus.read('salaries.dlq', 0)$$, 'the ACL of topic "salaries" denies%',
                    'revoking_access_to_a_topic_covers_its_dead_letters');
+SAVEPOINT with_source;
+SELECT drop_topic('salaries') \g /dev/null
+SELECT find_denial(caller_with_roles('{test_payroll}'), 'fetch', 'topic', 'salaries.dlq') IS NOT NULL AS is_denied \gset
+ROLLBACK TO with_source;
+SELECT ok(:'is_denied', 'deleting_the_topic_does_not_open_them');
 SELECT pgcursus.create_topic(n, 1) FROM repeat('x', 249) t, unnest(ARRAY[t, dead_letter_topic_name(t, '.DLQ')]) n \g /dev/null
 SELECT is((SELECT s.name FROM dead_letter_source(dead_letter_topic_name(repeat('x', 249), '.DLQ')) s), repeat('x', 249),
           'the_source_of_a_shortened_name_is_found');

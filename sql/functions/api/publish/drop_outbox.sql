@@ -16,7 +16,7 @@ AS $$
 DECLARE
   _trigger record;
 BEGIN
-  PERFORM pgcursus_internal.audit_outbox(drop_outbox.source, drop_outbox.topic, true);
+  PERFORM pgcursus_internal.audit_outbox(pgcursus_internal.caller_ticket(), drop_outbox.source, drop_outbox.topic, true);
   FOR _trigger IN
     SELECT t.tgname, t.tgrelid::regclass AS source
       FROM pg_trigger t

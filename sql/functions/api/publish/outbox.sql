@@ -47,7 +47,8 @@ BEGIN
       MESSAGE = format('cannot publish deletes of table "%s" because it has no primary key', outbox.source),
       HINT = 'Name a unique column with the argument "key".';
   END IF;
-  PERFORM pgcursus_internal.check_outbox(outbox.source, outbox.topic, ARRAY[outbox.key, outbox.payload, outbox.headers]);
+  PERFORM pgcursus_internal.check_outbox(pgcursus_internal.caller_ticket(), outbox.source, outbox.topic,
+                                         ARRAY[outbox.key, outbox.payload, outbox.headers]);
   PERFORM pgcursus.drop_outbox(outbox.source, outbox.topic);
 
   FOR _role, _column IN
@@ -77,6 +78,6 @@ BEGIN
   END LOOP;
   EXECUTE format('COMMENT ON TRIGGER %I ON %s IS %L', _prefix || 'publish', outbox.source,
                  pgcursus_internal.outbox_approval(outbox.topic));
-  PERFORM pgcursus_internal.audit_outbox(outbox.source, outbox.topic, false);
+  PERFORM pgcursus_internal.audit_outbox(pgcursus_internal.caller_ticket(), outbox.source, outbox.topic, false);
 END
 $$;

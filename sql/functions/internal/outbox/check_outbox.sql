@@ -1,12 +1,12 @@
 -- check_outbox: validates the arguments of outbox().
 --
--- Arguments: _source, _topic  the table and the topic to which it is published;
+-- Arguments: _ticket; _source, _topic  the table and the topic to which it is published;
 --            _columns  the names of the columns that must exist; NULL and '' are ignored.
 -- Returns:   nothing. The topic cannot be deleted until the transaction ends; from then on delete_topic() sees the
 --            outbox.
--- Errors:    as outbox_topic(); undefined_column.
+-- Errors:    insufficient_privilege unless the caller owns the table; as outbox_topic(); undefined_column.
 -- Tables:    topic_definitions (locked).
-CREATE OR REPLACE FUNCTION pgcursus_internal.check_outbox(_source regclass, _topic text, _columns text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_outbox(_ticket text, _source regclass, _topic text, _columns text[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -14,6 +14,9 @@ AS $$
 DECLARE
   _missing text;
 BEGIN
+  IF NOT owns_table(_ticket, _source) THEN
+    RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege', MESSAGE = format('must be owner of table %s', _source);
+  END IF;
   PERFORM FROM topic_definitions t WHERE t.name = _topic FOR KEY SHARE;
   PERFORM outbox_topic(_source, _topic, _is_approved => true);
   SELECT c INTO _missing

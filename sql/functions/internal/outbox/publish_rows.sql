@@ -29,6 +29,7 @@ BEGIN
     SELECT
       FROM pg_trigger t
       JOIN pg_trigger o ON (o.tgrelid, o.tgtype, o.tgargs) = (TG_RELID, t.tgtype, t.tgargs) AND o.tgname < t.tgname
+                       AND o.tgfoid = 'collect_rows()'::regprocedure
      WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME
        AND o.tgenabled IN ('A', CASE current_setting('session_replication_role') WHEN 'replica' THEN 'R' ELSE 'O' END::"char")) THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',

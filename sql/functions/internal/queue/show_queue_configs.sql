@@ -1,8 +1,8 @@
 -- show_queue_configs: returns the rows of the view queue_configs.
 --
--- Arguments: as is_authorized().
+-- Arguments: _ticket  from caller_ticket().
 -- Tables:    group_definitions, group_configs (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.show_queue_configs(_role name)
+CREATE OR REPLACE FUNCTION pgcursus_internal.show_queue_configs(_ticket text)
 RETURNS TABLE ("group" text, max_attempts int, lease interval, backoff interval, max_backoff interval, max_hold interval)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -15,5 +15,5 @@ AS $$
             FROM group_configs c
            WHERE EXISTS (SELECT FROM jsonb_object_keys(c.configs) AS k (name) WHERE k.name LIKE 'share.%')) n
    CROSS JOIN LATERAL queue_policy(n.name) p
-   WHERE is_authorized(_role, 'describe_group', 'group', n.name)
+   WHERE find_denial(verified_caller(_ticket), 'describe_group', 'group', n.name) IS NULL
 $$;

@@ -28,6 +28,9 @@ BEGIN
   PERFORM lock_log(_current.log_id, _current.partition_count);
   PERFORM check_topic_unused(_topic, _current.log_id);
   DELETE FROM topic_definitions t WHERE t.topic_id = _current.topic_id;
+  UPDATE topic_definitions t
+     SET deleted_source = jsonb_build_object('name', _topic, 'auth_policy', _current.auth_policy, 'read_acl', _current.read_acl)
+   WHERE t.name IN (dead_letter_topic_name(_topic, '.dlq'), dead_letter_topic_name(_topic, '.DLQ'));
   PERFORM check_outboxes_work(_outboxes);
   PERFORM abandon_log(_current, _is_deleted => true);
   PERFORM audit('delete_topic', 'topic', _topic, jsonb_build_object('partition_count', _current.partition_count));
