@@ -159,6 +159,10 @@ def test_a_function_needs_exactly_the_right_in_the_table(connection, function, v
     call, rights = f"{function}({arguments})", rights_table.operations()[operation]["rights"]
     is_allowed = functools.partial(attempt, connection, call, via=via)
     needed = [entry_for(right, call) for right in rights]
+    if (function, via) == ("pending_records", "function"):  # the records may be the other role's
+        reads = [entry._replace(operation="read") for entry in needed]
+        assert [is_allowed(entries=entries) for entries in (needed, reads, needed + reads)] == [False, False, True]
+        return
 
     assert not is_allowed(is_member=False, entries=needed)
     assert is_allowed()
