@@ -94,7 +94,8 @@ def test_create_a_topic_publish_browse_and_delete(browser, start_broker, databas
     browser.fill("Type the topic’s name", "steps")
     browser.click("Delete the topic")
     browser.see("No topics yet")
-    assert browser.logged_errors() == []
+    # The page may have refreshed the topic just after its deletion.
+    assert [error for error in browser.logged_errors() if not ("/topics/steps" in error and "404" in error)] == []
 
 
 def test_live_tail_and_payload_search(browser, broker, shop, client):
