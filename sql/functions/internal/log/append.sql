@@ -104,13 +104,12 @@ BEGIN
          CASE WHEN t.min_in_sync_replicas > 1 AND NOT t.has_strict_minimum
               THEN required_replicas(t.min_in_sync_replicas, t.replication_factor, _min_insync)
               ELSE coalesce(t.min_in_sync_replicas, _min_insync) END,
-         t.stamps_on_append, t.is_importing
-    INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped, _is_importing
+         t.stamps_on_append, t.is_importing, l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch
+    INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped, _is_importing, _base_offset, _peak_timestamp,
+         _last_at, _earliest_offset, _first_epoch
     FROM topic_definitions t
+    LEFT JOIN partition_tail(_log_id, _partition) l ON true
    WHERE t.log_id = _log_id AND (_packed IS NULL OR t.is_packed);
-  SELECT l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch
-    INTO _base_offset, _peak_timestamp, _last_at, _earliest_offset, _first_epoch
-    FROM partition_tail(_log_id, _partition) l;
 
   IF _current_revision IS NULL OR _current_revision <> _revision THEN
     _status := 'stale_topic';

@@ -61,7 +61,10 @@ BEGIN
                        partition_lock_key(_log_id, _partition)::text, true);
     RETURN not_appended('transaction_locked');
   END IF;
-  IF NOT lock_partition(_log_id, _partition) THEN
+  IF (CASE WHEN current_setting('pgcursus.busy_partition', true) = 'none'  -- the common case, as in append()
+           THEN pg_try_advisory_xact_lock(partition_lock_key(_log_id, _partition)) END) THEN
+    NULL;
+  ELSIF NOT lock_partition(_log_id, _partition) THEN
     RETURN not_appended('partition_locked');
   END IF;
 
