@@ -214,6 +214,7 @@ def test_an_upgrade_keeps_the_grants_on_renamed_functions(make_cluster, way):
                        AND has_function_privilege('{role}', oid, '{privilege}')"""
         return {name for [name] in sql(database, query)}
 
-    assert functions("Security Admin") == set(names.values())
+    helpers = {"audit_outbox", "caller_ticket", "ticket_for"}  # of drop_outbox()
+    assert functions("Security Admin") == set(names.values()) | helpers
     assert functions("Security Admin", "EXECUTE WITH GRANT OPTION") == {"set_user"}
     assert functions("outsider") == set()
