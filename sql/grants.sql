@@ -41,7 +41,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 
 -- Called by the public views.
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.group_state, pgcursus_internal.count_live_members, pgcursus_internal.describe_members'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.group_state, pgcursus_internal.count_live_members, pgcursus_internal.visible_members'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.partition_end, pgcursus_internal.high_watermark, pgcursus_internal.check_storage_snapshot'),
 
 -- Leader epochs and high watermarks.
@@ -375,12 +375,17 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   SELECT DISTINCT o.kind, o.name, e.grantee, CASE o.kind WHEN 'TABLE' THEN 'SELECT' WHEN 'SCHEMA' THEN 'USAGE' ELSE 'EXECUTE' END
     FROM extra e
    CROSS JOIN LATERAL (
-      SELECT CASE WHEN e.kind = 'TABLE' THEN pg_get_viewdef(e.identity::regclass)
+      SELECT CASE WHEN e.kind = 'TABLE' THEN
+                    (SELECT string_agg(pg_get_viewdef(d.refobjid), ' ')  -- the view, and those that it reads
+                       FROM (SELECT DISTINCT d.refobjid
+                               FROM pg_rewrite w
+                               JOIN pg_depend d ON (d.classid, d.objid) = ('pg_rewrite'::regclass, w.oid)
+                              WHERE w.ev_class = e.identity::regclass AND d.refclassid = 'pg_class'::regclass) d)
                   ELSE (SELECT p.prosrc FROM pg_proc p WHERE p.oid = e.identity::regprocedure AND NOT p.prosecdef) END
        WHERE e.kind IN ('TABLE', 'FUNCTION') AND e.name LIKE 'pgcursus.%' AND NOT e.is_wrong) s (body)
     JOIN objects o ON o.is_new AND NOT o.is_private AND o.name LIKE 'pgcursus_internal.%'
                       AND strpos(s.body, split_part(o.name, '.', 2) || '(') > 0
-                   OR s.body LIKE '%caller_ticket()%'
+                   OR s.body LIKE '%caller_ticket%'
                       AND EXISTS (SELECT FROM objects n WHERE n.is_new AND n.name = 'pgcursus_internal.caller_tickets')
                       AND o.name IN ('pgcursus_internal', 'pgcursus_internal.caller_tickets', 'pgcursus_internal.ticket_for')
 )

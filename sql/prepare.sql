@@ -33,6 +33,15 @@ BEGIN
 END
 $$;
 
+-- A copy of a database must not keep the signing_secret of the original. The assignment renews it.
+DO $$
+BEGIN
+  IF to_regclass('pgcursus_internal.cluster_settings') IS NOT NULL THEN
+    UPDATE pgcursus_internal.cluster_settings SET salt_secret = salt_secret;
+  END IF;
+END
+$$;
+
 -- A schema-only dump has the tables without their rows. Restore the history, and the rows that the migrations in it
 -- have inserted. The dump may be of an earlier release, so rows of a later migration need a test of the version.
 DO $$

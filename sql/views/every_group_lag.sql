@@ -15,7 +15,7 @@ SELECT g.name AS "group",
     -- The owners are looked up once per group, and only if the query uses them. OFFSET 0 keeps it that way.
     SELECT t.topic, n.partition,
            (SELECT jsonb_object_agg(a.topic || '/' || o.partition, m.member)
-              FROM pgcursus_internal.describe_members(g) m,
+              FROM pgcursus_internal.visible_members((SELECT pgcursus_internal.caller_ticket()), g.name) m,
                    jsonb_each(m.assignment) AS a (topic, partitions),
                    jsonb_array_elements_text(a.partitions) AS o (partition)
              WHERE g.selector <> 'queue') ->> (t.topic || '/' || n.partition) AS member

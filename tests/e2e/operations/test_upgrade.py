@@ -197,7 +197,9 @@ def test_an_upgrade_keeps_the_grants_on_renamed_functions(make_cluster, way):
     database = restore(make_cluster(), ROOT / "tests/vectors/schema-0.1.0.sql.xz")
     sql(
         database,
-        f"""CREATE ROLE "Security Admin"; CREATE ROLE outsider;
+        f"""CREATE ROLE "Security Admin"; CREATE ROLE outsider; CREATE ROLE monitor;
+            GRANT USAGE ON SCHEMA pgcursus TO monitor; GRANT SELECT ON pgcursus.group_lag TO monitor;
+            GRANT EXECUTE ON FUNCTION pgcursus_internal.partition_end, pgcursus_internal.check_storage_snapshot TO monitor;
             GRANT EXECUTE ON FUNCTION pgcursus.{", pgcursus.".join(names)} TO "Security Admin";
             GRANT EXECUTE ON FUNCTION pgcursus.set_user TO "Security Admin" WITH GRANT OPTION;
             ALTER DEFAULT PRIVILEGES FOR ROLE pgcursus_owner GRANT EXECUTE ON FUNCTIONS TO outsider""",
@@ -218,3 +220,4 @@ def test_an_upgrade_keeps_the_grants_on_renamed_functions(make_cluster, way):
     assert functions("Security Admin") == set(names.values()) | helpers
     assert functions("Security Admin", "EXECUTE WITH GRANT OPTION") == {"set_user"}
     assert functions("outsider") == set()
+    assert sql(database, "SET ROLE monitor; TABLE pgcursus.group_lag")

@@ -18,7 +18,7 @@ import kafka_wire
 import srwv_wire
 from api_client import Api
 from credentials import begin_scram, credential, log_in, set_user
-from harness import CLI, SLOWNESS, metric_of, sql, wait_until
+from harness import CLI, SLOWNESS, metric_of, migrate, sql, wait_until
 
 USERS = [
     {"principal": "root", "password": "root-password", "permissions": ["*"]},
@@ -76,6 +76,18 @@ def cookie_user(broker, cookie):
 
 
 @pytest.mark.slow
+def test_a_dump_or_a_migrated_copy_lacks_the_secret_that_proves_a_role(database):
+    query = "SELECT signing_secret FROM pgcursus_internal.cluster_settings"
+    [[secret]] = sql(database, query)
+    table = "--table=pgcursus_internal.cluster_settings"
+    for options in [], ["--inserts"]:
+        dump = subprocess.run(["pg_dump", table, *options, database], capture_output=True, text=True, check=True).stdout
+        assert "signing_secret" in dump and secret not in dump
+    sql(database, "DELETE FROM pgcursus_internal.schema_files WHERE name LIKE 'views/brokers%'")  # something to apply
+    migrate(database)
+    assert sql(database, query) != [[secret]]
+
+
 def test_a_dump_does_not_suffice_to_log_in(secure, new_name):
     user, password = new_name(), "a password that is long enough"
     user_add(secure, user, password, "--permissions", "admin")

@@ -67,10 +67,11 @@ GRANT EXECUTE ON FUNCTION pgcursus.create_object_store TO pgcursus_writer;
 SET LOCAL ROLE pgcursus_broker;
 SELECT pgcursus_internal.set_client('alice', 'alice', '10.0.0.1', 'kafka');
 SELECT pgcursus.create_object_store('by-client');
+SELECT string_agg(e.object_name, ' ') AS reported FROM pgcursus_internal.client_audit_events() e \gset
 SET LOCAL ROLE pgcursus_writer;
+SELECT set_config('pgcursus.client', replace(current_setting('pgcursus.client'), 'alice', 'bob'), true);
 SELECT pgcursus.create_object_store('forged');
 SET LOCAL ROLE pgcursus_broker;
-SELECT string_agg(e.object_name, ' ') AS reported FROM pgcursus_internal.client_audit_events() e \gset
 SELECT pgcursus_internal.set_client(NULL, NULL, NULL, NULL);
 SELECT pgcursus.create_object_store('by-broker');
 RESET ROLE;

@@ -83,7 +83,7 @@ SELECT set_eq($$SELECT proname::text FROM entry_points WHERE proargnames[1] IS D
   'version', 'text_of', 'json_of', 'schema_id_of', 'other_headers', 'fail_packed_topic', 'check_storage_snapshot',
   'registered_brokers', 'relay_outbox',
   -- These serve the views.
-  'is_authorized', 'partition_end', 'high_watermark', 'group_state', 'count_live_members', 'describe_members',
+  'is_authorized', 'partition_end', 'high_watermark', 'group_state', 'count_live_members',
   -- These act for the owner of a table or function.
   'publish_rows', 'check_connector_step'
 ], 'every_other_entry_point_takes_a_ticket');
@@ -95,6 +95,19 @@ SELECT throws_ok(format('SELECT %s(%s)', p.proname,
                  '42501', 'invalid caller ticket', p.proname || ' verifies its ticket')
   FROM entry_points p
  WHERE p.proargnames[1] = '_ticket' AND p.proname NOT IN ('read_as', 'begin_connector_grant', 'reset_topics_as', 'show_queue_configs');
+
+-- The audit log names the role whose code has made a change, and believes no setting of that code.
+CREATE FUNCTION app.configure() RETURNS text LANGUAGE sql SECURITY DEFINER RETURN pgcursus.configure_queue('borrowed', 2);
+ALTER FUNCTION app.configure OWNER TO test_app;
+SELECT app.configure() \g /dev/null
+SELECT configure_queue('after_borrowing', 2) \g /dev/null
+SELECT set_config('pgcursus.client', repeat('0', 64) || '{"principal": "alice", "protocol": "kafka"}', true),
+       set_config('pgcursus.acting_role', repeat('0', 64) || 'alice', true), pgcursus.create_topic('after_forging', 1) \g /dev/null
+SELECT results_eq(
+  $$SELECT e.principal COLLATE "default" FROM audit_events e
+     WHERE e.object_name IN ('borrowed', 'after_borrowing', 'after_forging') ORDER BY e.event_id$$,
+  ARRAY['role:test_app', 'role:' || session_user::text COLLATE "default", 'role:' || session_user::text COLLATE "default"],
+  'a_change_is_attributed_to_the_role_of_its_code');
 
 -- A queue and its configs are protected like its topics.
 SELECT configure_queue('printers', topic => 'salaries') \g /dev/null

@@ -18,6 +18,11 @@ SELECT reject(receipt, 'secret') FROM take('closed-queue', 'closed') \g /dev/nul
 SELECT set_test_database(force => true), relay_outbox() \g /dev/null
 SELECT add_acl_entry(t, '*', 'User:alice', 'all') FROM unnest('{topic,group,transactional_id}'::text[]) t \g /dev/null
 
+SELECT is(count(*), 1::bigint, 'the_closed_group_has_a_member') FROM visible_members(caller_ticket(), 'closed');
+SET LOCAL ROLE test_reader;
+SELECT is_empty($$SELECT visible_members(caller_ticket(), 'closed')$$, 'the_helper_of_the_view_members_hides_it');
+RESET ROLE;
+
 CREATE TEMP TABLE view_columns AS
 SELECT c.relname::text AS view, a.attname::text AS name, a.atttypid::regtype AS type
   FROM pg_class c

@@ -7,11 +7,11 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+DECLARE
+  _client CONSTANT text := CASE WHEN _protocol IS NOT NULL THEN jsonb_build_object(
+    'principal', _principal, 'user', nullif(_user, ''), 'address', _address, 'protocol', _protocol)::text END;
 BEGIN
-  PERFORM set_config('pgcursus.client',
-                     CASE WHEN _protocol IS NULL THEN ''
-                          ELSE jsonb_build_object('principal', _principal, 'user', nullif(_user, ''), 'address', _address,
-                                                  'protocol', _protocol)::text END, true),
+  PERFORM set_config('pgcursus.client', signed_setting('pgcursus.client', _client, now()), true),
           set_config('pgcursus.audit_events', '', true),
           set_config('pgcursus.audit_omitted', '0', true);
 END

@@ -12,20 +12,21 @@ LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
   _role          CONSTANT text := substr(_ticket, 65);
+  _roles         name[];
   _may_have_acls boolean;
 BEGIN
   SELECT s.requires_acls OR EXISTS (SELECT FROM acl_entries) INTO _may_have_acls
     FROM cluster_settings s
-   WHERE s.is_only AND ticket_for(_role, s.salt_secret) = _ticket;
+   WHERE s.is_only AND ticket_for(_role, s.signing_secret) = _ticket;
   IF NOT FOUND THEN
     PERFORM check_initial_rows();
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege', MESSAGE = 'invalid caller ticket',
       HINT = 'Call the functions in schema pgcursus instead.';
   END IF;
-  -- current_client() believes this setting in a broker's or an administrator's session.
-  IF current_setting('pgcursus.client', true) <> '' AND NOT pg_has_role(_role, current_user, 'USAGE') THEN
-    PERFORM set_config('pgcursus.client', '', true);
+  _roles := acting_roles(_role::name);
+  IF cardinality(_roles) > 1 OR current_setting('pgcursus.acting_role', true) <> '' THEN  -- for audit()
+    PERFORM set_config('pgcursus.acting_role', signed_setting('pgcursus.acting_role', _roles[2], statement_timestamp()), true);
   END IF;
-  RETURN ROW(acting_roles(_role::name), _may_have_acls)::sql_caller;
+  RETURN ROW(_roles, _may_have_acls)::sql_caller;
 END
 $$;

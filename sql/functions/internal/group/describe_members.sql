@@ -5,8 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.describe_members(_g pgcursus_intern
 RETURNS TABLE (
   member text, instance_id text, client_id text, host text, partitions bigint, assignment jsonb, joined_at timestamptz,
   last_heartbeat timestamptz)
-LANGUAGE sql STABLE SECURITY DEFINER ROWS 10
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE sql STABLE ROWS 10
 AS $$
   SELECT m.member_id, m.instance_id, nullif(m.client_id, ''), ltrim(m.client_host, '/'), a.partitions, a.assignment,
          m.joined_at, last_heartbeat_time(m)

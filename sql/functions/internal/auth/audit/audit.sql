@@ -4,8 +4,8 @@
 --            _outcome  'rejected' if the function declines the change without raising an error.
 -- Tables:    audit_events (written).
 --
--- The change is attributed to current_client(), or else to the role. Large details become several events with the
--- same time, so that padding cannot hide a change.
+-- The change is attributed to current_client(), or else to the role whose code has made it. Large details become several
+-- events with the same time, so that padding cannot hide a change.
 CREATE OR REPLACE FUNCTION pgcursus_internal.audit(
   _operation text, _object_type text, _object_name text, _details jsonb DEFAULT '{}', _outcome text DEFAULT 'ok')
 RETURNS void
@@ -19,7 +19,8 @@ DECLARE
   _lines  text;
 BEGIN
   _event.occurred_at := clock_timestamp();
-  _event.principal := coalesce(_client ->> 'principal', 'role:' || sql_role());
+  _event.principal := coalesce(_client ->> 'principal', 'role:' || verified_setting('pgcursus.acting_role', statement_timestamp()),
+                               'role:' || sql_role());
   _event.address := CASE WHEN _client IS NULL THEN host(inet_client_addr()) ELSE _client ->> 'address' END;
   _event.protocol := coalesce(_client ->> 'protocol', 'sql');
   _event.operation := _operation;
