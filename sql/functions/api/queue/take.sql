@@ -28,6 +28,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN QUERY SELECT * FROM pgcursus_internal.take_as(
-    pgcursus_internal.caller_ticket(), "group", topic, max_records, lease, max_bytes);
+    (SELECT t.ticket FROM pgcursus_internal.caller_tickets t),  -- saves the call of caller_ticket()
+    "group", topic, max_records, lease, max_bytes);
 END
 $$;

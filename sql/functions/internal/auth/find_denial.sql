@@ -13,6 +13,8 @@ LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
   _right         CONSTANT jsonb := operation_rights() -> _operation -> _resource;
+  _is_open       CONSTANT boolean :=  -- only ACLs can deny the operation
+    _right ->> 'policy' = 'none' OR (_topic.auth_policy = 'open' AND NOT is_dead_letter_topic(_name));
   _type          text;
   _acl_name      text;
   _access        text;  -- what the topic's policy must allow
@@ -22,8 +24,7 @@ DECLARE
   _is_admin      boolean;
   _denial        text[];
 BEGIN
-  IF NOT _caller.may_have_acls
-     AND (_right ->> 'policy' = 'none' OR (_topic.auth_policy = 'open' AND NOT is_dead_letter_topic(_name))) THEN
+  IF _is_open AND NOT _caller.may_have_acls THEN
     RETURN NULL;
   ELSIF _right IS NULL THEN
     RAISE EXCEPTION 'operation "%" needs no right on a resource of kind "%"', _operation, _resource;
@@ -39,13 +40,16 @@ BEGIN
       _access := NULL;
     END IF;
   END IF;
+  SELECT s.requires_acls AND s.requires_authentication, EXISTS (SELECT FROM matching_acl_entries(_type, _acl_name))
+    INTO STRICT _is_restricted, _has_entries
+    FROM cluster_settings s
+   WHERE s.is_only;
+  IF _is_open AND NOT (_is_restricted OR _has_entries) THEN
+    RETURN NULL;
+  END IF;
   FOREACH _role IN ARRAY _caller.roles LOOP
     _is_admin := pg_has_role(_role, current_user, 'USAGE');
     CONTINUE WHEN _is_admin AND _access IS DISTINCT FROM 'write';
-    SELECT s.requires_acls AND s.requires_authentication, EXISTS (SELECT FROM matching_acl_entries(_type, _acl_name))
-      INTO STRICT _is_restricted, _has_entries
-      FROM cluster_settings s
-     WHERE s.is_only;
     IF (_is_restricted OR _has_entries) AND NOT _is_admin THEN
       IF NOT entries_allow(_type, _acl_name, _right ->> 'acl_operation', _role) THEN
         RETURN ARRAY[format('the ACL of %s "%s" denies %s access to role "%s"', replace(_resource, 'store', 'object store'),

@@ -6,7 +6,7 @@ RETURNS void
 LANGUAGE plpgsql IMMUTABLE
 AS $$
 BEGIN
-  IF _group IS NULL OR _group COLLATE "C" !~ '^[^[:space:][:cntrl:]]+$' OR octet_length(_group) > 249 THEN
+  IF is_group_name(_group) IS NOT TRUE THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('invalid group name "%s"', _group),
       HINT = 'Use 1 to 249 bytes without spaces or control characters.';

@@ -14,15 +14,16 @@ AS $$
 DECLARE
   _group_id bigint;
 BEGIN
-  PERFORM FROM group_definitions g
+  PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group))
+     FROM group_definitions g
     WHERE g.name = _group AND g.registered AND g.selector = 'queue' AND g.topics @> _topics;
   IF NOT FOUND THEN
     PERFORM authorize(_caller, 'join_group', 'group', _group) WHERE _caller.roles IS NOT NULL;
     IF (ensure_queue(_group, _topics)).name IS NULL THEN
       RETURN NULL;
     END IF;
+    PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
   END IF;
-  PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
   SELECT g.group_id INTO _group_id
     FROM group_definitions g
    WHERE g.name = _group AND g.registered AND g.selector = 'queue' AND g.topics @> _topics;
