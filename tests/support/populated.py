@@ -10,6 +10,7 @@ As a program, it dumps such a database from the current build for test_upgrade.p
 import contextlib
 import lzma
 import pathlib
+import re
 import subprocess
 import sys
 import tempfile
@@ -18,7 +19,7 @@ import kafka_wire
 import srwv_wire
 import streams_member
 from crs2client import Batch, BrokerError, Record
-from harness import CLI, Broker, Cluster, dsn_with, sql, wait_until
+from harness import CLI, ROOT, Broker, Cluster, dsn_with, sql, wait_until
 
 # Nothing expires, however old the dump is. Only size-based retention removes records.
 FOREVER = 9_000_000_000_000
@@ -340,6 +341,12 @@ def resume_clients(broker):
 
 
 # ---- the dump ------------------------------------------------------------------------------------
+
+
+def read_dump(path=ROOT / "tests/vectors/schema-0.1.0.sql.xz"):
+    """Returns a release's dump, by default the first, as a script for psql that also runs on a server without lz4."""
+    optional = r"DO $$ BEGIN \g<0> EXCEPTION WHEN feature_not_supported THEN NULL; END $$;"
+    return re.sub(r"(?m)^ALTER TABLE .* SET COMPRESSION lz4;$", optional, lzma.decompress(path.read_bytes()).decode())
 
 
 def write_dump(path):

@@ -1,12 +1,12 @@
 """The migrator: empty, current, modified, newer and restored databases; concurrent runs; privileges."""
 
 import itertools
-import lzma
 import subprocess
 
 import pytest
 
-from harness import BROKER, ROOT, SLOWNESS, SqlSession, dsn_with, sql
+import populated
+from harness import BROKER, SLOWNESS, SqlSession, dsn_with, sql
 
 TIMEOUT = 30 * SLOWNESS
 SCHEMAS = "('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)"
@@ -328,11 +328,6 @@ def dump_of(dsn, *options):
     return subprocess.check_output(["pg_dump", *options, dsn], text=True, timeout=TIMEOUT)
 
 
-def first_release():
-    """The dump of a populated database of release 0.1.0."""
-    return lzma.decompress((ROOT / "tests/vectors/schema-0.1.0.sql.xz").read_bytes()).decode()
-
-
 def grant_by_default(dsn, owner, role):
     for kind in "SCHEMAS", "TABLES", "SEQUENCES", "FUNCTIONS", "TYPES":
         sql(dsn, f"ALTER DEFAULT PRIVILEGES FOR ROLE {owner} GRANT ALL ON {kind} TO {role} WITH GRANT OPTION")
@@ -372,7 +367,7 @@ def test_new_objects_do_not_inherit_default_privileges(cluster, outsider, instal
 def test_inherited_privileges_are_revoked_and_documented_grants_are_kept(empty_database, outsider, install):
     auditor = next(ROLE_NAMES)
     grant_by_default(empty_database, "postgres", f"{outsider}, pgcursus_reader")
-    sql(empty_database, first_release())
+    sql(empty_database, populated.read_dump())
     sql(
         empty_database,
         f"""CREATE ROLE {auditor}; GRANT USAGE ON SCHEMA pgcursus TO {auditor};
@@ -444,7 +439,7 @@ def test_a_schema_only_dump_becomes_a_new_installation(cluster, database, start_
     fresh, source, copy = row_counts(database), database, cluster.create_database(template=None)
     if is_old:
         source = cluster.create_database(template=None)
-        sql(source, first_release())
+        sql(source, populated.read_dump())
     sql(source, "CREATE OR REPLACE VIEW pgcursus_internal.newest_batches AS TABLE pgcursus_internal.record_batches_3")
     sql(copy, dump_of(source, "--schema-only", *options))
     for call in [] if is_old else ["create_topic('t')", "set_test_database()", "set_audit_retention('1 day')"]:

@@ -2,13 +2,13 @@
 
 import concurrent.futures
 import json
-import lzma
 import re
 import subprocess
 
 import pytest
 
 import cli_command
+import populated
 from harness import BROKER, BUILD, ROOT, SLOWNESS, SqlSession, dsn_with, migrate, sql, wait_until
 
 pytestmark = pytest.mark.slow
@@ -147,7 +147,7 @@ def test_databases_of_the_first_release_keep_their_shared_roles_until_they_are_s
         findings = map(json.loads, cli_command.run(broker, "doctor", "--json")[1].splitlines())
         return [finding for finding in findings if finding["check"] == "shared_roles"]
 
-    dump = lzma.decompress((ROOT / "tests/vectors/schema-0.1.0.sql.xz").read_bytes()).decode()
+    dump = populated.read_dump()
     sql(server.dsn, "".join(f"CREATE ROLE {role};" for role in named("pgcursus")))
     first = create(server, "first")
     sql(first, dump)

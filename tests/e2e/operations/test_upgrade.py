@@ -4,7 +4,6 @@ Each earlier release is a dump in tests/vectors (see populated.py). The later re
 a changed function body and an added overload. A table named public.blocker makes its last file fail.
 """
 
-import lzma
 import re
 import shutil
 import socket
@@ -149,7 +148,7 @@ def test_an_upgrade_holds_its_locks_for_few_round_trips(database, later_release,
 
 def restore(cluster, dump):
     database = cluster.create_database(template=None)
-    sql(database, lzma.decompress(dump.read_bytes()).decode())
+    sql(database, populated.read_dump(dump))
     return database
 
 
