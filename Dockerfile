@@ -46,7 +46,6 @@ RUN mkdir /etc/postgresql-common && echo 'create_main_cluster = false' >/etc/pos
     && rm -rf /var/lib/apt/lists/* \
     && install -d -o pgcursus -g pgcursus /var/lib/pgcursus
 COPY deploy/standalone/pgcursus-standalone /usr/local/bin/
-COPY deploy/postgres/broker-login.sql /usr/local/share/pgcursus/
 USER pgcursus
 ENV PGCURSUS_ADVERTISE=localhost:9000 PGCURSUS_CONSOLE_URL=http://localhost:9080
 EXPOSE 5432

@@ -1,5 +1,5 @@
--- Creates or updates the login role pgcursusd, which has only the privileges of pgcursus_broker. The Compose files and
--- the standalone image run this file with psql at every start, after `pgcursusd migrate`.
+-- Creates or updates the login role pgcursusd, which has only the privileges of pgcursus_broker. The Compose files
+-- run this file with psql at every start, after `pgcursusd migrate`.
 --
 -- Without BROKER_PASSWORD in the environment, the role has no password and cannot log in with one.
 \set ON_ERROR_STOP on

@@ -40,9 +40,10 @@ def payloads(dsn):
 
 
 def assert_unprivileged_brokers(dsn):
-    users = """SELECT DISTINCT usename, pg_has_role(usesysid, 'pgcursus_owner', 'MEMBER') FROM pg_stat_activity
-                WHERE datname = 'pgcursus' AND usename <> 'pgcursus'"""
-    assert sql(dsn, users) == [["pgcursusd", "f"]]
+    users = """SELECT DISTINCT usename, rolsuper, rolcreaterole, pg_has_role(usesysid, 'pgcursus_owner', 'MEMBER')
+                 FROM pg_stat_activity JOIN pg_roles r ON r.oid = usesysid
+                WHERE datname = 'pgcursus' AND application_name <> 'psql'"""
+    assert sql(dsn, users) == [["pgcursusd", "f", "f", "f"]]
     assert "pgcursus_internal.record_batches" in run("pg_dump", dsn)
 
 
@@ -84,8 +85,11 @@ def test_the_standalone_image_serves_kafka_sql_and_the_console():
         assert status_of(f"http://localhost:{container.http_port}/console/") == 200
         assert run("docker", "exec", container.id, "pgcursus", "consume", "hello", "-e") == "one\n"
         assert run("docker", "exec", container.id, "psql", "-Atc", "SELECT count(*) FROM pgcursus.records") == "1\n"
-        with pytest.raises(RuntimeError, match="password authentication failed"):
-            payloads(container.dsn.replace(":pgcursus@", ":wrong@"))
+        assert sql(container.dsn, "SHOW is_superuser") == [["off"]]
+        assert run("docker", "exec", container.id, "psql", "-Usuperuser", "-Atc", "SHOW is_superuser") == "on\n"
+        for login in "pgcursus:wrong", "superuser:pgcursus", "pgcursusd:pgcursus":
+            with pytest.raises(RuntimeError, match="password authentication failed"):
+                payloads(container.dsn.replace("pgcursus:pgcursus", login))
 
 
 def test_the_standalone_image_keeps_its_records_when_it_is_reloaded_stopped_or_killed():
@@ -153,6 +157,12 @@ def test_compose_serves_the_host_and_other_containers():
         assert sql(dsn, "SHOW backend_flush_after") == [["2MB"]]
         assert status_of("http://localhost:9080/console/") == 200
 
+        compose("down")
+        compose("up", "--no-build", "--wait")
+        wait_until_ready(9080)
+        assert kcat("localhost:9000", "-C", "-e") == "one\n"
+        assert_unprivileged_brokers(dsn)
+
 
 def wait_for_leader_with_two_standbys(compose):
     def leader():
@@ -186,3 +196,4 @@ def test_the_compose_cluster_loses_no_record_when_its_primary_is_killed():
         compose("up", "--no-build", "--wait")
         wait_until_ready(9080)
         assert kcat("localhost:9000", "-C", "-e") == before + after
+        assert_unprivileged_brokers(dsn)

@@ -1,12 +1,12 @@
 """Runs the startup of the Compose files and of the standalone image as local processes. tests/containers uses Docker."""
 
-import lzma
 import os
 import pathlib
 import re
 import shutil
 import subprocess
 
+import populated
 import pytest
 import yaml
 from deployment import Process
@@ -48,7 +48,7 @@ def assert_serves_without_privileges(process, address, dsn):
                  FROM pg_stat_activity JOIN pg_roles r ON r.oid = usesysid
                 WHERE datname = 'pgcursus' AND application_name <> 'psql'"""
     wait_until(lambda: sql(dsn, users) == [["pgcursusd", "f", "f"]], what="only the broker's sessions")
-    assert "pgcursus_internal.record_batches" in run("pg_dump", dsn)
+    assert "pgcursus_internal.record_batches" in run("pg_dump", "--schema=pgcursus_internal", dsn)
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,7 @@ def test_the_brokers_of_compose_have_only_the_broker_role(make_cluster, tmp_path
     owner = dsn_with(cluster.dsn, user="pgcursus", password="pgcursus")
     if is_upgrade:
         sql(owner, "".join(f"CREATE ROLE pgcursus_{kind};" for kind in ("owner", "broker", "reader", "writer")))
-        sql(owner, lzma.decompress((ROOT / "tests/vectors/schema-0.1.0.sql.xz").read_bytes()).decode())
+        sql(owner, populated.read_dump())
         sql(owner, "SELECT pgcursus.waive_authentication()")
     rules = cluster.directory / "data/pg_hba.conf"
     rules.write_text("host all pgcursus,pgcursusd all scram-sha-256\n" + rules.read_text())
@@ -99,16 +99,13 @@ def test_the_brokers_of_compose_have_only_the_broker_role(make_cluster, tmp_path
         assert_serves_without_privileges(broker, address, owner)
 
 
-def test_the_broker_of_the_standalone_image_has_only_the_broker_role(cluster, scratch):
+@pytest.mark.parametrize("is_upgrade", [False, True])
+def test_the_standalone_image_admits_no_superuser_over_tcp(cluster, scratch, is_upgrade):
     [[programs]] = sql(cluster.dsn, "SELECT setting FROM pg_config WHERE name = 'BINDIR'")
-    root, user = scratch / "standalone", pathlib.Path(cluster.directory / "data").stat()
-    for source, folder in (
-        (ROOT / "deploy/standalone/pgcursus-standalone", "bin"),
-        (BROKER, "bin"),
-        (LOGIN, "share/pgcursus"),
-    ):
-        (root / folder).mkdir(parents=True, exist_ok=True)
-        shutil.copy(source, root / folder)
+    root, user = scratch / f"standalone-{is_upgrade}", pathlib.Path(cluster.directory / "data").stat()
+    (root / "bin").mkdir(parents=True)
+    for source in ROOT / "deploy/standalone/pgcursus-standalone", BROKER:
+        shutil.copy(source, root / "bin")
     os.chown(root, user.st_uid, user.st_gid)
     port, address = free_port(), f"127.0.0.1:{free_port()}"
     environment = {
@@ -120,22 +117,33 @@ def test_the_broker_of_the_standalone_image_has_only_the_broker_role(cluster, sc
         "PGDATABASE": "pgcursus",
         "POSTGRES_OPTIONS": "--listen_addresses=127.0.0.1 --fsync=off",
     }
-    command = [root / "bin/pgcursus-standalone", "--listen", address, "--http", "off"]
+    as_user = []
     if os.getuid() == 0:  # PostgreSQL does not run as root
-        command = [
-            "setpriv",
-            f"--reuid={user.st_uid}",
-            f"--regid={user.st_gid}",
-            "--clear-groups",
-            "--pdeathsig=TERM",
-            *command,
-        ]
+        as_user = ["setpriv", f"--reuid={user.st_uid}", f"--regid={user.st_gid}", "--clear-groups", "--pdeathsig=TERM"]
+    password = "chosen" if is_upgrade else "pgcursus"
+    if is_upgrade:
+        first_release = f"""
+            initdb -U pgcursus --pwfile=<(echo {password}) --auth-local=trust --auth-host=scram-sha-256 -E UTF8 -N
+            pg_ctl start -l log -o "-k $PGHOST $POSTGRES_OPTIONS"
+            trap 'pg_ctl stop' EXIT
+            createdb
+            for role in postgres pgcursus_{{owner,broker,reader,writer}}; do createuser --no-login $role; done
+            psql -v ON_ERROR_STOP=1 -f - -c 'SELECT pgcursus.waive_authentication()'"""
+        run(*as_user, "bash", "-ec", first_release, env=environment, cwd=root, input=populated.read_dump())
+    dsn = f"host=127.0.0.1 port={port} dbname=pgcursus user=pgcursus password={password}"
+    command = [*as_user, root / "bin/pgcursus-standalone", "--listen", address, "--http", "off"]
     for start in range(2):
         with Process(command, root / f"{start}.log", env=environment) as container:
             try:
-                assert_serves_without_privileges(
-                    container, address, f"postgresql://pgcursus:pgcursus@127.0.0.1:{port}/pgcursus"
-                )
+                assert_serves_without_privileges(container, address, dsn)
+                sql(dsn, f"CREATE TABLE orders_{start} (id int)")
+                privileged = "SELECT rolname, rolpassword FROM pg_authid WHERE rolsuper OR rolcreaterole"
+                assert sql(dsn_with(dsn, host=str(root), user="superuser"), privileged) == [["superuser", ""]]
+                for name in "superuser", "pgcursusd":
+                    with pytest.raises(RuntimeError, match="password authentication failed"):
+                        sql(dsn_with(dsn, user=name), "SELECT 1")
+                with pytest.raises(RuntimeError, match="pg_execute_server_program"):
+                    sql(dsn, "COPY (SELECT 1) TO PROGRAM 'cat'")
             finally:
                 container.process.terminate()
                 container.process.wait(60 * SLOWNESS)
