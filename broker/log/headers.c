@@ -1,61 +1,107 @@
+/* A record can have millions of headers, so duplicates are found without building a JSON tree. */
 #include "log/headers.h"
 
-#include <json-c/json.h>
-#include <openssl/evp.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/base64.h"
 #include "base/cursor.h"
 #include "base/memory.h"
 #include "base/text.h"
 #include "log/record_headers.h"
+
+/* The positions in the block of a key's first header, and of its last, which has the value. */
+struct member {
+  uint32_t first, last;
+};
+
+struct header {
+  struct slice key, value;
+};
+
+static struct header header_at(const struct slice *block, uint32_t position) {
+  struct cursor cursor = cursor_over(slice_of(block->data + position, block->length - position));
+  struct header header;
+  record_header_next(&cursor, &header.key, &header.value);
+  return header;
+}
+
+static int compare_places(const void *left, const void *right) {
+  const struct member *one = left, *other = right;
+  return (one->first > other->first) - (one->first < other->first);
+}
+
+static int compare_keys(const void *left, const void *right, void *block) {
+  struct slice one = header_at(block, ((const struct member *)left)->first).key;
+  struct slice other = header_at(block, ((const struct member *)right)->first).key;
+  if (one.length != other.length) return one.length < other.length ? -1 : 1;
+  int order = memcmp(one.data, other.data, one.length);
+  return order ? order : compare_places(left, right);
+}
+
+/* Reduces `count` headers to one member for each key. Returns the number of members. */
+static size_t merge_duplicates(const struct log_record *record, struct member *members,
+                               size_t count) {
+  struct slice block = record->headers;
+  size_t kept = 0;
+  qsort_r(members, count, sizeof *members, compare_keys, &block);
+  for (size_t i = 0; i < count; i++) {
+    struct header header = header_at(&block, members[i].first);
+    bool is_repeated =
+        kept > 0 && slice_equals(header.key, header_at(&block, members[kept - 1].first).key);
+    if (record_header_is_field(header.key, header.value, record)) {
+      if (is_repeated) kept--;
+    } else if (is_repeated) {
+      members[kept - 1].last = members[i].first;
+    } else {
+      members[kept++] = members[i];
+    }
+  }
+  qsort(members, kept, sizeof *members, compare_places);
+  return kept;
+}
 
 /* True for valid PostgreSQL text: UTF-8 without NUL. */
 static bool is_text(struct slice bytes) {
   return (bytes.length == 0 || memchr(bytes.data, 0, bytes.length) == NULL) && text_is_utf8(bytes);
 }
 
-/* Returns a string that the caller frees. */
-static char *encode_base64(struct slice bytes) {
-  char *text = memory_allocate((bytes.length + 2) / 3 * 4 + 1);
-  EVP_EncodeBlock((unsigned char *)text, bytes.data, (int)bytes.length);
-  return text;
-}
-
-static struct json_object *value_to_json(struct slice value) {
-  if (value.data == NULL) return NULL;
-  if (is_text(value))
-    return json_object_new_string_len((const char *)value.data, (int)value.length);
-  char *text = encode_base64(value);
-  struct json_object *object = json_object_new_object();
-  json_object_object_add(object, "base64", json_object_new_string(text));
-  free(text);
-  return object;
-}
-
-static char *key_to_text(struct slice key) {
-  return is_text(key) ? memory_copy_slice(key) : encode_base64(key);
+/* Appends text as a string, and other bytes in base64 between `before` and `after`. */
+static void append_bytes(struct buffer *out, struct slice bytes, const char *before,
+                         const char *after) {
+  if (bytes.data == NULL) {
+    buffer_append_text(out, "null");
+  } else if (is_text(bytes)) {
+    text_append_json_string(out, bytes);
+  } else {
+    buffer_append_text(out, before);
+    base64_append(out, bytes);
+    buffer_append_text(out, after);
+  }
 }
 
 void headers_to_json(const struct log_record *record, struct buffer *out) {
-  struct json_object *object = json_object_new_object();
+  /* A header takes at least eight bytes. */
+  struct member *members = memory_allocate(record->headers.length / 8 * sizeof *members);
   struct cursor cursor = cursor_over(record->headers);
-  struct slice key, value;
+  struct header header;
+  size_t count = 0;
   cursor_u32(&cursor);
-  while (!cursor_is_finished(&cursor) && record_header_next(&cursor, &key, &value)) {
-    char *name = key_to_text(key);
-    if (record_header_is_field(key, value, record)) {
-      json_object_object_del(object, name);
-    } else {
-      json_object_object_add(object, name, value_to_json(value));
-    }
-    free(name);
+  while (!cursor_is_finished(&cursor)) {
+    uint32_t position = (uint32_t)(record->headers.length - cursor_remaining(&cursor));
+    if (!record_header_next(&cursor, &header.key, &header.value)) break;
+    members[count++] = (struct member){position, position};
   }
-  if (json_object_object_length(object) > 0) {
-    buffer_append_text(out, json_object_to_json_string_ext(
-                                object, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE));
+  count = merge_duplicates(record, members, count);
+  for (size_t i = 0; i < count; i++) {
+    header = header_at(&record->headers, members[i].last);
+    buffer_append_u8(out, i ? ',' : '{');
+    append_bytes(out, header.key, "\"", "\"");
+    buffer_append_u8(out, ':');
+    append_bytes(out, header.value, "{\"base64\":\"", "\"}");
   }
-  json_object_put(object);
+  if (count > 0) buffer_append_u8(out, '}');
+  free(members);
 }

@@ -89,7 +89,8 @@ void rest_respond_records(struct api_call *call, size_t stored_bytes,
                           void (*write)(struct worker_job *job)) {
   struct request *request = &call->request;
   struct worker_pool *workers = request->front_end->services.workers;
-  call->reply.body.limit = 0; /* records are limited by max_bytes, and one must always fit */
+  /* A record always fits in base64. As a JSON string, it can take six times its size. */
+  call->reply.body.limit += 2 * stored_bytes;
   request->job = (struct worker_job){.run = write, .done = on_written};
   if (stored_bytes > LARGE_BYTES) {
     request_set_charge(request, request->charged + 2 * stored_bytes); /* batches and response */
