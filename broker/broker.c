@@ -420,6 +420,7 @@ static void open_log(struct broker_process *broker) {
   broker->outbox = outbox_open(&outbox_options);
   const struct read_options read_options = {
       .database = &broker->database,
+      .budget = broker->parts.budget,
       .cache = broker->parts.cache,
       .wake = broker->parts.wake,
       .workers = broker->parts.workers,
@@ -546,6 +547,7 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
   random_bytes((uint8_t *)&broker->database.incarnation, sizeof broker->database.incarnation);
   broker->parts.budget = &broker->memory;
   broker->memory.limit = config->request_memory_bytes;
+  broker->memory.overdraft = config->max_request_memory_bytes;
   broker->database.primary = primary_create(&broker->database);
   const struct status_options status_options = {.parts = &broker->parts,
                                                 .health = &broker->health,

@@ -130,9 +130,9 @@ static bool unpack_columns(const struct log_batch *batch, struct columns *column
                       batch->packed.skip + (int32_t)batch->record_count,
                       batch->packed.base_timestamp, &arena);
   while (packed_reader_next(&reader, &record)) {
-    if (reader.index <= batch->packed.skip) continue;
     record.has_timestamp = !batch->packed.uses_append_time;
-    columns_add(columns, &record);
+    if (reader.index > batch->packed.skip) columns_add(columns, &record);
+    if (arena.allocated > COLUMNS_ROW_BYTES) arena_release(&arena);
   }
   columns_finish(columns);
   arena_release(&arena);

@@ -6,15 +6,19 @@
 #ifndef PGCURSUS_NET_BUDGET_H
 #define PGCURSUS_NET_BUDGET_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 
 struct memory_account;
 
-/* Set `limit` and zero the rest. The listener uses `on_relief` and `owner` while it is open. */
+/* Set `limit` and `overdraft`, and zero the rest. The listener uses `on_relief` and `owner` while
+ * it is open. Worker threads may only change `building` and call memory_budget_excess(). */
 struct memory_budget {
-  size_t limit; /* bytes */
-  size_t used;
+  size_t limit;     /* bytes */
+  size_t overdraft; /* bytes by which running requests may exceed the limit */
+  atomic_size_t used;
+  atomic_size_t building; /* reserved by workers, until the event loop charges their results */
   size_t peak;
   size_t promised; /* reserved for reads in flight; reduces memory_budget_free() only */
   bool is_short;   /* over the limit; cleared once an eighth is free */
@@ -36,6 +40,12 @@ static inline size_t memory_budget_free(const struct memory_budget *budget) {
 
 static inline bool memory_budget_is_over(const struct memory_budget *budget) {
   return budget->used > budget->limit;
+}
+
+/* The bytes by which the limit and the overdraft are exceeded. */
+static inline size_t memory_budget_excess(const struct memory_budget *budget) {
+  size_t taken = budget->used + budget->building, allowed = budget->limit + budget->overdraft;
+  return taken > allowed ? taken - allowed : 0;
 }
 
 /* Memory held by one connection's requests. If requests outlive the connection, the account and its

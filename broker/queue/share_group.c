@@ -21,6 +21,8 @@
 /* Limit on the stored batches that one request reads. SQL limits only the keys and payloads of the
  * acquired records, but the request holds whole batches, with their headers. */
 #define MAX_READ_BYTES (64 << 20)
+/* They are read and charged in steps of this size. */
+#define READ_STEP_BYTES (8 << 20)
 
 /* Poll interval when no lock expiry is pending. */
 #define MAX_WAIT_MS 30000
@@ -230,7 +232,7 @@ static void acquire_end_reading(struct share_acquire *acquire) {
     }
     last = range;
     int64_t end = acquire_measure(acquire, &range, limit - bytes, &bytes);
-    /* Reading may have stopped at MAX_READ_BYTES, in or before the current range. */
+    /* Reading may have stopped for lack of memory, in or before the current range. */
     if (i == acquire->current && acquire->read.offset > 0) {
       if (end > acquire->read.offset) end = acquire->read.offset;
     } else if (i >= acquire->current) {
@@ -251,12 +253,21 @@ static void acquire_end_reading(struct share_acquire *acquire) {
   }
 }
 
+static void acquire_charge(struct share_acquire *acquire, size_t bytes) {
+  acquire->read_bytes += (int64_t)bytes;
+  request_set_charge(acquire->base.request, acquire->base.request->charged + bytes);
+}
+
 static void acquire_on_read(struct read_request *read, const struct read_result *result) {
   struct share_acquire *acquire = container_of(read, struct share_acquire, read);
   static const enum control_status failures[] = {[READ_UNAVAILABLE] = CONTROL_UNAVAILABLE,
                                                  [READ_TIMED_OUT] = CONTROL_TIMED_OUT,
                                                  [READ_FAILED] = CONTROL_FAILED};
   struct share_range *range = &acquire->ranges[acquire->current];
+  if (result->status == READ_NO_MEMORY) {
+    acquire_end_reading(acquire);
+    return;
+  }
   if (result->status != READ_OK && result->status != READ_STALE) {
     acquire_finish(acquire,
                    &(struct control_result){
@@ -271,7 +282,7 @@ static void acquire_on_read(struct read_request *read, const struct read_result 
     struct log_batch *batch = result->batches[i];
     if (batch->last_offset < next || batch->base_offset > range->last_offset) continue;
     visible_add(&range->records, batch, next, false); /* SQL has applied the isolation level */
-    acquire->read_bytes += (int64_t)batch->memory;
+    acquire_charge(acquire, batch->memory);
     next = batch->last_offset + 1;
   }
   read->offset = next;
@@ -305,7 +316,7 @@ static void acquire_on_redriven(struct request *request, const struct control_re
     }
     struct log_batch *batch = log_batch_copy(&source);
     if (batch) visible_add(&range->records, batch, range->first_offset, true);
-    acquire->read_bytes += (int64_t)range->records.bytes;
+    acquire_charge(acquire, range->records.bytes);
     log_batch_release(batch);
     range->end_offset = db_get_int8(rows, 0, REDRIVEN_END_OFFSET);
   }
@@ -334,7 +345,9 @@ static void acquire_read(struct share_acquire *acquire) {
                            &acquire->ranges[acquire->current - 1])) {
     acquire->current++;
   }
-  if (acquire->current == acquire->range_count || acquire->read_bytes >= MAX_READ_BYTES) {
+  int64_t room = MAX_READ_BYTES - acquire->read_bytes;
+  if (acquire->current == acquire->range_count || room <= 0 ||
+      (acquire->read_bytes > 0 && request_budget_is_overdrawn(acquire->base.request))) {
     acquire_end_reading(acquire);
     return;
   }
@@ -349,15 +362,16 @@ static void acquire_read(struct share_acquire *acquire) {
   }
   int64_t offset =
       acquire->read.offset > range->first_offset ? acquire->read.offset : range->first_offset;
-  acquire->read = (struct read_request){.log_id = range->log_id,
-                                        .partition = range->partition,
-                                        .offset = offset,
-                                        .max_records = range->last_offset - offset + 1,
-                                        .max_bytes = MAX_READ_BYTES - acquire->read_bytes,
-                                        .known_end = range->last_offset + 1,
-                                        .needs_bounds = acquire->needs_end_offsets,
-                                        .deadline_us = acquire->base.request->deadline_us,
-                                        .on_done = acquire_on_read};
+  acquire->read =
+      (struct read_request){.log_id = range->log_id,
+                            .partition = range->partition,
+                            .offset = offset,
+                            .max_records = range->last_offset - offset + 1,
+                            .max_bytes = room < READ_STEP_BYTES ? room : READ_STEP_BYTES,
+                            .known_end = range->last_offset + 1,
+                            .needs_bounds = acquire->needs_end_offsets,
+                            .deadline_us = acquire->base.request->deadline_us,
+                            .on_done = acquire_on_read};
   read_submit(acquire->base.request->front_end->services.fetcher->reads, &acquire->read);
 }
 

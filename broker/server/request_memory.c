@@ -56,7 +56,7 @@ static size_t request_ceiling(const struct request *request) {
 static size_t request_overdraft(const struct request *request) {
   const struct memory_budget *budget = request->account->budget;
   size_t others = budget->used - request->charged - request->measured;
-  return remaining(budget->limit + request->config->max_request_memory_bytes, others);
+  return remaining(budget->limit + budget->overdraft, others);
 }
 
 bool request_budget_is_overdrawn(const struct request *request) {

@@ -59,7 +59,8 @@ static CONTROL_STATEMENT(
 
 struct search {
   struct record_page page;
-  bool reads_rows; /* uses choose_page_rows */
+  struct arena *arena; /* the request's */
+  bool reads_rows;     /* uses choose_page_rows */
   size_t max_candidates;
   const PGresult *rows;
   struct buffer batches; /* pointers to the struct log_batch that the candidates point into */
@@ -107,18 +108,34 @@ static void add_records(struct record_page *page, const PGresult *rows) {
 
 /* ------------------------------------------------------------------ rows of the log */
 
+/* Advances to the next retained record that lies beyond the partition's end. */
+static bool next_unseen(const struct record_page *page, struct batch_iterator *iterator,
+                        int64_t earliest, struct log_record *record) {
+  int64_t end = page->ends[iterator->batch->partition];
+  while (batch_iterator_next(iterator, record)) {
+    if (record->offset >= earliest && page->is_back == (record->offset < end)) return true;
+  }
+  return false;
+}
+
 /* Adds the records that lie beyond the partition's end, and advances it. False if some remain. */
 static bool add_batch(struct search *search, const struct log_batch *batch, int64_t earliest) {
   struct record_page *page = &search->page;
-  struct log_record *records = memory_allocate((batch->record_count + 1) * sizeof *records);
   struct batch_iterator iterator;
-  int64_t *end = &page->ends[batch->partition];
-  uint32_t count = 0, i = 0;
+  struct log_record skipped;
+  size_t unseen = 0, room = search->max_candidates - page->count;
   batch_iterator_begin(&iterator, batch);
-  while (count < batch->record_count && batch_iterator_next(&iterator, &records[count])) count++;
-  for (; i < count && page->count < search->max_candidates; i++) {
+  while (next_unseen(page, &iterator, earliest, &skipped)) unseen++;
+  size_t count = unseen < room ? unseen : room;
+  struct log_record *records = arena_try_allocate(search->arena, count * sizeof *records);
+  if (records == NULL) return false;
+  batch_iterator_begin(&iterator, batch);
+  for (size_t i = count; page->is_back && i < unseen; i++)
+    next_unseen(page, &iterator, earliest, &skipped);
+  for (size_t i = 0; i < count; i++) next_unseen(page, &iterator, earliest, &records[i]);
+  int64_t *end = &page->ends[batch->partition];
+  for (size_t i = 0; i < count; i++) {
     const struct log_record *record = &records[page->is_back ? count - 1 - i : i];
-    if (record->offset < earliest || page->is_back == (record->offset >= *end)) continue;
     *end = record->offset + !page->is_back;
     record_page_add(page, &(struct candidate){.record = *record,
                                               .partition = batch->partition,
@@ -127,11 +144,10 @@ static bool add_batch(struct search *search, const struct log_batch *batch, int6
                                               .payload_bytes = record->payload.length,
                                               .is_in_transaction = batch->transaction_id != 0});
   }
-  free(records);
   /* Compaction can leave offsets without records at both ends of a batch. */
   int64_t beyond = page->is_back ? batch->base_offset : batch->last_offset + 1;
-  if (i == count && page->is_back == (beyond < *end)) *end = beyond;
-  return i == count;
+  if (count == unseen && page->is_back == (beyond < *end)) *end = beyond;
+  return count == unseen;
 }
 
 static bool add_row(struct search *search, int row) {
@@ -216,8 +232,11 @@ static void on_candidates(struct worker_job *job) {
                "The stored records cannot be read.");
     return;
   }
-  request_set_charge(request, request->charged + search->batch_bytes +
-                                  search->page.capacity * sizeof(struct candidate));
+  request->held += search->batch_bytes + search->page.capacity * sizeof(struct candidate);
+  if (request_is_over_limit(request)) {
+    api_respond(api_call_of(request)); /* sends the error */
+    return;
+  }
   payload_schemas_load(request, &search->page.schemas, on_schemas);
 }
 
@@ -259,6 +278,7 @@ static void on_topic(struct api_call *call, struct topic *topic) {
   page->limit = limit;
   page->max_characters = (size_t)(characters < share ? characters : share);
   page->max_field_bytes = (size_t)share;
+  search->arena = &call->request.arena;
   search->reads_rows = topic->is_packed || has_filter;
   search->max_candidates = has_filter ? SEARCH_RECORDS : (size_t)limit;
   call->request.state = search;

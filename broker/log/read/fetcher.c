@@ -18,7 +18,7 @@
 #define MAX_COMPRESSION_RATIO 8
 #define MIN_PLAIN_ROOM_BYTES ((size_t)1 << 20)
 
-/* Retry delay of a streaming fetcher while PostgreSQL is unavailable. */
+/* Retry delay of a streaming fetcher while PostgreSQL is unavailable or memory is short. */
 #define RETRY_US 500000
 #define RETRY_DEADLINE_US 60000000
 
@@ -27,6 +27,7 @@
 
 static const enum fetcher_status read_failures[] = {[READ_UNAVAILABLE] = FETCHER_UNAVAILABLE,
                                                     [READ_TIMED_OUT] = FETCHER_TIMED_OUT,
+                                                    [READ_NO_MEMORY] = FETCHER_UNAVAILABLE,
                                                     [READ_FAILED] = FETCHER_FAILED};
 
 static void fetcher_resume(struct fetcher *fetcher);
@@ -40,6 +41,19 @@ static void fetcher_reserve(struct fetcher *fetcher, size_t bytes) {
   assert(fetcher->services->budget->promised >= fetcher->promised);
   fetcher->services->budget->promised += bytes - fetcher->promised;
   fetcher->promised = bytes;
+}
+
+/* A read returns a row of any size. The excess is charged for as long as the fetcher holds it. */
+static void fetcher_charge_excess(struct fetcher *fetcher) {
+  if (fetcher->bytes <= fetcher->promised) return;
+  fetcher->charged += fetcher->bytes - fetcher->promised;
+  memory_budget_charge(fetcher->services->budget, fetcher->bytes - fetcher->promised);
+}
+
+static void fetcher_forget_result(struct fetcher *fetcher) {
+  if (fetcher->charged) memory_budget_release(fetcher->services->budget, fetcher->charged);
+  fetcher->records = 0;
+  fetcher->bytes = fetcher->wire_bytes = fetcher->charged = 0;
 }
 
 static size_t fetcher_room(const struct fetcher *fetcher) {
@@ -227,6 +241,7 @@ static void fetcher_take_batches(struct fetcher *fetcher, struct fetcher_source 
     fetcher->wire_bytes += source->visible.wire_bytes - before.wire_bytes;
     source->next_offset = batch->last_offset + 1;
   }
+  fetcher_charge_excess(fetcher);
   int64_t end = fetcher->read.known_end;
   if (result->bounds_known) {
     bool is_held = fetcher->below_stable && result->stable_offset < result->end_offset;
@@ -260,6 +275,11 @@ static void fetcher_on_read(struct read_request *read, const struct read_result 
   if (result->status == READ_STALE) {
     topics_forget(fetcher->services->topics, slice_text(source->topic->name));
     fetcher_reject(fetcher, FETCHER_TOPIC_GONE);
+    return;
+  }
+  if (result->status == READ_NO_MEMORY && fetcher->records > 0) {
+    source->is_behind = source->must_query = true;
+    fetcher_finish(fetcher);
     return;
   }
   if (result->status != READ_OK) {
@@ -596,8 +616,7 @@ void fetcher_advance(struct fetcher *fetcher, struct fetcher_position rest) {
     if (source->offset < source->next_offset) source->offset = source->next_offset;
     visible_release(&source->visible);
   }
-  fetcher->records = 0;
-  fetcher->bytes = fetcher->wire_bytes = 0;
+  fetcher_forget_result(fetcher);
 }
 
 void fetcher_stop_waiting(struct fetcher *fetcher) {
@@ -613,8 +632,7 @@ void fetcher_end(struct fetcher *fetcher) {
     topic_release(fetcher->sources[i].topic);
   }
   fetcher->source_count = 0;
-  fetcher->records = 0;
-  fetcher->bytes = fetcher->wire_bytes = 0;
+  fetcher_forget_result(fetcher);
   identity_release(fetcher->identity);
   fetcher->identity = NULL;
 }

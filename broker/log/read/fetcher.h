@@ -39,7 +39,7 @@ enum fetcher_status {
   FETCHER_TRUNCATED,    /* records below the offset were lost, from source->end_offset on */
   FETCHER_TOPIC_GONE,   /* the topic was deleted, or has a new log */
   FETCHER_DENIED,       /* read access was revoked */
-  FETCHER_UNAVAILABLE,  /* PostgreSQL is unavailable; retriable */
+  FETCHER_UNAVAILABLE,  /* PostgreSQL is unavailable, or memory is short; retriable */
   FETCHER_TIMED_OUT,    /* the deadline passed before the query was sent */
   FETCHER_FAILED,       /* see fetcher->reason */
 };
@@ -136,6 +136,7 @@ struct fetcher {
   } state;
   unsigned current; /* index into sources */
   size_t promised;  /* bytes reserved in the memory budget */
+  size_t charged;   /* bytes by which reads have exceeded their reservations */
   bool stops_waiting;
   int64_t waits_since_us; /* 0: not waiting */
   ev_timer timer;

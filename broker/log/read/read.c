@@ -20,9 +20,13 @@
 #include "log/read/tail_cache.h"
 #include "log/read/unpack.h"
 #include "log/wake.h"
+#include "net/budget.h"
 
 #define QUERIES_PER_CONNECTION 4u /* in flight; further ones queue and can be shared */
 #define QUERY_MAX_BYTES (8 << 20) /* larger reads take several queries */
+
+/* A larger result has more than the one ordinary row that a reader gets when memory is short. */
+#define LARGE_RESULT_BYTES ((size_t)2 << 20)
 
 /* A read-ahead query is as large as the reader's last read, within these bounds. One is sent when a
  * sequential reader has less than that cached ahead of its offset. */
@@ -102,9 +106,18 @@ static bool take_batch(struct read_request *request, struct log_batch *batch) {
   return true;
 }
 
-/* `pool` may be NULL if the reader has no batches. */
-static void finish_reader(struct read_pool *pool, struct read_request *request,
-                          struct read_result *result) {
+/* The size of a row is unknown until it has been read and unpacked, so no reader can reserve it. */
+static void deliver_result(struct read_request *request, const struct read_result *result) {
+  static const struct read_result rejected = {
+      .status = READ_NO_MEMORY,
+      .reason = "the records need more memory than is left of request_memory_bytes"};
+  size_t bytes = 0;
+  for (unsigned i = 0; i < result->batch_count; i++) bytes += result->batches[i]->memory;
+  bool fits = bytes <= LARGE_RESULT_BYTES || !memory_budget_excess(request->pool->options.budget);
+  request->on_done(request, fits ? result : &rejected);
+}
+
+static void finish_reader(struct read_request *request, struct read_result *result) {
   assert(result->status == READ_OK || request->batch_count == 0);
   result->batches = request->batches;
   result->batch_count = request->batch_count;
@@ -112,9 +125,9 @@ static void finish_reader(struct read_pool *pool, struct read_request *request,
   unsigned count = request->batch_count;
   request->batches = NULL;
   if (unpack_is_needed(request, result)) {
-    unpack_and_deliver(pool->options.workers, request, result);
+    unpack_and_deliver(request->pool->options.workers, request, result, deliver_result);
   } else {
-    request->on_done(request, result);
+    deliver_result(request, result);
   }
   for (unsigned i = 0; i < count; i++) log_batch_release(batches[i]);
   free(batches);
@@ -123,7 +136,7 @@ static void finish_reader(struct read_pool *pool, struct read_request *request,
 static void fail_reader(struct read_request *request, enum read_status status, const char *reason) {
   for (unsigned i = 0; i < request->batch_count; i++) log_batch_release(request->batches[i]);
   request->batch_count = 0;
-  finish_reader(NULL, request, &(struct read_result){.status = status, .reason = reason});
+  finish_reader(request, &(struct read_result){.status = status, .reason = reason});
 }
 
 /* ------------------------------------------------------------------ queries */
@@ -286,7 +299,7 @@ static void read_serve_request(struct read_pool *pool, struct read_request *requ
   if (has_everything(request)) {
     metric_add(pool->cache_hits_total, 1);
     read_ahead(pool, request);
-    finish_reader(pool, request, &(struct read_result){.status = READ_OK, .reason = ""});
+    finish_reader(request, &(struct read_result){.status = READ_OK, .reason = ""});
   } else if (ahead) {
     add_reader(ahead, request);
   } else if (request->known_end && !request->stays_on_primary &&
@@ -341,16 +354,15 @@ static void complete_reader(struct read_pool *pool, struct read_request *request
     return;
   }
   read_ahead(pool, request);
-  finish_reader(pool, request,
-                &(struct read_result){.status = READ_OK,
-                                      .bounds_known = true,
-                                      .earliest_offset = fetched->earliest_offset,
-                                      .end_offset = fetched->end_offset,
-                                      .stable_offset = fetched->stable_offset,
-                                      .log_end_offset = fetched->log_end_offset,
-                                      .log_epoch = fetched->log_epoch,
-                                      .known_epoch_end = fetched->known_epoch_end,
-                                      .reason = ""});
+  finish_reader(request, &(struct read_result){.status = READ_OK,
+                                               .bounds_known = true,
+                                               .earliest_offset = fetched->earliest_offset,
+                                               .end_offset = fetched->end_offset,
+                                               .stable_offset = fetched->stable_offset,
+                                               .log_end_offset = fetched->log_end_offset,
+                                               .log_epoch = fetched->log_epoch,
+                                               .known_epoch_end = fetched->known_epoch_end,
+                                               .reason = ""});
 }
 
 /* Exchanges a batch for its cached copy, if another query or an append has left one, so that all
@@ -624,6 +636,7 @@ static void read_on_iteration_end(void *owner) {
 }
 
 void read_submit(struct read_pool *pool, struct read_request *request) {
+  request->pool = pool;
   request->batches = NULL;
   request->batch_count = request->batch_capacity = 0;
   request->next_offset = request->offset;

@@ -17,6 +17,7 @@
 #include "log/batch.h"
 
 struct database;
+struct memory_budget;
 struct read_pool;
 struct standbys;
 struct tail_cache;
@@ -28,10 +29,12 @@ enum read_status {
   READ_STALE,       /* the log no longer belongs to the topic */
   READ_UNAVAILABLE, /* PostgreSQL is unavailable; retriable */
   READ_TIMED_OUT,   /* the deadline passed before the query was sent */
+  READ_NO_MEMORY,   /* the result is large, and the memory budget is overdrawn; retriable */
   READ_FAILED,      /* see `reason` */
 };
 
-/* Valid during the callback; batches the caller wants to keep must be retained. */
+/* Valid during the callback. A caller that keeps batches must retain them, and reserve or charge
+ * their memory before it returns. */
 struct read_result {
   enum read_status status;
   bool bounds_known; /* false on a full cache hit, which implies that the offset is in range */
@@ -66,6 +69,7 @@ struct read_request {
   int64_t deadline_us;
   void (*on_done)(struct read_request *request, const struct read_result *result);
   /* private to log/read/read.c */
+  struct read_pool *pool;
   struct read_request *next;
   struct log_batch **batches;
   unsigned batch_count, batch_capacity;
@@ -93,6 +97,7 @@ struct bounds_request {
 
 struct read_options {
   const struct database *database;
+  const struct memory_budget *budget;
   struct tail_cache *cache;
   struct wake *wake;
   struct worker_pool *workers;

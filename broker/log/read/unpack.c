@@ -20,6 +20,7 @@ struct unpack_item {
 struct unpack {
   struct worker_job job;
   struct read_request *request;
+  unpack_callback deliver;
   struct read_result result;
   int64_t max_bytes;
   bool accepts_packed;
@@ -73,7 +74,7 @@ static void unpack_on_done(struct worker_job *job) {
     result =
         (struct read_result){.status = READ_FAILED, .reason = "the stored records cannot be read"};
   }
-  unpack->request->on_done(unpack->request, &result);
+  unpack->deliver(unpack->request, &result);
   for (unsigned i = 0; i < unpack->result.batch_count; i++) {
     log_batch_release(unpack->items[i].stored);
     log_batch_release(unpack->items[i].unpacked);
@@ -83,12 +84,13 @@ static void unpack_on_done(struct worker_job *job) {
 }
 
 void unpack_and_deliver(struct worker_pool *workers, struct read_request *request,
-                        const struct read_result *result) {
+                        const struct read_result *result, unpack_callback deliver) {
   assert(result->batch_count > 0);
   struct unpack *unpack =
       memory_allocate(sizeof *unpack + result->batch_count * sizeof *unpack->items);
   *unpack = (struct unpack){.job = {.run = unpack_run, .done = unpack_on_done},
                             .request = request,
+                            .deliver = deliver,
                             .result = *result,
                             .max_bytes = request->max_bytes,
                             .accepts_packed = request->accepts_packed};

@@ -10,10 +10,12 @@ struct worker_pool;
  * accepts packed records that include removed ones. */
 bool unpack_is_needed(const struct read_request *request, const struct read_result *result);
 
-/* Calls the request's `on_done` later, with a copy of `result` in which such batches are unpacked.
+typedef void (*unpack_callback)(struct read_request *request, const struct read_result *result);
+
+/* Calls `deliver` later, with a copy of `result` in which such batches are unpacked.
  * The batches end once they exceed the request's `max_bytes`. If the first is corrupt, the status
  * is READ_FAILED. */
 void unpack_and_deliver(struct worker_pool *workers, struct read_request *request,
-                        const struct read_result *result);
+                        const struct read_result *result, unpack_callback deliver);
 
 #endif

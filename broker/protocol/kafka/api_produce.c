@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "log/append/produce.h"
 #include "log/packed_row.h"
+#include "net/budget.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
@@ -29,6 +30,11 @@
 #define ROW_BYTES_PER_RECORD 24
 /* Records are debited in steps of this size, because the parts of a request share one counter. */
 #define DEBIT_STEP_BYTES (64u << 10)
+
+/* Admission control has allowed for rows of up to this multiple of their batch's size. */
+#define ADMITTED_RATIO 20
+/* An append copies the rows twice. The charge for the input covers that only up to that ratio. */
+#define ROW_COPIES 3
 
 /* Applies if neither max.message.bytes nor message_max_bytes is set. */
 #define DEFAULT_MAX_BATCH_BYTES 1048588u
@@ -62,6 +68,7 @@ struct produced {
   struct arena arena;                    /* used by one thread at a time */
   struct buffer plain;                   /* decompressed records; likewise */
   size_t debited;                        /* from of->row_room */
+  size_t reserved;                       /* in the budget's `building` */
   bool is_packed;                        /* the topic is packed */
   bool needs_keys;                       /* the topic is compacted */
   int32_t max_record_errors;             /* capacity of row->record_errors */
@@ -83,6 +90,7 @@ struct produce_call {
   struct compress_budget loop_budget, worker_budget;
   atomic_size_t record_errors; /* entries reserved by all parts; updated by workers */
   atomic_llong row_room;       /* bytes left for the rows of all parts; likewise */
+  atomic_size_t memory;        /* charged or reserved by this request; likewise */
   bool has_failed;
 };
 
@@ -397,7 +405,22 @@ static bool produce_debit(struct produced *part, size_t bytes) {
   return atomic_fetch_sub(&part->of->row_room, (long long)bytes) >= (long long)bytes;
 }
 
+static void produce_set_reserved(struct produced *part, size_t bytes) {
+  part->of->memory += bytes - part->reserved;
+  part->of->call->request.account->budget->building += bytes - part->reserved;
+  part->reserved = bytes;
+}
+
+/* Reserves the debited bytes in the shared budget. False if other requests have overdrawn it. */
+static bool produce_reserve(struct produced *part) {
+  if (part->debited <= part->bytes.length * ADMITTED_RATIO) return true;
+  produce_set_reserved(part, part->debited * ROW_COPIES);
+  size_t excess = memory_budget_excess(part->of->call->request.account->budget);
+  return excess <= part->of->memory;
+}
+
 static void produce_discard_rows(struct produced *part) {
+  produce_set_reserved(part, 0);
   columns_free_list(part->base.item.rows);
   part->base.item.rows = NULL;
   atomic_fetch_add(&part->of->row_room, (long long)part->debited);
@@ -433,12 +456,19 @@ static bool produce_read_records(struct produced *part, bool as_sent, struct are
     if (due >= DEBIT_STEP_BYTES || reader.index == batch->record_count) {
       reader.is_too_large = !produce_debit(part, due);
       if (reader.is_too_large) break;
+      if (!as_sent && !part->build_error && !produce_reserve(part)) {
+        part->build_error = produce_error(part->of->call, APPEND_UNAVAILABLE);
+        part->reason =
+            "the decompressed batch needs more memory than is left of request_memory_bytes";
+      }
       due = 0;
     }
-    if (*last && !as_sent && !columns_have_room(*last, log_record_bytes(&record)))
-      last = &(*last)->next;
-    if (*last == NULL) *last = produce_begin_row(part);
-    (as_sent ? columns_count_packed : columns_add)(*last, &record);
+    if (part->build_error == KAFKA_NONE) {
+      if (*last && !as_sent && !columns_have_room(*last, log_record_bytes(&record)))
+        last = &(*last)->next;
+      if (*last == NULL) *last = produce_begin_row(part);
+      (as_sent ? columns_count_packed : columns_add)(*last, &record);
+    }
     if (headers->allocated > LARGE_BATCH_BYTES) arena_release(headers);
   }
   if (reader.is_too_large) {
@@ -480,9 +510,6 @@ static void produce_build(struct produce *produce) {
   buffer_release(&part->plain);
 }
 
-/* The size of a batch in memory, relative to its size on the wire. */
-#define MAX_RATIO_WHEN_OVERDRAWN 20
-
 static bool produce_on_built(struct produce *produce) {
   struct produced *part = container_of(produce, struct produced, base);
   if (part->build_error) {
@@ -490,20 +517,14 @@ static bool produce_on_built(struct produce *produce) {
     return false;
   }
   struct request *request = &part->of->call->request;
-  /* Admission control saw only the compressed size. */
-  bool has_expanded = part->base.item.bytes > part->bytes.length * MAX_RATIO_WHEN_OVERDRAWN;
-  if (has_expanded && request_budget_is_overdrawn(request)) {
-    produce_discard_rows(part);
-    produce_reject(part, produce_error(part->of->call, APPEND_UNAVAILABLE),
-                   "the decompressed batch needs more memory than is left of request_memory_bytes");
-    return false;
-  }
+  size_t bytes = part->base.item.bytes * (part->reserved ? ROW_COPIES : 1);
+  part->of->memory += bytes;
+  request_set_charge(request, request->charged + bytes);
+  produce_set_reserved(part, 0);
   if (!request_begin_change(request)) {
     produce_reject(part, KAFKA_UNKNOWN_SERVER_ERROR, request_limit_message(request));
     return false;
   }
-  /* An append copies the rows twice, which the charge for the input otherwise stands for. */
-  request_set_charge(request, request->charged + part->base.item.bytes * (has_expanded ? 3 : 1));
   part->base.item.may_repeat = part->is_idempotent;
   produce_part_enqueued(part->of);
   return true;
@@ -633,6 +654,7 @@ static void produce_on_topics(struct request *base) {
   struct produce_response *response = call->response;
   struct produce_call *produce = call->request.state;
   struct produced *part = produce->parts;
+  produce->memory = base->charged + base->measured;
   produce->pending = produce->unenqueued = produce->part_count + 1;
   for (int32_t t = 0; t < request->topic_data.count; t++) {
     const struct produce_request_topic_data *topic = &request->topic_data.items[t];

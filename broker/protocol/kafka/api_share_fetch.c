@@ -504,7 +504,7 @@ static void fetch_on_acquired(struct request *request, const struct control_resu
   call->request.job.run = fetch_encode;
   call->request.job.done = fetch_on_encoded;
   if (cost > FETCH_ENCODING_LOOP_COST) {
-    request_set_charge(request, call->request.charged + 2 * bytes);
+    request_set_charge(request, call->request.charged + bytes);
     worker_pool_submit(call->request.front_end->services.workers, &call->request.job);
   } else {
     fetch_encode(&call->request.job);

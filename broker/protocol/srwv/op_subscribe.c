@@ -243,6 +243,11 @@ static void redelivery_write(struct srwv_redelivery *redelivery, const struct re
 static void redelivery_on_read(struct read_request *read, const struct read_result *result) {
   struct srwv_redelivery *redelivery = container_of(read, struct srwv_redelivery, read);
   redelivery->is_reading = false;
+  if (redelivery->subscription && result->status == READ_NO_MEMORY) {
+    ev_timer_set(&redelivery->timer, 1., 0.);
+    ev_timer_start(redelivery->front_end->services.loop, &redelivery->timer);
+    return;
+  }
   if (redelivery->subscription) {
     if (result->status == READ_OK && result->batch_count > 0) redelivery_write(redelivery, result);
     redelivery_end(redelivery);

@@ -8,6 +8,7 @@ import re
 import socket
 import struct
 import time
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -16,11 +17,13 @@ import crs2client as crs2
 import kafka_codecs
 import kafka_wire
 import srwv_wire
+from api_client import Api
 from fleet import Fleet
 from harness import COST, SANITIZED, SEED, SqlSession, metric_of, sql, wait_until
 from kafka_wire import MINUTES
 from registry_client import Registry
-from request_generator import Generator, headers_batch, payload_batch, zeros_batch
+from request_generator import CaseGenerator, Generator, headers_batch, payload_batch, zeros_batch
+from rights_clients import send_http
 
 CEILING, BUDGET = 4 << 20, 8 << 20
 OVER_CEILING = 'pgcursus_request_memory_failures_total{limit="request"}'
@@ -266,6 +269,74 @@ def test_a_fetch_reads_a_partition_once_however_often_it_names_its_topic(small):
     assert [len(topic["partitions"]) for topic in response["responses"]] == [0, 0, 1]
 
 
+@pytest.mark.slow
+def test_the_json_escapes_of_a_record_count_against_the_ceiling(small):
+    with small.client() as client:
+        client.call("CREATE", topic="escaped", partitions=1)
+        client.publish("escaped", b"\1" * CEILING)
+    status, response, _ = Api(small).request("GET", "/api/v1/topics/escaped/partitions/0/records")
+    assert status == 500 and MESSAGE in response["message"], response
+    assert len(Api(small).get("/topics/escaped/partitions/0/records", format="base64")["records"]) == 1
+
+
+@pytest.mark.slow
+def test_headers_are_converted_to_json_in_proportion_to_their_size(small):
+    headers = [(f"{n:x}", b"") for n in range(400000)]
+    with srwv_wire.Client(small.listen) as client:
+        client.call("create_topic", name="headers", partitions=1)
+        client.call("produce", topic="headers", records=[(None, b"v", headers)])
+    with growth_below(small, 50 << 20):
+        [record] = Api(small).get("/topics/headers/partitions/0/records")["records"]
+    assert list(record["headers"]) == [key for key, _ in headers]
+
+
+def read_by_kafka(broker):
+    with kafka(broker) as client:
+        client.begin("fetch", 11, {"session_epoch": -1, "topics": [{"topic": "large", "partitions": [{}]}]})
+        [size] = struct.unpack(">i", client.receive(4))
+        time.sleep(0.5)  # unread responses accumulate in the broker
+        return size
+
+
+def read_by_crs2(broker):
+    with broker.client() as client:
+        return len(client.consume("large", standalone="true").records[0].payload)
+
+
+def read_by_queue(broker):
+    group = uuid.uuid4().hex
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{group}', topic => 'large')")
+    records = Api(broker).post(f"/topics/large/queues/{group}/take", {"format": "text"})[1].get("records")
+    return len(records[0]["value_text"]) if records else 0
+
+
+def read_by_console(broker):
+    status, page, _ = Api(broker).request("GET", "/api/v1/topics/large/records?contains=r&characters=1")
+    return page["records"][0]["payload_bytes"] if status == 200 else 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "read, is_packed", [(read_by_kafka, False), (read_by_queue, False), (read_by_crs2, True), (read_by_console, True)]
+)
+def test_concurrent_reads_of_a_large_record_share_the_budget(start_broker, database, read, is_packed):
+    size = 7 << 20
+    configs = {"pgcursus.storage.format": "packed", "compression.type": "lz4"} if is_packed else {}
+    sql(database, f"SELECT pgcursus.create_topic('large', 1, settings => '{json.dumps(configs)}')")
+    broker = start_broker(database, max_request_memory_bytes=CEILING, request_memory_bytes=BUDGET, tail_cache_bytes=0)
+    with broker.client() as client:
+        client.publish("large", b"r" * size)
+
+    def attempt(_):
+        with contextlib.suppress(*CLOSED, crs2.BrokerError, crs2.Closed, crs2.CodecError):
+            read(broker)
+
+    with growth_below(broker, 14 * size), ThreadPoolExecutor(40) as pool:
+        list(pool.map(attempt, range(40)))
+    wait_until(lambda: broker.metric("pgcursus_request_memory_bytes") == 0, what="released memory")
+    assert read(broker) >= size
+
+
 # ---- compression ---------------------------------------------------------------------------------
 
 
@@ -379,16 +450,22 @@ class Target:
         self.broker, self.faults = start_broker(database, group_initial_rebalance_delay_ms=0, **limits), []
 
     def send(self, what, api, version, fields, memory=80 << 20):
-        """`version` is None for SRWV."""
+        """`version` is Kafka's, None for SRWV, "crs2" or "http"."""
         try:
             with growth_below(self.broker, memory, what), loop_time_below(self.broker, 3, what):
-                with contextlib.suppress(*CLOSED, srwv_wire.Rejected):
+                with contextlib.suppress(*CLOSED, srwv_wire.Rejected, crs2.Closed):
                     self._exchange(api, version, fields)
         except AssertionError as error:
             self.faults.append(str(error).splitlines()[0])
 
     def _exchange(self, api, version, fields):
-        if version is None:
+        if version == "http":
+            send_http(self.broker, None, api, fields)
+        elif version == "crs2":
+            with self.broker.client(compressions=[kafka_codecs.GZIP]) as client:
+                client.send_payload(api, fields)
+                client.recv()
+        elif version is None:
             with srwv_wire.Client(self.broker.listen) as client:
                 client.begin(api, **fields)
                 client.frame()
@@ -399,7 +476,7 @@ class Target:
 
 
 def is_destructive(api):
-    return api.startswith("delete_") or api in ("leave_group", "offset_delete")
+    return api.lower().startswith("delete") or "truncate" in api.lower() or api in ("leave_group", "offset_delete")
 
 
 @pytest.mark.slow
@@ -416,17 +493,22 @@ def test_no_request_multiplies_an_array_by_a_name_or_by_stored_data(start_broker
 
 
 @pytest.mark.slow
-def test_no_generated_request_exhausts_memory_or_holds_the_event_loop(start_broker, database):
+@pytest.mark.parametrize("protocols", ["kafka_and_srwv", "crs2_and_http"])
+def test_no_generated_request_exhausts_memory_or_holds_the_event_loop(start_broker, database, protocols):
     """`make fuzz` runs this for FUZZ_SECONDS, with a random seed."""
     target = Target(start_broker, database)
-    generator = Generator(SEED, ["big", "wide"], target.topic_ids)
-    number, until = 0, time.monotonic() + int(os.environ.get("FUZZ_SECONDS", 0))
-    while (number := number + 1) <= 40 or time.monotonic() < until:
+    if protocols == "kafka_and_srwv":
+        generator, count = Generator(SEED, ["big", "wide"], target.topic_ids), 40
+    else:
+        generator, count = CaseGenerator(SEED, ["big", "wide"]), 150
+        CaseGenerator.create_objects(target.broker)
+    number, until = 0, time.monotonic() + int(os.environ.get("FUZZ_SECONDS", 0)) / 2
+    while (number := number + 1) <= count or time.monotonic() < until:
         api, version, fields = generator.request()
-        if is_destructive(api) or "quota" in api:  # they would spoil later requests
+        if is_destructive(api) or "quota" in api or "/users" in api:  # they would spoil later requests
             continue
         # Records do not count against the ceiling.
-        memory = 500 << 20 if api == "produce" else 120 << 20
+        memory = 500 << 20 if api in ("produce", "PUBLISH") else 120 << 20
         target.send(f"request {number} of seed {SEED}, {api} {version},", api, version, fields, memory)
     assert target.faults == []
 

@@ -40,6 +40,7 @@ static int open_all(void **state) {
   services.topics = topics_create(&(struct topics_options){.loop = loop, .control = control});
   topics_set_listening(services.topics, true);
   services.reads = read_pool_open(&(struct read_options){.database = &database,
+                                                         .budget = &budget,
                                                          .cache = cache,
                                                          .wake = services.wake,
                                                          .connections = 1,

@@ -11,6 +11,7 @@
 #include "log/read/tail_cache.h"
 #include "log/wake.h"
 #include "log_fixture.h"
+#include "net/budget.h"
 #include "unit.h"
 
 enum { READERS = 40, BATCHES = 40, LONG_AGO = 1 };
@@ -37,7 +38,9 @@ static int open_with(unsigned connections, size_t cache_bytes) {
   wake = wake_create();
   used = 0;
   memset(readers, 0, sizeof readers);
+  static struct memory_budget budget = {.limit = 1 << 20};
   pool = read_pool_open(&(struct read_options){.database = &database,
+                                               .budget = &budget,
                                                .cache = cache,
                                                .wake = wake,
                                                .connections = connections,
