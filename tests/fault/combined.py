@@ -23,6 +23,7 @@ import traceback
 
 from combined_cluster import STORAGE_TABLE_BYTES, TIMEOUT, Cluster
 
+import combined_access
 import combined_connect
 import combined_delay
 import combined_faults
@@ -286,6 +287,7 @@ class Run:
         self.required_coverage = list(REQUIRED_COVERAGE)
         # Each module has producers() and consumers().
         self.modules = [workloads, combined_connect, combined_delay, combined_packed, combined_shared, combined_streams]
+        self.modules.append(combined_access)
 
     def report(self, text):
         print(f"{time.monotonic() - self.began:6.1f} s  {text}", flush=True)
@@ -371,6 +373,7 @@ class Run:
         self.cluster.query(
             "SELECT pgcursus.kv_put(%s, key, 'initial') FROM unnest(%s::text[]) key", [BUCKET, list(KEYS)]
         )
+        combined_access.create(self.cluster)
 
     def play_round(self, kinds):
         """With "restore", the database is dumped before the round and restored after it, which undoes the whole round."""
@@ -398,6 +401,7 @@ class Run:
     def delete_audited_data(self):
         """Deletes the data outside TOPICS that later rounds do not need. A workload trims TOPICS during the faults."""
         combined_connect.delete_old_sink_rows(self.cluster)
+        self.cluster.query("DELETE FROM pgcursus_internal.audit_events RETURNING 1")
         if self.options.streams_application:
             for topic, number, end in combined_streams.carry_counts_forward(self.cluster):
                 self.delete_records(topic, number, end)
@@ -421,6 +425,7 @@ class Run:
         for claim in history.of("OWN"):
             kind = "partition" if claim.member.startswith("kafka-incremental") else "task"
             self.coverage[f"{kind} ownerships confirmed"] += len(claim.tasks)
+        self.coverage["intrusions denied"] += len(history.of("ATTEMPT"))
         self.coverage["transactions committed"] += len(history.of("TRANSACTION"))
         self.report(f"round {self.rounds}: {len(history.operations)} operations, no violation")
 

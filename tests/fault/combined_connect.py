@@ -24,6 +24,8 @@ LOG_START = f"SELECT earliest_offset FROM pgcursus.partitions WHERE topic = '{CO
 class RowInserter(Sql, Producer):
     """Commits some rows late, so that rows with greater keys overtake them."""
 
+    role = None
+
     def send(self, write, payload):
         seconds = self.random.choice([0, 0, 0.3])
         self.execute(

@@ -1,4 +1,4 @@
-"""The invariants of combined.py (C1 to C24). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C25). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
@@ -24,6 +24,8 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     OUTAGE      from its beginning to its end the synchronous standby confirmed nothing
     FAILOVER, RESTORE, and other faults
     PROBE       a write through another broker while one is frozen
+    ATTEMPT     text, is_denied: a request of an intruder
+    RULES       ACL entries or a policy were replaced
     ERROR       a response that no fault explains
     BASELINE, AUDIT   the state before and after the round: logs {partition: Log}, registers {register: value},
                 dead_letters {value}, append_times {value: Unix ms} of delayed records,
@@ -456,7 +458,14 @@ def check_event_streams(history):
                 assert read.versions == list(range(read.version, last + 1)), f"{read}\nlacks events up to {last}"
 
 
+def check_intruders_are_denied(history):
+    """C25: a client that the ACL entries or the policy exclude is always denied"""
+    for attempt in history.of("ATTEMPT"):
+        assert attempt.is_denied, attempt
+
+
 ALWAYS = [
+    check_intruders_are_denied,
     check_no_unexpected_errors,
     check_end_offsets,
     check_offsets_are_stable,

@@ -83,7 +83,7 @@ class StreamsMember(Workload):
 
 
 class WordPublisher(Sql):
-    pause = 0.3
+    pause, role = 0.3, None
 
     def step(self):
         self.perform(self.begin("WORDS"), lambda: self.execute(application.PUBLISH) and None)
@@ -92,7 +92,7 @@ class WordPublisher(Sql):
 class StreamsApplication(Sql):
     """Runs the application for one round. It starts without local state, which a restore would have made invalid."""
 
-    pause = 1
+    pause, role = 1, None
 
     def __init__(self, round, name):
         super().__init__(round, name)

@@ -55,6 +55,7 @@ TOPICS = {
     "trimmed": Topic(4),  # by DeleteRecords
 }
 BULK_TOPICS = "brief", "lasting", "trimmed"
+APPLICATION = "application"  # the role of the SQL workloads; see combined_access.py
 BUCKET, KEYS = "bucket", ("a", "b", "c")
 SOCKET_TIMEOUT = REQUEST_TIMEOUT + 8  # longer than a broker takes to give up a request
 
@@ -230,8 +231,11 @@ class Srwv(Workload):
 
 
 class Sql(Workload):
+    role = APPLICATION  # None: an administrator
+
     def connect(self):
         session = self.cluster.connect()
+        session.execute(f"SET ROLE {self.role or 'NONE'}")
         session.add_notice_handler(lambda notice: self.notices.append(notice.message_primary))
         return session
 
@@ -601,7 +605,7 @@ BOUNDS = "SELECT topic, partition, earliest_offset, end_offset FROM pgcursus.par
 class SqlObserver(Sql):
     """Watches the primary's partitions, committed offsets and storage tables."""
 
-    pause, table_states = 0.25, {}
+    pause, role, table_states = 0.25, None, {}
 
     def step(self):
         def bounds():

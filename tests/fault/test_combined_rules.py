@@ -46,6 +46,7 @@ def faultless_story():
     empty = {partition: Log(0, 0, {}) for partition in (OUT, JOBS, STATE, BRIEF, ROWS, LEDGER)}
     tell("BASELINE", "baseline", logs={IN: Log(0, 2, {0: "older", 1: "old"}), **empty}, registers={"key": "initial"})
     tell("EPOCHS", epochs={IN: 5}, ends={IN: 2})
+    tell("ATTEMPT", "attempt", text="publish", is_denied=True, at=story.now)
     write("a", IN, 2)
     write("published", IN, None, client="publisher")
     write("cancelled", IN, None, client="delayer", deliver_at=2000)
@@ -163,6 +164,7 @@ def both(*doctors):
 
 
 DOCTORED = {
+    rules.check_intruders_are_denied: {"an intruder is admitted": change("attempt", is_denied=False)},
     rules.check_no_unexpected_errors: {"an error": tell("ERROR", text="offset 1 is below the log start offset")},
     rules.check_end_offsets: {
         "ListOffsets falls in a failover": observe("during", IN, 0, 7),
