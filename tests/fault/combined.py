@@ -287,7 +287,8 @@ class Run:
         self.required_coverage = list(REQUIRED_COVERAGE)
         # Each module has producers() and consumers().
         self.modules = [workloads, combined_connect, combined_delay, combined_packed, combined_shared, combined_streams]
-        self.modules.append(combined_access)
+        if not options.no_acls:
+            self.modules.append(combined_access)
 
     def report(self, text):
         print(f"{time.monotonic() - self.began:6.1f} s  {text}", flush=True)
@@ -373,7 +374,7 @@ class Run:
         self.cluster.query(
             "SELECT pgcursus.kv_put(%s, key, 'initial') FROM unnest(%s::text[]) key", [BUCKET, list(KEYS)]
         )
-        combined_access.create(self.cluster)
+        combined_access.create(self.cluster, [] if self.options.no_acls else combined_access.GUARDED)
 
     def play_round(self, kinds):
         """With "restore", the database is dumped before the round and restored after it, which undoes the whole round."""
@@ -463,6 +464,7 @@ def parse_options():
     parser.add_argument("--streams-application", action="store_true", help="also run Kafka Streams; needs a JDK")
     parser.add_argument("--check-growth", action="store_true", help="fail if memory or disk use keeps growing")
     parser.add_argument("--slowdown", type=float, default=1, help="multiplies the workloads' pauses, to use less CPU")
+    parser.add_argument("--no-acls", action="store_true", help="omit the ACL entries and the intruders, to save time")
     parser.add_argument("--brokers", type=int, choices=range(2, 6), help="2, or 3 with --patroni")
     parser.add_argument("--patroni", action="store_true", help="test a Patroni cluster with network faults; needs root")
     parser.add_argument("--faults", help="a comma-separated subset of the faults in README.md")

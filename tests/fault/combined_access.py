@@ -51,7 +51,7 @@ def set_entries(execute, resource, wanted):
             execute(f"SELECT pgcursus.{function}(%s, %s, %s, 'all', %s)", *resource, principal, permission)
 
 
-def create(cluster):
+def create(cluster, resources):
     with cluster.connect() as session, session.transaction():
         session.execute(
             f"""CREATE ROLE {APPLICATION} IN ROLE pgcursus_reader, pgcursus_writer;
@@ -59,7 +59,7 @@ def create(cluster):
                 GRANT EXECUTE ON FUNCTION pgcursus.create_topic, pgcursus.drop_topic TO {APPLICATION};
                 SELECT pgcursus.create_topic('{VAULT}', 1, settings => '{json.dumps(POLICIES[0])}')"""
         )
-        for resource in GUARDED:
+        for resource in resources:
             set_entries(lambda text, *parameters: session.execute(text, parameters), resource, ENTRIES[0])
 
 
