@@ -23,6 +23,7 @@ import traceback
 
 from combined_cluster import STORAGE_TABLE_BYTES, TIMEOUT, Cluster
 
+import combined_access
 import combined_connect
 import combined_delay
 import combined_faults
@@ -286,6 +287,8 @@ class Run:
         self.required_coverage = list(REQUIRED_COVERAGE)
         # Each module has producers() and consumers().
         self.modules = [workloads, combined_connect, combined_delay, combined_packed, combined_shared, combined_streams]
+        if not options.no_acls:
+            self.modules.append(combined_access)
 
     def report(self, text):
         print(f"{time.monotonic() - self.began:6.1f} s  {text}", flush=True)
@@ -371,6 +374,7 @@ class Run:
         self.cluster.query(
             "SELECT pgcursus.kv_put(%s, key, 'initial') FROM unnest(%s::text[]) key", [BUCKET, list(KEYS)]
         )
+        combined_access.create(self.cluster, [] if self.options.no_acls else combined_access.GUARDED)
 
     def play_round(self, kinds):
         """With "restore", the database is dumped before the round and restored after it, which undoes the whole round."""
@@ -398,6 +402,7 @@ class Run:
     def delete_audited_data(self):
         """Deletes the data outside TOPICS that later rounds do not need. A workload trims TOPICS during the faults."""
         combined_connect.delete_old_sink_rows(self.cluster)
+        self.cluster.query("DELETE FROM pgcursus_internal.audit_events RETURNING 1")
         if self.options.streams_application:
             for topic, number, end in combined_streams.carry_counts_forward(self.cluster):
                 self.delete_records(topic, number, end)
@@ -421,6 +426,7 @@ class Run:
         for claim in history.of("OWN"):
             kind = "partition" if claim.member.startswith("kafka-incremental") else "task"
             self.coverage[f"{kind} ownerships confirmed"] += len(claim.tasks)
+        self.coverage["intrusions denied"] += len(history.of("ATTEMPT"))
         self.coverage["transactions committed"] += len(history.of("TRANSACTION"))
         self.report(f"round {self.rounds}: {len(history.operations)} operations, no violation")
 
@@ -458,6 +464,7 @@ def parse_options():
     parser.add_argument("--streams-application", action="store_true", help="also run Kafka Streams; needs a JDK")
     parser.add_argument("--check-growth", action="store_true", help="fail if memory or disk use keeps growing")
     parser.add_argument("--slowdown", type=float, default=1, help="multiplies the workloads' pauses, to use less CPU")
+    parser.add_argument("--no-acls", action="store_true", help="omit the ACL entries and the intruders, to save time")
     parser.add_argument("--brokers", type=int, choices=range(2, 6), help="2, or 3 with --patroni")
     parser.add_argument("--patroni", action="store_true", help="test a Patroni cluster with network faults; needs root")
     parser.add_argument("--faults", help="a comma-separated subset of the faults in README.md")
