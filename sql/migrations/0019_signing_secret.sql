@@ -1,6 +1,6 @@
 -- The secret that proves an SQL role's identity must not be in a dump, which is often given to people with fewer rights.
 
--- Declared IMMUTABLE so that it can fill a generated column, whose value pg_dump omits and a restore computes anew.
+-- Declared IMMUTABLE so that it can fill a generated column, whose value pg_dump omits and a restore computes again.
 CREATE FUNCTION pgcursus_internal.random_secret(_trigger uuid) RETURNS uuid
 LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN _trigger IS NOT NULL THEN gen_random_uuid() END;
