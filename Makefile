@@ -247,7 +247,7 @@ $(BUILD)/list-%: $(BUILD)/obj/tools/list_%.o $(BUILD)/libbroker.a
 
 # Each unit test is a separate program, so it can replace a module with a fake. append_fixture.c needs the real
 # modules, and is linked only where it is used.
-$(BUILD)/tests/log/test_append $(BUILD)/tests/log/test_append_order: $(call object,tests/unit/support/append_fixture.c)
+$(addprefix $(BUILD)/tests/log/test_append,_batch _order) $(BUILD)/tests/log/test_append: $(call object,tests/unit/support/append_fixture.c)
 $(BUILD)/tests/%: $(BUILD)/obj/tests/unit/%.o $(call object,$(UNIT_SUPPORT)) $(BUILD)/libbroker.a $(BUILD)/libpgcursus.a
 	$(call say,LD,$@)mkdir -p $(@D)
 	$(Q)$(CC) $(ALL_LDFLAGS) $(filter %.o,$^) $(filter %.a,$^) $(BROKER_LIBS) -lcmocka -o $@

@@ -109,7 +109,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.commit_group_offsets, pgcursus_internal.keep_group_offsets,
   pgcursus_internal.fetch_group_offsets, pgcursus_internal.remove_group,
   pgcursus_internal.init_producer_epoch, pgcursus_internal.begin_next_transaction, pgcursus_internal.end_producer_transaction, pgcursus_internal.end_transaction_and_bump,
-  pgcursus_internal.append_in_transaction, pgcursus_internal.add_transaction_offsets,
+  pgcursus_internal.append_many, pgcursus_internal.append_in_transactions, pgcursus_internal.add_transaction_offsets,
   pgcursus_internal.list_transactional_ids, pgcursus_internal.describe_transactional_ids, pgcursus_internal.find_partition_transaction, pgcursus_internal.abort_for_operator,
   pgcursus_internal.partition_producers,
   pgcursus_internal.expire_groups, pgcursus_internal.trim_partitions, pgcursus_internal.partition_sizes

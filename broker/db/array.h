@@ -58,6 +58,21 @@ static inline void db_array_add_null(struct db_array *array) {
   db_array_begin_element(array, DB_ARRAY_NULL);
 }
 
+/* A value of a composite type, as record_recv() reads it: the number of attributes, then each with
+ * its type, its length and its bytes. */
+static inline void db_array_add_row(struct db_array *array, const Oid *types,
+                                    const struct db_parameter *values, uint32_t count) {
+  uint32_t length = 4;
+  for (uint32_t i = 0; i < count; i++) length += 8 + (uint32_t)values[i].length;
+  db_array_begin_element(array, length);
+  buffer_append_u32(&array->bytes, count);
+  for (uint32_t i = 0; i < count; i++) {
+    buffer_append_u32(&array->bytes, types[i]);
+    buffer_append_u32(&array->bytes, values[i].data ? (uint32_t)values[i].length : DB_ARRAY_NULL);
+    if (values[i].data) buffer_append(&array->bytes, values[i].data, (size_t)values[i].length);
+  }
+}
+
 static inline struct db_parameter db_array_parameter(const struct db_array *array) {
   return db_bytes(buffer_slice(&array->bytes));
 }

@@ -20,7 +20,7 @@ struct database;
 struct db_connection;
 struct db_sender;
 
-#define DB_MAX_PARAMETERS 32
+#define DB_MAX_PARAMETERS 34
 
 /* A prepared statement. Parameters and results are binary. */
 struct db_statement {

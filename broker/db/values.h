@@ -22,6 +22,10 @@
 #define DB_INT4_ARRAY 1007
 #define DB_TEXT_ARRAY 1009
 #define DB_INT8_ARRAY 1016
+/* The schema's own types have no fixed OID. PostgreSQL infers a parameter's type if it is declared
+ * as `unknown`, and since version 14 ignores an array's element type unless it is built in. */
+#define DB_INFERRED 705
+#define DB_USER_TYPE 16384
 
 /* PostgreSQL's epoch, 2000-01-01, in microseconds since 1970-01-01. */
 #define DB_EPOCH_US 946684800000000LL

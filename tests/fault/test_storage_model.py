@@ -15,6 +15,7 @@ import itertools
 import os
 import pickle
 import random
+import re
 import sys
 import time
 
@@ -44,7 +45,6 @@ TOPICS = {
 PARTITIONS = [("kept", 0), ("expiring", 0), ("expiring", 1), ("compacted", 0), ("packed", 0)]
 APPENDED, DUPLICATE, STALE_EPOCH, GAP = "appended", "duplicate", "stale_epoch", "sequence_gap"
 
-# The arguments that append() and append_in_transaction() share.
 APPEND_ARGUMENTS = """
     _log_id => %(log_id)s, _revision => NULL, _partition => %(partition)s, _record_count => %(count)s,
     _byte_count => pgcursus_internal.byte_count_of(%(payloads)s::bytea[], %(keys)s::bytea[]), _idempotent => %(producer)s::text IS NOT NULL,
@@ -245,7 +245,10 @@ class Storage(stateful.RuleBasedStateMachine):
     def send(self, arguments):
         listed = PACKED_ARGUMENTS if "packed" in arguments else APPEND_ARGUMENTS
         if "transactional_id" in arguments:
-            return self.row(f"SELECT * FROM append_in_transaction(%(transactional_id)s, true, {listed})", **arguments)
+            fields = re.sub(r"_(\w+) =>", r"'\1',", listed).replace("NULL", "NULL::text")
+            fields += ", 'follows_failure', false, 'transactional_id', %(transactional_id)s, 'may_begin', true"
+            request = f"jsonb_populate_record(NULL::append_request, jsonb_build_object({fields}))"
+            return self.row(f"SELECT * FROM unnest(append_in_transactions(ARRAY[{request}]))", **arguments)
         return self.row(f"SELECT * FROM append({listed})", **arguments)
 
     def store(self, log, arguments, transaction=None):

@@ -27,6 +27,21 @@ LANGUAGE sql AS $$
       'max_topics', _max_topics, 'max_partitions_per_topic', _max_partitions_per_topic, 'max_partitions', _max_partitions))
 $$;
 
+-- append_in_transactions() of one Kafka batch. _fields has the other attributes of its append_request.
+CREATE FUNCTION pg_temp.append_in_transaction(
+  _id text, _producer bigint, _epoch bigint, _topic text, _first bigint, _payloads bytea[], _fields jsonb DEFAULT '{}')
+RETURNS pgcursus_internal.append_result
+LANGUAGE sql AS $$
+  SELECT unnest(pgcursus_internal.append_in_transactions(ARRAY[jsonb_populate_record(
+           NULL::pgcursus_internal.append_request,
+           jsonb_build_object('log_id', t.log_id, 'partition', 0, 'record_count', cardinality(_payloads), 'byte_count', 2,
+                              'idempotent', true, 'producer_id', _producer::text, 'producer_epoch', _epoch,
+                              'first_sequence', _first, 'last_sequence', _first + cardinality(_payloads) - 1,
+                              'payloads', _payloads, 'is_kafka_batch', true, 'follows_failure', false,
+                              'transactional_id', _id, 'may_begin', true) || _fields)]))
+    FROM pgcursus_internal.topic_definition(_topic) t
+$$;
+
 -- append() of text payloads to a topic by name. A producer makes it idempotent; sequences may be given
 -- as first and last or one by one.
 CREATE FUNCTION pg_temp.append(

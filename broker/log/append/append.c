@@ -18,7 +18,7 @@
 
 /* Limits of a shared transaction (see share_transaction()). Up to this size, the commit dominates
  * its cost. */
-#define SHARED_PARTITIONS 8u
+#define SHARED_PARTITIONS 32u
 #define SHARED_BYTES (32u << 10)
 /* Below this many pending items no connection waits for another: under light load, latency matters
  * more than throughput. */
@@ -231,17 +231,21 @@ static void move_queues(struct append_connection *from, struct append_connection
   while (from->queues.head) order_move(from->queues.head, &to->queues);
 }
 
-/* With many small appends, one transaction at a time carries the items of all connections, because
- * a commit costs more than a record. The sending connection owns the borrowed queues until its
- * transaction ends, so a partition is never in two transactions at once. Returns true if this
- * connection has handed its queues to a busy one. */
+/* With many small appends, one transaction at a time carries the items of all connections of one
+ * durability level, because a commit costs more than a record. The sending connection owns the
+ * borrowed queues until its transaction ends, so a partition is never in two transactions at once.
+ * Returns true if this connection has handed its queues to a busy one. */
 static bool share_transaction(struct append_connection *conn) {
   struct append *append = conn->append;
   struct room room = {.bytes = SHARED_BYTES, .locks = SHARED_PARTITIONS};
-  conn->is_shared = !conn->waits_for_replicas && !conn->is_express && take_shares(conn, &room);
+  conn->is_shared = !conn->is_express && take_shares(conn, &room);
   if (!conn->is_shared) return false;
-  for (unsigned i = 0; append->pending >= SHARED_ITEMS && i < append->options.connections; i++) {
-    struct append_connection *other = &append->connections[i];
+  unsigned count = append->options.connections;
+  struct append_connection *peers = &append->connections[conn->waits_for_replicas ? count : 0];
+  /* Waiting for another connection would add a round trip to the standbys. */
+  bool may_wait = append->pending >= SHARED_ITEMS && !conn->waits_for_replicas;
+  for (unsigned i = 0; may_wait && i < count; i++) {
+    struct append_connection *other = &peers[i];
     struct room left = room;
     /* A bulk connection would divert the queues, and the express connection would return them. */
     if (!other->in_flight || !other->is_shared || other->is_bulk) continue;
@@ -249,8 +253,8 @@ static bool share_transaction(struct append_connection *conn) {
     move_queues(conn, other);
     return true;
   }
-  for (unsigned i = 0; i < append->options.connections; i++) {
-    struct append_connection *other = &append->connections[i];
+  for (unsigned i = 0; i < count; i++) {
+    struct append_connection *other = &peers[i];
     if (other == conn || other->in_flight || other->not_before_us) continue;
     if (!take_shares(other, &room)) break;
     move_queues(other, conn);

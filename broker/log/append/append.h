@@ -125,7 +125,7 @@ struct append_item {
   const struct append_transaction *transaction; /* NULL: none; else one row of one record */
   /* If not empty, the transactional id of a producer that may run several transactions per epoch.
    * The rows join its open transaction and carry the client-visible producer id and epoch
-   * (append_in_transaction.sql). */
+   * (append_in_transactions.sql). */
   struct slice transactional_id;
   bool may_begin; /* may start the epoch's first transaction */
   /* If not empty, the item is an event of the stream with this key: a single record with its

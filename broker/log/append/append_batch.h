@@ -11,15 +11,14 @@
 #include "db/values.h"
 #include "log/append/append.h"
 
-#define APPEND_PARAMETERS 32
+#define APPEND_PARAMETERS 37 /* the attributes of the SQL type append_request */
 
 enum append_statement {
   STATEMENT_APPEND,
+  STATEMENT_APPEND_MANY,
+  STATEMENT_APPEND_IN_TRANSACTIONS,
   STATEMENT_NOTE_STANDBYS,
   STATEMENT_APPEND_TRANSACTIONAL,
-  STATEMENT_APPEND_IN_TRANSACTION,
-  STATEMENT_APPEND_PACKED,
-  STATEMENT_APPEND_PACKED_IN_TRANSACTION,
   STATEMENT_APPEND_EVENTS,
   /* for connections that wait for partition locks */
   STATEMENT_AWAIT_PARTITION,
@@ -36,14 +35,16 @@ struct event_result {
   int64_t value;
 };
 
-/* One row to insert: one call of the append function, for one item or for several merged ones. */
+/* One row to insert, for one item or for several merged ones. */
 struct append_row {
   struct columns *columns;
   bool owns_columns;   /* merged for this batch */
   unsigned first_item; /* index into the batch's items */
   unsigned item_count; /* 0 for the second and later rows of an item */
+  unsigned call;       /* index into the batch's calls; consecutive rows may share one */
   union db_scalar scalars[18];
   struct db_parameter parameters[APPEND_PARAMETERS];
+  struct db_array requests; /* in the first row of a call that takes an array of rows */
   /* result of the call */
   bool has_result;
   enum append_status status;
@@ -72,7 +73,7 @@ struct append_batch {
   struct append_row *rows;
   unsigned row_count;
   unsigned row_capacity;
-  /* The optional lock and standby-check calls, followed by one call per row. */
+  /* The optional lock and standby-check calls, followed by those of the rows. */
   struct db_call *calls;
   unsigned call_count;
   unsigned first_row_call;
@@ -100,6 +101,19 @@ void append_batch_add(struct append_batch *batch, struct append_item *item);
 static inline bool append_item_is_undecided(const struct append_item *item) {
   return item->transaction || item->transactional_id.length > 0;
 }
+
+/* ---- calls (append_call.c) ---- */
+
+/* The last step of append_batch_encode(): fills `calls` from the rows. */
+void append_call_encode(struct append_batch *batch, const struct append_lock *lock,
+                        bool wait_for_replicas, int min_insync_replicas);
+
+struct append_rows {
+  unsigned first, count;
+};
+
+/* Returns the rows of a call. The count is 0 if there is no such call. */
+struct append_rows append_call_rows(const struct append_batch *batch, unsigned call);
 
 /* ---- events (append_event.c) ---- */
 

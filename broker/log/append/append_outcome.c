@@ -245,8 +245,8 @@ static void complete_rejected(struct append *append, struct append_item *item,
                          failure->message);
 }
 
-/* The transaction was rolled back. The item of the failed row fails or, if the row was merged, its
- * items are retried individually. All other items are requeued. */
+/* The transaction was rolled back. The item of the failed call fails or, if it had several, they
+ * are retried individually. All other items are requeued. */
 static void batch_rolled_back(struct append_connection *conn, const struct db_failure *failure) {
   struct append_batch *batch = &conn->batch;
   struct append *append = conn->append;
@@ -270,11 +270,14 @@ static void batch_rolled_back(struct append_connection *conn, const struct db_fa
     pause_connection(append, items[0]);
     return;
   }
-  unsigned failed_row = failure->call - batch->first_row_call;
-  bool is_known = failed_row < batch->row_count;
-  unsigned first = is_known ? batch->rows[failed_row].first_item : 0;
-  unsigned culprits = is_known ? batch->rows[failed_row].item_count : count;
-  if (is_known && culprits == 0) culprits = 1; /* a later row of a multi-row item */
+  struct append_rows failed = append_call_rows(batch, failure->call);
+  unsigned first = 0, culprits = count;
+  if (failed.count > 0) {
+    const struct append_row *last = &batch->rows[failed.first + failed.count - 1];
+    first = batch->rows[failed.first].first_item;
+    /* The later rows of a multi-row item have no items. */
+    culprits = last->first_item + (last->item_count ? last->item_count : 1) - first;
+  }
   if (failure->fault == DB_FAULT_UNAVAILABLE && !append->closing) {
     culprits = 0; /* all items wait for the reconnect */
   } else if (is_server_wide(failure->fault)) {

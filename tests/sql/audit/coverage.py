@@ -11,7 +11,7 @@ DATA_PLANE = set(
     """
     abort_overdue_transactions abort_srwv_transaction acknowledge add_crs2_transaction_offsets
     add_srwv_transaction_write add_transaction_offsets advance_high_watermarks append append_batch_now append_events
-    append_in_transaction append_now append_stream append_to_object append_to_stream append_transactional
+    append_in_transactions append_many append_now append_stream append_to_object append_to_stream append_transactional
     begin_console_session begin_next_transaction begin_object begin_srwv_transaction begin_transaction broker_number
     cancel_delayed cancel_delayed_as change_bucket change_key check_log_epoch check_outbox_delay claim_push
     classic_group_join_member classic_group_record_heartbeat classic_group_remove_members classic_group_sync_late

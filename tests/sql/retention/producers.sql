@@ -31,10 +31,8 @@ SELECT is(pg_temp.send('d', 1), 'gap, expected 13 got 1', 'older_batches_are_for
 SELECT is(pg_temp.send('d', 13), 'appended 18-19', 'the_producer_continues');
 
 CREATE FUNCTION pg_temp.transact(_sequence bigint, _key text, _commit boolean) RETURNS void LANGUAGE sql AS $$
-  SELECT append_in_transaction('tx', true, log_id, NULL, 0, 1, 2, true, false, 1, false,
-                               producer_number(pg_temp.producer('tx'), 0)::text, 0, _sequence, _sequence, '{v}',
-                               ARRAY[_key::bytea], NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, true)
-    FROM topic_definition('changelog');
+  SELECT pg_temp.append_in_transaction('tx', producer_number(pg_temp.producer('tx'), 0), 0, 'changelog', _sequence, '{v}',
+                                       jsonb_build_object('keys', ARRAY[_key::bytea]));
   SELECT end_producer_transaction('tx', producer_number(pg_temp.producer('tx'), 0), 0, _commit, NULL, 200)
 $$;
 CREATE FUNCTION pg_temp.stored() RETURNS text LANGUAGE sql AS $$

@@ -38,10 +38,8 @@ CREATE FUNCTION pg_temp.start(_id text) RETURNS pg_temp.client LANGUAGE sql AS $
 $$;
 CREATE FUNCTION pg_temp.put(_c pg_temp.client, _partition int) RETURNS append_status LANGUAGE sql AS $$
   SELECT a.status
-    FROM topic_definition('t') d,
-         append_in_transaction(_c.id, true, d.log_id, NULL, _partition, 1, 1, true, false, 1, false, _c.producer::text,
-                               _c.epoch, 1, 1, ARRAY[convert_to(_c.id, 'UTF8')], NULL, NULL, NULL, NULL, NULL, NULL, NULL,
-                               NULL, NULL, NULL, NULL, NULL, NULL, true) a
+    FROM pg_temp.append_in_transaction(_c.id, _c.producer, _c.epoch, 't', 1, ARRAY[convert_to(_c.id, 'UTF8')],
+                                       jsonb_build_object('partition', _partition)) a
 $$;
 CREATE FUNCTION pg_temp.opened(_id text) RETURNS pg_temp.client LANGUAGE plpgsql AS $$
 DECLARE

@@ -101,10 +101,8 @@ RETURNS text LANGUAGE sql AS $$
   SELECT CASE a.status WHEN 'no_transaction' THEN 'not found' WHEN 'fenced' THEN 'fenced'
                        WHEN 'not_open' THEN 'not open ' || a.current_value
                        WHEN 'transaction_timed_out' THEN 'timed out' ELSE pg_temp.outcome(a) END
-    FROM topic_definition(_topic) d,
-         append_in_transaction('tx', _may_begin, d.log_id, NULL, 0, 2, 2, true, false, 1, false, pg_temp.number()::text, _epoch,
-                               _sequence, _sequence + 1, '{a,b}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
-                               NULL, NULL, true) a
+    FROM pg_temp.append_in_transaction('tx', pg_temp.number(), _epoch, _topic, _sequence, '{a,b}',
+                                       jsonb_build_object('may_begin', _may_begin)) a
 $$;
 SELECT is(pg_temp.put(0, 1), 'not open 4', 'a_batch_needs_a_transaction');
 SELECT is(pg_temp.next(0), 'open', 'the_transaction_begins');

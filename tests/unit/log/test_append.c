@@ -148,9 +148,7 @@ static void each_durability_level_has_its_own_connections(void **state) {
     const struct sent *sent = &current_connection->sent[0];
     assert_int_equal(sent->calls[0].statement == STATEMENT_NOTE_STANDBYS, waits);
     assert_int_equal(rows_in_flight(), 3);
-    for (unsigned i = waits; i < sent->count; i++) {
-      assert_int_equal(db_fixture_number(sent, i, 6), waits);
-    }
+    for (unsigned i = 0; i < 3; i++) assert_int_equal(sent_row_number(sent, i, 6), waits);
     const char *const *setup = current_connection->options.setup;
     while (setup[1]) setup++;
     assert_int_equal(strcmp(*setup, "SET synchronous_commit = local") == 0, !waits);
@@ -382,13 +380,13 @@ static void sql_statuses_reach_their_items(void **state) {
                                               "stream_reserved",
                                               "version_conflict",
                                               "no_such_status"};
-  PGresult *results[CASES] = {NULL};
+  PGresult *result = NULL;
   for (int i = 0; i < CASES; i++) {
     submit(plain(i));
-    results[i] = append_result_row(statuses[i], 100, 1);
+    result = add_append_result(result, statuses[i], 100, 1);
   }
   run_iteration();
-  db_fixture_commit(current_connection, results, CASES);
+  db_fixture_commit(current_connection, &result, 1);
   for (unsigned i = 0; i < CASES; i++) {
     assert_completed(&publishes[i], want[i]);
     assert_int_equal(publishes[i].current, 33);
@@ -461,16 +459,32 @@ static void a_call_without_a_result_fails(void **state) {
 
 static void the_other_items_of_a_failed_batch_are_retried(void **state) {
   (void)state;
+  for (int32_t i = 0; i < 2; i++) submit(idempotent(i));
+  run_iteration();
+  db_fixture_fail(current_connection, 1, "22003", "out of range", "");
+  assert_completed(&publishes[1], APPEND_FAILED);
+  assert_string_equal(publishes[1].reason, "out of range");
+  assert_int_equal(completions, 1);
+  commit();
+  assert_completed(&publishes[0], APPEND_APPENDED);
+}
+
+static void items_of_a_failed_shared_call_are_retried_singly(void **state) {
+  (void)state;
   for (int32_t i = 0; i < 5; i++) submit(idempotent(i));
   run_iteration();
-  db_fixture_fail(current_connection, 2, "22003", "out of range", "");
-  assert_completed(&publishes[2], APPEND_FAILED);
-  assert_string_equal(publishes[2].reason, "out of range");
-  assert_int_equal(completions, 1);
-  assert_int_equal(rows_in_flight(), 4);
-  commit();
+  assert_int_equal(current_connection->sent[0].count, 1);
+  db_fixture_fail(current_connection, 0, "22003", "out of range", "");
+  while (current_connection->in_flight) {
+    assert_int_equal(rows_in_flight(), 1);
+    if (sent_row_number(&current_connection->sent[0], 0, 2) == 2) {
+      db_fixture_fail(current_connection, 0, "22003", "out of range", "");
+    } else {
+      commit();
+    }
+  }
   for (unsigned i = 0; i < 5; i++) {
-    if (i != 2) assert_completed(&publishes[i], APPEND_APPENDED);
+    assert_completed(&publishes[i], i == 2 ? APPEND_FAILED : APPEND_APPENDED);
   }
 }
 
@@ -478,9 +492,8 @@ static void items_of_a_failed_shared_row_are_retried_singly(void **state) {
   (void)state;
   submit(plain(0));
   for (unsigned i = 0; i < 3; i++) submit(plain(1));
-  submit(plain(2));
   run_iteration();
-  assert_int_equal(rows_in_flight(), 3);
+  assert_int_equal(rows_in_flight(), 2);
   db_fixture_fail(current_connection, 1, "22021", "bad bytes", ""); /* the second row */
   assert_int_equal(completions, 0);
   unsigned batches = 0;
@@ -494,10 +507,10 @@ static void items_of_a_failed_shared_row_are_retried_singly(void **state) {
     }
     commit();
   }
-  for (unsigned i = 0; i < 5; i++) {
+  for (unsigned i = 0; i < 4; i++) {
     assert_completed(&publishes[i], i == 2 ? APPEND_FAILED : APPEND_APPENDED);
   }
-  assert_int_equal(batches, 4); /* the others together, then three singly */
+  assert_int_equal(batches, 4); /* the other item, then three singly */
   assert_true(publishes[1].order < publishes[2].order && publishes[2].order < publishes[3].order);
 }
 
@@ -526,12 +539,11 @@ static void a_transient_item_error_is_reported_as_unavailable(void **state) {
 
 static void a_conflicting_item_is_retried_alone_a_bounded_number_of_times(void **state) {
   (void)state;
-  struct publish *before = submit(plain(0)), *publish = submit(plain(1)), *after = submit(plain(2));
+  struct publish *before = submit(plain(0)), *publish = submit(plain(1));
   run_iteration();
   db_fixture_fail(current_connection, 1, "40001", "m", "");
-  commit(); /* the others */
+  commit();
   assert_completed(before, APPEND_APPENDED);
-  assert_completed(after, APPEND_APPENDED);
   for (unsigned i = 0; i < 8; i++) {
     assert_int_equal(rows_in_flight(), 1);
     db_fixture_fail(current_connection, 0, i % 2 ? "40001" : "40P01", "m", "");
@@ -781,6 +793,7 @@ int main(void) {
       ONE(a_duplicate_reports_the_partition_of_the_original),
       ONE(a_call_without_a_result_fails),
       ONE(the_other_items_of_a_failed_batch_are_retried),
+      ONE(items_of_a_failed_shared_call_are_retried_singly),
       ONE(items_of_a_failed_shared_row_are_retried_singly),
       ONE(items_are_retried_singly_after_a_commit_error),
       ONE(a_transient_item_error_is_reported_as_unavailable),

@@ -1,4 +1,5 @@
 /* Append batches: ordering, merging of rows, parameter encoding and matching results to rows. */
+#include "append_fixture.h"
 #include "base/memory.h"
 #include "db_fixture.h"
 #include "log/append/append_batch.h"
@@ -7,11 +8,9 @@
 
 enum { LOG, REVISION, PARTITION, RECORDS, BYTES, IDEMPOTENT, WAITS, MINIMUM, STRICT, PRODUCER };
 enum { MAX_TIMESTAMP = PRODUCER + 4 + COLUMN_COUNT };
-enum { MAX_ITEMS = 400 };
 
 static struct append_batch current_batch;
 static struct append_item items[MAX_ITEMS];
-static unsigned used;
 
 static int reset(void **state) {
   (void)state;
@@ -31,7 +30,7 @@ static struct append_item *add(int64_t log_id, int32_t partition, struct columns
   return item;
 }
 
-static struct columns *plain(const char *payload) {
+static struct columns *plain_row(const char *payload) {
   const struct log_record record = plain_record(payload);
   return row_of(&record, 1);
 }
@@ -40,9 +39,9 @@ static struct sent sent(void) {
   return (struct sent){.calls = current_batch.calls, .count = current_batch.call_count};
 }
 
-static int64_t number(unsigned call, unsigned parameter) {
+static int64_t number(unsigned row, unsigned parameter) {
   struct sent view = sent();
-  return db_fixture_number(&view, call, parameter);
+  return sent_row_number(&view, row, parameter);
 }
 
 static unsigned count_parameters(unsigned statement) {
@@ -57,12 +56,12 @@ static void items_are_sorted_by_log_partition_and_arrival(void **state) {
   (void)state;
   uint64_t noise = 3;
   for (unsigned i = 0; i < MAX_ITEMS; i++) {
-    struct columns *row = plain("x");
+    struct columns *row = plain_row("x");
     row->idempotent = true; /* prevents merging */
     add((int64_t)noise_below(&noise, 3), (int32_t)noise_below(&noise, 3), row);
   }
   append_batch_encode(&current_batch, NULL, false, 1);
-  assert_int_equal(current_batch.call_count, MAX_ITEMS);
+  assert_int_equal(current_batch.call_count, 1);
   for (unsigned i = 1; i < MAX_ITEMS; i++) {
     const struct append_item *before = current_batch.items[i - 1], *item = current_batch.items[i];
     if (before->log_id == item->log_id && before->partition == item->partition) {
@@ -89,9 +88,9 @@ static const struct append_transaction second_transaction = {
 
 static void a_transactional_record_carries_its_transaction_and_request(void **state) {
   (void)state;
-  add(1, 0, plain("plain"));
-  add(1, 0, plain("a"))->transaction = &first_transaction;
-  add(1, 3, plain("b"))->transaction = &second_transaction;
+  add(1, 0, plain_row("plain"));
+  add(1, 0, plain_row("a"))->transaction = &first_transaction;
+  add(1, 3, plain_row("b"))->transaction = &second_transaction;
   append_batch_encode(&current_batch, NULL, false, 1);
   assert_int_equal(current_batch.call_count, 3);
   assert_int_equal(current_batch.calls[0].statement, STATEMENT_APPEND);
@@ -105,30 +104,32 @@ static void a_transactional_record_carries_its_transaction_and_request(void **st
 
 static void a_transactional_producer_may_begin_its_transaction_with_an_append(void **state) {
   (void)state;
-  struct append_item *item = add(1, 0, plain("a"));
+  struct append_item *item = add(1, 0, plain_row("a"));
   item->transactional_id = slice_text("tx");
   item->may_begin = true;
   append_batch_encode(&current_batch, NULL, false, 1);
-  assert_int_equal(current_batch.calls[0].statement, STATEMENT_APPEND_IN_TRANSACTION);
+  assert_int_equal(current_batch.calls[0].statement, STATEMENT_APPEND_IN_TRANSACTIONS);
   struct sent view = sent();
-  unsigned count = count_parameters(STATEMENT_APPEND_IN_TRANSACTION);
-  assert_slices(db_fixture_bytes(&view, 0, count - 2), item->transactional_id);
-  assert_int_equal(number(0, count - 1), 1);
+  struct sent_row row;
+  assert_int_equal(sent_rows(&view, &row), 1);
+  unsigned count = count_parameters(STATEMENT_APPEND);
+  assert_slices(row.values[count], item->transactional_id);
+  assert_int_equal(number(0, count + 1), 1);
 }
 
 static void transactional_records_are_not_merged(void **state) {
   (void)state;
-  add(1, 0, plain("a"))->transaction = &first_transaction;
-  add(1, 0, plain("b"))->transaction = &first_transaction;
-  add(1, 0, plain("plain"));
+  add(1, 0, plain_row("a"))->transaction = &first_transaction;
+  add(1, 0, plain_row("b"))->transaction = &first_transaction;
+  add(1, 0, plain_row("plain"));
   append_batch_encode(&current_batch, NULL, false, 1);
   assert_int_equal(current_batch.row_count, 3);
 }
 
 static void result_indexes_skip_the_leading_call(void **state) {
   (void)state;
-  add(1, 0, plain("a"))->transaction = &first_transaction;
-  add(1, 0, plain("b"))->transaction = &first_transaction;
+  add(1, 0, plain_row("a"))->transaction = &first_transaction;
+  add(1, 0, plain_row("b"))->transaction = &first_transaction;
   append_batch_encode(&current_batch, NULL, true, 1);
   PGresult *result = db_fixture_result(8);
   db_fixture_set_bytes(result, 0, 0, slice_text("fenced"));
@@ -161,16 +162,16 @@ static void plain_items_of_a_partition_share_a_row(void **state) {
 
 static void incompatible_items_are_not_merged(void **state) {
   (void)state;
-  add(1, 0, plain("x"));
-  add(1, 1, plain("another partition"));
-  add(2, 1, plain("another log"));
-  add(3, 0, plain("x"));
-  add(3, 0, plain("another revision"))->revision = 2;
-  add(4, 0, plain("x"));
-  add(4, 0, plain("deduplicated"))->rows->idempotent = true;
-  add(4, 0, plain("x"));
+  add(1, 0, plain_row("x"));
+  add(1, 1, plain_row("another partition"));
+  add(2, 1, plain_row("another log"));
+  add(3, 0, plain_row("x"));
+  add(3, 0, plain_row("another revision"))->revision = 2;
+  add(4, 0, plain_row("x"));
+  add(4, 0, plain_row("deduplicated"))->rows->idempotent = true;
+  add(4, 0, plain_row("x"));
   append_batch_encode(&current_batch, NULL, false, 1);
-  assert_int_equal(current_batch.call_count, 8);
+  assert_int_equal(current_batch.row_count, 8);
   for (unsigned i = 0; i < 8; i++) assert_int_equal(number(i, IDEMPOTENT), i == 6);
 }
 
@@ -185,7 +186,7 @@ static void a_shared_row_stays_within_its_bytes(void **state) {
   add(1, 0, row_of(&record, 1));
   free(metadata);
   append_batch_encode(&current_batch, NULL, false, 1);
-  assert_int_equal(current_batch.call_count, 3);
+  assert_int_equal(current_batch.row_count, 3);
   assert_int_equal(number(0, BYTES), COLUMNS_ROW_BYTES);
   assert_int_equal(number(1, BYTES), 1);
 }
@@ -193,8 +194,8 @@ static void a_shared_row_stays_within_its_bytes(void **state) {
 static void a_shared_row_stays_within_its_records(void **state) {
   (void)state;
   add(1, 0, row_of_size(COLUMNS_ROW_RECORDS - 1, 1));
-  add(1, 0, plain("x"));
-  add(1, 0, plain("x"));
+  add(1, 0, plain_row("x"));
+  add(1, 0, plain_row("x"));
   append_batch_encode(&current_batch, NULL, false, 1);
   assert_int_equal(current_batch.call_count, 2);
   assert_int_equal(number(0, RECORDS), COLUMNS_ROW_RECORDS);
@@ -204,12 +205,12 @@ static void a_shared_row_stays_within_its_records(void **state) {
 
 static void an_item_of_several_rows_is_strict(void **state) {
   (void)state;
-  struct columns *rows = plain("a");
-  rows->next = plain("b");
-  rows->next->next = plain("c");
+  struct columns *rows = plain_row("a");
+  rows->next = plain_row("b");
+  rows->next->next = plain_row("c");
   add(1, 0, rows);
   append_batch_encode(&current_batch, NULL, false, 1);
-  assert_int_equal(current_batch.call_count, 3);
+  assert_int_equal(current_batch.row_count, 3);
   for (unsigned i = 0; i < 3; i++) {
     assert_int_equal(number(i, STRICT), 1);
     assert_int_equal(current_batch.rows[i].first_item, 0);
@@ -247,12 +248,25 @@ static void a_row_is_sent_with_all_its_values(void **state) {
   assert_true(db_fixture_is_null(&view, 0, MAX_TIMESTAMP + 2)); /* no codec */
   assert_int_equal(number(0, MAX_TIMESTAMP + 3), false);        /* follows no failure */
   assert_true(db_fixture_is_null(&view, 0, MAX_TIMESTAMP + 4)); /* no record is delayed */
-  assert_int_equal(count_parameters(STATEMENT_APPEND), MAX_TIMESTAMP + 5);
+  assert_int_equal(count_parameters(STATEMENT_APPEND), MAX_TIMESTAMP + 8);
+}
+
+static void small_rows_share_a_call_and_a_large_one_divides_it(void **state) {
+  (void)state;
+  for (int32_t i = 0; i < 9; i++) add(1, i, row_of_size(1, i == 3 || i == 6 ? 200000 : 1));
+  append_batch_encode(&current_batch, NULL, false, 1);
+  static const unsigned calls[] = {0, 0, 0, 1, 2, 3, 4, 5, 6};
+  for (unsigned i = 0; i < 9; i++) {
+    assert_int_equal(current_batch.rows[i].call, calls[i]);
+    assert_int_equal(number(i, PARTITION), i);
+  }
+  assert_int_equal(current_batch.calls[0].statement, STATEMENT_APPEND_MANY);
+  assert_int_equal(current_batch.calls[1].statement, STATEMENT_APPEND);
 }
 
 static void a_missing_producer_is_null(void **state) {
   (void)state;
-  add(1, 0, plain("x"));
+  add(1, 0, plain_row("x"));
   append_batch_encode(&current_batch, NULL, false, 1);
   struct sent view = sent();
   assert_true(db_fixture_is_null(&view, 0, PRODUCER));
@@ -261,7 +275,7 @@ static void a_missing_producer_is_null(void **state) {
 
 static void standbys_are_checked_before_the_first_row(void **state) {
   (void)state;
-  for (int32_t i = 0; i < 2; i++) add(1, i, plain("x"));
+  for (int32_t i = 0; i < 2; i++) add(1, i, plain_row("x"));
   append_batch_encode(&current_batch, NULL, true, 1);
   assert_int_equal(current_batch.call_count, 3);
   assert_int_equal(current_batch.calls[0].statement, STATEMENT_NOTE_STANDBYS);
@@ -275,30 +289,19 @@ static void a_batch_for_a_locked_partition_starts_by_taking_over_the_lock(void *
   append_batch_encode(&current_batch, &lock, false, 1); /* no rows are left to send */
   assert_int_equal(current_batch.call_count, 1);
   append_batch_reset(&current_batch);
-  add(5, 6, plain("x"));
+  add(5, 6, plain_row("x"));
   append_batch_encode(&current_batch, &lock, true, 1);
   static const unsigned want[] = {STATEMENT_KEEP_PARTITION, STATEMENT_NOTE_STANDBYS,
                                   STATEMENT_APPEND};
   assert_int_equal(current_batch.call_count, 3);
   for (unsigned i = 0; i < 3; i++) assert_int_equal(current_batch.calls[i].statement, want[i]);
-  assert_int_equal(number(0, 0), 5);
-  assert_int_equal(number(0, 1), 6);
-  assert_int_equal(number(0, 2), true);
+  struct sent view = sent();
+  assert_int_equal(db_fixture_number(&view, 0, 0), 5);
+  assert_int_equal(db_fixture_number(&view, 0, 1), 6);
+  assert_int_equal(db_fixture_number(&view, 0, 2), true);
 }
 
 /* ---- results ---- */
-
-static PGresult *result_row(const char *status, int64_t base_offset) {
-  PGresult *result = db_fixture_result(8);
-  db_fixture_set_bytes(result, 0, 0, slice_text(status));
-  db_fixture_set_int8(result, 0, 1, base_offset);
-  db_fixture_set_int8(result, 0, 2, base_offset + 4);
-  db_fixture_set_int4(result, 0, 3, 5);
-  db_fixture_set_int8(result, 0, 4, 0);
-  db_fixture_set_int8(result, 0, 5, 33);
-  db_fixture_set_int8(result, 0, 6, 44);
-  return result;
-}
 
 static void results_are_matched_to_their_rows(void **state) {
   (void)state;
@@ -306,23 +309,23 @@ static void results_are_matched_to_their_rows(void **state) {
   static const enum append_status statuses[] = {APPEND_APPENDED, APPEND_DUPLICATE,
                                                 APPEND_STALE_TOPIC, APPEND_NO_PARTITION};
   for (unsigned notes = 0; notes < 2; notes++) {
-    for (int i = 0; i < 3; i++) add(1, i, plain("x"));
+    for (int i = 0; i < 3; i++) add(1, i, plain_row("x"));
     append_batch_encode(&current_batch, NULL, notes, 1);
-    for (unsigned i = 0; i < current_batch.call_count; i++) {
-      PGresult *result = result_row(labels[i], 100 * i);
-      append_batch_read_result(&current_batch, i, result);
-      PQclear(result);
-    }
+    PGresult *result = NULL;
+    for (unsigned i = notes; i < notes + 3; i++)
+      result = add_append_result(result, labels[i], 100 * i, 5);
+    append_batch_read_result(&current_batch, notes, result);
+    PQclear(result);
     for (unsigned i = 0; i < 3; i++) {
       const struct append_row *row = &current_batch.rows[i];
       assert_true(row->has_result);
       assert_int_equal(row->status, statuses[i + notes]);
       assert_int_equal(row->base_offset, 100 * (i + notes));
       assert_int_equal(row->last_offset, row->base_offset + 4);
-      assert_int_equal(row->appended_count, 5);
+      assert_int_equal(row->appended_count, i + notes == 0 ? 5 : 0);
       assert_int_equal(row->appended_at, DB_EPOCH_US);
       assert_int_equal(row->current, 33);
-      assert_int_equal(row->expected, 44);
+      assert_int_equal(row->expected, i + notes == 0 ? 0 : 44);
     }
     append_batch_reset(&current_batch);
   }
@@ -330,9 +333,9 @@ static void results_are_matched_to_their_rows(void **state) {
 
 static void invalid_results_are_ignored(void **state) {
   (void)state;
-  add(1, 0, plain("x"));
+  add(1, 0, plain_row("x"));
   append_batch_encode(&current_batch, NULL, false, 1);
-  PGresult *result = result_row("appended", 0);
+  PGresult *result = append_result_row("appended", 0, 5);
   append_batch_read_result(&current_batch, 1, result); /* no such call */
   PQclear(result);
   result = db_fixture_result(8); /* no row */
@@ -359,7 +362,7 @@ static void events_of_different_streams_share_a_call(void **state) {
   add_event(0, "a", 1);
   add_event(0, "b", 7);
   add_event(1, "c", 1);
-  add(1, 0, plain("no event"));
+  add(1, 0, plain_row("no event"));
   append_batch_encode(&current_batch, NULL, false, 2);
   assert_int_equal(current_batch.call_count, 3);
   assert_int_equal(current_batch.calls[0].statement, STATEMENT_APPEND_EVENTS);
@@ -498,9 +501,9 @@ static void events_without_results_take_the_status_of_their_row(void **state) {
 static void a_batch_can_be_reused(void **state) {
   (void)state;
   for (unsigned round = 0; round < 3; round++) {
-    for (unsigned i = 0; i < 100; i++) add(1, (int32_t)(i % 7), plain("x"));
+    for (unsigned i = 0; i < 100; i++) add(1, (int32_t)(i % 7), plain_row("x"));
     append_batch_encode(&current_batch, NULL, false, 1);
-    assert_int_equal(current_batch.call_count, 7);
+    assert_int_equal(current_batch.row_count, 7);
     append_batch_reset(&current_batch);
     assert_int_equal(current_batch.item_count, 0);
   }
@@ -520,6 +523,7 @@ int main(void) {
       cmocka_unit_test_teardown(a_shared_row_stays_within_its_records, reset),
       cmocka_unit_test_teardown(an_item_of_several_rows_is_strict, reset),
       cmocka_unit_test_teardown(a_row_is_sent_with_all_its_values, reset),
+      cmocka_unit_test_teardown(small_rows_share_a_call_and_a_large_one_divides_it, reset),
       cmocka_unit_test_teardown(a_missing_producer_is_null, reset),
       cmocka_unit_test_teardown(standbys_are_checked_before_the_first_row, reset),
       cmocka_unit_test_teardown(a_batch_for_a_locked_partition_starts_by_taking_over_the_lock,

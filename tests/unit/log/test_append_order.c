@@ -22,7 +22,7 @@ static int open_small_batches(void **state) {
 
 /* Parameter `number` of row `row` in flight. */
 static int64_t value(unsigned row, unsigned number) {
-  return db_fixture_number(&current_connection->sent[0], row, number);
+  return sent_row_number(&current_connection->sent[0], row, number);
 }
 
 static void an_oversized_item_blocks_only_its_own_partition(void **state) {
@@ -370,12 +370,12 @@ static bool inject_fault(struct model *model, unsigned one_in) {
   return true;
 }
 
-static const char *store(struct model *model, const struct sent *sent, unsigned call,
+static const char *store(struct model *model, const struct sent *sent, unsigned row,
                          const bool *busy) {
-  int64_t partition = db_fixture_number(sent, call, 2);
-  int64_t sequence = db_fixture_number(sent, call, 11);
+  int64_t partition = sent_row_number(sent, row, 2);
+  int64_t sequence = sent_row_number(sent, row, 11);
   if (busy[partition]) return "partition_locked";
-  if (db_fixture_number(sent, call, 1) != model->revision) return "stale_topic";
+  if (sent_row_number(sent, row, 1) != model->revision) return "stale_topic";
   if (sequence <= model->stored[partition]) return "duplicate";
   model->stored[partition] = sequence; /* gaps are allowed, so a reordered item would be lost */
   return "appended";
@@ -391,9 +391,10 @@ static void complete_batch(struct model *model, struct db_connection *connection
     return;
   }
   PGresult *results[MAX_ITEMS] = {NULL};
-  for (unsigned i = 0; i < sent->count; i++) {
-    if (sent->calls[i].statement != STATEMENT_APPEND) continue;
-    results[i] = append_result_row(store(model, sent, i, busy), 0, 1);
+  static struct sent_row rows[MAX_ITEMS];
+  for (unsigned i = 0, count = sent_rows(sent, rows); i < count; i++) {
+    PGresult **result = &results[rows[i].call];
+    *result = add_append_result(*result, store(model, sent, i, busy), 0, 1);
   }
   if (!inject_fault(model, 8)) {
     db_fixture_commit(connection, results, sent->count);

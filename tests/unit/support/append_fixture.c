@@ -113,37 +113,78 @@ struct publish *idempotent(int32_t partition) {
   return publish;
 }
 
-PGresult *append_result_row(const char *status, int64_t base_offset, int count) {
+static void read_request(struct slice request, struct sent_row *row) {
+  struct cursor cursor = cursor_over(request);
+  assert_int_equal(cursor_u32(&cursor), APPEND_PARAMETERS);
+  for (unsigned i = 0; i < APPEND_PARAMETERS; i++) {
+    assert_int_not_equal(cursor_u32(&cursor), 0); /* the type */
+    row->values[i] = db_array_next(&cursor);
+  }
+  assert_true(cursor_is_finished(&cursor));
+}
+
+unsigned sent_rows(const struct sent *sent, struct sent_row *rows) {
+  unsigned count = 0;
+  for (unsigned call = 0; call < sent->count; call++) {
+    unsigned statement = sent->calls[call].statement;
+    if (statement == STATEMENT_NOTE_STANDBYS || statement == STATEMENT_KEEP_PARTITION) continue;
+    if (statement != STATEMENT_APPEND_MANY && statement != STATEMENT_APPEND_IN_TRANSACTIONS) {
+      rows[count] = (struct sent_row){.call = call};
+      for (unsigned i = 0; append_statements[statement].types[i]; i++) {
+        const struct db_parameter *value = &sent->calls[call].parameters[i];
+        rows[count].values[i] = slice_of(value->data, (size_t)value->length);
+      }
+      count++;
+      continue;
+    }
+    struct cursor requests;
+    for (uint32_t n = db_array_open(&requests, db_fixture_bytes(sent, call, 0)); n > 0; n--) {
+      rows[count].call = call;
+      read_request(db_array_next(&requests), &rows[count++]);
+    }
+  }
+  return count;
+}
+
+static struct sent_row decoded[MAX_ITEMS];
+
+int64_t sent_row_number(const struct sent *sent, unsigned row, unsigned number) {
+  assert_true(row < sent_rows(sent, decoded));
+  const struct db_parameter value = db_bytes(decoded[row].values[number]);
+  const struct db_call call = {.parameters = &value};
+  return db_fixture_number(&(struct sent){.calls = &call, .count = 1}, 0, 0);
+}
+
+PGresult *add_append_result(PGresult *result, const char *status, int64_t base_offset, int count) {
   bool is_appended = strcmp(status, "appended") == 0;
-  PGresult *result = db_fixture_result(10);
-  db_fixture_set_bytes(result, 0, 0, slice_text(status));
-  db_fixture_set_int8(result, 0, 1, base_offset);
-  db_fixture_set_int8(result, 0, 2, base_offset + count - 1);
-  db_fixture_set_int4(result, 0, 3, is_appended ? count : 0);
-  db_fixture_set_int8(result, 0, 4, 0);
-  db_fixture_set_int8(result, 0, 5, 33);
-  db_fixture_set_int8(result, 0, 6, is_appended ? 0 : 44);
+  if (result == NULL) result = db_fixture_result(10);
+  int row = PQntuples(result);
+  db_fixture_set_bytes(result, row, 0, slice_text(status));
+  db_fixture_set_int8(result, row, 1, base_offset);
+  db_fixture_set_int8(result, row, 2, base_offset + count - 1);
+  db_fixture_set_int4(result, row, 3, is_appended ? count : 0);
+  db_fixture_set_int8(result, row, 4, 0);
+  db_fixture_set_int8(result, row, 5, 33);
+  db_fixture_set_int8(result, row, 6, is_appended ? 0 : 44);
   return result;
+}
+
+PGresult *append_result_row(const char *status, int64_t base_offset, int count) {
+  return add_append_result(NULL, status, base_offset, count);
 }
 
 void commit(void) {
   PGresult *results[MAX_ITEMS] = {NULL};
   const struct sent *sent = &current_connection->sent[0];
-  unsigned count = sent->count, rows = 0;
-  for (unsigned i = 0; i < count; i++) {
-    if (sent->calls[i].statement != STATEMENT_APPEND) continue;
-    results[i] = append_result_row("appended", 100 * rows++, (int)db_fixture_number(sent, i, 3));
+  for (unsigned i = 0, count = sent_rows(sent, decoded); i < count; i++) {
+    PGresult **result = &results[decoded[i].call];
+    *result = add_append_result(*result, "appended", 100 * i, (int)sent_row_number(sent, i, 3));
   }
-  db_fixture_commit(current_connection, results, count);
+  db_fixture_commit(current_connection, results, sent->count);
 }
 
 unsigned rows_in_flight(void) {
-  unsigned rows = 0;
-  if (current_connection->in_flight == 0) return 0;
-  for (unsigned i = 0; i < current_connection->sent[0].count; i++) {
-    rows += current_connection->sent[0].calls[i].statement == STATEMENT_APPEND;
-  }
-  return rows;
+  return current_connection->in_flight ? sent_rows(&current_connection->sent[0], decoded) : 0;
 }
 
 void assert_completed(const struct publish *publish, enum append_status status) {
@@ -160,11 +201,9 @@ struct publish *several_rows(int32_t partition) {
 void commit_with(const char *const *statuses) {
   PGresult *results[MAX_ITEMS] = {NULL};
   const struct sent *sent = &current_connection->sent[0];
-  unsigned count = sent->count, rows = 0;
-  for (unsigned i = 0; i < count; i++) {
-    unsigned statement = sent->calls[i].statement;
-    if (statement == STATEMENT_NOTE_STANDBYS || statement == STATEMENT_KEEP_PARTITION) continue;
-    results[i] = append_result_row(statuses[rows++], 0, 1);
+  for (unsigned i = 0, count = sent_rows(sent, decoded); i < count; i++) {
+    PGresult **result = &results[decoded[i].call];
+    *result = add_append_result(*result, statuses[i], 0, 1);
   }
-  db_fixture_commit(current_connection, results, count);
+  db_fixture_commit(current_connection, results, sent->count);
 }

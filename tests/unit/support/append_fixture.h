@@ -50,13 +50,25 @@ struct publish *idempotent(int32_t partition);
 /* A publish of two rows. */
 struct publish *several_rows(int32_t partition);
 
+/* A row of a batch in flight, decoded from its call. */
+struct sent_row {
+  unsigned call;
+  struct slice values[APPEND_PARAMETERS]; /* NULL has no data */
+};
+
+/* Decodes the rows of a batch into at most MAX_ITEMS elements, and returns their number. */
+unsigned sent_rows(const struct sent *sent, struct sent_row *rows);
+/* Parameter `number` of row `row` of a batch. */
+int64_t sent_row_number(const struct sent *sent, unsigned row, unsigned number);
+/* Adds a row to the result of an append function, which it creates if `result` is NULL. */
+PGresult *add_append_result(PGresult *result, const char *status, int64_t base_offset, int count);
 /* Builds a result row of the SQL append function. */
 PGresult *append_result_row(const char *status, int64_t base_offset, int count);
 /* Commits the batch in flight. Row i starts at offset 100 * i. */
 void commit(void);
 /* Commits the batch in flight with one status per row. */
 void commit_with(const char *const *statuses);
-/* Counts the append calls of the batch in flight. */
+/* Counts the rows of the batch in flight. */
 unsigned rows_in_flight(void);
 void assert_completed(const struct publish *publish, enum append_status status);
 

@@ -101,9 +101,7 @@ BEGIN
   END IF;
 
   SELECT t.revision, t.partition_count, t.replication_factor,
-         CASE WHEN t.min_in_sync_replicas > 1 AND NOT t.has_strict_minimum
-              THEN required_replicas(t.min_in_sync_replicas, t.replication_factor, _min_insync)
-              ELSE coalesce(t.min_in_sync_replicas, _min_insync) END,
+         minimum_replicas(t.min_in_sync_replicas, t.has_strict_minimum, t.replication_factor, _min_insync),
          t.stamps_on_append, t.is_importing, l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch
     INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped, _is_importing, _base_offset, _peak_timestamp,
          _last_at, _earliest_offset, _first_epoch
@@ -131,33 +129,15 @@ BEGIN
   END IF;
 
   IF _idempotent AND _status = 'appended' THEN
-    SELECT b.producer_epoch, b.last_sequence INTO _known_epoch, _known_sequence
-      FROM newest_batches b
-     WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id AND b.idempotent
-     ORDER BY b.producer_epoch DESC, b.last_sequence DESC
-     LIMIT 1;
-    -- Batches with delayed records advance the sequence in producer_states only.
+    SELECT s.producer_epoch, s.last_sequence INTO _known_epoch, _known_sequence
+      FROM newest_sequence(_log_id, _partition, _producer_id) s;
     IF NOT FOUND OR _known_sequence <> _first_sequence - 1 OR _known_epoch <> _producer_epoch
        OR _deliver_times IS NOT NULL THEN
-      SELECT s.producer_epoch, s.last_sequence INTO _known_epoch, _known_sequence
-        FROM ((SELECT b.producer_epoch, b.last_sequence
-                 FROM record_batches b
-                WHERE b.log_id = _log_id AND b.partition = _partition
-                  AND b.producer_id = _producer_id AND b.idempotent
-                ORDER BY b.producer_epoch DESC, b.last_sequence DESC
-                LIMIT 1)
-              UNION ALL
-              (SELECT p.producer_epoch, p.last_sequence
-                 FROM producer_states p
-                WHERE p.log_id = _log_id AND p.partition = _partition
-                  AND p.producer_id = _producer_id)) s
-       ORDER BY s.producer_epoch DESC, s.last_sequence DESC
-       LIMIT 1;
-    END IF;
-    IF _known_epoch IS NULL OR _known_epoch < _producer_epoch THEN
-      -- An unknown Kafka producer may start at any sequence.
-      _known_sequence := CASE WHEN _is_kafka_batch AND _known_epoch IS NULL AND NOT _follows_failure
-                              THEN _first_sequence - 1 ELSE 0 END;
+      SELECT s.producer_epoch,
+             preceding_sequence(s.producer_epoch, s.last_sequence, _producer_epoch, _first_sequence,
+                                _is_kafka_batch AND NOT _follows_failure)
+        INTO _known_epoch, _known_sequence
+        FROM last_producer_sequence(_log_id, _partition, _producer_id, _known_epoch, _known_sequence) s;
     END IF;
 
     IF _known_epoch > _producer_epoch THEN

@@ -1,0 +1,93 @@
+#!/usr/bin/env python3
+"""append_many() has the same results and writes the same rows as append() for each request in turn."""
+
+import json
+import random
+
+from sessions import Session, equal, finish, ok
+
+ROUNDS = 60
+PRODUCERS = [f"p{n}" for n in range(6)]
+RESULT = "status, base_offset, last_offset, appended_count, current_value, expected_value, earliest_offset, log_epoch"
+# Times and log IDs differ between the topics.
+ROWS = """
+SELECT to_jsonb(b) - '{log_id, appended_at}'::text[] FROM record_batches b JOIN topic_definitions t USING (log_id)
+ WHERE t.name = '%s' ORDER BY b.partition, b.base_offset"""
+
+chance = random.Random(1)
+known = {}  # (partition, producer): the epoch and the last sequence that were sent in order
+
+
+def numbering(partition, count):
+    """Mostly the producer's next batch; otherwise a duplicate, an overlap, a gap, or another epoch."""
+    producer = chance.choice(PRODUCERS)
+    epoch, last = known.get((partition, producer), (1, 0))
+    kind = chance.choices(["next", "duplicate", "overlap", "gap", "stale", "bump", "bad bump"], [40, 2, 1, 1, 1, 2, 1])[
+        0
+    ]
+    if last == 0 or kind == "next":
+        first = last + 1
+    elif kind in ("stale", "bump", "bad bump"):
+        epoch, first = {"stale": (epoch - 1, last + 1), "bump": (epoch + 1, 1), "bad bump": (epoch + 1, 5)}[kind]
+    else:
+        first = {"duplicate": max(last - count + 1, 1), "overlap": last, "gap": last + 3}[kind]
+    if last == 0 or kind in ("next", "bump"):
+        known[partition, producer] = epoch, first + count - 1
+    return dict(producer_id=producer, producer_epoch=epoch, first_sequence=first, last_sequence=first + count - 1)
+
+
+def request(partition):
+    count = chance.choice([1, 1, 2, 3])
+    times = [chance.randrange(1000) for _ in range(count)]
+    fields = dict(partition=partition, record_count=count, byte_count=count, payloads=["v"] * count, timestamps=times)
+    fields.update(max_timestamp=chance.choice([max(times), None]), keys=chance.choice([None, ["k"] * count]))
+    fields.update(idempotent=chance.random() < 0.8, is_kafka_batch=chance.random() < 0.7, follows_failure=False)
+    fields.update(require_isr=True, min_insync=1, is_strict=False, compression=3)
+    rare = [{"revision": -1}, {"min_insync": 2}, {"packed": "v"}, {"follows_failure": True}]
+    if chance.random() < 0.04:
+        return {**fields, "idempotent": False, **chance.choice(rare)}
+    return {**fields, **(numbering(partition, count) if fields["idempotent"] else {})}
+
+
+def results(topic, requests, call):
+    array = f"""ARRAY(SELECT jsonb_populate_record(NULL::append_request, to_jsonb(t) - 'idempotent' || r)
+                        FROM (SELECT log_id, revision, idempotent FROM topic_definitions WHERE name = '{topic}') t,
+                             jsonb_array_elements('{json.dumps(requests)}') r)"""
+    return session.run(f"SELECT {RESULT} FROM {call % array}").splitlines()
+
+
+with Session() as session, Session() as other:
+    for name in ("one", "many"):
+        session.run(f"SELECT pgcursus.create_topic('{name}', 3)")
+    # Partition 1 crosses a block of peak timestamps.
+    session.run("UPDATE partition_states SET earliest_offset = 65400, end_offset = 65400 WHERE partition = 1")
+    session.run("SET pgcursus.busy_partition = 'none'; SET track_functions = 'pl'")
+    singly, together, slow_calls = [], [], 0
+    for number in range(ROUNDS):
+        requests = [request(p) for p in sorted(chance.choices([0, 1, 2, 3], [9, 9, 9, 1], k=chance.randrange(1, 25)))]
+        singly += results("one", requests, "unnest(%s) r, append_requested(r)")
+        session.run("BEGIN")
+        count = "SELECT coalesce(sum(calls), 0) FROM pg_stat_xact_user_functions WHERE funcname = 'append'"
+        before = int(session.run(count))
+        together += results("many", requests, "unnest(append_many(%s))")
+        slow_calls += int(session.run(count)) - before
+        session.run("COMMIT")
+        if number == ROUNDS // 2:  # the producers' state must then be found in an older table
+            view = "CREATE OR REPLACE VIEW newest_batches AS TABLE record_batches_2"
+            assert session.run(view) == ""
+    equal([pair for pair in zip(singly, together, strict=True) if pair[0] != pair[1]], [], "the_results_are_the_same")
+    ok(session.run(ROWS % "one") == session.run(ROWS % "many") != "", "the_rows_are_the_same")
+    statuses = (
+        "appended duplicate no_partition sequence_gap stale_epoch stale_topic too_few_replicas wrong_first_sequence"
+    )
+    equal(set(statuses.split()) - {line.split("|")[0] for line in together}, set(), "every_rejection_has_occurred")
+    ok(0 < slow_calls < len(together) / 2, "most_batches_need_no_call_of_append", slow_calls, len(together))
+
+    other.run("BEGIN; SELECT pg_advisory_xact_lock(partition_lock_key(log_id, 1)) FROM topic_definitions")
+    plain = [dict(partition=p, record_count=1, byte_count=1, payloads=["v"], idempotent=False) for p in (0, 1, 1, 2)]
+    equal(
+        [line.split("|")[0] for line in results("many", plain, "unnest(append_many(%s))")],
+        ["appended", "partition_locked", "partition_locked", "appended"],
+        "a_locked_partition_is_skipped",
+    )
+finish()
