@@ -393,9 +393,10 @@ coverage: deps deps-test ## line coverage of C and SQL by `make test`, in build-
 	  PGCURSUS_BUILD=build-coverage python3 -B tests/support/line_coverage.py; exit $$status
 
 .PHONY: bench
-bench: deps ## the raw-SQL floor and the broker under the same load, as ratios
+bench: deps deps-test ## the raw-SQL floor and the broker under the same load, as ratios
 	@$(MAKE) --no-print-directory build $(BUILD)/pgcursus-bench $(BUILD)/pgcursus-floor $(BUILD)/kafka-load
 	@bench/run $(BENCH_OPTIONS)
+	@$(if $(BENCH_OPTIONS),,bench/scale)
 
 .PHONY: bench-kafka
 bench-kafka: deps deps-java deps-bench ## pgcursus and Apache Kafka under the same load, from Kafka's own tools

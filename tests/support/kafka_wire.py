@@ -314,14 +314,18 @@ class Client:
         self.socket.close()
 
     def begin(self, api, version, fields):
+        self.socket.sendall(self.frame(api, version, fields))
+
+    def frame(self, api, version, fields):
+        """Encodes a request, which the caller must send."""
         key, _, flexible, layout = MESSAGES["request", api]
         self.last += 1
         header = struct.pack(">hhih4s", int(key), version, self.last, 4, b"test") + (
             b"\0" if version >= flexible else b""
         )
         body = encode_fields(layout, version, version >= flexible, fields)
-        self.socket.sendall(struct.pack(">i", len(header + body)) + header + body)
         self.waiting.append((self.last, api, version))
+        return struct.pack(">i", len(header + body)) + header + body
 
     def receive(self, count):
         data = b""

@@ -1,0 +1,64 @@
+"""The database, brokers and CPU meter that a part of bench/scale gets as the argument of its measure()."""
+
+import contextlib
+import pathlib
+import statistics
+
+import harness
+import kafka_wire
+import psycopg
+
+
+class Cluster(harness.Cluster):
+    settings = (*harness.Cluster.settings, "--conf", "fsync=off")
+
+
+def cpu_of(pid):
+    """Microseconds. 0 if the process has ended."""
+    try:
+        return int(pathlib.Path(f"/proc/{pid}/schedstat").read_text().split()[0]) / 1000
+    except OSError:
+        return 0
+
+
+class Rig(contextlib.ExitStack):
+    def __init__(self, cluster):
+        super().__init__()
+        self.cluster, self.dsn, self.brokers = cluster, cluster.create_database(), []
+        harness.migrate(self.dsn)
+        self.observer = self.enter_context(psycopg.connect(cluster.dsn, autocommit=True))
+        self.session = self.enter_context(psycopg.connect(self.dsn, autocommit=True))
+
+    def start_broker(self, **settings):
+        log = self.cluster.directory.parent / f"broker-{len(self.brokers)}.log"
+        self.brokers.append(harness.Broker(self.dsn, log, **settings))
+        self.callback(self.brokers[-1].stop)
+        return self.brokers[-1]
+
+    def connect(self, broker):
+        return self.enter_context(contextlib.closing(kafka_wire.Client(broker.listen, timeout=300)))
+
+    def backend_cpu(self):
+        query = "SELECT pid FROM pg_stat_activity WHERE datname = %s AND backend_type <> 'autovacuum worker'"
+        return {pid: cpu_of(pid) for [pid] in self.observer.execute(query, [self.session.info.dbname])}
+
+    def cost(self, action, calls=1, units=1):
+        """Returns a function that calls `action`, and returns the database's CPU microseconds per call and unit."""
+
+        def measure():
+            before = self.backend_cpu()
+            for _ in range(calls):
+                action()
+            return sum(max(used - before.get(pid, 0), 0) for pid, used in self.backend_cpu().items()) / calls / units
+
+        return measure
+
+    def compare(self, case, reference, target, rounds=5):
+        """Prints a row. `case` and `reference` are pairs of a name and a result of cost(). One round warms up."""
+        pairs = [(case[1](), reference[1]()) for _ in range(rounds + 1)][1:]
+        costs = [statistics.median(side) for side in zip(*pairs)]
+        ratio = costs[0] / costs[1]
+        verdict = "" if target is None else f"{target}{'' if ratio <= target else ' miss'}"
+        print(
+            f"| {case[0]} | {reference[0]} | {costs[0]:,.0f} | {costs[1]:,.0f} | {ratio:.2f} | {verdict} |", flush=True
+        )
