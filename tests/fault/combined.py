@@ -25,6 +25,7 @@ from combined_cluster import STORAGE_TABLE_BYTES, TIMEOUT, Cluster
 
 import combined_access
 import combined_connect
+import combined_crowd
 import combined_delay
 import combined_faults
 import combined_packed
@@ -287,6 +288,7 @@ class Run:
         self.required_coverage = list(REQUIRED_COVERAGE)
         # Each module has producers() and consumers().
         self.modules = [workloads, combined_connect, combined_delay, combined_packed, combined_shared, combined_streams]
+        self.modules.append(combined_crowd)
         if not options.no_acls:
             self.modules.append(combined_access)
 
