@@ -205,7 +205,7 @@ static bool may_block(const struct append_item *item) {
 }
 
 static size_t stored_bytes(const struct append_item *item) {
-  return item->row_count == 1 ? item->rows->stored_bytes : SIZE_MAX;
+  return item->row_count == 1 ? append_row_bytes(item->rows) : SIZE_MAX;
 }
 
 /* Deducts a queue's items from `room`. Returns false if they do not fit, or if one may block. */

@@ -104,6 +104,11 @@ static inline bool append_item_is_undecided(const struct append_item *item) {
 
 /* ---- calls (append_call.c) ---- */
 
+/* The size of a row as it is sent to PostgreSQL. */
+static inline size_t append_row_bytes(const struct columns *columns) {
+  return columns->is_packed ? columns->packed.length : columns->stored_bytes;
+}
+
 /* The last step of append_batch_encode(): fills `calls` from the rows. */
 void append_call_encode(struct append_batch *batch, const struct append_lock *lock,
                         bool wait_for_replicas, int min_insync_replicas);

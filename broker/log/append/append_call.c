@@ -176,8 +176,7 @@ static unsigned count_call_rows(const struct append_batch *batch, unsigned first
   size_t total = 0;
   unsigned end = first;
   for (; end < batch->row_count && is_request(item_of(batch, end)); end++) {
-    const struct columns *columns = batch->rows[end].columns;
-    size_t bytes = columns->is_packed ? columns->packed.length : columns->stored_bytes;
+    size_t bytes = append_row_bytes(batch->rows[end].columns);
     total += bytes;
     if (bytes > MAX_GROUPED_ROW_BYTES || total > MAX_CALL_BYTES) break;
   }
