@@ -100,20 +100,19 @@ SECTIONS = [
 TARGETS = [
     (bulk("consume", "client_bytes", ("lz4", "zstd"), "bytes to a consumer catching up, "), 1.1, 1.1),
     (tail("client_bytes", "bytes to a consumer at the tail, ")[:1], 1.1, 1.1),
-    (bulk("produce", "cpu", CODECS, "produce CPU, "), 1.5, 0.8),
+    (bulk("produce", "cpu", CODECS, "produce CPU, "), 1.5, 1.2),
     (tail("cpu", "consume CPU at the tail, "), 1.0, 1.0),
-    (bulk("consume", "cpu", CODECS, "catch-up CPU, "), 4.0, 1.2),
     (bulk("produce", "records_per_second", CODECS, "produce throughput, "), 1.0, 1.3),
-    (bulk("consume", "records_per_second", CODECS, "catch-up throughput, "), 0.7, 1.0),
     ([BULK_P99], 1.0, 1.0),
 ]
 
 HEADLINES = [
-    Figure("produce, records/s", "lz4", "produce", "records_per_second"),
-    Figure("consume, records/s", "lz4", "consume", "records_per_second"),
-    Figure("server CPU to produce, µs per record", "lz4", "produce", "cpu"),
-    Figure("server CPU to consume, µs per record", "lz4", "consume", "cpu"),
-    Figure("disk, bytes per record", "lz4", "produce", "disk_bytes"),
+    Figure("produce, records/s", "small_batches", "produce", "records_per_second"),
+    Figure("the same with `batch.size=131072`", "lz4", "produce", "records_per_second"),
+    Figure("consume, records/s", "small_batches", "consume", "records_per_second"),
+    Figure("server CPU to produce, µs per record", "small_batches", "produce", "cpu"),
+    Figure("server CPU to consume, µs per record", "small_batches", "consume", "cpu"),
+    Figure("disk, bytes per record", "small_batches", "produce", "disk_bytes"),
     Figure("end-to-end latency, p99 in ms", "latency", "singles", "p99_ms"),
     BULK_P99._replace(label="the same beside bulk ingest"),
 ]
@@ -183,8 +182,8 @@ def headline_text(results):
 
     setup = results["setup"]
     introduction = (
-        f"These figures are for {setup['record_bytes']}-byte JSON records and an lz4 producer, on {setup['cores']}"
-        f" cores shared by clients and servers. Italics mark where pgcursus loses to Kafka {setup['kafka']} with"
+        f"These figures are for {setup['record_bytes']}-byte JSON records and a Java producer with lz4 and otherwise"
+        f" default settings, on {setup['cores']} cores shared by clients and servers. Italics mark where pgcursus loses to Kafka {setup['kafka']} with"
         " `flush.messages=1`. With its defaults, Kafka acknowledges records before they are on disk."
     )
     lines = [[figure.label, *(cell(figure, system) for system in SYSTEMS)] for figure in HEADLINES]
