@@ -89,13 +89,16 @@ BEGIN
 
   IF log_is_current AND _max_records > 0 AND _from_offset >= earliest_offset
      AND _from_offset < _limit THEN
-    SELECT b.base_offset INTO _first_base
+    -- A consumer at the tail usually lacks only this row, and needs no loop.
+    SELECT b.base_offset, CASE WHEN b.last_offset + 1 >= _limit THEN b.base_offset END INTO _first_base, _last_base
       FROM newest_batches b
      WHERE b.log_id = _log_id AND b.partition = _partition
        AND b.base_offset BETWEEN earliest_offset AND _from_offset
      ORDER BY b.base_offset DESC
      LIMIT 1;
     _is_newest := FOUND;
+  END IF;
+  IF _is_newest IS NOT NULL AND _last_base IS NULL THEN
     IF _is_newest THEN
       OPEN _batches FOR
       SELECT b.base_offset, b.last_offset, b.record_count, b.byte_count
