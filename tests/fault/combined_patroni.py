@@ -42,7 +42,7 @@ class PatroniCluster(Cluster):
         self.database.start()
         self.watcher = Watcher(self.database)
         ports = [[address.split(":")[1] for address in pair] for pair in zip(self.addresses, self.http_addresses)]
-        self.haproxy = deployment.HAProxy(ports, self.folder)
+        self.haproxy = deployment.HAProxy(ports, self.folder, balance="leastconn")  # so that all brokers have clients
         self.proxies = [Proxy(lambda: self.haproxy.address)]
         self.start_brokers()
 

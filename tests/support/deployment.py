@@ -84,16 +84,21 @@ class HAProxy(Process):
     """HAProxy with the shipped configuration, except for addresses and logging.
 
     `brokers` is a list of (client port, HTTP port). HAProxy inherits its listening socket, which avoids a race
-    for the port. The brokers need BEHIND_HAPROXY among their settings.
+    for the port. The brokers need BEHIND_HAPROXY among their settings. `balance` and `maxconn` replace the shipped
+    algorithm and limit per broker.
     """
 
     shipped = ROOT / "deploy" / "haproxy" / "haproxy.cfg"
 
-    def __init__(self, brokers, directory, port=0):
+    def __init__(self, brokers, directory, port=0, balance=None, maxconn=None):
         with listening_socket(port) as sock:
             self.address = "127.0.0.1:%d" % sock.getsockname()[1]
             descriptor = sock.fileno()
             text = self._adapt(self.shipped.read_text(), brokers, descriptor)
+            if balance:
+                text = re.sub(r"(?m)^  balance \w+", f"  balance {balance}", text)
+            if maxconn:
+                text = re.sub(r"(?m)^(  default-server .*maxconn) \d+", rf"\1 {maxconn}", text)
             config = pathlib.Path(tempfile.mkstemp(prefix="haproxy-", suffix=".cfg", dir=directory)[1])
             config.write_text(text)
             super().__init__(["haproxy", "-db", "-f", config], f"{config}.log", pass_fds=[descriptor])

@@ -1,5 +1,6 @@
 """Brokers behind HAProxy, on a primary with a synchronous standby, and behind PgBouncer."""
 
+import contextlib
 import http.client
 import re
 import signal
@@ -11,7 +12,7 @@ import pytest
 
 import deployment
 import srwv_wire
-from crs2client import BrokerError
+from crs2client import BrokerError, Client
 from deployment import PgBouncer, Producers
 from harness import BROKER, CLI, ROOT, SLOWNESS, SqlSession, metric_of, sql, status_of, wait_for_database, wait_until
 
@@ -19,6 +20,29 @@ pytestmark = pytest.mark.slow
 
 # A connection attempt that times out is repeated, so the default does not race with anything.
 ABANDONS_SILENT_SERVERS = dict(database_connect_timeout_ms=None)
+
+
+def test_clients_go_to_the_next_broker_only_when_one_is_full(balanced, scratch):
+    with deployment.HAProxy(balanced.ports(), scratch, maxconn=2) as proxy, contextlib.ExitStack() as stack:
+
+        def has_connections(expected):
+            return [broker.metric("pgcursus_connections") for broker in balanced.brokers] == expected
+
+        clients = []
+        for expected in ([1, 0, 0], [2, 0, 0], [2, 1, 0], [2, 2, 0], [2, 2, 1]):
+            clients.append(stack.enter_context(Client(proxy.address)))
+            wait_until(lambda: has_connections(expected), what=f"the connections {expected}")
+        sql(balanced.dsn, "SELECT pgcursus.publish_now('t', 'k', 'v', 0)")
+        for client in clients:
+            assert [record.payload for record in client.consume("t").records] == [b"v"]
+
+
+@pytest.mark.parametrize("name", ["haproxy.cfg", "compose.cfg"])
+def test_haproxy_considers_a_broker_full_before_the_broker_does(broker, name):
+    """Otherwise it would send every new client to a broker that rejects them."""
+    text = (ROOT / "deploy" / "haproxy" / name).read_text()
+    [maxconn] = re.findall(r"(?m)^  default-server .*maxconn (\d+)", text)
+    assert "\n  balance first\n" in text and int(maxconn) < broker.metric("pgcursus_connections_max")
 
 
 def test_a_rolling_restart_under_load_causes_only_reconnects(balanced, haproxy):
