@@ -1,5 +1,8 @@
 /* The fetcher handles one source at a time: it rechecks access, reads, collects the batches and
- * moves on. After each round over the sources it delivers the result or waits. */
+ * moves on. After each round over the sources it delivers the result or waits.
+ *
+ * If many sources would each need a query to learn whether they have records, a probe first reads
+ * all their bounds with one query. Those that are at the end of their log are then not read. */
 #include "log/read/fetcher.h"
 
 #include <assert.h>
@@ -21,6 +24,9 @@
 /* Retry delay of a streaming fetcher while PostgreSQL is unavailable or memory is short. */
 #define RETRY_US 500000
 #define RETRY_DEADLINE_US 60000000
+
+/* A probe costs about as much as one read. */
+#define MIN_PROBE_SOURCES 4
 
 /* An offset beyond any log, read to find the end offset. */
 #define BEYOND_ALL (INT64_MAX - 1)
@@ -336,11 +342,33 @@ static void fetcher_read(struct fetcher *fetcher) {
       .on_done = fetcher_on_read,
   };
   source->is_behind = source->was_woken = source->must_query = false;
+  source->probe = PROBE_NONE;
   fetcher->state = FETCHER_READING;
   read_submit(fetcher->services->reads, &fetcher->read);
 }
 
 /* ------------------------------------------------------------------ bounds */
+
+/* Queries the bounds of the `count` sources that `is_wanted` selects. `on_done` frees the request's
+ * partitions. */
+static void fetcher_query_bounds(struct fetcher *fetcher, unsigned count,
+                                 bool (*is_wanted)(const struct fetcher_source *source),
+                                 void (*on_done)(struct bounds_request *request,
+                                                 enum read_status status, const char *reason)) {
+  struct partition_bounds *next = memory_allocate(count * sizeof *next);
+  fetcher->bounds = (struct bounds_request){.partitions = next,
+                                            .count = count,
+                                            .deadline_us = fetcher_deadline(fetcher),
+                                            .on_done = on_done};
+  for (unsigned i = 0; i < fetcher->source_count; i++) {
+    const struct fetcher_source *source = &fetcher->sources[i];
+    if (!is_wanted(source)) continue;
+    *next++ =
+        (struct partition_bounds){.log_id = source->topic->log_id, .partition = source->partition};
+  }
+  fetcher->state = FETCHER_READING;
+  read_submit_bounds(fetcher->services->reads, &fetcher->bounds);
+}
 
 /* Applies queried bounds. False if they show that the cache has served records that are gone. The
  * source must then be read again. */
@@ -397,28 +425,16 @@ static void fetcher_finish(struct fetcher *fetcher) {
   }
   if (count == 0) {
     fetcher_deliver(fetcher);
-    return;
+  } else {
+    fetcher_query_bounds(fetcher, count, fetcher_lacks_bounds, fetcher_on_bounds);
   }
-  struct partition_bounds *next = memory_allocate(count * sizeof *next);
-  fetcher->bounds = (struct bounds_request){.partitions = next,
-                                            .count = count,
-                                            .deadline_us = fetcher_deadline(fetcher),
-                                            .on_done = fetcher_on_bounds};
-  for (unsigned i = 0; i < fetcher->source_count; i++) {
-    const struct fetcher_source *source = &fetcher->sources[i];
-    if (!fetcher_lacks_bounds(source)) continue;
-    *next++ =
-        (struct partition_bounds){.log_id = source->topic->log_id, .partition = source->partition};
-  }
-  fetcher->state = FETCHER_READING;
-  read_submit_bounds(fetcher->services->reads, &fetcher->bounds);
 }
 
 /* ------------------------------------------------------------------ authorization */
 
-static bool fetcher_may_read(const struct fetcher *fetcher, const struct topic *topic) {
-  const struct topic *fetched = fetcher->sources[fetcher->current].topic;
-  return topic && topic->log_id == fetched->log_id &&
+static bool fetcher_may_read(const struct fetcher_source *source, const struct topic *topic) {
+  const struct fetcher *fetcher = source->fetcher;
+  return topic && topic->log_id == source->topic->log_id &&
          fetcher->services->may_read(fetcher->services->owner, fetcher->identity, topic);
 }
 
@@ -429,7 +445,7 @@ static void fetcher_on_topic(struct topic_load *load, enum control_status status
   if (status != CONTROL_OK) {
     fetcher_fail(fetcher, status == CONTROL_TIMED_OUT ? FETCHER_TIMED_OUT : FETCHER_UNAVAILABLE,
                  reason);
-  } else if (fetcher_may_read(fetcher, topic)) {
+  } else if (fetcher_may_read(&fetcher->sources[fetcher->current], topic)) {
     fetcher_read(fetcher);
   } else if (topic && topic->log_id == fetcher->sources[fetcher->current].topic->log_id) {
     fetcher_reject(fetcher, FETCHER_DENIED);
@@ -438,24 +454,107 @@ static void fetcher_on_topic(struct topic_load *load, enum control_status status
   }
 }
 
-/* Rechecks access before each read, since it may have been revoked. A cached definition can grant
- * access, but only a fresh one can deny it. */
-static void fetcher_authorize(struct fetcher *fetcher) {
-  struct fetcher_source *source = &fetcher->sources[fetcher->current];
-  struct topics *topics = fetcher->services->topics;
-  struct slice name = slice_text(source->topic->name);
+/* Access is rechecked before each read, since it may have been revoked. A cached definition can
+ * grant access, but only a fresh one can deny it. */
+static bool fetcher_is_authorized(const struct fetcher_source *source) {
   /* The caller authorized the first read. A streaming fetcher checks again, because it may start
    * much later. */
-  bool was_checked = !source->was_read && fetcher->until_us != FETCHER_FOREVER;
+  if (!source->was_read && source->fetcher->until_us != FETCHER_FOREVER) return true;
+  struct topics *topics = source->fetcher->services->topics;
+  return fetcher_may_read(source, topics_find(topics, slice_text(source->topic->name)));
+}
+
+static void fetcher_authorize(struct fetcher *fetcher) {
+  struct fetcher_source *source = &fetcher->sources[fetcher->current];
   fetcher_watch(source); /* before the read, so that no append is missed */
-  if (was_checked || fetcher_may_read(fetcher, topics_find(topics, name))) {
+  if (fetcher_is_authorized(source)) {
     fetcher_read(fetcher);
     return;
   }
   fetcher->state = FETCHER_LOADING_TOPIC;
   fetcher->load =
       (struct topic_load){.deadline_us = fetcher_deadline(fetcher), .on_done = fetcher_on_topic};
-  topics_load(topics, &fetcher->load, name);
+  topics_load(fetcher->services->topics, &fetcher->load, slice_text(source->topic->name));
+}
+
+/* ------------------------------------------------------------------ probes */
+
+static bool fetcher_needs_probe(const struct fetcher_source *source) {
+  bool is_unknown = source->must_query || (source->is_behind && source->known_end == 0);
+  return is_unknown && source->probe == PROBE_NONE && source->is_resolved &&
+         source->status == FETCHER_OK && fetcher_is_authorized(source);
+}
+
+static bool fetcher_is_in_probe(const struct fetcher_source *source) {
+  return source->probe == PROBE_SENT;
+}
+
+/* Completes a source for which a read would return nothing and change nothing. Every other case,
+ * such as a new epoch or a wake-up during the query, is left to a read. */
+static void fetcher_apply_probe(struct fetcher_source *source,
+                                const struct partition_bounds *bounds) {
+  /* Cached records that the source holds are checked only by fetcher_apply_bounds(). */
+  if (!bounds->exists || source->visible.part_count > 0) return;
+  int64_t end = source->fetcher->below_stable ? bounds->stable_offset : bounds->end_offset;
+  bool is_same_epoch =
+      source->epoch_rule == EPOCH_IGNORE || bounds->log_epoch <= source->leader_epoch;
+  bool is_at_end = source->next_offset == end && end >= bounds->earliest_offset &&
+                   source->offset <= end && is_same_epoch && !source->was_woken;
+  source->earliest_offset = bounds->earliest_offset;
+  source->end_offset = bounds->end_offset;
+  source->stable_offset = bounds->stable_offset;
+  source->has_bounds = true;
+  source->is_following = is_at_end;
+  if (!is_at_end) return;
+  source->known_end = bounds->end_offset;
+  source->was_read = source->was_inside = true;
+  source->is_behind = source->must_query = false;
+  source->probe = PROBE_NONE;
+  fetcher_watch(source);
+}
+
+static void fetcher_on_probe(struct bounds_request *request, enum read_status status,
+                             const char *reason) {
+  struct fetcher *fetcher = container_of(request, struct fetcher, bounds);
+  const struct partition_bounds *next = request->partitions;
+  assert(fetcher->state == FETCHER_READING);
+  for (unsigned i = 0; i < fetcher->source_count; i++) {
+    struct fetcher_source *source = &fetcher->sources[i];
+    if (!fetcher_is_in_probe(source)) continue;
+    source->probe = status == READ_OK ? PROBE_DONE : PROBE_NONE;
+    if (status == READ_OK) fetcher_apply_probe(source, next++);
+  }
+  free(request->partitions);
+  if (status == READ_OK) {
+    fetcher_resume(fetcher);
+  } else {
+    fetcher_fail(fetcher, read_failures[status], reason);
+  }
+}
+
+/* Starts a probe if the current source and enough later ones need it. */
+static bool fetcher_probe(struct fetcher *fetcher) {
+  if (!fetcher_needs_probe(&fetcher->sources[fetcher->current])) return false;
+  unsigned count = 0;
+  for (unsigned i = fetcher->current; i < fetcher->source_count; i++) {
+    if (!fetcher_needs_probe(&fetcher->sources[i])) continue;
+    fetcher->sources[i].probe = PROBE_SENT;
+    count++;
+  }
+  for (unsigned i = fetcher->current; i < fetcher->source_count; i++) {
+    struct fetcher_source *source = &fetcher->sources[i];
+    if (!fetcher_is_in_probe(source)) continue;
+    if (count < MIN_PROBE_SOURCES) {
+      source->probe = PROBE_DONE;
+      continue;
+    }
+    source->is_behind = true;
+    source->was_woken = false;
+    fetcher_watch(source); /* before the query, so that no append is missed */
+  }
+  if (count < MIN_PROBE_SOURCES) return false;
+  fetcher_query_bounds(fetcher, count, fetcher_is_in_probe, fetcher_on_probe);
+  return true;
 }
 
 /* ------------------------------------------------------------------ fetch loop */
@@ -488,7 +587,7 @@ static void fetcher_resume(struct fetcher *fetcher) {
   bool is_over = fetcher->stops_waiting || clock_monotonic_us() >= fetcher->until_us;
   bool is_full = fetcher_is_full(fetcher);
   if (!is_full && fetcher_find_source(fetcher, is_over)) {
-    fetcher_authorize(fetcher);
+    if (!fetcher_probe(fetcher)) fetcher_authorize(fetcher);
     return;
   }
   size_t bytes = fetcher->max_wire_bytes ? fetcher->wire_bytes : fetcher->bytes;
@@ -499,7 +598,7 @@ static void fetcher_resume(struct fetcher *fetcher) {
   }
   fetcher->current = 0;
   if (fetcher_find_source(fetcher, is_over)) {
-    fetcher_authorize(fetcher);
+    if (!fetcher_probe(fetcher)) fetcher_authorize(fetcher);
   } else if (is_over) {
     fetcher_finish(fetcher);
   } else {
@@ -519,6 +618,7 @@ void fetcher_next(struct fetcher *fetcher) {
     if (source->is_behind) source->is_following = false;
     if (source->was_woken) source->is_behind = true;
     if (source->is_behind) source->has_bounds = false;
+    source->probe = PROBE_NONE;
   }
   fetcher->current = 0;
   if (fetcher_find_source(fetcher, false)) {

@@ -89,6 +89,11 @@ struct fetcher_source {
   bool has_bounds;   /* the bounds are current enough for this fetch */
   bool is_following; /* it has kept up with the wake-ups since its bounds were queried */
   bool must_query;   /* bypass the cache: the log itself may have changed */
+  enum fetcher_probe {
+    PROBE_NONE,
+    PROBE_SENT,
+    PROBE_DONE /* the source must be read */
+  } probe;
 };
 
 #define FETCHER_FOREVER INT64_MAX

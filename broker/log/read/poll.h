@@ -1,5 +1,9 @@
 /* The fallback poll. It finds appends for which no notification arrived, with one query for the end
- * offsets of all partitions that have waiters (log/wake.h). */
+ * offsets of the partitions that have waiters (log/wake.h).
+ *
+ * It covers all of them while notifications are known to be missing: the broker is not listening,
+ * or there are writes that send none (count_unnotified_writes.sql). Otherwise it looks only for
+ * lost notifications, and many partitions take turns. */
 #ifndef PGCURSUS_LOG_READ_POLL_H
 #define PGCURSUS_LOG_READ_POLL_H
 
@@ -8,11 +12,13 @@
 struct db_queue;
 struct ev_loop;
 struct read_poll;
+struct tail_cache;
 struct wake;
 
-/* Borrows the connections of `queue`, whose statements must be read_statements. */
+/* Borrows the connections of `queue`, whose statements must be read_statements. `cache` shows
+ * whether the broker is listening. */
 struct read_poll *read_poll_open(struct ev_loop *loop, struct db_queue *queue, struct wake *wake,
-                                 int64_t interval_ms)
+                                 const struct tail_cache *cache, int64_t interval_ms)
     __attribute__((returns_nonnull, warn_unused_result));
 
 /* Sends the query if it is due. Call when the queue may have a free connection again. */

@@ -526,6 +526,7 @@ static void finish_bounds(struct query *query, enum read_status status, const ch
 
 static void read_on_bounds_result(struct db_batch *batch, unsigned call, const PGresult *result) {
   struct bounds_request *request = query_of_batch(batch)->bounds;
+  struct tail_cache *cache = query_of_batch(batch)->pool->options.cache;
   (void)call;
   for (int row = 0; row < (int)request->count; row++) {
     struct partition_bounds *bounds = &request->partitions[row];
@@ -533,6 +534,9 @@ static void read_on_bounds_result(struct db_batch *batch, unsigned call, const P
     bounds->earliest_offset = db_get_int8(result, row, 0);
     bounds->end_offset = db_get_int8(result, row, 1);
     bounds->stable_offset = db_get_int8(result, row, 2);
+    bounds->log_epoch = db_get_int4(result, row, 3);
+    tail_cache_trim(cache, bounds->log_id, bounds->partition, bounds->earliest_offset);
+    tail_cache_raise_stable(cache, bounds->log_id, bounds->partition, bounds->stable_offset);
   }
 }
 
@@ -704,12 +708,12 @@ struct read_pool *read_pool_open(const struct read_options *options) {
       metric_with(metric_counter("pgcursus_read_queries_total",
                                  "Fetch queries sent to the primary.", NULL, NULL),
                   NULL, NULL);
-  pool->bounds_queries_total =
-      metric_with(metric_counter("pgcursus_read_bounds_queries_total",
-                                 "Queries for the offsets that a fetch response reports, when the "
-                                 "consumer is behind and its records were cached.",
-                                 NULL, NULL),
-                  NULL, NULL);
+  pool->bounds_queries_total = metric_with(
+      metric_counter("pgcursus_read_bounds_queries_total",
+                     "Queries for the offsets of several partitions of a fetch, without "
+                     "their records.",
+                     NULL, NULL),
+      NULL, NULL);
   pool->cache_hits_total =
       metric_with(metric_counter("pgcursus_read_cache_hits_total",
                                  "Reads served wholly from the tail cache.", NULL, NULL),
@@ -725,7 +729,7 @@ struct read_pool *read_pool_open(const struct read_options *options) {
                                                          .end = end_query,
                                                          .on_ready = read_on_connection_ready,
                                                          .owner = pool});
-  pool->poll = read_poll_open(options->database->loop, pool->queue, options->wake,
+  pool->poll = read_poll_open(options->database->loop, pool->queue, options->wake, options->cache,
                               options->poll_interval_ms);
   return pool;
 }

@@ -85,6 +85,7 @@ struct partition_bounds {
   int32_t partition;
   bool exists;
   int64_t earliest_offset, end_offset, stable_offset;
+  int32_t log_epoch;
 };
 
 /* Reads the bounds of many partitions with one query. The rules of struct read_request apply. */

@@ -10,12 +10,13 @@ const struct db_statement read_statements[READ_STATEMENT_COUNT] = {
                          "SELECT " FETCH_COLUMNS " FROM "
                          "pgcursus_internal.fetch_batches($1,$2,$3,$4,$5,$6,$7,$8)",
                          {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8, DB_INT8, DB_BOOL, DB_INT4}},
-    [STATEMENT_ENDS] =
-        {"ends",
-         "SELECT log_id, partition, end_offset FROM pgcursus_internal.partition_ends($1,$2)",
-         {DB_INT8_ARRAY, DB_INT4_ARRAY}},
+    [STATEMENT_ENDS] = {"ends",
+                        "SELECT log_id, partition, end_offset,"
+                        " (SELECT pgcursus_internal.count_unnotified_writes($3))"
+                        " FROM pgcursus_internal.partition_ends($1,$2)",
+                        {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8}},
     [STATEMENT_BOUNDS] = {"bounds",
-                          "SELECT earliest_offset, end_offset, stable_offset"
+                          "SELECT earliest_offset, end_offset, stable_offset, log_epoch"
                           " FROM pgcursus_internal.partition_bounds($1,$2)",
                           {DB_INT8_ARRAY, DB_INT4_ARRAY}},
     [STATEMENT_FETCH_VERSIONED] = {"fetch_versioned",

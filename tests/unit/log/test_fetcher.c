@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "db_fixture.h"
 #include "fetch_fixture.h"
+#include "log/read/row_decoder.h"
 #include "log/read/tail_cache.h"
 #include "log_fixture.h"
 #include "net/budget.h"
@@ -18,7 +19,7 @@ static struct tail_cache *cache;
 static struct memory_budget budget;
 static struct fetcher_services services;
 static struct fetcher fetcher;
-static struct fetcher_source sources[2];
+static struct fetcher_source sources[5];
 static unsigned completions;
 
 static struct identity alice = {.principal = "alice", .address = "gone", .references = 1};
@@ -457,6 +458,83 @@ static void reads_shrink_under_memory_pressure(void **state) {
   budget.used = budget.promised = 0;
 }
 
+/* ---- probes ---- */
+
+/* The bounds of five partitions, all alike. */
+static PGresult *probed(int64_t earliest, int64_t stable, int64_t end, int32_t epoch) {
+  assert_int_equal(reader_connection->sent[0].calls->statement, STATEMENT_BOUNDS);
+  PGresult *rows = db_fixture_result(4);
+  for (int row = 0; row < 5; row++) {
+    db_fixture_set_int8(rows, row, 0, earliest);
+    db_fixture_set_int8(rows, row, 1, end);
+    db_fixture_set_int8(rows, row, 2, stable);
+    db_fixture_set_int4(rows, row, 3, epoch);
+  }
+  return rows;
+}
+
+static void assert_reading(int32_t partition) {
+  assert_int_equal(reader_connection->in_flight, 1);
+  assert_int_equal(reader_connection->sent[0].calls->statement, STATEMENT_FETCH);
+  assert_int_equal(fetcher.read.partition, partition);
+}
+
+static void partitions_at_their_end_share_one_query(void **state) {
+  (void)state;
+  prepare(5, 7, in_ms(60000));
+  begin();
+  respond_with(probed(0, 7, 9, 0)); /* a transaction is open */
+  assert_int_equal(fetcher.state, FETCHER_WAITING);
+  wake(3, 10);
+  assert_reading(3);
+  respond_with(batches(7, 1, 3, 1, 10));
+  assert_delivered(3, 7);
+}
+
+static void an_append_during_a_probe_is_not_missed(void **state) {
+  (void)state;
+  prepare(5, 7, in_ms(60000));
+  begin();
+  wake(4, 8);
+  respond_with(probed(0, 7, 7, 0));
+  assert_reading(4);
+  respond_with(batches(7, 1, 1, 1, 8));
+  assert_delivered(1, 7);
+}
+
+static void a_probe_leaves_a_new_epoch_to_a_read(void **state) {
+  (void)state;
+  prepare(5, 7, 0);
+  sources[2].epoch_rule = EPOCH_VALIDATE;
+  begin();
+  respond_with(probed(0, 7, 7, 1));
+  assert_reading(2);
+  respond_with(empty_fetch(0, 7));
+}
+
+static void a_probe_leaves_an_offset_below_the_log_start_to_a_read(void **state) {
+  (void)state;
+  prepare(5, 7, 0);
+  begin();
+  respond_with(probed(8, 7, 9, 0));
+  for (unsigned i = 0; i < 5; i++) respond_with(empty_fetch(8, 9));
+  assert_int_equal(sources[4].status, FETCHER_OUT_OF_RANGE);
+}
+
+static void a_changed_log_is_probed_again(void **state) {
+  (void)state;
+  prepare(5, 7, in_ms(60000));
+  begin();
+  respond_with(probed(0, 7, 7, 0));
+  wake_signal_log(services.wake, 1);
+  run_iteration();
+  respond_with(empty_fetch(0, 7)); /* the first source to be woken */
+  respond_with(probed(0, 7, 7, 0));
+  assert_int_equal(fetcher.state, FETCHER_WAITING);
+  fetcher_stop_waiting(&fetcher);
+  run_until(completions > 0);
+}
+
 /* ---- topic changes ---- */
 
 static void revoked_access_ends_the_fetch(void **state) {
@@ -741,6 +819,11 @@ int main(void) {
       TEST(a_full_result_skips_the_remaining_partitions),
       TEST(a_fetch_waits_for_min_bytes),
       TEST(reads_shrink_under_memory_pressure),
+      TEST(partitions_at_their_end_share_one_query),
+      TEST(an_append_during_a_probe_is_not_missed),
+      TEST(a_probe_leaves_a_new_epoch_to_a_read),
+      TEST(a_probe_leaves_an_offset_below_the_log_start_to_a_read),
+      TEST(a_changed_log_is_probed_again),
       TEST(revoked_access_ends_the_fetch),
       TEST(a_topic_changed_before_the_fetch_begins_is_reloaded),
       TEST(a_deleted_log_ends_the_fetch),

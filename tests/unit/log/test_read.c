@@ -658,7 +658,7 @@ static void partitions_with_waiters_are_polled(void **state) {
   assert_int_equal(db_fixture_bytes(&first_connection->sent[0], 0, 1).length, 20 + 2 * 8);
   for (unsigned i = 0; i < 3; i++) ev_run(loop, EVRUN_ONCE);
   assert_int_equal(first_connection->in_flight, 1); /* one poll at a time */
-  PGresult *rows = db_fixture_result(3);
+  PGresult *rows = db_fixture_result(4);
   db_fixture_set_int8(rows, 0, 0, 1);
   db_fixture_set_int4(rows, 0, 1, 3);
   db_fixture_set_int8(rows, 0, 2, 6);
@@ -666,6 +666,35 @@ static void partitions_with_waiters_are_polled(void **state) {
   assert_int_equal(woken, 1);
   wake_remove(wake, &first);
   assert_null(second.partition);
+}
+
+/* Responds to the next poll, and returns the number of its partitions. */
+static size_t respond_to_poll(int64_t write_count) {
+  run_until(first_connection->in_flight);
+  size_t count = (db_fixture_bytes(&first_connection->sent[0], 0, 1).length - 20) / 8;
+  PGresult *rows = db_fixture_result(4);
+  db_fixture_set_int8(rows, 0, 0, 1);
+  db_fixture_set_int8(rows, 0, 2, 0);
+  db_fixture_set_int8(rows, 0, 3, write_count);
+  respond_with(rows);
+  return count;
+}
+
+static void many_partitions_take_turns_unless_notifications_are_missing(void **state) {
+  (void)state;
+  static struct wake_waiter waiters[1000];
+  for (int32_t i = 0; i < 1000; i++) wake_add(wake, &waiters[i], 1, i);
+  respond_to_poll(1);
+  assert_int_equal(respond_to_poll(1), 1000);
+  assert_in_range(respond_to_poll(1), 50, 51);
+  assert_in_range(respond_to_poll(0), 50, 51); /* a transaction has written */
+  assert_int_equal(first_connection->in_flight, 1);
+  assert_int_equal(respond_to_poll(0), 1000);
+  assert_int_equal(respond_to_poll(2), 1000); /* it may have committed after the snapshot */
+  assert_int_equal(respond_to_poll(2), 1000);
+  assert_in_range(respond_to_poll(2), 50, 51);
+  tail_cache_set_listening(cache, false);
+  assert_int_equal(respond_to_poll(2), 1000);
 }
 
 #define ONE(test) cmocka_unit_test_setup_teardown(test, open_one, close_all)
@@ -706,6 +735,7 @@ int main(void) {
       ONE(a_reader_may_resubmit_from_its_callback),
       ONE(closing_completes_every_reader),
       ONE(partitions_with_waiters_are_polled),
+      ONE(many_partitions_take_turns_unless_notifications_are_missing),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,7 +7,7 @@
 --              if the lock wait timed out;
 --            first_revision, created_at  the revision of the first change, and the time of all of them.
 -- Errors:    as lock_bucket(); for a put, as check_storage_limit().
--- Tables:    kv_buckets (read), kv_entries (read, written).
+-- Tables:    kv_buckets (read), kv_entries (read, written), unnotified_writes (written).
 --
 -- A broker batches its clients' writes into one call. It runs at READ COMMITTED, so statements after the lock see the
 -- previous holder's changes.
@@ -47,6 +47,7 @@ BEGIN
          CASE WHEN octet_length(c.key) >= 1000 THEN c.key END, CASE WHEN c.operation = 0 THEN c.value END
     FROM unnest(_keys, _values, _operations) WITH ORDINALITY AS c (key, value, operation, ordinal)
    WHERE octet_length(c.value) <= _max_bytes;
+  PERFORM nextval('unnotified_writes');
   RETURN ROW('applied', _bucket_id, _last + 1, _created_at, _max_bytes)::kv_change;
 END
 $$;

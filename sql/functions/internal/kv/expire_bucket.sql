@@ -1,6 +1,6 @@
 -- expire_bucket: writes deletes for the keys whose current revision is in (_from, _upto], and returns their number.
 --
--- Tables:    kv_entries (written).
+-- Tables:    kv_entries, unnotified_writes (written).
 --
 -- The caller holds the bucket's lock.
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_bucket(_bucket_id bigint, _from bigint, _upto bigint)
@@ -25,6 +25,7 @@ BEGIN
                        FROM kv_entries n
                       WHERE n.bucket_id = _bucket_id AND n.key = e.key AND n.revision > e.revision);
   GET DIAGNOSTICS _deleted = ROW_COUNT;
+  PERFORM nextval('unnotified_writes') WHERE _deleted > 0;
   RETURN _deleted;
 END
 $$;

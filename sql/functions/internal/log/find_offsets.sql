@@ -9,30 +9,43 @@
 --              earliest_offset;
 --            is_catching_up  the high watermark is below the end of an earlier epoch, so it may once have been higher.
 -- Errors:    none.
--- Tables:    partition_states, record_batches, transaction_partitions (read).
+-- Tables:    log_epoch_ends (read), and as partition_bounds() and the searches.
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_offsets(_log_ids bigint[], _partitions int[], _times bigint[])
 RETURNS TABLE (
   ordinal int, earliest_offset bigint, end_offset bigint, stable_offset bigint, found_offset bigint, found_time bigint,
   leader_epoch int, offset_epoch int, is_catching_up boolean)
-LANGUAGE sql STABLE SECURITY DEFINER
+LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 100
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
 AS $$
-  SELECT q.ordinal::int, p.earliest_offset, ends.high_watermark, least(undecided.first_offset, ends.committed_limit),
-         found.found_offset, time_of_record(q.log_id, q.partition, found.found_offset),
-         ((SELECT log_epoch()) + p.leader_epoch)::int,
-         CASE WHEN p.log_id IS NOT NULL
-              THEN greatest(epoch_of_offset(q.log_id, q.partition, coalesce(found.found_offset, p.earliest_offset)),
-                            p.first_epoch) END,
-         EXISTS (SELECT FROM log_epoch_ends e
-                  WHERE e.log_id = q.log_id AND e.partition = q.partition AND e.end_offset > ends.high_watermark)
-    FROM unnest(_log_ids, _partitions, _times) WITH ORDINALITY AS q (log_id, partition, wanted, ordinal)
-    LEFT JOIN partition_states p USING (log_id, partition)
-    LEFT JOIN LATERAL partition_tail(q.log_id, q.partition) ends ON true
-    LEFT JOIN LATERAL first_unstable_offset(q.log_id, q.partition) undecided ON true
-    LEFT JOIN LATERAL (
-      SELECT CASE WHEN q.wanted = 9223372036854775807 THEN offset_of_max_timestamp(q.log_id, q.partition)
-                  ELSE offset_at_timestamp(q.log_id, q.partition, q.wanted) END AS found_offset
-       WHERE q.wanted IS NOT NULL AND p.log_id IS NOT NULL
-      OFFSET 0) found ON true  -- not flattened, which would search once for each use of found_offset
-   ORDER BY q.ordinal
+DECLARE
+  _epoch CONSTANT int := log_epoch();
+BEGIN
+  RETURN QUERY
+  SELECT q.ordinal::int, q.earliest_offset, q.end_offset, q.stable_offset, q.found_offset,
+         CASE WHEN q.found_offset IS NOT NULL THEN time_of_record(q.log_id, q.partition, q.found_offset) END,
+         (_epoch + q.leader_epoch)::int,
+         CASE WHEN q.end_offset IS NULL THEN NULL
+              WHEN _epoch = 0 THEN q.first_epoch
+              -- As epoch_of_offset().
+              ELSE greatest(q.first_epoch,
+                            (SELECT coalesce(min(e.epoch), _epoch) FROM log_epoch_ends e
+                              WHERE e.log_id = q.log_id AND e.partition = q.partition
+                                AND e.end_offset > coalesce(q.found_offset, q.earliest_offset))) END,
+         (SELECT EXISTS (SELECT FROM log_epoch_ends))
+           AND EXISTS (SELECT FROM log_epoch_ends e
+                        WHERE e.log_id = q.log_id AND e.partition = q.partition AND e.end_offset > q.end_offset)
+    FROM (SELECT b.*,
+                 CASE WHEN b.wanted IS NULL OR b.end_offset IS NULL THEN NULL
+                      WHEN b.wanted = 9223372036854775807 THEN offset_of_max_timestamp(b.log_id, b.partition)
+                      ELSE offset_at_timestamp(b.log_id, b.partition, b.wanted) END AS found_offset
+            FROM ROWS FROM (unnest(_log_ids), unnest(_partitions), unnest(_times), partition_bounds(_log_ids, _partitions))
+                 WITH ORDINALITY AS b (log_id, partition, wanted, earliest_offset, end_offset, stable_offset, log_epoch,
+                                       leader_epoch, first_epoch, ordinal)
+          OFFSET 0) q  -- not flattened, which would search once for each use of found_offset
+   ORDER BY q.ordinal;
+END
 $$;

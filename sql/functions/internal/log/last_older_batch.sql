@@ -9,24 +9,27 @@
 --
 -- A function rather than a subquery, so that the older tables are locked and scanned only if the newest has no row of
 -- the partition.
-CREATE OR REPLACE FUNCTION pgcursus_internal.last_older_batch(
-  _log_id bigint, _partition int, OUT end_offset bigint, OUT peak_timestamp bigint, OUT record_bytes float8)
+CREATE OR REPLACE FUNCTION pgcursus_internal.last_older_batch(_log_id bigint, _partition int)
+RETURNS pgcursus_internal.older_batch
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
+DECLARE
+  _last older_batch;
 BEGIN
   IF pg_is_in_recovery() THEN
     PERFORM FROM batch_storage_guard;
   END IF;
   SELECT b.last_offset + 1, next_peak(b.base_offset, b.last_offset, b.peak_timestamp),
          b.byte_count::float8 / (b.last_offset - b.base_offset + 1)
-    INTO end_offset, peak_timestamp, record_bytes
+    INTO _last
     FROM record_batches b
    WHERE b.log_id = _log_id AND b.partition = _partition
    ORDER BY b.base_offset DESC
    LIMIT 1;
+  RETURN _last;
 END
 $$;

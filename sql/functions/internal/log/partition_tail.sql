@@ -1,5 +1,5 @@
 -- partition_tail: the log end offset of a partition, and the values that its next row depends on. partition_end()
--- wraps it for callers that need a scalar. The only other function that computes the end is partition_ends().
+-- wraps it for callers that need a scalar. The only other function that computes the end is partition_bounds().
 --
 -- Arguments: _log_id, _partition.
 -- Returns:   one row, or none when the partition does not exist:
@@ -20,8 +20,8 @@
 -- Every function that removes rows first raises partition_states.end_offset past them, and the end is the greater of
 -- the two.
 --
--- PostgreSQL inlines this function into the calling query, which a SET clause would prevent. For a partition that has
--- no row in the newest storage table, each use of a column searches the older tables again.
+-- PostgreSQL inlines this function into the calling query, which a SET clause would prevent. OFFSET 0 keeps it from
+-- searching the older storage tables once for each use of a column.
 CREATE OR REPLACE FUNCTION pgcursus_internal.partition_tail(_log_id bigint, _partition int)
 RETURNS TABLE (
   earliest_offset bigint, end_offset bigint, peak_timestamp bigint, appended_at timestamptz, record_bytes float8,
@@ -29,11 +29,10 @@ RETURNS TABLE (
 LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT p.earliest_offset, e.end_offset,
-         CASE WHEN l.last_offset IS NULL THEN (pgcursus_internal.last_older_batch(_log_id, _partition)).peak_timestamp
+         CASE WHEN l.last_offset IS NULL THEN (o.older).peak_timestamp
               ELSE pgcursus_internal.next_peak(l.base_offset, l.last_offset, l.peak_timestamp) END,
          l.appended_at,
-         coalesce(l.byte_count::float8 / (l.last_offset - l.base_offset + 1),
-                  (pgcursus_internal.last_older_batch(_log_id, _partition)).record_bytes),
+         coalesce(l.byte_count::float8 / (l.last_offset - l.base_offset + 1), (o.older).record_bytes),
          greatest(p.earliest_offset,
                   least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus_internal.replication_limit(_log_id, _partition, false) END)),
          greatest(p.earliest_offset,
@@ -47,8 +46,10 @@ AS $$
           ORDER BY b.base_offset DESC
           LIMIT 1) l ON true
    CROSS JOIN LATERAL (
-         SELECT greatest(p.end_offset,
-                         coalesce(l.last_offset + 1, (pgcursus_internal.last_older_batch(_log_id, _partition)).end_offset)) AS end_offset,
+         SELECT CASE WHEN l.last_offset IS NULL THEN pgcursus_internal.last_older_batch(_log_id, _partition) END AS older
+         OFFSET 0) o
+   CROSS JOIN LATERAL (
+         SELECT greatest(p.end_offset, coalesce(l.last_offset + 1, (o.older).end_offset)) AS end_offset,
                 current_setting('synchronous_standby_names') <> '' AS has_standbys) e
    WHERE p.log_id = _log_id AND p.partition = _partition
 $$;

@@ -5,7 +5,7 @@
 --            _uses_reserve  the row may use the space of the disk reserve, because it ends a transaction.
 -- Returns:   whether the new records are above the high watermark.
 -- Errors:    data_corrupted if they could never be read; as fail_disk_full().
--- Tables:    as record_epoch_end(), set_watermark() and schedule_retention().
+-- Tables:    unnotified_writes (written), and as record_epoch_end(), set_watermark() and schedule_retention().
 CREATE OR REPLACE FUNCTION pgcursus_internal.prepare_append(
   _log_id bigint, _partition int, _end_offset bigint, _earliest_offset bigint, _last_appended_at timestamptz,
   _uses_reserve boolean DEFAULT false)
@@ -23,6 +23,9 @@ BEGIN
              'Raise its end_offset to its earliest_offset.';
   ELSIF coalesce(current_setting('pgcursus.log_epoch', true), '') = '' THEN  -- not a broker; see check_log_epoch()
     PERFORM record_epoch_end(_log_id, _partition, _end_offset);
+  END IF;
+  IF coalesce(current_setting('pgcursus.busy_partition', true), '') = '' THEN  -- not an append connection, which notifies
+    PERFORM nextval('pgcursus_internal.unnotified_writes');
   END IF;
   IF is_partition_idle(_last_appended_at, clock_timestamp()) THEN
     PERFORM schedule_retention(_log_id, _partition);
