@@ -7,7 +7,8 @@
 -- Tables:    newest_batches, record_batches and each storage table (read).
 --
 -- The older tables are locked only if a partition has no row in the newest, and a table without a row of these logs is
--- skipped. A query on record_batches would search all nine for each partition.
+-- skipped. A query on record_batches would search all nine for each partition. Every search runs backwards, because
+-- a log begins with its deleted rows.
 CREATE OR REPLACE FUNCTION pgcursus_internal.last_stored_offsets(_log_ids bigint[], _partitions int[])
 RETURNS bigint[]
 LANGUAGE plpgsql STABLE
@@ -15,7 +16,8 @@ AS $$
 DECLARE
   _logs    CONSTANT bigint[] := ARRAY(SELECT DISTINCT unnest(_log_ids));
   _offsets CONSTANT bigint[] := ARRAY(
-    SELECT CASE WHEN EXISTS (SELECT FROM newest_batches b WHERE b.log_id = ANY (_logs))
+    SELECT CASE WHEN (SELECT true FROM newest_batches b WHERE b.log_id = ANY (_logs)
+                       ORDER BY b.log_id DESC, b.partition DESC, b.base_offset DESC LIMIT 1)
                 THEN (SELECT b.last_offset FROM newest_batches b WHERE b.log_id = w.log_id AND b.partition = w.partition
                        ORDER BY b.base_offset DESC LIMIT 1) END
       FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS w (log_id, partition, ordinal)
@@ -34,7 +36,8 @@ BEGIN
     ), used AS MATERIALIZED (
       SELECT n.table_number
         FROM generate_series(0, 8) AS n (table_number)
-       WHERE (SELECT true FROM stored b WHERE b.table_number = n.table_number AND b.log_id = ANY (_logs) LIMIT 1))
+       WHERE (SELECT true FROM stored b WHERE b.table_number = n.table_number AND b.log_id = ANY (_logs)
+               ORDER BY b.log_id DESC, b.partition DESC, b.base_offset DESC LIMIT 1))
     SELECT CASE WHEN w.last_offset IS NOT NULL OR NOT EXISTS (SELECT FROM used) THEN w.last_offset
                 ELSE (SELECT b.last_offset FROM stored b
                        WHERE b.table_number = ANY (ARRAY(SELECT u.table_number FROM used u))
