@@ -48,9 +48,9 @@ APPENDED, DUPLICATE, STALE_EPOCH, GAP = "appended", "duplicate", "stale_epoch", 
 APPEND_ARGUMENTS = """
     _log_id => %(log_id)s, _revision => NULL, _partition => %(partition)s, _record_count => %(count)s,
     _byte_count => pgcursus_internal.byte_count_of(%(payloads)s::bytea[], %(keys)s::bytea[]), _idempotent => %(producer)s::text IS NOT NULL,
-    _require_isr => false, _min_insync => 1, _strict => false, _producer_id => %(producer)s, _producer_epoch => %(epoch)s,
-    _first_sequence => %(first)s, _last_sequence => %(first)s::bigint + %(count)s - 1, _payloads => %(payloads)s,
-    _keys => %(keys)s, _timestamps => %(timestamps)s::bigint[], _sequences => NULL, _producer_ids => NULL,
+    _require_isr => false, _min_insync => 1, _strict => false, _producer_id => %(producer)s::text, _producer_epoch => %(epoch)s::bigint,
+    _first_sequence => %(first)s::bigint, _last_sequence => %(first)s::bigint + %(count)s - 1, _payloads => %(payloads)s::bytea[],
+    _keys => %(keys)s::bytea[], _timestamps => %(timestamps)s::bigint[], _sequences => NULL, _producer_ids => NULL,
     _producer_epochs => NULL, _event_types => NULL, _schema_versions => NULL, _aggregate_versions => NULL, _metadata => NULL,
     _event_ids => NULL, _payload_digests => NULL, _headers => NULL, _max_timestamp => NULL, _is_kafka_batch => %(whole)s"""
 PACKED_ARGUMENTS = (
@@ -245,8 +245,8 @@ class Storage(stateful.RuleBasedStateMachine):
     def send(self, arguments):
         listed = PACKED_ARGUMENTS if "packed" in arguments else APPEND_ARGUMENTS
         if "transactional_id" in arguments:
-            fields = re.sub(r"_(\w+) =>", r"'\1',", listed).replace("NULL", "NULL::text")
-            fields += ", 'follows_failure', false, 'transactional_id', %(transactional_id)s, 'may_begin', true"
+            fields = re.sub(r"_(\w+) =>", r"'\1',", listed).replace("NULL,", "NULL::text,")
+            fields += ", 'follows_failure', false, 'transactional_id', %(transactional_id)s::text, 'may_begin', true"
             request = f"jsonb_populate_record(NULL::append_request, jsonb_build_object({fields}))"
             return self.row(f"SELECT * FROM unnest(append_in_transactions(ARRAY[{request}]))", **arguments)
         return self.row(f"SELECT * FROM append({listed})", **arguments)
