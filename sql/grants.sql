@@ -26,7 +26,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_writer', 'SELECT', 'TABLE', 'pgcursus_internal.caller_tickets'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.read_as,
-  pgcursus_internal.offset_at_as, pgcursus_internal.listen_as, pgcursus_internal.records_as,
+  pgcursus_internal.offset_at_as, pgcursus_internal.listen_as,
+  pgcursus_internal.record_ranges_as, pgcursus_internal.next_batches_as, pgcursus_internal.batch_records_as,
   pgcursus_internal.read_stream_as, pgcursus_internal.decode_payload_as, pgcursus_internal.kv_changes_as,
   pgcursus_internal.kv_get_as, pgcursus_internal.kv_history_as, pgcursus_internal.kv_listen_as,
   pgcursus_internal.object_get_as, pgcursus_internal.object_parts_as
@@ -271,7 +272,10 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.records, pgcursus.text_of, pgcursus.json_of, pgcursus.version
 '),
 -- Called by the public views.
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.registered_brokers, pgcursus_internal.other_headers, pgcursus_internal.fail_packed_topic, pgcursus_internal.is_authorized'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.registered_brokers, pgcursus_internal.other_headers, pgcursus_internal.is_authorized,
+  pgcursus_internal.unpack_records, pgcursus_internal.fail_unsupported_codec
+'),
 
 -- consume() and take() also require the privilege to call read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '

@@ -76,7 +76,6 @@ export async function open(view) {
       state.records.push(...page.records);
       state.searched += page.searched;
       state.isEnd = page.is_end;
-      state.isPacked = page.is_packed;
       if (isForward() || !state.newer) state.newer = page.newer;
       if (!isForward() || !state.older) state.older = page.older;
       render();
@@ -173,7 +172,7 @@ export async function open(view) {
       head(['Records of ', topic], 'Read committed: open and aborted transactions are hidden', [
         may('topic.write') && h('button', { type: 'button', onclick: () => publishRecord(topic, partitions, () => state.isLive ? follow() : search()) }, 'Publish a record'),
         h('button', { type: 'button', disabled: !state.records.length, onclick: () => exportRecords(topic, [...state.records], whole) }, 'Export'),
-        !state.isPacked && h('button', { type: 'button', title: sql, onclick: () => navigator.clipboard.writeText(sql).then(() => tell('Copied. Run it in psql.'), () => tell(sql)) }, 'Copy as SQL'),
+        h('button', { type: 'button', title: sql, onclick: () => navigator.clipboard.writeText(sql).then(() => tell('Copied. Run it in psql.'), () => tell(sql)) }, 'Copy as SQL'),
       ], { href: `/console/topics/${part(topic)}`, text: `Topic ${topic}` }),
       tools(),
       isEmpty ? empty(hasFilter() ? 'No matching records' : 'No records yet',

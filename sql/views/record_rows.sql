@@ -3,6 +3,9 @@
 -- Internal; the basis of the view records and of read(). One malformed record must not fail a query, so a
 -- schema_version outside the range of int becomes NULL, and a timestamp outside the years 1 to 9999 becomes the append
 -- time. So does -1, Kafka's value for "no timestamp".
+--
+-- A packed record with an unsupported_codec has no content here. A query that may reach one must pass it to
+-- fail_unsupported_codec(), after its access check.
 CREATE OR REPLACE VIEW pgcursus_internal.record_rows AS
 SELECT b.log_id,
        b.partition,
@@ -41,18 +44,32 @@ SELECT b.log_id,
        b.append_delays IS NOT NULL AS is_merged,
        b.appended_at AS row_appended_at,
        r.headers AS header_block,
-       r.schema_version AS stored_schema_version
+       r.schema_version AS stored_schema_version,
+       r.unsupported_codec
   FROM pgcursus_internal.record_batches b
-  LEFT JOIN pgcursus_internal.transaction_states x USING (transaction_id)
+  -- LIMIT prevents a hash join, which would read all batches before it returns the first.
+  LEFT JOIN LATERAL (
+    SELECT s.state, s.producer_epoch
+      FROM pgcursus_internal.transaction_states s
+     WHERE b.transaction_id IS NOT NULL AND s.transaction_id = b.transaction_id
+     LIMIT 1) x ON true
  CROSS JOIN LATERAL (
     -- Set-returning functions take half as long in a select list as in FROM. LIMIT lowers the planner's default
     -- estimate of 1,000 records per batch.
-    SELECT generate_series(1, b.record_count) AS n, unnest(b.payloads) AS payload, unnest(b.keys) AS key,
+   (SELECT generate_series(1, b.record_count) AS n, unnest(b.payloads) AS payload, unnest(b.keys) AS key,
            unnest(b.timestamps) AS unix_ms, unnest(b.offset_deltas) AS offset_delta,
            unnest(b.producer_ids) AS producer_id, unnest(b.producer_epochs) AS producer_epoch,
            unnest(b.sequences) AS sequence, unnest(b.event_types) AS event_type,
            unnest(b.schema_versions) AS schema_version, unnest(b.aggregate_versions) AS aggregate_version,
-           unnest(b.metadata) AS metadata, unnest(b.headers) AS headers, unnest(b.append_delays) AS delay
-     LIMIT b.record_count) r
+           unnest(b.metadata) AS metadata, unnest(b.headers) AS headers, unnest(b.append_delays) AS delay,
+           NULL::smallint AS unsupported_codec
+     WHERE b.packed IS NULL
+     LIMIT b.record_count)
+     UNION ALL
+    SELECT u.n, u.payload, u.key, u.unix_ms, NULL, NULL, NULL, NULL, u.event_type, u.schema_version, u.aggregate_version,
+           u.metadata, u.headers, NULL, u.unsupported_codec
+      FROM pgcursus_internal.unpack_records(b.packed, b.compression, b.packed_skip, b.record_count, b.timestamps,
+                                            b.timestamp_starts) u
+     WHERE b.packed IS NOT NULL) r
  CROSS JOIN LATERAL (
     SELECT coalesce(b.appended_at + r.delay * interval '1 microsecond', b.appended_at) AS appended_at) own;

@@ -2,8 +2,8 @@
 --
 -- Use it to scan topics. A condition on offset still unpacks every batch; the function records() returns the same rows
 -- and seeks by index. The first 17 columns match the type log_record. Topics that the role may not read are omitted,
--- and the view is a security barrier. A query that does not exclude the packed topics by a comparison on topic raises
--- an error, because their records would be missing.
+-- and the view is a security barrier. A packed batch that is compressed with gzip, snappy or zstd raises an error,
+-- unless a comparison on topic, partition, offset, timestamp or appended_at excludes its records.
 --
 -- Columns:
 --   topic              topic name
@@ -28,21 +28,32 @@
 --   batch_offset       base offset of the record's batch; the record's own offset once batches have been merged
 CREATE OR REPLACE VIEW pgcursus.records WITH (security_barrier) AS
 WITH retained AS NOT MATERIALIZED (
-  -- Leakproof comparisons are pushed below the barrier, and EXPLAIN ANALYZE reports how many rows they pass. The CASE
-  -- makes the content depend on the topic's row, so it cannot be compared before the access check.
-  SELECT t.name AS topic, r.partition, r.base_offset, r."offset", r."timestamp", r.appended_at, r.producer_id,
-         r.producer_epoch, r.sequence, r.transaction_state, r.is_control, r.schema_version, r.aggregate_version,
-         r.is_merged, r.row_appended_at,
-         CASE WHEN t.log_id = r.log_id THEN r.key END AS key,
-         CASE WHEN t.log_id = r.log_id THEN r.payload END AS payload,
-         CASE WHEN t.log_id = r.log_id THEN r.event_type END AS event_type,
-         CASE WHEN t.log_id = r.log_id THEN r.metadata END AS metadata,
-         CASE WHEN t.log_id = r.log_id THEN r.headers END AS headers
-    FROM pgcursus_internal.record_rows r
-    JOIN pgcursus_internal.topic_definitions t USING (log_id)
-    JOIN pgcursus_internal.partition_states p
-      ON p.log_id = r.log_id AND p.partition = r.partition AND r."offset" >= p.earliest_offset
-   WHERE NOT t.is_packed AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
+  -- Leakproof comparisons are pushed below the barrier. The CASE keeps them from silently discarding a record whose
+  -- content is unknown.
+  SELECT t.name AS topic, p.partition, r.base_offset, r."offset", r."timestamp", r.appended_at, r.producer_id,
+         r.producer_epoch, r.sequence, r.transaction_state, r.is_control, r.is_merged, r.row_appended_at,
+         CASE WHEN c.is_readable THEN r.key END AS key,
+         CASE WHEN c.is_readable THEN r.payload END AS payload,
+         CASE WHEN c.is_readable THEN r.event_type END AS event_type,
+         CASE WHEN c.is_readable THEN r.schema_version END AS schema_version,
+         CASE WHEN c.is_readable THEN r.aggregate_version END AS aggregate_version,
+         CASE WHEN c.is_readable THEN r.metadata END AS metadata,
+         CASE WHEN c.is_readable THEN r.headers END AS headers
+    FROM pgcursus_internal.topic_definitions t
+    JOIN pgcursus_internal.partition_states p USING (log_id)
+   -- ORDER BY sorts nothing. It keeps this a subquery, so that no plan reads a batch before the conditions on its topic
+   -- and partition, which include the access check. Unlike OFFSET 0, it lets other conditions in.
+   CROSS JOIN LATERAL (
+      SELECT x.*
+        FROM pgcursus_internal.record_rows x
+       WHERE x.log_id = t.log_id AND x.partition = p.partition
+         AND x.last_offset >= p.earliest_offset AND x."offset" >= p.earliest_offset
+       ORDER BY x.log_id) r
+   CROSS JOIN LATERAL (
+      SELECT CASE WHEN r.unsupported_codec IS NULL THEN true
+                  ELSE pgcursus_internal.fail_unsupported_codec(t.name, p.partition, r."offset", r.unsupported_codec)
+             END AS is_readable) c
+   WHERE c.is_readable AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
      AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard)
 )
 SELECT r.topic,
@@ -65,15 +76,7 @@ SELECT r.topic,
        pgcursus.text_of(r.payload) AS payload_text,
        pgcursus.json_of(r.payload) AS payload_json,
        r.batch_offset
-  -- In the first branch, only topic comes from the table, so no condition on another column can avoid the error.
-  FROM (SELECT t.name AS topic, f.partition, f."offset" AS base_offset, f."offset", f."timestamp", f.appended_at,
-               f.producer_id COLLATE "C" AS producer_id, f.producer_epoch, f.sequence, f.transaction_state, f.is_control,
-               f.schema_version, f.aggregate_version, false AS is_merged, f.appended_at AS row_appended_at, f.key,
-               f.payload, f.event_type, f.metadata, f.headers, f.appended_at AS append_time, f."offset" AS batch_offset
-          FROM pgcursus_internal.topic_definitions t, pgcursus_internal.fail_packed_topic(t.name) f
-         WHERE t.is_packed AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
-         UNION ALL
-        -- Two branches, so that conditions on appended_at and batch_offset need to unpack only merged batches.
-        SELECT o.*, o.row_appended_at, o.base_offset FROM retained o WHERE NOT o.is_merged
+  -- Two branches, so that conditions on appended_at and batch_offset need to unpack only merged batches.
+  FROM (SELECT o.*, o.row_appended_at AS append_time, o.base_offset AS batch_offset FROM retained o WHERE NOT o.is_merged
          UNION ALL
         SELECT m.*, m.appended_at, m."offset" FROM retained m WHERE m.is_merged) r;

@@ -26,7 +26,7 @@
 --   bytes                 total size of keys and payloads; packed records count with their compressed size
 --   retention_ms          retention.ms; -1: unlimited; NULL: the broker default
 --   max_batch_bytes       max.message.bytes; NULL: the broker setting message_max_bytes applies
---   storage_format        pgcursus.storage.format: arrays, or packed if SQL cannot read the records
+--   storage_format        pgcursus.storage.format: arrays or packed
 CREATE OR REPLACE VIEW pgcursus.topics WITH (security_barrier) AS
 SELECT t.name AS topic,
        t.partition_count AS partitions,

@@ -235,7 +235,7 @@ class Storage(stateful.RuleBasedStateMachine):
 
     @staticmethod
     def pack(payloads, timestamps):
-        """SQL never decodes packed records, so any encoding will do. As in a broker, a batch stays in arrays if only some
+        """The model never reads packed records in SQL, so any encoding will do. As in a broker, a batch stays in arrays if only some
         records have a timestamp."""
         if any(timestamps) and not all(timestamps):
             return {}

@@ -146,8 +146,6 @@ def test_command_examples_succeed(checkout, page):
     commands = re.findall(r"(?m)^    ((?:seq \d+ \| )?pgcursus .*)", (DOCS / page).read_text())
     assert commands
     run_lines(checkout, [command.replace("pgcursus ", "build/pgcursus ", 1) for command in commands])
-    # The packed topic would make other pages' queries on the view `records` fail.
-    run_lines(checkout, ["build/pgcursus topic delete clicks --if-exists"])
 
 
 def test_the_broker_works_after_the_hardening_in_the_security_guide(start_broker, database):

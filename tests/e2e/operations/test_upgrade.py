@@ -183,6 +183,21 @@ def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster
     wait_until(lambda: not sql(database, "TABLE public.mails"), what="the connector to use its old gateway")
 
 
+def test_an_upgrade_keeps_the_grants_and_views_on_the_function_records(make_cluster):
+    database = restore(make_cluster(), ROOT / "tests/vectors/schema-0.1.0.sql.xz")
+    sql(
+        database,
+        """SELECT pgcursus.create_topic('own'); SELECT pgcursus.publish_now('own', 'k', 'v');
+           CREATE VIEW public.own_view AS SELECT payload_text FROM pgcursus.records('own');
+           CREATE ROLE analyst; GRANT USAGE ON SCHEMA pgcursus TO analyst;
+           GRANT EXECUTE ON FUNCTION pgcursus.records TO analyst; GRANT SELECT ON public.own_view TO analyst""",
+    )
+    status, output = migrate(BROKER, database)
+    assert status == 0, output
+    assert sql(database, "SET ROLE analyst; TABLE public.own_view") == [["v"]]
+    assert len(sql(database, "SET ROLE analyst; SELECT * FROM pgcursus.records('own', last => 1)")) == 1
+
+
 @pytest.mark.parametrize("way", ["migrate", "script"])
 def test_an_upgrade_keeps_the_grants_on_renamed_functions(make_cluster, way):
     names = {

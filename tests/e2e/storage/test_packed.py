@@ -1,5 +1,5 @@
 """Topics with pgcursus.storage.format=packed. test_round_trip.py compares the records across protocols, and
-tests/sql/topic/packed.sql has the errors of SQL."""
+test_packed_sql.py reads them in SQL."""
 
 import contextlib
 import gzip

@@ -147,7 +147,7 @@ def fields_of(headers):
 class Log:
     """A topic with one partition, and the records that it should contain, by offset."""
 
-    def __init__(self, broker, topic, cleanup_policy="delete", storage_format="arrays"):
+    def __init__(self, broker, topic, cleanup_policy="delete", storage_format="arrays", compression="producer"):
         self.broker, self.topic, self.random, self.records = broker, topic, random.Random(SEED), {}
         self.needs_keys = cleanup_policy == "compact"
         # The broker packs an uncompressed batch only if it is large enough.
@@ -156,6 +156,7 @@ class Log:
         configs = {
             "cleanup.policy": cleanup_policy,
             "pgcursus.storage.format": storage_format,
+            "compression.type": compression,
             "retention.ms": "-1",
             "message.timestamp.after.max.ms": str(INT64_MAX),
         }
@@ -486,6 +487,13 @@ def test_records_round_trip_through_a_packed_topic(broker, second_broker, new_na
     log = Log(broker, new_name(), storage_format="packed").fill(rounds=4)
     check(broker, log.topic, log.records, is_packed=True)
     check(second_broker, log.topic, log.records, is_packed=True)
+
+
+@pytest.mark.parametrize("compression", ["lz4", pytest.param("uncompressed", marks=pytest.mark.slow)])
+def test_records_round_trip_from_a_packed_topic_to_sql(broker, new_name, compression):
+    log = Log(broker, new_name(), storage_format="packed", compression=compression).fill()
+    check_sql(broker, log.topic, log.records)
+    check_sql(broker, log.topic, delete_records(broker, log))
 
 
 @pytest.mark.parametrize("storage_format", ["arrays", pytest.param("packed", marks=pytest.mark.slow)])

@@ -11,7 +11,7 @@ SELECT add_acl_entry('topic', 'salaries', 'User:role:test_payroll', 'all') \g /d
 
 SET LOCAL ROLE test_app;
 CREATE TABLE app.results (result text);
--- Records which of four things it can do with each topic.
+-- Records which of five things it can do with each topic.
 CREATE FUNCTION app.probe() RETURNS int LANGUAGE plpgsql AS $$
 DECLARE
   _topic     text;
@@ -22,6 +22,7 @@ BEGIN
   FOREACH _topic IN ARRAY '{prices,salaries}'::text[] LOOP
     FOREACH _statement IN ARRAY ARRAY[
       'SELECT count(*) FROM pgcursus.read(%L, 0)', 'SELECT count(*) FROM pgcursus.records WHERE topic = %L',
+      'SELECT count(*) FROM pgcursus.records(%L, last => 1)',
       'SELECT pgcursus.publish(%L, ''k'', ''v'')', 'SELECT count(*) FROM pgcursus.topics WHERE topic = %L']
     LOOP
       BEGIN
@@ -58,8 +59,8 @@ BEGIN
   RETURN (SELECT string_agg(DISTINCT r.result, ' ') FROM app.results r);
 END
 $$;
-SELECT is(pg_temp.probed('SELECT app.probe()'), '11111111', 'an_administrator_can_use_both_topics');
-SELECT is(pg_temp.probed(s), '11110000', 'the_code_has_the_rights_of_its_role: ' || s)
+SELECT is(pg_temp.probed('SELECT app.probe()'), '1111111111', 'an_administrator_can_use_both_topics');
+SELECT is(pg_temp.probed(s), '1111100000', 'the_code_has_the_rights_of_its_role: ' || s)
   FROM unnest(ARRAY['ANALYZE app.indexed', 'REINDEX TABLE app.indexed', 'REFRESH MATERIALIZED VIEW app.refreshed',
                     'INSERT INTO app.triggered VALUES (1)', 'SET LOCAL ROLE test_payroll; INSERT INTO app.triggered VALUES (1)',
                     'DELETE FROM app.parent WHERE n = 2']) s;
@@ -80,8 +81,8 @@ SELECT p.*
    AND has_function_privilege('test_app', p.oid, 'EXECUTE');
 SELECT set_eq($$SELECT proname::text FROM entry_points WHERE proargnames[1] IS DISTINCT FROM '_ticket'$$, ARRAY[
   -- These use no topic's data.
-  'version', 'text_of', 'json_of', 'schema_id_of', 'other_headers', 'fail_packed_topic', 'check_storage_snapshot',
-  'registered_brokers', 'relay_outbox',
+  'version', 'text_of', 'schema_id_of', 'other_headers', 'unpack_records', 'fail_unsupported_codec',
+  'check_storage_snapshot', 'registered_brokers', 'relay_outbox',
   -- These serve the views.
   'is_authorized', 'partition_end', 'high_watermark', 'group_state', 'count_live_members',
   -- These act for the owner of a table or function.

@@ -31,6 +31,8 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
             WHERE NOT o.prosecdef AND a.grantee <> o.proowner
               -- These identify the caller.
               AND o.prosrc !~ 'caller_ticket' AND o.proname NOT IN ('caller_ticket', 'ticket_for', 'read_text', 'read_json')
+              -- It needs no privileges, and qualifies all names.
+              AND o.proname <> 'json_of'
               -- These run the caller's function, create triggers on the caller's tables, or commit.
               AND o.proname NOT IN ('project', 'outbox', 'outbox_approval', 'drop_outbox', 'collect_rows', 'drain_outbox')
               -- They see and terminate the sessions of their caller's role.

@@ -10,7 +10,7 @@
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
 --            invalid_parameter_value for an invalid argument or a topic that the group does not consume; object_in_use
 --            while the group has members; object_not_in_prerequisite_state above READ COMMITTED, or if the group's
---            offset was deleted or is outside the log; wrong_object_type for a packed topic.
+--            offset was deleted or is outside the log; feature_not_supported as in read().
 -- Tables:    offset_commits (written), group_definitions (written on first use), group_members, lost_offsets,
 --            partition_states, record_batches, transaction_states, transaction_partitions (read).
 --

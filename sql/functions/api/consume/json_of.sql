@@ -7,13 +7,13 @@
 -- Tables:    none.
 --
 -- Each call uses a subtransaction, which disables parallel plans for queries that use it, including the view records.
+-- It qualifies all names, because a SET clause would cost time for every record.
 CREATE OR REPLACE FUNCTION pgcursus.json_of(_bytes bytea)
 RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE STRICT SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql IMMUTABLE STRICT
 AS $$
 BEGIN
-  RETURN text_of(_bytes)::jsonb;
+  RETURN pg_catalog.convert_from(_bytes, 'UTF8')::pg_catalog.jsonb;
 EXCEPTION WHEN data_exception OR program_limit_exceeded THEN
   RETURN NULL;
 END

@@ -9,7 +9,8 @@
 -- Example:   SELECT * FROM pgcursus.read('orders', 0, from_offset => 1200, max_records => 50);
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
 --            invalid_parameter_value for an unknown partition, an offset that was removed or is beyond the log
---            end, or another invalid argument; wrong_object_type for a packed topic.
+--            end, or another invalid argument; feature_not_supported on reaching a packed batch that is compressed
+--            with gzip, snappy or zstd.
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_states,
 --            transaction_partitions (read).
 --

@@ -5,13 +5,20 @@
 -- Example:   SELECT pgcursus.text_of(payload) FROM pgcursus.consume('billing', 'orders');
 -- Errors:    none, unlike convert_from(), which fails the query on invalid input.
 -- Tables:    none.
+--
+-- It cannot catch the error of convert_from(), because PostgreSQL 15 and 16 allow no subtransaction in a parallel plan.
 CREATE OR REPLACE FUNCTION pgcursus.text_of(_bytes bytea)
 RETURNS text
-LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SECURITY DEFINER
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT CASE WHEN encode(_bytes, 'hex') ~ ('^(?:0[1-9a-f]|[1-7].|(?:c[2-9a-f]|d.)[89ab].'
+BEGIN
+  -- The first test recognizes ASCII quickly: the escape format doubles a backslash, and has a single one only for NUL
+  -- and bytes above 127.
+  RETURN CASE WHEN strpos(replace(encode(_bytes, 'escape'), E'\\\\', ''), E'\\') = 0
+                OR encode(_bytes, 'hex') ~ ('^(?:0[1-9a-f]|[1-7].|(?:c[2-9a-f]|d.)[89ab].'
                                             '|(?:e0[ab].|e[1-9abcef][89ab].|ed[89].)[89ab].'
                                             '|(?:f0[9ab].|f[123][89ab].|f48.)(?:[89ab].){2})*$')
-              THEN convert_from(_bytes, 'UTF8') END
+              THEN convert_from(_bytes, 'UTF8') END;
+END
 $$;

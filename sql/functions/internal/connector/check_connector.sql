@@ -27,7 +27,7 @@ BEGIN
     END IF;
     PERFORM publishable_topic(caller_with_roles(ARRAY[_found.role]), _settings.topics[1], NULL);
   ELSE
-    PERFORM fail_packed_topic(d.name) FROM unnest(_settings.topics) t, topic_with_partition(t, NULL) d WHERE d.is_packed;
+    PERFORM topic_with_partition(t, NULL) FROM unnest(_settings.topics) t;
   END IF;
 EXCEPTION WHEN undefined_object OR insufficient_privilege OR feature_not_supported OR object_not_in_prerequisite_state
             OR wrong_object_type THEN

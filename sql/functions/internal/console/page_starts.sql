@@ -1,14 +1,14 @@
 -- page_starts: the offsets at which a page of records in the console begins.
 --
 -- Arguments: as show_records().
--- Returns:   log_id, is_packed  of the topic;
+-- Returns:   log_id  of the topic;
 --            starts, earliest, stable  per partition: the page's offset, the log start offset, the last stable offset.
 -- Errors:    PC001 topic_not_found {topic}, partition_not_found {partition}, offsets_rejected {reason} for an invalid
 --            target or cursor.
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_partitions (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.page_starts(
   _topic text, _partition int, _at text, _cursor text,
-  OUT log_id bigint, OUT is_packed boolean, OUT starts bigint[], OUT earliest bigint[], OUT stable bigint[])
+  OUT log_id bigint, OUT starts bigint[], OUT earliest bigint[], OUT stable bigint[])
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
@@ -22,7 +22,6 @@ BEGIN
   END IF;
 
   log_id := _found.log_id;
-  is_packed := _found.is_packed;
   SELECT array_agg(p.earliest_offset ORDER BY p.partition),
          array_agg(coalesce((SELECT x.first_offset FROM first_unstable_offset(p.log_id, p.partition) x),
                             partition_end(p.log_id, p.partition)) ORDER BY p.partition)

@@ -7,7 +7,7 @@
 -- Returns:   first a row with, per partition, the offsets at which this page and the next one start, and is_complete,
 --            which is true if no committed record follows. Then the records in search order, with timestamp_ms and
 --            appended_us in Unix time and the headers as they are stored.
--- Errors:    as page_starts() and fail_packed_topic(); see choose_page_rows().
+-- Errors:    as page_starts() and fail_unsupported_codec(); see choose_page_rows().
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_partitions (read).
 --
 -- The broker has authorized the client. Skipping aborted records stops after about 300 ms. The broker buffers the whole
@@ -31,9 +31,6 @@ DECLARE
   _page     record;
 BEGIN
   _page := page_starts(_topic, _partition, _at, _cursor);
-  IF _page.is_packed THEN
-    PERFORM fail_packed_topic(_topic);
-  END IF;
 
   -- Take a full page from each partition, then keep the records nearest in time.
   RETURN QUERY
@@ -83,6 +80,8 @@ BEGIN
                         WHERE r.log_id = _page.log_id AND r.partition = s.partition
                           AND r.base_offset = s.base_offset AND r."offset" = s."offset"
                         LIMIT 1) r ON true
+   WHERE CASE WHEN r.unsupported_codec IS NULL THEN true
+              ELSE fail_unsupported_codec(_topic, r.partition, r."offset", r.unsupported_codec) END
    ORDER BY s.ordinal;
 END
 $$;

@@ -3,7 +3,7 @@
 -- Errors:    PC001 topic_rejected {topic, reason}.
 -- Tables:    topic_definitions (read).
 --
--- All of these copy failed records to a dead-letter topic in SQL, which cannot read packed records.
+-- All of these read single records from the arrays of a row, which a packed row lacks.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_queue_topics(_topics text[])
 RETURNS void
 LANGUAGE plpgsql STABLE

@@ -32,7 +32,7 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = 'partition, from_offset and max_records must not be null or negative';
   END IF;
-  _log_id := (readable_records(verified_caller(_ticket), 'fetch', read_as.topic, read_as.partition)).log_id;
+  _log_id := (readable_topic(verified_caller(_ticket), 'fetch', read_as.topic, read_as.partition)).log_id;
 
   SELECT greatest(read_as.from_offset, p.earliest_offset), p.earliest_offset, p.end_offset,
          CASE WHEN _committed THEN least(p.committed_limit,
@@ -62,13 +62,16 @@ BEGIN
   SELECT read_as.topic, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at,
          r.producer_id, r.producer_epoch, r.sequence, r.transaction_state, r.is_control,
          r.event_type, r.schema_version, r.aggregate_version, r.metadata, r.headers
-    FROM record_rows r
-   WHERE r.log_id = _log_id AND r.partition = read_as.partition
-     AND r.base_offset >= coalesce(_first_base, _from) AND r.base_offset < _stable
-     AND r."offset" >= _from AND r."offset" < _stable
-     AND (NOT _committed
-          OR (NOT r.is_control AND coalesce(r.transaction_state, 'committed') = 'committed'))
-   ORDER BY r.base_offset, r."offset"
-   LIMIT read_as.max_records;
+    FROM (SELECT x.*
+            FROM record_rows x
+           WHERE x.log_id = _log_id AND x.partition = read_as.partition
+             AND x.base_offset >= coalesce(_first_base, _from) AND x.base_offset < _stable
+             AND x."offset" >= _from AND x."offset" < _stable
+             AND (NOT _committed
+                  OR (NOT x.is_control AND coalesce(x.transaction_state, 'committed') = 'committed'))
+           ORDER BY x.base_offset, x."offset"
+           LIMIT read_as.max_records) r
+   WHERE CASE WHEN r.unsupported_codec IS NULL THEN true
+              ELSE fail_unsupported_codec(read_as.topic, r.partition, r."offset", r.unsupported_codec) END;
 END
 $$;

@@ -27,7 +27,10 @@ BEGIN
                       current_user, justify_hours(_hold_limit * interval '1 millisecond'));
   END IF;
   IF configure_queue_as.topic IS NOT NULL THEN
-    _topic := readable_records(_caller, 'consume', configure_queue_as.topic, NULL);
+    _topic := readable_topic(_caller, 'consume', configure_queue_as.topic, NULL);
+    IF _topic.is_packed THEN
+      PERFORM fail_packed_queue(_topic.name);
+    END IF;
     PERFORM ensure_queue(configure_queue_as."group", ARRAY[configure_queue_as.topic]);
   END IF;
   PERFORM FROM group_definitions g WHERE g.name = configure_queue_as."group" AND g.registered AND g.selector <> 'queue';

@@ -11,6 +11,9 @@ DECLARE
   _letters topic_definitions;
   _result  record;
 BEGIN
+  IF _topic.is_packed THEN
+    PERFORM fail_packed_queue(_topic.name);
+  END IF;
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(redrive_as."group"));
   SELECT g.* INTO _group
     FROM group_definitions g

@@ -26,6 +26,8 @@ BEGIN
   IF coalesce(take_as.max_records, 0) < 1 OR coalesce(take_as.max_bytes, -1) < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = 'max_records must be positive and max_bytes must not be negative';
+  ELSIF _topic.is_packed THEN
+    PERFORM fail_packed_queue(_topic.name);
   END IF;
   _group_id := lock_queue(take_as."group", ARRAY[_topic.name], _caller);
   IF _group_id IS NULL THEN

@@ -3,7 +3,7 @@
 -- Arguments: _current  the existing definition, or NULL; _wanted  the new one, without its generated columns.
 -- Errors:    PC001, in this order: invalid_min_in_sync_replicas {value, replication_factor}, topic_rejected {topic, reason},
 --            and as reject_topic_setting().
--- Tables:    group_definitions, group_members, connector_definitions (read).
+-- Tables:    group_definitions, group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_topic_definition(
   _current pgcursus_internal.topic_definitions, _wanted pgcursus_internal.topic_definitions)
 RETURNS void
@@ -59,8 +59,7 @@ BEGIN
     PERFORM reject_topic_setting('configs', 'configs must have names of 1 to 249 bytes and a total size of at most 64 KiB');
   END IF;
 
-  -- Share consumers and sinks can name a topic that does not exist yet. ensure_queue() and check_connector() reject them
-  -- if the topic comes first.
+  -- Share consumers can name a topic that does not exist yet. ensure_queue() rejects them if the topic comes first.
   IF _is_new AND _wanted.is_packed THEN
     _reason := coalesce(
       CASE WHEN _wanted.event_sourcing THEN 'it holds event streams'
@@ -69,10 +68,6 @@ BEGIN
          FROM group_definitions g
          JOIN group_members m USING (group_id)
         WHERE g.selector = 'queue' AND _wanted.name = ANY (m.topics)
-       HAVING count(*) > 0),
-      (SELECT format('sink connector "%s" reads it', min(c.name))
-         FROM connector_definitions c
-        WHERE _wanted.name = ANY (sink_topics(c.config))
        HAVING count(*) > 0));
     IF _reason IS NOT NULL THEN
       PERFORM reject_topic_setting(_format, 'topic "%s" cannot have %s=packed, because %s', _wanted.name, _format, _reason);

@@ -22,6 +22,7 @@ DECLARE
   _end          bigint;
   _count        int := 0;
   _bytes        bigint := 0::bigint;
+  _row          record;
   _record       log_record;
 BEGIN
   IF coalesce(consume_as.max_records, -1) < 0 OR coalesce(consume_as.max_bytes, -1) < 0 THEN
@@ -54,10 +55,11 @@ BEGIN
     CONTINUE WHEN _from IS NULL;
     -- Find the first batch and read from it in one statement. Between two statements, it could be merged into an
     -- earlier batch.
-    FOR _record IN
-      SELECT _topic.name, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at,
-             r.producer_id, r.producer_epoch, r.sequence, r.transaction_state, r.is_control,
-             r.event_type, r.schema_version, r.aggregate_version, r.metadata, r.headers
+    FOR _row IN
+      SELECT ROW(_topic.name, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at,
+                 r.producer_id, r.producer_epoch, r.sequence, r.transaction_state, r.is_control,
+                 r.event_type, r.schema_version, r.aggregate_version, r.metadata, r.headers)::log_record AS log_record,
+             r.unsupported_codec
         FROM record_rows r
        WHERE r.log_id = _fence.log_id AND r.partition = _partition AND r.base_offset < _end
          AND r.base_offset >= coalesce((SELECT b.base_offset
@@ -70,11 +72,14 @@ BEGIN
          AND NOT r.is_control AND r.transaction_state IS DISTINCT FROM 'aborted'
        ORDER BY r.base_offset, r."offset"
     LOOP
+      _record := _row.log_record;
       _bytes := _bytes + coalesce(octet_length(_record.payload), 0) + coalesce(octet_length(_record.key), 0);
-      IF _count = consume_as.max_records OR (_count > 0 AND _bytes > consume_as.max_bytes)
-         OR _record.transaction_state = 'open' THEN
+      IF _count = consume_as.max_records OR _record.transaction_state = 'open'
+         OR (_count > 0 AND (_bytes > consume_as.max_bytes OR _row.unsupported_codec IS NOT NULL)) THEN
         _end := _record."offset";
         EXIT;
+      ELSIF _row.unsupported_codec IS NOT NULL THEN
+        PERFORM fail_unsupported_codec(_topic.name, _partition, _record."offset", _row.unsupported_codec);
       END IF;
       _count := _count + 1;
       RETURN NEXT _record;

@@ -1,5 +1,5 @@
 -- worker_topic: returns the definition of a topic that a caller may consume in a group.
--- Errors:    as readable_records(); insufficient_privilege if a role may not execute read(), or use the group;
+-- Errors:    as readable_topic(); insufficient_privilege if a role may not execute read(), or use the group;
 --            object_not_in_prerequisite_state above READ COMMITTED; as check_group_name().
 -- Tables:    topic_definitions, batch_storage_guard (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.worker_topic(_caller pgcursus_internal.sql_caller, _group text, _topic text)
@@ -22,12 +22,12 @@ BEGIN
         HINT = 'consume() and take() require the privileges of both pgcursus_reader and pgcursus_writer.';
     END IF;
   END LOOP;
-  SELECT t.* INTO _found FROM topic_definitions t, batch_storage_guard WHERE t.name = _topic AND NOT t.is_packed;
+  SELECT t.* INTO _found FROM topic_definitions t, batch_storage_guard WHERE t.name = _topic;
   IF FOUND AND is_group_name(_group) AND find_denial(_caller, 'consume', 'group', _group) IS NULL
      AND find_denial(_caller, 'consume', 'topic', _topic, _found) IS NULL THEN
     RETURN _found;
   END IF;
   PERFORM check_group_name(_group), authorize(_caller, 'consume', 'group', _group);  -- these find the error
-  RETURN readable_records(_caller, 'consume', _topic, NULL);
+  RETURN readable_topic(_caller, 'consume', _topic, NULL);
 END
 $$;
