@@ -71,10 +71,8 @@ CONTROL_STATEMENT(
     topic_list,
     .base.sql =
         "SELECT topic, auth_policy, read_acl, log_id, partition_count, revision,"
-        " write_acl, pgcursus_internal.leader_epochs(log_id), replication_factor,"
-        " pgcursus_internal.preferred_leaders(log_id),"
-        " pgcursus_internal.replica_assignments(log_id), pgcursus_internal.salted_log_id(log_id),"
-        " pgcursus_internal.source_policy(topic) FROM pgcursus_internal.list_topics()",
+        " write_acl, leader_epochs, replication_factor, preferred_leaders, replica_assignments,"
+        " salted_log_id, source_policy FROM pgcursus_internal.list_topics()",
     .is_read_only = true);
 static CONTROL_STATEMENT(topic_definitions,
                          .base.sql =

@@ -6,9 +6,9 @@ SELECT g.name AS "group",
        x.member COLLATE "C" AS member,
        done.committed,
        p.earliest_offset,
-       bounds.end_offset,
-       coalesce(undecided.first_offset, bounds.end_offset) AS stable_offset,
-       greatest(bounds.end_offset - greatest(done.next_offset, p.earliest_offset), 0) + coalesce(done.unsettled, 0) AS lag,
+       p.end_offset,
+       p.stable_offset,
+       greatest(p.end_offset - greatest(done.next_offset, p.earliest_offset), 0) + coalesce(done.unsettled, 0) AS lag,
        done.committed_at
   FROM pgcursus_internal.group_definitions g
   CROSS JOIN LATERAL (
@@ -27,21 +27,9 @@ SELECT g.name AS "group",
   -- otherwise scan the table for each group.
  CROSS JOIN LATERAL (
     SELECT s.*
-      FROM pgcursus_internal.partition_states s
+      FROM pgcursus_internal.current_log_ends s
      WHERE s.log_id = t.log_id AND s.partition = x.partition
      LIMIT 1) p
- CROSS JOIN LATERAL pgcursus_internal.partition_end(p.log_id, p.partition) AS bounds (end_offset)
-  LEFT JOIN LATERAL (
-    SELECT u.first_offset
-      FROM pgcursus_internal.transaction_partitions u
-     WHERE u.log_id = p.log_id AND u.partition = p.partition AND NOT u.resolved
-       AND u.first_offset >= coalesce((SELECT f.stable_offset
-                                         FROM pgcursus_internal.stable_offset_floors f
-                                        WHERE f.log_id = p.log_id AND f.partition = p.partition
-                                        ORDER BY f.stable_offset DESC
-                                        LIMIT 1), 0)
-     ORDER BY u.first_offset
-     LIMIT 1) undecided ON true
   LEFT JOIN LATERAL (
     (SELECT o.next_offset AS committed, o.committed_at, o.next_offset, 0::bigint AS unsettled
        FROM pgcursus_internal.offset_commits o

@@ -47,8 +47,8 @@ SELECT t.name AS topic,
        t.created_at,
        t.log_id,
        (SELECT sum(p.end_offset - p.earliest_offset)::bigint
-          FROM pgcursus_internal.every_partition p
-         WHERE p.topic = t.name) AS records_upper_bound,
+          FROM pgcursus_internal.current_log_ends p
+         WHERE p.log_id = t.log_id) AS records_upper_bound,
        (SELECT sum(coalesce(u.closed_bytes + u.active_bytes, 0) + coalesce(
                  (SELECT sum(b.byte_count)
                     FROM pgcursus_internal.record_batches b

@@ -104,8 +104,10 @@ def test_an_upgrade_replaces_functions_without_waiting_for_writers_or_a_dump(dat
         f"""{create_topic('t')}
             CREATE OR REPLACE FUNCTION pgcursus_internal.list_topics()
             RETURNS TABLE (topic text, auth_policy text, read_acl text, log_id bigint, partition_count int,
-                           revision bigint, write_acl text, replication_factor int)
-            LANGUAGE sql AS $$ SELECT 'old', '', '', 1::bigint, 1, 1::bigint, '', 1 $$;
+                           revision bigint, write_acl text, replication_factor int, leader_epochs int[],
+                           preferred_leaders text[], replica_assignments int[], salted_log_id bigint,
+                           source_policy text[])
+            LANGUAGE plpgsql AS 'BEGIN END';
             {OUTDATE_A_FUNCTION};
             INSERT INTO pgcursus_internal.schema_files VALUES ('functions/topic/gone.sql', 'x')""",
     )

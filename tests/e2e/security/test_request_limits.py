@@ -166,17 +166,13 @@ def test_the_results_of_all_queries_of_a_request_count(small):
 @pytest.mark.slow
 def test_a_large_result_is_discarded_as_it_arrives_and_each_protocol_reports_it(start_broker, database):
     broker = start_broker(database, max_request_memory_bytes=1 << 20)
-    sql(
-        database,
-        """CREATE OR REPLACE FUNCTION pgcursus_internal.leader_epochs(_log_id bigint) RETURNS int[]
-           LANGUAGE sql AS 'SELECT array_fill(0, ARRAY[50000])'""",
-    )
     with broker.client() as client:
         client.call("CREATE", topic="t0", partitions=1)
     with kafka(broker) as client:
         topics = [{"name": f"t{n}", "num_partitions": 1, "replication_factor": 1} for n in range(1, 3)]
         for topic in topics:
             client.call("create_topics", 5, topics=[topic], timeout_ms=MINUTES)
+    sql(database, "UPDATE pgcursus_internal.topic_definitions SET write_acl = ARRAY[repeat('x', 400000)]")
     with srwv_wire.Client(broker.listen) as client:
         with pytest.raises(srwv_wire.Rejected, match=MESSAGE):
             client.call("list_topics")

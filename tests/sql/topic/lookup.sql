@@ -33,5 +33,14 @@ UPDATE partition_states SET earliest_offset = 9, end_offset = 9
  WHERE log_id = (SELECT log_id FROM topic_definition('b')) AND partition = 0;
 SELECT is((SELECT (d.earliest_offset, d.end_offset)::text FROM describe_topic('b', 0) d), '(9,9)',
           'an_empty_partition_keeps_its_end_offset');
+SELECT create_topic(name, 3) FROM unnest('{elected,assigned,B.dlq}'::text[]) name \g /dev/null
+UPDATE partition_states SET (leader_epoch, preferred_broker) = (2, 'one')
+ WHERE log_id = (SELECT log_id FROM topic_definition('elected')) AND partition = 1;
+INSERT INTO partition_replicas SELECT topic_id, 2, '{7,8}' FROM topic_definitions WHERE name = 'assigned';
+INSERT INTO log_epochs VALUES (5);
+SELECT results_eq(
+  'SELECT leader_epochs, preferred_leaders, replica_assignments, salted_log_id, source_policy FROM list_topics()',
+  'SELECT leader_epochs(log_id), preferred_leaders(log_id), replica_assignments(log_id), salted_log_id(log_id),
+          source_policy(topic) FROM list_topics()', 'the_list_agrees_with_the_definition_of_each_topic');
 SELECT * FROM finish();
 ROLLBACK;

@@ -3,7 +3,9 @@
 -- Tables:    acl_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.has_acl_entries(_topic text)
 RETURNS boolean
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 AS $$
-  SELECT EXISTS (SELECT FROM pgcursus_internal.matching_acl_entries('topic', _topic))
+BEGIN
+  RETURN EXISTS (SELECT FROM pgcursus_internal.matching_acl_entries('topic', _topic));
+END
 $$;

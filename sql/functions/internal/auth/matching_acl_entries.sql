@@ -1,13 +1,15 @@
 -- matching_acl_entries: returns the ACL entries whose resource pattern matches a resource.
 -- Tables:    acl_entries (read).
--- There is no SET clause, so that it can be inlined.
+-- There is no SET clause, so that it can be inlined. Each prefix of the name costs one index lookup, however many
+-- entries there are. The subquery for the length hides it from the planner, which would otherwise plan every call anew.
 CREATE OR REPLACE FUNCTION pgcursus_internal.matching_acl_entries(_type text, _name text)
 RETURNS SETOF pgcursus_internal.acl_entries
 LANGUAGE sql STABLE
 AS $$
   SELECT e.*
     FROM pgcursus_internal.acl_entries e
-   WHERE e.resource_type = _type
+   WHERE e.resource_type = _type COLLATE "default"  -- that of the index; callers may pass on the "C" of a name
+     AND e.resource_name = ANY ('*'::text || ARRAY(SELECT left(_name, generate_series(1, (SELECT least(length(_name), 1000))))))
      AND CASE WHEN e.pattern_type = 'prefixed' THEN starts_with(_name, e.resource_name)
               ELSE e.resource_name IN ('*', _name) END
 $$;

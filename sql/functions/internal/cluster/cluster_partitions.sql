@@ -6,10 +6,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.cluster_partitions()
 RETURNS TABLE (topic text, partition int, leader_epoch bigint, preferred_broker text, end_offset bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET jit = off
 AS $$
-  SELECT t.name, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.preferred_broker,
-         (SELECT e.high_watermark FROM partition_tail(p.log_id, p.partition) e)
+  SELECT t.name, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.preferred_broker, p.high_watermark
     FROM topic_definitions t
-    JOIN partition_states p USING (log_id)
+    JOIN current_log_ends p USING (log_id)
    ORDER BY (t.name || '-' || p.partition) COLLATE "C"
 $$;

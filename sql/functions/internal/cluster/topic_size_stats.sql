@@ -20,15 +20,14 @@ AS $$
          array_to_string(t.read_acl, ','), t.retention_ms, t.retention_bytes
     FROM topic_definitions t
    CROSS JOIN LATERAL (
-      SELECT sum(tail.end_offset - p.earliest_offset)::bigint AS records,
+      SELECT sum(p.end_offset - p.earliest_offset)::bigint AS records,
              sum(coalesce(u.closed_bytes + u.active_bytes, 0)
-                 + greatest(tail.end_offset - coalesce(u.measured_offset, p.earliest_offset), 0)
-                   * coalesce(tail.record_bytes, 0))::bigint AS bytes,
-             sum(tail.end_offset)::bigint AS appended,
-             coalesce(avg(tail.record_bytes), 0) AS record_bytes
-        FROM partition_states p
+                 + greatest(p.end_offset - coalesce(u.measured_offset, p.earliest_offset), 0)
+                   * coalesce(p.record_bytes, 0))::bigint AS bytes,
+             sum(p.end_offset)::bigint AS appended,
+             coalesce(avg(p.record_bytes), 0) AS record_bytes
+        FROM current_log_ends p
         LEFT JOIN cleaner_states u USING (log_id, partition)
-       CROSS JOIN LATERAL partition_tail(p.log_id, p.partition) tail
        WHERE p.log_id = t.log_id) s
    ORDER BY t.name
 $$;

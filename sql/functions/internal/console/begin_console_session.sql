@@ -10,12 +10,12 @@ LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   DELETE FROM console_sessions s
-   WHERE s.verifier IN (
-     SELECT o.verifier FROM console_sessions o
+   WHERE s.ctid = ANY (ARRAY(
+     SELECT o.ctid FROM console_sessions o
       WHERE o.expires_at <= now()
-         OR o.verifier IN (SELECT n.verifier FROM console_sessions n
-                            WHERE n.principal = _principal ORDER BY n.expires_at DESC OFFSET 99)
-        FOR UPDATE SKIP LOCKED);
+         OR o.verifier = ANY (ARRAY(SELECT n.verifier FROM console_sessions n
+                                     WHERE n.principal = _principal ORDER BY n.expires_at DESC OFFSET 99))
+        FOR UPDATE SKIP LOCKED));
   INSERT INTO console_sessions (verifier, principal, expires_at)
   VALUES (_verifier, _principal, now() + _seconds * interval '1 second')
   ON CONFLICT DO NOTHING

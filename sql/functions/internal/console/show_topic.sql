@@ -3,16 +3,22 @@
 -- Returns:   partition_details  a JSON array of partitions;
 --            groups             a JSON array of consumer groups, highest lag first.
 -- Tables:    topic_definitions, and as the views partitions and group_lag (read).
+--
+-- `pgcursus topic list --long` calls it for every topic, and planning the query costs more than running it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_topic(_topic text)
 RETURNS TABLE (
   topic text, partitions int, replication_factor int, idempotent boolean, event_sourcing boolean,
   aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text, retention_ms bigint, retention_bytes bigint,
   partitioner text, auth_policy text, read_acl json, write_acl json, revision bigint, created_at timestamptz,
   partition_details json, groups json)
-LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
+LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
 SET jit = off
 AS $$
+BEGIN
+  RETURN QUERY
   SELECT t.name, t.partition_count, t.replication_factor, t.idempotent, t.event_sourcing, t.aggregate_replay,
          t.min_in_sync_replicas, t.cleanup_policy, t.retention_ms, t.retention_bytes,
          t.partitioner, t.auth_policy, to_json(t.read_acl), to_json(t.write_acl), t.revision, t.created_at,
@@ -29,7 +35,9 @@ AS $$
                          max(l.committed_at) AS committed_at
                     FROM every_group_lag l
                    WHERE l.topic = t.name
+                     AND l."group" = ANY (ARRAY(SELECT d.name FROM group_definitions d WHERE t.name = ANY (d.topics)))
                    GROUP BY l."group") g)
     FROM topic_definitions t
-   WHERE t.name = _topic
+   WHERE t.name = _topic;
+END
 $$;

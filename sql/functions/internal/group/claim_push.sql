@@ -17,9 +17,8 @@ BEGIN
       ON CONFLICT (topic, partition, group_name) DO UPDATE SET claim_id = DEFAULT, claimed_at = DEFAULT
   RETURNING c.claim_id INTO _id;
   DELETE FROM push_claims c
-   WHERE (c.topic, c.partition, c.group_name) IN (
-           SELECT o.topic, o.partition, o.group_name FROM push_claims o WHERE o.claimed_at < now() - interval '1 minute'
-            ORDER BY o.claimed_at LIMIT 10 FOR UPDATE SKIP LOCKED);
+   WHERE c.ctid = ANY (ARRAY(SELECT o.ctid FROM push_claims o WHERE o.claimed_at < now() - interval '1 minute'
+                              ORDER BY o.claimed_at LIMIT 10 FOR UPDATE SKIP LOCKED));
   PERFORM notify_brokers('control', format('stream %s %s %s %s', _id, _partition, _topic, _group));
   RETURN _id;
 END

@@ -6,7 +6,7 @@
 -- Errors:    none.
 -- Tables:    transaction_partitions, stable_offset_floors (read).
 --
--- No SET clause, so that PostgreSQL inlines the query. The views partitions and group_lag repeat it, because a view
+-- No SET clause, so that PostgreSQL inlines the query. The view current_log_ends repeats it, because a view
 -- calls functions with the rights of its reader.
 CREATE OR REPLACE FUNCTION pgcursus_internal.first_unstable_offset(_log_id bigint, _partition int)
 RETURNS TABLE (first_offset bigint)

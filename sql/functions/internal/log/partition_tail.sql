@@ -1,5 +1,5 @@
 -- partition_tail: the log end offset of a partition, and the values that its next row depends on. partition_end()
--- wraps it for callers that need a scalar. The only other function that computes the end is partition_bounds().
+-- wraps it for callers that need a scalar. partition_bounds() and current_log_ends repeat it for sets.
 --
 -- Arguments: _log_id, _partition.
 -- Returns:   one row, or none when the partition does not exist:

@@ -29,8 +29,7 @@ BEGIN
   LOOP
     more := true;
     DELETE FROM object_chunks c
-     WHERE c.object_id = _object_id
-       AND c.position IN (SELECT o.position FROM object_chunks o WHERE o.object_id = _object_id ORDER BY o.position LIMIT _left);
+     WHERE c.ctid = ANY (ARRAY(SELECT o.ctid FROM object_chunks o WHERE o.object_id = _object_id ORDER BY o.position LIMIT _left));
     GET DIAGNOSTICS _count = ROW_COUNT;
     done := done + _count;
     _left := _left - _count;

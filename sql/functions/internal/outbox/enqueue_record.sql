@@ -28,7 +28,8 @@ BEGIN
     SELECT t.log_id, t.partitioner, t.partition_count, t.max_batch_bytes INTO _log_id, _partitioner, _partitions, _max_bytes
       FROM topic_definitions t
      WHERE t.name = _topic AND t.auth_policy = 'open' AND NOT t.aggregate_replay AND NOT t.is_importing
-       AND NOT EXISTS (SELECT FROM matching_acl_entries('topic', _topic)) AND NOT (SELECT s.requires_acls FROM cluster_settings s);
+       AND NOT (EXISTS (SELECT FROM acl_entries) AND has_acl_entries(_topic))
+       AND NOT (SELECT s.requires_acls FROM cluster_settings s);
     IF NOT FOUND OR _partition < 0 OR _partition >= _partitions THEN
       RETURN NULL;
     END IF;

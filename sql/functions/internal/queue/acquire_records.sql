@@ -47,17 +47,16 @@ BEGIN
     END IF;
   ELSIF _old.next_expiry <= _now THEN
     UPDATE queue_deliveries d SET leased_until = NULL
-     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-       AND d.first_offset IN (SELECT o.first_offset
-                                FROM queue_deliveries o
-                               WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id
-                                 AND o.leased_until <= _now
-                                 FOR UPDATE SKIP LOCKED);
+     WHERE d.ctid = ANY (ARRAY(SELECT o.ctid
+                                 FROM queue_deliveries o
+                                WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id
+                                  AND isfinite(o.leased_until) AND o.leased_until <= _now
+                                ORDER BY o.leased_until
+                                  FOR UPDATE SKIP LOCKED));
     -- Recheck skipped rows in a second: the transaction that is acknowledging them may roll back.
-    SELECT coalesce(min(CASE WHEN d.leased_until <= _now THEN _now + interval '1 second' ELSE d.leased_until END),
-                    'infinity') INTO _new.next_expiry
-      FROM queue_deliveries d
-     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id;
+    _new.next_expiry := least(
+      (SELECT _now + interval '1 second' FROM first_lease_end(_group_id, _log_id, _partition, '-infinity') e WHERE e.at <= _now),
+      (SELECT e.at FROM first_lease_end(_group_id, _log_id, _partition, _now) e), 'infinity');
   END IF;
 
   IF _policy.max_leased IS NOT NULL THEN

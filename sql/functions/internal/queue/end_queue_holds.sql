@@ -11,11 +11,10 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   DELETE FROM queue_holds h
-   WHERE h.log_id = _log_id AND h.partition = _partition AND h.cleanup = _cleanup
-     AND h.group_id IN (SELECT o.group_id
-                          FROM queue_holds o
-                         WHERE o.log_id = _log_id AND o.partition = _partition AND o.cleanup = _cleanup
-                           AND o.group_id <> ALL (_except)
-                           FOR UPDATE SKIP LOCKED);
+   WHERE h.ctid = ANY (ARRAY(SELECT o.ctid
+                               FROM queue_holds o
+                              WHERE o.log_id = _log_id AND o.partition = _partition AND o.cleanup = _cleanup
+                                AND o.group_id <> ALL (_except)
+                                FOR UPDATE SKIP LOCKED));
 END
 $$;

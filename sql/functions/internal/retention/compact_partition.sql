@@ -43,7 +43,7 @@ BEGIN
      LEFT JOIN cleaner_states u ON u.log_id = _log_id AND u.partition = _partition
     WHERE u.log_id IS NULL
        OR l.last_offset >= u.measured_offset
-       OR roll_time(_topic, u, _roll_ms) <= _now
+       OR roll_time(_topic, _partition, u.active_base, u.active_since, _roll_ms) <= _now
        OR u.indexed_offset IS DISTINCT FROM u.active_base
        OR u.pass_end IS NOT NULL
        OR is_worth_compacting(_topic, u, _dirty_ratio);

@@ -9,9 +9,6 @@
 -- Tables:    record_batches (read), log_segments (written).
 --
 -- Rows become visible in offset order, so any snapshot shows a prefix of the log and appends need not be blocked.
---
--- For retention, a record timestamp is capped at message.timestamp.after.max.ms after its append time. Only Kafka
--- producers are held to that limit, and one wrong timestamp from another client must not block retention.
 CREATE OR REPLACE FUNCTION pgcursus_internal.measure_segments(
   _topic pgcursus_internal.topic_definitions, _cleaner pgcursus_internal.cleaner_states, _segment_bytes bigint, _roll_ms bigint,
   OUT cleaner pgcursus_internal.cleaner_states, OUT is_complete boolean)
@@ -22,14 +19,12 @@ DECLARE
   _limit   CONSTANT int := 1000;
   _scanned int := 0;
   _batch   record;
-  _roll_at timestamptz := roll_time(_topic, _cleaner, _roll_ms);
+  _roll_at timestamptz := roll_time(_topic, _cleaner.partition, _cleaner.active_base, _cleaner.active_since, _roll_ms);
 BEGIN
   cleaner := _cleaner;
   FOR _batch IN
     SELECT b.last_offset, b.byte_count, b.appended_at,
-           CASE WHEN b.timestamps IS NOT NULL AND b.max_timestamp > 0
-                THEN least(b.max_timestamp - (date_part('epoch', b.appended_at) * 1000)::bigint,
-                           coalesce((_topic.configs ->> 'message.timestamp.after.max.ms')::bigint, 3600000)) END AS lead_ms
+           timestamp_lead(_topic, b.timestamps, b.max_timestamp, b.appended_at) AS lead_ms
       FROM record_batches b
      WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition
        AND b.base_offset >= cleaner.measured_offset
@@ -45,7 +40,7 @@ BEGIN
       cleaner.active_since := _batch.appended_at;
       cleaner.last_appended_at := _batch.appended_at;
       cleaner.timestamp_lead_ms := 0;
-      _roll_at := roll_time(_topic, cleaner, _roll_ms);
+      _roll_at := roll_time(_topic, cleaner.partition, cleaner.active_base, cleaner.active_since, _roll_ms);
     END IF;
     cleaner.active_bytes := cleaner.active_bytes + _batch.byte_count;
     IF cleaner.timestamp_lead_ms > 0 OR _batch.lead_ms > 0 THEN

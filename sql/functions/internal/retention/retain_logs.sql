@@ -6,7 +6,7 @@
 --            records, bytes  the amounts that the deleted rows held.
 -- Errors:    none.
 -- Tables:    housekeeping_progress (written), retention_schedule (written), topic_definitions (read), and as
---            retention_due() and retain_partition().
+--            extend_active_segments(), retention_due() and retain_partition().
 --
 -- A pass visits the partitions that are due in retention_schedule. It visits all partitions when the broker's limits
 -- have changed, and once a day in case the clock was set back.
@@ -25,16 +25,21 @@ SET jit = off
 SET plan_cache_mode = force_generic_plan
 AS $$
 DECLARE
-  _now       CONSTANT timestamptz := clock_timestamp();
-  _limits    CONSTANT bigint[] := ARRAY[_hours, _bytes, _roll_ms];
-  _has_begun boolean := false;  -- a step always makes progress
-  _pass      housekeeping_progress;
-  _held      bigint[];
-  _targets   refcursor;
-  _target    record;
-  _due_at    timestamptz;
-  _topic     topic_definitions;
-  _step      record;
+  _group_size CONSTANT int := 100;  -- partitions per statement
+  _now        CONSTANT timestamptz := clock_timestamp();
+  _deadline   CONSTANT timestamptz := _now + interval '20 ms';
+  _limits     CONSTANT bigint[] := ARRAY[_hours, _bytes, _roll_ms];
+  _has_begun  boolean := false;  -- a step always makes progress
+  _pass       housekeeping_progress;
+  _held       bigint[];
+  _targets    retention_schedule[];
+  _target     record;
+  _due_at     timestamptz;
+  _seen_at    timestamptz;
+  _replaced   retention_schedule[] := '{}';
+  _planned    retention_schedule[] := '{}';
+  _topic      topic_definitions;
+  _step       record;
 BEGIN
   done := 0;
   records := 0;
@@ -57,56 +62,67 @@ BEGIN
                    FROM pg_locks l
                   WHERE l.locktype = 'advisory'
                     AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database()));
-  IF _pass.due_at IS NULL THEN
-    OPEN _targets NO SCROLL FOR
-    SELECT NULL::timestamptz AS due_at, p.log_id, p.partition, n.*
-      FROM partition_states p, retention_due(p.log_id, p.partition, _hours, _bytes, _roll_ms, _now) n
-     WHERE (p.log_id, p.partition) >= (_pass.log_id, _pass.partition)
-     ORDER BY p.log_id, p.partition;
-  ELSE
-    OPEN _targets NO SCROLL FOR
-    SELECT a.due_at, a.log_id, a.partition, n.*
-      FROM retention_schedule a, retention_due(a.log_id, a.partition, _hours, _bytes, _roll_ms, _now) n
-     WHERE (a.due_at, a.log_id, a.partition) >= (_pass.due_at, _pass.log_id, _pass.partition) AND a.due_at <= _now
-     ORDER BY a.due_at, a.log_id, a.partition;
-  END IF;
   <<partitions>>
   LOOP
-    FETCH _targets INTO _target;
-    EXIT WHEN NOT FOUND;
-    CONTINUE WHEN _target.due_at > _target.planned[1];  -- already visited
-    _pass.due_at := _target.due_at;
-    _pass.log_id := _target.log_id;
-    _pass.partition := _target.partition;
-    LOOP
-      more := _has_begun AND clock_timestamp() > _now + interval '20 ms';
-      EXIT partitions WHEN more;
-      _has_begun := true;
-      EXIT WHEN (_target.work_at <= _now) IS NOT TRUE;
-      SELECT t.* INTO _topic FROM topic_definitions t WHERE t.log_id = _pass.log_id;
-      EXIT WHEN NOT FOUND;
-      _step := retain_partition(_topic, _pass.partition, _hours, _bytes, _segment_bytes, _roll_ms);
-      done := done + _step.done;
-      records := records + _step.records;
-      bytes := bytes + _step.bytes;
-      EXIT WHEN _step.is_finished;
-    END LOOP;
-    _due_at := CASE WHEN _target.work_at <= _now OR NOT is_partition_idle(_target.appended_at, _now)
-                         OR partition_lock_key(_pass.log_id, _pass.partition) = ANY (_held)
-                    THEN '-infinity' ELSE _target.work_at END;
-    IF _target.planned <> array_remove(ARRAY[_due_at], NULL) THEN
-      -- Replace only the entries that this pass has seen. Entries added since are kept.
-      DELETE FROM retention_schedule a
-       WHERE a.log_id = _pass.log_id AND a.partition = _pass.partition
-         AND a.due_at = ANY (array_remove(_target.planned, _due_at));
-      IF _due_at IS NOT NULL THEN
-        INSERT INTO retention_schedule (log_id, partition, due_at)
-        VALUES (_pass.log_id, _pass.partition, _due_at)
-            ON CONFLICT DO NOTHING;
-      END IF;
+    IF _pass.due_at IS NULL THEN
+      _targets := ARRAY(SELECT ROW(p.log_id, p.partition, NULL)::retention_schedule
+                          FROM partition_states p
+                         WHERE (p.log_id, p.partition) >= (_pass.log_id, _pass.partition)
+                         ORDER BY p.log_id, p.partition
+                         LIMIT _group_size);
+    ELSE
+      _targets := ARRAY(SELECT a
+                          FROM retention_schedule a
+                         WHERE (a.due_at, a.log_id, a.partition) >= (_pass.due_at, _pass.log_id, _pass.partition)
+                           AND a.due_at <= _now
+                         ORDER BY a.due_at, a.log_id, a.partition
+                         LIMIT _group_size);
     END IF;
+    EXIT WHEN cardinality(_targets) = 0;
+    more := _has_begun AND clock_timestamp() > _deadline;
+    EXIT WHEN more;
+    PERFORM extend_active_segments(_targets, _segment_bytes, _roll_ms);
+    FOR _target IN
+      SELECT a.due_at, a.log_id, a.partition, n.*
+        FROM unnest(_targets) WITH ORDINALITY a, retention_due(a.log_id, a.partition, _hours, _bytes, _roll_ms, _now) n
+       ORDER BY a.ordinality
+    LOOP
+      _pass.due_at := _target.due_at;
+      _pass.log_id := _target.log_id;
+      _pass.partition := _target.partition;
+      CONTINUE WHEN _target.due_at > _target.planned[1];  -- already visited
+      WHILE _target.work_at <= _now LOOP
+        more := _has_begun AND clock_timestamp() > _deadline;
+        EXIT partitions WHEN more;
+        _has_begun := true;
+        SELECT t.* INTO _topic FROM topic_definitions t WHERE t.log_id = _pass.log_id;
+        EXIT WHEN NOT FOUND;
+        _step := retain_partition(_topic, _pass.partition, _hours, _bytes, _segment_bytes, _roll_ms);
+        done := done + _step.done;
+        records := records + _step.records;
+        bytes := bytes + _step.bytes;
+        EXIT WHEN _step.is_finished;
+      END LOOP;
+      _due_at := CASE WHEN _target.work_at <= _now OR NOT is_partition_idle(_target.appended_at, _now)
+                           OR partition_lock_key(_pass.log_id, _pass.partition) = ANY (_held)
+                      THEN '-infinity' ELSE _target.work_at END;
+      -- Replace only the entries that this pass has seen. Entries added since are kept.
+      FOREACH _seen_at IN ARRAY array_remove(_target.planned, _due_at) LOOP
+        _replaced := _replaced || ROW(_pass.log_id, _pass.partition, _seen_at)::retention_schedule;
+      END LOOP;
+      IF _due_at IS NOT NULL AND _due_at <> ALL (_target.planned) THEN
+        _planned := _planned || ROW(_pass.log_id, _pass.partition, _due_at)::retention_schedule;
+      END IF;
+    END LOOP;
+    _has_begun := true;
+    _pass.partition := _pass.partition + 1;
   END LOOP;
-  CLOSE _targets;
+  DELETE FROM retention_schedule d
+   WHERE d.ctid = ANY (ARRAY(SELECT (SELECT a.ctid
+                                       FROM retention_schedule a
+                                      WHERE a.log_id = r.log_id AND a.partition = r.partition AND a.due_at = r.due_at)
+                               FROM unnest(_replaced) r));
+  INSERT INTO retention_schedule SELECT * FROM unnest(_planned) ON CONFLICT DO NOTHING;
   PERFORM store_pass(_pass, more);
 END
 $$;

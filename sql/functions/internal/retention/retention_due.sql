@@ -25,7 +25,7 @@ AS $$
                         AND (u.closed_bytes + u.active_bytes - oldest.byte_count >= r.size_limit
                              OR pgcursus_internal.has_clock_stepped(oldest.segment, _now)))
                   THEN '-infinity'
-                  ELSE least(pgcursus_internal.roll_time(t, u, _roll_ms),
+                  ELSE least(pgcursus_internal.roll_time(t, _partition, u.active_base, u.active_since, _roll_ms),
                              pgcursus_internal.active_expiry(u, r.period, r.size_limit),
                              pgcursus_internal.segment_time(oldest.segment, _now) + r.period)
              END),

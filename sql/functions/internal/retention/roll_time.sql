@@ -1,6 +1,6 @@
 -- roll_time: when the active segment of a partition is closed because of its age.
 --
--- Arguments: _topic; _cleaner  the partition's cleaner state;
+-- Arguments: _topic, _partition; _active_base, _active_since  the active segment, as in cleaner_states;
 --            _roll_ms  the broker's default, used if the topic does not set segment.ms.
 -- Returns:   the time; NULL when the active segment is empty.
 -- Errors:    none.
@@ -9,15 +9,14 @@
 -- In a compacted topic max.compaction.lag.ms also limits the age (KIP-354). The jitter is a hash of the segment's
 -- position, so every caller computes the same time.
 CREATE OR REPLACE FUNCTION pgcursus_internal.roll_time(
-  _topic pgcursus_internal.topic_definitions, _cleaner pgcursus_internal.cleaner_states, _roll_ms bigint)
+  _topic pgcursus_internal.topic_definitions, _partition int, _active_base bigint, _active_since timestamptz, _roll_ms bigint)
 RETURNS timestamptz
 LANGUAGE sql STABLE
 AS $$
-  SELECT _cleaner.active_since + pgcursus_internal.bounded_interval(least(
+  SELECT _active_since + pgcursus_internal.bounded_interval(least(
            coalesce(_topic.segment_ms, _roll_ms)
            - CASE WHEN _topic.segment_jitter_ms > 0
-                  THEN abs(hashint8extended(_cleaner.active_base,
-                                            pgcursus_internal.partition_lock_key(_cleaner.log_id, _cleaner.partition))
+                  THEN abs(hashint8extended(_active_base, pgcursus_internal.partition_lock_key(_topic.log_id, _partition))
                            % least(_topic.segment_jitter_ms, coalesce(_topic.segment_ms, _roll_ms)))
                   ELSE 0 END,
            CASE WHEN _topic.cleanup_policy LIKE '%compact' THEN _topic.max_compaction_lag_ms END))

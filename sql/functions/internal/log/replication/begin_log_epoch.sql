@@ -3,7 +3,7 @@
 -- Arguments: none. The caller has locked log_epoch_marker.
 -- Returns:   the new log epoch.
 -- Errors:    none.
--- Tables:    log_epochs, log_epoch_ends, log_epoch_marker (written), and as partition_tail().
+-- Tables:    log_epochs, log_epoch_ends, log_epoch_marker (written), and as the view current_log_ends.
 --
 -- A restore also rolls back log_epochs, so simply incrementing the epoch could repeat an epoch that clients have seen.
 -- The epoch is therefore at least the number of seconds since 2026, which fits Kafka's int32 until 2089.
@@ -11,6 +11,8 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.begin_log_epoch()
 RETURNS int
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET enable_seqscan = off
+SET jit = off
 AS $$
 DECLARE
   _old CONSTANT int := log_epoch();
@@ -19,13 +21,13 @@ DECLARE
     least(extract(epoch FROM clock_timestamp() - timestamptz '2026-01-01 00:00:00+00'), 2000000000))::int;
 BEGIN
   INSERT INTO log_epoch_ends (log_id, partition, epoch, by_append, end_offset)
-  SELECT p.log_id, p.partition, _old, false, e.end_offset
+  SELECT p.log_id, p.partition, _old, false, p.end_offset
     FROM topic_definitions t
-    JOIN partition_states p USING (log_id)
-   CROSS JOIN LATERAL partition_tail(p.log_id, p.partition) e
-   WHERE e.end_offset > 0
+    JOIN current_log_ends p USING (log_id)
+   WHERE p.end_offset > 0
      AND NOT EXISTS (SELECT FROM log_epoch_ends n
-                      WHERE n.log_id = p.log_id AND n.partition = p.partition AND n.epoch = _old);
+                      WHERE n.log_id = p.log_id AND n.partition = p.partition AND n.epoch = _old
+                     OFFSET 0);  -- an index lookup, even if the table was empty
   INSERT INTO log_epochs (epoch) VALUES (_new);
   DELETE FROM log_epoch_marker;
   -- If recovery has emptied the table, no session has survived and no notification is needed. Sending one could block

@@ -5,11 +5,9 @@
 -- Returns:   the offset; NULL when the partition does not exist.
 -- Errors:    none.
 -- Tables:    as partition_tail().
---
--- SECURITY DEFINER and granted to readers because the view partitions calls it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.high_watermark(_log_id bigint, _partition int)
 RETURNS bigint
-LANGUAGE plpgsql STABLE SECURITY DEFINER
+LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off

@@ -47,7 +47,7 @@ BEGIN
                      WHERE v.has_events
                      GROUP BY v.log_id, v.partition) e)
       FROM rows r
-      LEFT JOIN every_partition p USING (log_id, partition)$sql$, _table)
+      LEFT JOIN partitions p USING (log_id, partition)$sql$, _table)
     INTO done, records, bytes, _batches
     USING format('(%s,0)', _storage.page)::tid, format('(%s,0)', _end)::tid;
   PERFORM store_producer_states(_batches);

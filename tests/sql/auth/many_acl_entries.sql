@@ -1,0 +1,25 @@
+-- A decision reads only the ACL entries of its resource.
+BEGIN;
+\ir ../helpers.sql
+SELECT no_plan();
+SELECT create_topic(name, 1) FROM unnest('{open,team.a,team.secret,other}'::text[]) name \g /dev/null
+INSERT INTO acl_entries
+SELECT 'topic', 'team.' || n, kind, 'User:*', '*', 'all', 'deny'
+  FROM generate_series(1, 1000) n, unnest('{literal,prefixed}'::text[]) kind;
+INSERT INTO acl_entries VALUES ('topic', 't', 'prefixed', 'User:*', '*', 'read', 'allow'),
+                               ('topic', 'team.secret', 'prefixed', 'User:*', '*', 'all', 'deny'),
+                               ('topic', 'ope', 'literal', 'User:*', '*', 'all', 'deny'),
+                               ('topic', 'other', 'literal', 'User:*', '*', 'all', 'deny');
+ANALYZE acl_entries;
+CREATE TEMP VIEW reads AS
+SELECT pg_stat_get_xact_tuples_returned('acl_entries'::regclass)
+       + pg_stat_get_xact_tuples_returned('acl_entries_pkey'::regclass) AS total;
+SELECT total AS before FROM reads \gset
+
+SET SESSION AUTHORIZATION pgcursus_reader;
+SELECT string_agg(topic, ' ' ORDER BY topic) AS visible FROM pgcursus.topics \gset
+RESET SESSION AUTHORIZATION;
+SELECT is(:'visible'::text, 'open team.a', 'literal_and_prefixed_entries_apply');
+SELECT cmp_ok(total - :before, '<', 50::bigint, 'other_entries_are_not_read') FROM reads;
+SELECT * FROM finish();
+ROLLBACK;
