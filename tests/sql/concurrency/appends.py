@@ -69,7 +69,7 @@ with Session() as first, Session() as second, Session() as observer:
 
     # PostgreSQL 15 has a fast path for a session's first 16 relation locks. Those of one append fit, from a producer's second
     # record on.
-    first.run("SELECT check_log_epoch()")  # as a broker's session does
+    first.run("SET pgcursus.busy_partition = 'none'; SELECT check_log_epoch()")  # as a broker's append connection does
     first.run(append("t", "h", producer="'q'", sequence=1))
     first.run("SELECT 1; BEGIN")
     first.run(append("t", "h" * 5000, producer="'q'", sequence=2))

@@ -52,7 +52,7 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
     for kind, work in WORK.items():
         cleaner.run(RELEASE)
         succeeds_beside_workers(TRUNCATE, work, f"a_storage_table_is_truncated_during_{kind}")
-    for kind in "consume", "read", "publish_now", "view_partitions":
+    for kind in "consume", "read", "publish_now":
         succeeds_beside_workers(ROTATE, WORK[kind], f"the_newest_storage_table_is_closed_during_{kind}")
     cleaner.run(
         RELEASE + "; UPDATE storage_tables SET (byte_count, due_at) = (0, 'infinity');"

@@ -36,8 +36,8 @@ DECLARE
   _target     record;
   _due_at     timestamptz;
   _seen_at    timestamptz;
-  _replaced   retention_schedule[] := '{}';
-  _planned    retention_schedule[] := '{}';
+  _replaced   retention_schedule[] := ARRAY[]::retention_schedule[];
+  _planned    retention_schedule[] := ARRAY[]::retention_schedule[];
   _topic      topic_definitions;
   _step       record;
 BEGIN
