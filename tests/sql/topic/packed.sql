@@ -87,5 +87,10 @@ SELECT throws_like($$SELECT pgcursus.create_topic('d', settings => '{"pgcursus.s
 SELECT lives_ok($$SELECT pgcursus.create_topic('d', settings => '{"pgcursus.storage.format": "packed", "cleanup.policy": "delete"}')$$,
                 'unless_the_topic_overrides_it');
 
+-- 2,001 uncompressed blocks of four bytes, then a block with a match at distance 8,004 and five literals.
+SELECT is(decompress_lz4('\x04224d184040c0040000807778797a'::bytea || decode(repeat('0400008061626364', 2000), 'hex')
+                         || '\x0900000000441f50313233343500000000'::bytea),
+          convert_to('wxyz' || repeat('abcd', 2000) || 'wxyz12345', 'UTF8'), 'an_lz4_match_reaches_across_blocks_without_matches');
+
 SELECT * FROM finish();
 ROLLBACK;

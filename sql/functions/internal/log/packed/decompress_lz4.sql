@@ -75,6 +75,11 @@ BEGIN
         _piece := bytea '';
       END IF;
     END LOOP;
+    IF length(_piece) > 4096 THEN  -- blocks need not have a match
+      _pieces := array_append(_pieces, _piece);
+      _window := substr(_window || _piece, length(_window) + length(_piece) - 65535);
+      _piece := bytea '';
+    END IF;
     _at := _block_end + (_flags & 16) / 4;  -- a block may have a checksum of 4 bytes
   END LOOP;
   RETURN (SELECT string_agg(p, '') FROM unnest(array_append(_pieces, _piece)) p);
