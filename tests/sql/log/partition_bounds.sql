@@ -1,4 +1,4 @@
--- partition_bounds() agrees with fetch_batches(), wherever a partition's last row is stored.
+-- partition_bounds() and current_log_ends agree with partition_tail(), wherever a partition's last row is stored.
 BEGIN;
 \ir ../helpers.sql
 \ir ../transaction_helpers.sql
@@ -28,6 +28,9 @@ SELECT is(ARRAY(SELECT end_offset FROM partition_bounds(array_fill(:t::bigint, '
 SELECT pg_temp.append('open', '{a}'), pg_temp.append('open', '{a}', 1), pg_temp.init('a') \g /dev/null
 SELECT pg_temp.error_of(pg_temp.begin_of('a', 0)), pg_temp.add('a', 0, 'open', 0, 1, 'x') \g /dev/null
 SELECT trim_partition(:t, 5, 2) \g /dev/null
+-- The last row of partition 6 is gone, as after the truncation of its table.
+UPDATE partition_states SET end_offset = 6 WHERE log_id = :t AND partition = 6;
+DELETE FROM record_batches WHERE log_id = :t AND partition = 6 AND base_offset = 5;
 SELECT array_agg(log_id) AS logs, array_agg(partition) AS partitions FROM partition_states \gset
 SELECT results_eq(
   format('SELECT earliest_offset, end_offset, stable_offset, log_epoch FROM partition_bounds(%L, %L)', :'logs', :'partitions'),
@@ -36,6 +39,14 @@ SELECT results_eq(
   'bounds_are_those_of_a_fetch');
 SELECT is((SELECT count(*) FROM partition_bounds(:'logs', :'partitions') WHERE stable_offset < end_offset), 1::bigint,
           'an_open_transaction_holds_back_only_its_partition');
+SELECT set_eq(
+  'SELECT log_id, partition, earliest_offset, end_offset, high_watermark, stable_offset, record_bytes FROM current_log_ends',
+  'SELECT s.log_id, s.partition, t.earliest_offset, t.end_offset, t.high_watermark, coalesce(u.first_offset, t.end_offset),
+          t.record_bytes
+     FROM partition_states s
+    CROSS JOIN partition_tail(s.log_id, s.partition) t
+     LEFT JOIN first_unstable_offset(s.log_id, s.partition) u ON true',
+  'current_log_ends_agrees_with_partition_tail');
 
 CREATE FUNCTION pg_temp.calls(_query text) RETURNS numeric LANGUAGE plpgsql AS $$
 DECLARE
