@@ -4,7 +4,7 @@
 import json
 import random
 
-from sessions import Session, equal, finish, ok
+from sessions import Session, equal, finish, ok, wait_until_blocked
 
 ROUNDS = 60
 PRODUCERS = [f"p{n}" for n in range(6)]
@@ -90,4 +90,30 @@ with Session() as session, Session() as other:
         ["appended", "partition_locked", "partition_locked", "appended"],
         "a_locked_partition_is_skipped",
     )
+
+    # The first request may be the last row of a client's batch, whose other rows an earlier call has appended.
+    other.run("ROLLBACK; BEGIN; SELECT pg_advisory_xact_lock(transaction_lock_key('ending'))")
+    requests = [plain[0], {**plain[0], "transactional_id": "ending"}]
+    session.run("BEGIN")
+    equal(
+        [line.split("|")[0] for line in results("many", requests, "unnest(append_in_transactions(%s))")],
+        ["appended", "transaction_locked"],
+        "a_locked_transaction_does_not_skip_earlier_requests",
+    )
+    later = results("many", plain[:1], "unnest(append_many(%s))")
+    equal(later[0].split("|")[0], "partition_locked", "a_locked_transaction_skips_the_requests_of_later_calls")
+    session.run("ROLLBACK")
+    other.run("ROLLBACK")
+
+    # The rows of a large batch begin a transaction and then join it, while TxnOffsetCommit waits for its lock.
+    identity = "SELECT producer_id FROM init_producer_epoch('large', NULL, NULL, 3600000, 100, 200)"
+    row = {**plain[0], "transactional_id": "large", "may_begin": True, "producer_epoch": 0}
+    row["producer_id"] = session.run(identity)
+    session.run("BEGIN")
+    lines = results("many", [row], "unnest(append_in_transactions(%s))")
+    other.send("SELECT pg_advisory_xact_lock(transaction_lock_key('large'))")
+    assert wait_until_blocked(session, other)
+    lines += results("many", [row], "unnest(append_in_transactions(%s))")
+    equal([line.split("|")[0] for line in lines], ["appended"] * 2, "a_waiter_cannot_split_the_first_batch")
+    session.run("COMMIT")
 finish()

@@ -32,6 +32,7 @@ DECLARE
   _accepted        append_request[] := ARRAY[]::append_request[];
   _positions       int[] := ARRAY[]::int[];
   _appended        append_result[];
+  _skipped         text;
 BEGIN
   FOREACH _request IN ARRAY _requests LOOP
     _n := _n + 1;
@@ -69,7 +70,16 @@ BEGIN
     RETURN _results;
   END IF;
 
-  _appended := append_many(_accepted);
+  -- The accepted requests precede the skipped ones of their partition. One of them may complete a client's batch that an
+  -- earlier call has begun, so lock_partition() must not skip it.
+  _skipped := nullif(nullif(current_setting('pgcursus.busy_partition', true), ''), 'none');
+  IF _skipped IS NULL THEN
+    _appended := append_many(_accepted);
+  ELSE
+    PERFORM set_config('pgcursus.busy_partition', 'none', true);
+    _appended := append_many(_accepted);
+    PERFORM set_config('pgcursus.busy_partition', _skipped, true);
+  END IF;
   INSERT INTO transaction_partitions (transaction_id, log_id, partition, first_offset, transactional_id)
   SELECT r.transaction_id, r.log_id, r.partition, r.base_offset, r.transactional_id
     FROM unnest(_accepted, _appended) r

@@ -21,6 +21,10 @@ BEGIN
   IF NOT lock_transaction(_id, _request.log_id, _request.partition, _begins) THEN
     status := 'transaction_locked';
     RETURN;
+  ELSIF _begins THEN
+    -- The later rows of the client's batch need the shared lock. Before PostgreSQL 17, an attempt without waiting fails
+    -- behind a waiter even for the holder of the exclusive lock, whereas this call is granted at once.
+    PERFORM pg_advisory_xact_lock_shared(transaction_lock_key(_id));
   END IF;
   SELECT p.producer_id, coalesce(p.session_epoch, p.producer_epoch) AS epoch, p.fenced, t.transaction_id, t.state,
          t.timed_out OR (t.state = 'open' AND t.deadline <= clock_timestamp()) AS is_late
