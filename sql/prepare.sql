@@ -33,10 +33,15 @@ BEGIN
 END
 $$;
 
--- A copy of a database must not keep the signing_secret of the original. The assignment renews it.
+-- A copy of a database must not keep the signing_secret of the original. The assignment renews it, which fails the
+-- calls that are running. A copy has another owner or OID than grants.sql has recorded in the schema's comment.
 DO $$
 BEGIN
-  IF to_regclass('pgcursus_internal.cluster_settings') IS NOT NULL THEN
+  IF to_regclass('pgcursus_internal.cluster_settings') IS NOT NULL AND NOT EXISTS (
+    SELECT FROM pg_database d
+     WHERE d.datname = current_database()
+       AND split_part(obj_description('pgcursus_internal'::regnamespace, 'pg_namespace'), '. Owner: ', 2)
+           IN (current_user::text, format('%s. Database: %s', current_user, d.oid))) THEN
     UPDATE pgcursus_internal.cluster_settings SET salt_secret = salt_secret;
   END IF;
 END

@@ -18,7 +18,7 @@ import kafka_wire
 import srwv_wire
 from api_client import Api
 from credentials import begin_scram, credential, log_in, set_user
-from harness import CLI, SLOWNESS, metric_of, migrate, sql, wait_until
+from harness import CLI, SLOWNESS, dsn_with, metric_of, migrate, sql, wait_until
 
 USERS = [
     {"principal": "root", "password": "root-password", "permissions": ["*"]},
@@ -76,7 +76,7 @@ def cookie_user(broker, cookie):
 
 
 @pytest.mark.slow
-def test_a_dump_or_a_migrated_copy_lacks_the_secret_that_proves_a_role(database):
+def test_a_dump_or_a_migrated_copy_lacks_the_secret_that_proves_a_role(cluster, database):
     query = "SELECT signing_secret FROM pgcursus_internal.cluster_settings"
     [[secret]] = sql(database, query)
     table = "--table=pgcursus_internal.cluster_settings"
@@ -85,7 +85,12 @@ def test_a_dump_or_a_migrated_copy_lacks_the_secret_that_proves_a_role(database)
         assert "signing_secret" in dump and secret not in dump
     sql(database, "DELETE FROM pgcursus_internal.schema_files WHERE name LIKE 'views/brokers%'")  # something to apply
     migrate(database)
-    assert sql(database, query) != [[secret]]
+    assert sql(database, query) == [[secret]], "the calls that overlap a migration need their tickets"
+    [[name]] = sql(database, "SELECT current_database()")
+    sql(cluster.dsn, f"CREATE DATABASE {name}_copy TEMPLATE {name}")
+    copy = dsn_with(database, dbname=f"{name}_copy")
+    migrate(copy)
+    assert sql(copy, query) != [[secret]]
 
 
 def test_a_dump_does_not_suffice_to_log_in(secure, new_name):
