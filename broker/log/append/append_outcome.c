@@ -122,11 +122,16 @@ static void publish_row(struct append_connection *conn, const struct append_row 
   notify_end_offset(append->options.notifier, item->log_id, item->partition, end_offset);
 }
 
+static bool is_stored(enum append_status status) {
+  return status == APPEND_APPENDED || status == APPEND_DUPLICATE ||
+         status == APPEND_ORIGINAL_UNKNOWN;
+}
+
 /* Combines the results of an item's rows. The last offset is that of the last appended record or,
  * if all were duplicates, of the last record's original. */
 static struct append_result result_of_rows(const struct append_row *rows, unsigned count) {
   const struct append_row *row = &rows[count - 1];
-  bool has_delayed = false;
+  bool has_delayed = false, is_complete = true;
   for (unsigned i = count; i-- > 0;) {
     if (!rows[i].has_result) {
       return (struct append_result){.status = APPEND_FAILED,
@@ -134,6 +139,11 @@ static struct append_result result_of_rows(const struct append_row *rows, unsign
     }
     if (row->status != APPEND_APPENDED && rows[i].status == APPEND_APPENDED) row = &rows[i];
     has_delayed = has_delayed || rows[i].last_offset == APPEND_NO_OFFSET;
+    is_complete = is_complete && is_stored(rows[i].status);
+  }
+  if (row->status == APPEND_APPENDED && !is_complete) {
+    return (struct append_result){.status = APPEND_FAILED,
+                                  .reason = "the append function stored only a part of the batch"};
   }
   return (struct append_result){
       .status = row->status,

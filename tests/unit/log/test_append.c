@@ -133,6 +133,16 @@ static void the_last_offset_is_that_of_the_last_record_that_was_appended(void **
   }
 }
 
+static void an_item_that_was_appended_in_part_is_not_acknowledged(void **state) {
+  (void)state;
+  struct publish *rows = submit(several_rows(0));
+  run_iteration();
+  PGresult *results[2] = {append_result_row("appended", 10, 1),
+                          append_result_row("transaction_locked", 0, 0)};
+  db_fixture_commit(current_connection, results, 2);
+  assert_completed(rows, APPEND_FAILED);
+}
+
 static struct publish *replicated(int32_t partition) {
   struct publish *publish = plain(partition);
   publish->item.wait_for_replicas = true;
@@ -770,6 +780,7 @@ int main(void) {
                                       open_small_batches, append_fixture_close),
       ONE(a_multi_row_item_is_sent_alone),
       ONE(the_last_offset_is_that_of_the_last_record_that_was_appended),
+      ONE(an_item_that_was_appended_in_part_is_not_acknowledged),
       ONE(each_durability_level_has_its_own_connections),
       ONE(items_delayed_by_a_missing_standby_are_resent_in_order),
       ONE(a_delayed_multi_row_item_is_resent),
