@@ -91,6 +91,8 @@ SELECT lives_ok($$SELECT pgcursus.create_topic('d', settings => '{"pgcursus.stor
 SELECT is(decompress_lz4('\x04224d184040c0040000807778797a'::bytea || decode(repeat('0400008061626364', 2000), 'hex')
                          || '\x0900000000441f50313233343500000000'::bytea),
           convert_to('wxyz' || repeat('abcd', 2000) || 'wxyz12345', 'UTF8'), 'an_lz4_match_reaches_across_blocks_without_matches');
+SELECT is(decompress_lz4('\x04224d186040821100000010610000c0313233343536373839303132' || '\x00000000'::bytea),
+          'a'::bytea || '\x00000000' || '123456789012', 'an_lz4_match_at_distance_zero_decodes_as_in_the_broker');
 
 SELECT * FROM finish();
 ROLLBACK;
