@@ -1,7 +1,7 @@
 -- matching_acl_entries: returns the ACL entries whose resource pattern matches a resource.
 -- Tables:    acl_entries (read).
 -- There is no SET clause, so that it can be inlined. Each prefix of the name costs one index lookup, however many
--- entries there are. The subquery for the length hides it from the planner, which would otherwise plan every call anew.
+-- entries there are. The subquery for the length hides it from the planner, which would otherwise plan every call again.
 CREATE OR REPLACE FUNCTION pgcursus_internal.matching_acl_entries(_type text, _name text)
 RETURNS SETOF pgcursus_internal.acl_entries
 LANGUAGE sql STABLE
