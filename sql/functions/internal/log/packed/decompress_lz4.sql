@@ -59,7 +59,7 @@ BEGIN
                      ELSE substr(_window, length(_window) + length(_piece) - _distance + 1, _count) END;
       IF length(_match) < _count THEN  -- it continues in _piece, or repeats itself
         IF _distance = 0 THEN  -- the format forbids it, but liblz4 yields zeros, so the broker has accepted the frame
-          _match := bytea '\x00';
+          _match := decode('00', 'hex');
         ELSIF _distance > length(_window) + length(_piece) THEN
           RAISE data_corrupted USING MESSAGE = format('invalid match distance %s in lz4 frame', _distance);
         ELSIF _distance > length(_piece) THEN
