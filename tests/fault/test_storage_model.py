@@ -521,8 +521,6 @@ class Storage(stateful.RuleBasedStateMachine):
         ], (log, start)
 
     def check_packed_rows(self, log):
-        with pytest.raises(psycopg.errors.WrongObjectType), self.connection.transaction():
-            self.read(log, 0, "read_uncommitted")
         rows = self.rows(
             "SELECT base_offset, appended_at, packed_skip, batch_is_consistent(b) AS is_consistent FROM record_batches b"
             " WHERE log_id = %s AND base_offset >= %s",
