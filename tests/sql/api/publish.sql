@@ -94,7 +94,7 @@ SELECT is((SELECT (r.event_type, r.metadata, r."timestamp" = '2020-01-02 03:04:0
 SELECT throws_ok(c.call, c.code, NULL, c.name)
   FROM (VALUES
     ($$SELECT publish('nope', 'k', 'v')$$, '42704', 'an_unknown_topic_is_rejected'),
-    ($$SELECT publish('t', 'v')$$, '42725', 'a_call_without_a_payload_is_rejected'),
+    ($$SELECT publish('t', 'v')$$, '22023', 'a_call_without_a_payload_is_rejected'),
     ($$SELECT publish_now('t', key => 7)$$, '42725', 'publish_now_without_a_payload_is_rejected'),
     ($$SELECT publish('t', 'k', 'v', 1)$$, '22023', 'an_unknown_partition_is_rejected'),
     ($$SELECT publish('t', 'k', 'v', headers => '["a"]')$$, '22023', 'headers_that_are_a_list_are_rejected'),

@@ -31,6 +31,8 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
             WHERE NOT o.prosecdef AND a.grantee <> o.proowner
               -- These identify the caller.
               AND o.prosrc !~ 'caller_ticket' AND o.proname NOT IN ('caller_ticket', 'ticket_for', 'read_text', 'read_json')
+              -- They only raise an error.
+              AND o.proname <> 'fail_unnamed_payload' AND o.prosrc !~ 'fail_unnamed_payload'
               -- It needs no privileges, and qualifies all names.
               AND o.proname <> 'json_of'
               -- These run the caller's function, create triggers on the caller's tables, or commit.

@@ -24,7 +24,8 @@
 -- publish.
 --
 -- payload has a default only because it follows key. A call without it matches both overloads, so PostgreSQL rejects it
--- as "not unique", and publish('orders', 'x') cannot write a tombstone by mistake.
+-- as "not unique", and cannot write a tombstone by mistake. For publish('orders', 'x') with text, json or jsonb, further
+-- overloads raise an error that shows the correct call.
 CREATE OR REPLACE FUNCTION pgcursus.publish(
   topic text, key anycompatible DEFAULT NULL::text, payload anyelement DEFAULT NULL::text, partition int DEFAULT NULL,
   event_type text DEFAULT NULL, metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL,

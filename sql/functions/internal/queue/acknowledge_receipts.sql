@@ -18,7 +18,7 @@ BEGIN
     IF _batch.holder IS NULL THEN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
         MESSAGE = 'invalid receipt: ' || coalesce('"' || left(_batch.receipt, 100) || '"', 'NULL'),
-        HINT = 'Pass the receipt column returned by take().';
+        HINT = 'Pass the receipt column returned by take(). Write VARIADIC before an array of receipts.';
     END IF;
     SELECT g.name INTO _group FROM group_definitions g WHERE g.group_id = _batch.group_id;
     PERFORM authorize(_caller, 'consume', 'group', _group) WHERE FOUND;
