@@ -120,7 +120,7 @@ static void heartbeat_on_result(struct request *base, const struct control_resul
   if (result->status != CONTROL_OK) {
     const struct db_error error = db_error_parse(result->code, result->detail, &base->arena);
     const char *reason = (const char *)db_error_field(&error, "reason").data;
-    bool is_invalid = error.code == DB_ERROR_TOPIC_REJECTED; /* a packed topic */
+    bool is_invalid = error.code == DB_ERROR_TOPIC_REJECTED; /* packed, or not declared */
     heartbeat_respond(call, is_invalid ? KAFKA_INVALID_REQUEST : kafka_group_failure(result),
                       reason ? reason : result->code);
     return;

@@ -89,6 +89,7 @@ def test_every_kafka_topic_config_is_classified_and_documented(broker):
     rows = sql(broker.dsn, "SELECT name, effect FROM pgcursus_internal.topic_config_rules()")
     assert {name: effects[effect] for name, effect in rows} == documented_classes()
     assert documented_classes().keys() == KAFKA_CONFIGS.keys() | {
+        "pgcursus.declared.queues",
         "pgcursus.storage.format",
         "pgcursus.min.insync.strict",
     }

@@ -2,7 +2,7 @@
 --
 -- Returns:   the group's row; NULL if the name belongs to another group type, even an empty group, because those
 --            have no per-record state.
--- Errors:    as check_queue_topics().
+-- Errors:    as check_queue_topics() and check_declared_queue().
 -- Tables:    group_definitions (written), topic_definitions (locked).
 --
 -- Runs at READ COMMITTED. Lock order: topics, the group's row and, for a new queue only, its advisory lock. Workers
@@ -17,6 +17,7 @@ DECLARE
 BEGIN
   PERFORM FROM topic_definitions t WHERE t.name = ANY (_topics) ORDER BY t.name FOR SHARE;
   PERFORM check_queue_topics(_topics);
+  PERFORM check_declared_queue(_group, _topics);
   SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group FOR UPDATE;
   IF _current.registered IS NOT TRUE THEN
     PERFORM lock_group(_group);

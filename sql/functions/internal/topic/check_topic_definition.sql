@@ -59,6 +59,18 @@ BEGIN
     PERFORM reject_topic_setting('configs', 'configs must have names of 1 to 249 bytes and a total size of at most 64 KiB');
   END IF;
 
+  -- check_declared_queue() rejects only queues that subscribe later.
+  IF declared_queues(_configs) IS DISTINCT FROM declared_queues(_current.configs) THEN
+    PERFORM reject_topic_setting(
+              'pgcursus.declared.queues', 'queue "%s" uses topic "%s": add it to pgcursus.declared.queues, or delete it',
+              min(g.name), _wanted.name)
+       FROM group_definitions g
+      WHERE g.registered AND g.selector = 'queue' AND g.name <> ALL (declared_queues(_configs))
+        AND (g.topics @> ARRAY[_wanted.name]
+             OR EXISTS (SELECT FROM group_members m WHERE m.group_id = g.group_id AND _wanted.name = ANY (m.topics)))
+     HAVING count(*) > 0;
+  END IF;
+
   -- Share consumers can name a topic that does not exist yet. ensure_queue() rejects them if the topic comes first.
   IF _is_new AND _wanted.is_packed THEN
     _reason := coalesce(

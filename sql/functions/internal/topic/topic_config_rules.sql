@@ -38,6 +38,7 @@ AS $$
     ('message.timestamp.after.max.ms', 'long', '3600000', 0, NULL, NULL, 'log.message.timestamp.after.max.ms'),
     ('message.timestamp.before.max.ms', 'long', '9223372036854775807', 0, NULL, NULL,
      'log.message.timestamp.before.max.ms'),
+    ('pgcursus.declared.queues', 'list', NULL, NULL, NULL, NULL, NULL),
     ('pgcursus.storage.format', 'string', NULL, NULL, NULL, 'arrays,packed', NULL),
     ('pgcursus.min.insync.strict', 'boolean', NULL, NULL, NULL, NULL, NULL)
   ) c

@@ -43,7 +43,10 @@ BEGIN
       _items := ARRAY(SELECT btrim(i.item, _spaces) FROM string_to_table(_value, ',') AS i (item));
       _is_valid := _items <@ string_to_array(_rule.choices, ',');
       _expected := 'a list of ' || _rule.choices;
-      IF _rule.choices IS NULL THEN  -- throttled replicas
+      IF _name = 'pgcursus.declared.queues' THEN
+        _is_valid := NOT EXISTS (SELECT FROM unnest(_items) i WHERE NOT is_group_name(i));
+        _expected := 'a list of queue names';
+      ELSIF _rule.choices IS NULL THEN  -- throttled replicas
         _is_valid := _value = '*' OR NOT EXISTS (SELECT FROM unnest(_items) i WHERE i !~ '^([0-9]+:[0-9]+)?$');
         _expected := '* or a list of PARTITION:BROKER';
       END IF;
