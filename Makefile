@@ -18,7 +18,7 @@ BUILD_PACKAGES := build-essential pkg-config libev-dev libpq-dev libssl-dev zlib
 PACKAGES := $(BUILD_PACKAGES) libcmocka-dev \
             postgresql-15 postgresql-client-15 postgresql-15-pgtap postgresql-15-plpgsql-check libtap-parser-sourcehandler-pgtap-perl \
             python3 python3-pytest util-linux procps git curl
-TEST_PACKAGES := libfaketime haproxy pgbouncer kcat python3-hypothesis python3-psycopg postgresql-15-cron python3-venv \
+TEST_PACKAGES := libfaketime haproxy pgbouncer kcat python3-hypothesis python3-psycopg python3-venv \
                  python3-avro python3-protobuf protobuf-compiler libprotobuf-dev
 # For the tests of the REST API and its guide.
 TEST_PACKAGES += python3-jsonschema python3-yaml openapi-specification jq

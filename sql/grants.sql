@@ -259,6 +259,11 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.deliver_due_records'),
 ('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.delayed'),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus.cancel_delayed'),
+-- Recurring jobs.
+('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.schedules'),
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
+  pgcursus.schedule, pgcursus.unschedule, pgcursus_internal.schedule_as, pgcursus_internal.unschedule_as
+'),
 -- Broker startup.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.raise_sequences'),
 

@@ -28,13 +28,13 @@ void broker_limits_store(struct broker_limits *limits, struct ev_loop *loop,
       &limits->json,
       ",{\"max_topics\":%lld,\"max_partitions\":%lld,\"max_groups_per_principal\":%lld,"
       "\"max_group_members\":%lld,\"max_transactional_ids_per_principal\":%lld,"
-      "\"max_delayed_records_per_topic\":%lld,"
+      "\"max_delayed_records_per_topic\":%lld,\"max_schedules\":%lld,"
       "\"max_subjects_per_principal\":%lld,\"max_topics_per_principal\":%lld,"
       "\"max_subject_versions\":%lld,\"max_storage_bytes\":%lld}",
       (long long)config->max_topics, (long long)config->max_partitions,
       (long long)config->max_groups_per_principal, (long long)config->max_group_members,
       (long long)config->max_transactional_ids_per_principal,
-      (long long)config->max_delayed_records_per_topic,
+      (long long)config->max_delayed_records_per_topic, (long long)config->max_schedules,
       (long long)config->max_subjects_per_principal, (long long)config->max_topics_per_principal,
       (long long)config->max_subject_versions, (long long)config->max_storage_bytes);
   buffer_append_format(

@@ -202,6 +202,7 @@ struct config {
   int64_t high_watermark_check_interval_ms;
   int64_t outbox_poll_interval_ms;
   int64_t max_delayed_records_per_topic;
+  int64_t max_schedules;
 
   /* Memory and threads */
   size_t request_memory_bytes;

@@ -209,6 +209,8 @@ const struct config_setting config_settings[] = {
     NUMBER(NULL, max_delayed_records_per_topic, "10000000", 0, INT_MAX,
            "Maximum number of records of one topic that wait for their delivery time. 0 means no "
            "limit."),
+    NUMBER(NULL, max_schedules, "1000", 0, INT_MAX,
+           "Maximum number of schedules of recurring jobs. 0 means no limit."),
 
     NUMBER("Memory and threads", request_memory_bytes, "268435456", 1 << 20, 1024 * GIB,
            "Memory budget for in-flight requests. Large frames wait while it is exhausted."),

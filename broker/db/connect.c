@@ -277,9 +277,13 @@ static bool set_up(struct db_connect *connect, PGconn *pg, int lost_process) {
 static void log_warning(void *argument, const PGresult *result) {
   (void)argument;
   const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
-  if (state == NULL || strcmp(state, "01PC1") != 0) return;
-  report_event(REPORT_WARN, "a setting cannot take full effect", "reason",
-               PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY), NULL);
+  const char *reason = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
+  if (state == NULL) return;
+  if (strcmp(state, "01PC1") == 0) {
+    report_event(REPORT_WARN, "a setting cannot take full effect", "reason", reason, NULL);
+  } else if (strcmp(state, "01PC2") == 0) {
+    report_event(REPORT_WARN, "scheduled runs were not published", "reason", reason, NULL);
+  }
 }
 
 static PGconn *connect_to_server(struct db_connect *connect) {

@@ -133,6 +133,11 @@ def populate(broker):
                                                  idempotency_key => 'once')""",
         )
         sql(broker.dsn, "SELECT pgcursus.publish('plain', payload => 'delayed', deliver_at => '3000-01-01')")
+        sql(
+            broker.dsn,
+            """SELECT pgcursus.schedule('leap', 'plain', '0 0 29 feb *', 'Europe/Berlin', 'v', 'k', '{"trace": "4f1"}');
+               UPDATE pgcursus_internal.schedule_definitions SET next_run_at = '3000-01-01', due_at = '3000-01-01'""",
+        )
         for number in range(1, 10):
             client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)
             client.publish("latest", PAYLOAD, key=f"k{number % 2}")

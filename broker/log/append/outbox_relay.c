@@ -349,8 +349,8 @@ static void outbox_note_records(struct outbox *outbox, int64_t now) {
   }
 }
 
-/* An idle relay is notified of new delayed records, whereas a polling one has to check. Due records
- * are added slowly to an outbox that has a backlog. */
+/* An idle relay is notified of new delayed records and schedules, whereas a polling one has to
+ * check. Due records are added slowly to an outbox that has a backlog. */
 static void outbox_note_delivery(struct outbox *outbox, int64_t now) {
   bool uses_interval =
       outbox->has_backlog || (!outbox->is_idle && outbox->wait_us > DELIVER_INTERVAL_US);

@@ -48,6 +48,7 @@ CALLS = {
     "lock_streams": ("produce", "'NAME-events', ARRAY['new']"),
     "pending_records": ("produce", "'NAME'"),
     "cancel_delayed": ("produce", "'NAME', id => 1"),
+    "schedule": ("produce", "'s', 'NAME', '@daily'"),
     "outbox": ("produce", "'public.source', 'NAME'"),
     "kv_get": ("read_bucket", "'NAME', 'k'"),
     "kv_history": ("read_bucket", "'NAME', 'k'"),

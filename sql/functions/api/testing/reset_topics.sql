@@ -9,8 +9,8 @@
 -- Tables:    outbox_records (written), and as truncate_topic() and remove_delayed_records().
 --
 -- It removes records, whether relayed, pending or delayed, and committed offsets, queue state, idempotency keys and
--- dead letters. Offsets restart at 0. Topic settings, ACLs, outbox() triggers and retry policies stay. A rollback undoes
--- the reset.
+-- dead letters. Offsets restart at 0. Topic settings, ACLs, outbox() triggers, schedules and retry policies stay. A
+-- rollback undoes the reset.
 CREATE OR REPLACE FUNCTION pgcursus.reset_topics(VARIADIC topics text[] DEFAULT NULL)
 RETURNS int
 LANGUAGE plpgsql VOLATILE

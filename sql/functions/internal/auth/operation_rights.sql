@@ -9,6 +9,8 @@ AS $$
       "topic": {"acl_resource": "topic", "acl_name_prefix": "", "acl_operation": "write", "policy": "write"}},
     "fetch": {
       "topic": {"acl_resource": "topic", "acl_name_prefix": "", "acl_operation": "read", "policy": "read"}},
+    "describe_topic": {
+      "topic": {"acl_resource": "topic", "acl_name_prefix": "", "acl_operation": "describe", "policy": "either"}},
     "inspect_topic": {
       "topic": {"acl_resource": "topic", "acl_name_prefix": "", "acl_operation": "describe", "policy": "read"}},
     "consume": {

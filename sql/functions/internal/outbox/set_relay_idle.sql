@@ -7,8 +7,8 @@
 --
 -- A publisher reads outbox_relay_idle after its insert, and holds a lock on the table until it commits. This function
 -- sets the flag, then checks for that lock, then for committed records, so it misses no publisher. A transaction that
--- has run NOTIFY cannot be prepared, so the relay always polls if prepared transactions are enabled. For delayed records,
--- the caller makes the last check, with deliver_due_records().
+-- has run NOTIFY cannot be prepared, so the relay always polls if prepared transactions are enabled. For delayed records
+-- and schedules, the caller makes the last check, with deliver_due_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.set_relay_idle(_idle boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -21,7 +21,8 @@ BEGIN
   IF _may_idle THEN
     PERFORM setval('outbox_relay_idle', 1);
     _may_idle := NOT EXISTS (SELECT FROM pg_locks l
-                              WHERE l.relation IN ('outbox_records'::regclass, 'delayed_records'::regclass)
+                              WHERE l.relation IN ('outbox_records'::regclass, 'delayed_records'::regclass,
+                                                   'schedule_definitions'::regclass)
                                 AND l.mode = 'RowExclusiveLock'
                                 AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database()));
   END IF;

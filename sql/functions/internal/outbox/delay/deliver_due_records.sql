@@ -1,10 +1,11 @@
 -- deliver_due_records: one step of delayed delivery: moves due records to the outbox, in the order of their due times.
 --
 -- Arguments: none.
--- Returns:   record_count  the number of records moved;
+-- Returns:   record_count  the number of records moved, including the runs of schedules;
 --            wait_us       microseconds until the next call has work, at most 5 s; 0 if more records are due.
 -- Errors:    none.
--- Tables:    delayed_records, outbox_records, delayed_count_changes (written), and as update_delayed_counts().
+-- Tables:    delayed_records, outbox_records, delayed_count_changes (written), and as update_delayed_counts() and
+--            run_due_schedules().
 --
 -- The delete and the insert share a transaction, so each record moves once. A step moves at most half of what
 -- relay_outbox_records() takes, which leaves room for other publishers. It skips records that an open transaction has
@@ -37,6 +38,7 @@ DECLARE
   _ids         bigint[];
   _found_count int;
   _next_at     timestamptz;
+  _schedules   record;
 BEGIN
   record_count := 0;
   IF NOT pg_try_advisory_xact_lock(1885823843, 4) THEN
@@ -81,6 +83,9 @@ BEGIN
   END IF;
   PERFORM set_config('pgcursus.delivery_position',
                      jsonb_build_object('at', _after_at, 'id', _after_id, 'rescan_at', _rescan_at)::text, false);
+  _schedules := run_due_schedules(_now);
+  record_count := record_count + _schedules.record_count;
+  _next_at := least(_next_at, _schedules.next_at);
   wait_us := greatest((extract(epoch FROM _next_at - clock_timestamp()) * 1000000)::bigint, 0);
 END
 $$;

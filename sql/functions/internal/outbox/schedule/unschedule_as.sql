@@ -1,0 +1,20 @@
+-- unschedule_as: implements unschedule() for the role that _ticket proves; see verified_caller().
+CREATE OR REPLACE FUNCTION pgcursus_internal.unschedule_as(_ticket text, _name text)
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _schedule CONSTANT schedule_definitions := lock_schedule(verified_caller(_ticket), _name);
+BEGIN
+  IF _schedule.name IS NULL THEN
+    PERFORM force_synchronous_commit();
+    RETURN false;
+  END IF;
+  DELETE FROM schedule_definitions s WHERE s.name = _name;
+  PERFORM audit('delete_schedule', 'schedule', _name, jsonb_build_object('topic', t.name))
+     FROM topic_definitions t
+    WHERE t.topic_id = _schedule.topic_id;
+  RETURN true;
+END
+$$;
