@@ -35,7 +35,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.settle_receipts,
   pgcursus_internal.consume_as, pgcursus_internal.commit_offset_as, pgcursus_internal.take_as,
-  pgcursus_internal.redrive_as, pgcursus_internal.configure_queue_as, pgcursus_internal.cancel_delayed_as,
+  pgcursus_internal.settle_dead_letters_as, pgcursus_internal.configure_queue_as, pgcursus_internal.change_job_as,
+  pgcursus_internal.cancel_delayed_as, pgcursus_internal.publish_status_as,
   pgcursus_internal.object_begin_as, pgcursus_internal.object_append_as, pgcursus_internal.object_finish_as,
   pgcursus_internal.object_put_as, pgcursus_internal.object_delete_as, pgcursus_internal.pending_records_as,
   pgcursus_internal.reset_topics_as
@@ -187,9 +188,14 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.share_member_release, pgcursus_internal.fetch_redriven_records,
   pgcursus_internal.queue_worker_acquire, pgcursus_internal.queue_worker_settle
 '),
-('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.dead_letters, pgcursus.queue_configs'),
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.show_queue_configs'),
-('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus.configure_queue, pgcursus.retry, pgcursus.redrive'),
+('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.dead_letters, pgcursus.jobs, pgcursus.queue_configs'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
+  pgcursus.job_status, pgcursus_internal.job_status_as, pgcursus_internal.show_queue_configs, pgcursus_internal.visible_jobs,
+  pgcursus_internal.dead_letter_id
+'),
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
+  pgcursus.configure_queue, pgcursus.retry, pgcursus.redrive, pgcursus.discard, pgcursus.cancel_job, pgcursus.run_job_now
+'),
 
 -- The management API's routes for buckets and objects. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
@@ -224,7 +230,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.dormant_housekeeping_tasks,
   pgcursus_internal.expire_transactional_ids, pgcursus_internal.expire_dead_brokers, pgcursus_internal.retain_logs,
   pgcursus_internal.compact_logs, pgcursus_internal.expire_producers, pgcursus_internal.expire_published_keys,
-  pgcursus_internal.maintain_storage_tables
+  pgcursus_internal.maintain_storage_tables, pgcursus_internal.expire_job_states
 '),
 -- Key-value buckets.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
@@ -258,7 +264,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 -- Delayed delivery.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.deliver_due_records'),
 ('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.delayed'),
-('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus.cancel_delayed'),
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus.cancel_delayed, pgcursus.publish_status'),
 -- Recurring jobs.
 ('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.schedules'),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '

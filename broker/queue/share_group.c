@@ -510,7 +510,7 @@ void share_acks_add(struct share_acks *acks, int64_t log_id, int32_t partition,
                     int64_t first_offset, int64_t last_offset, enum share_ack_type outcome) {
   static const char *const words[SHARE_ACK_TYPES] = {
       [SHARE_ACK_GAP] = "skip",      [SHARE_ACK_ACCEPT] = "accept", [SHARE_ACK_RELEASE] = "fail",
-      [SHARE_ACK_REJECT] = "reject", [SHARE_ACK_RENEW] = "extend",  [SHARE_ACK_UNDO] = "undo"};
+      [SHARE_ACK_REJECT] = "reject", [SHARE_ACK_RENEW] = "extend",  [SHARE_ACK_UNDO] = "release"};
   if (acks->logs.count == 0) share_acks_begin(acks);
   db_array_add_int8(&acks->logs, log_id);
   db_array_add_int4(&acks->partitions, partition);

@@ -3,12 +3,11 @@ CREATE OR REPLACE VIEW pgcursus_internal.every_queue AS
 SELECT g.name AS "group",
        t.name AS topic,
        p.partition,
-       greatest(pgcursus_internal.partition_end(p.log_id, p.partition)
-                  - greatest((SELECT q.next_offset
-                                FROM pgcursus_internal.queue_positions q
-                               WHERE q.log_id = p.log_id AND q.partition = p.partition AND q.group_id = g.group_id
-                               ORDER BY q.version DESC
-                               LIMIT 1), p.earliest_offset), 0) + coalesce(d.waiting, 0) AS waiting,
+       greatest(pgcursus_internal.partition_end(p.log_id, p.partition) - n.next_offset, 0) + coalesce(d.waiting, 0)
+         - (SELECT count(*)
+              FROM pgcursus_internal.job_outcomes o
+             WHERE o.log_id = p.log_id AND o.partition = p.partition AND o.record_offset >= n.next_offset
+               AND o.group_id = g.group_id AND o.outcome = 'cancelled') AS waiting,
        coalesce(d.taken, 0) AS taken,
        d.next_lease_expiry,
        coalesce(d.delayed, 0) AS delayed,
@@ -19,6 +18,13 @@ SELECT g.name AS "group",
   JOIN pgcursus_internal.topic_definitions t ON t.name = ANY (g.topics)
   JOIN pgcursus_internal.partition_states p ON p.log_id = t.log_id
  CROSS JOIN clock_timestamp() AS c (now)  -- one reading, so that each record is counted once
+ CROSS JOIN LATERAL (
+    SELECT greatest((SELECT q.next_offset
+                       FROM pgcursus_internal.queue_positions q
+                      WHERE q.log_id = p.log_id AND q.partition = p.partition AND q.group_id = g.group_id
+                      ORDER BY q.version DESC
+                      LIMIT 1), p.earliest_offset) AS next_offset
+    OFFSET 0) n
  CROSS JOIN LATERAL (
     SELECT sum(upper(o) - lower(o)) FILTER (WHERE x.leased_until > c.now) AS taken,
            sum(upper(o) - lower(o)) FILTER (WHERE greatest(x.leased_until, x.available_at) <= c.now) AS waiting,

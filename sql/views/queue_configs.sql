@@ -1,4 +1,4 @@
--- queue_configs: the retry policy of each work queue that exists or has been configured; see configure_queue().
+-- queue_configs: the policy of each work queue that exists or has been configured; see configure_queue().
 --
 -- Columns:
 --   group         queue name
@@ -7,5 +7,7 @@
 --   backoff       delay after the first failure; NULL if not set: 1 second for retry(), none for share consumers
 --   max_backoff   cap on the delay
 --   max_hold      how long unsettled jobs hold back retention before they are dead-lettered
+--   ordered       whether the jobs of one key run one at a time and in order
+--   paused        whether deliveries are suspended
 CREATE OR REPLACE VIEW pgcursus.queue_configs AS
 SELECT c.* FROM pgcursus_internal.show_queue_configs(pgcursus_internal.caller_ticket()) c;

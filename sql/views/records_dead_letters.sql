@@ -1,4 +1,4 @@
--- dead_letters: the failed jobs of all work queues that have not been redriven.
+-- dead_letters: the failed jobs of all work queues that have not been redriven or discarded.
 --
 -- It reads the dead-letter topics that the role may read. A condition on dead_letter_topic avoids scanning the others.
 --
@@ -18,6 +18,7 @@
 --   headers             the record's own headers
 --   dead_letter_topic   topic that stores the dead letter
 --   dead_letter_offset  offset in that topic
+--   id                  job ID, as in take()
 --
 -- Views are created in the order of their file names, and this one must follow record_rows.
 CREATE OR REPLACE VIEW pgcursus.dead_letters WITH (security_barrier) AS
@@ -34,9 +35,11 @@ SELECT r.headers ->> '__dlq.errors.group' AS "group",
        r.event_type,
        r.metadata,
        nullif(r.headers - ARRAY['__dlq.errors.group', '__dlq.errors.topic', '__dlq.errors.partition', '__dlq.errors.offset',
-                                '__dlq.errors.delivery.count', '__dlq.errors.message', '__dlq.signature'], '{}') AS headers,
+                                '__dlq.errors.delivery.count', '__dlq.errors.message', '__dlq.job.id', '__dlq.signature'],
+              '{}') AS headers,
        t.name AS dead_letter_topic,
-       r."offset" AS dead_letter_offset
+       r."offset" AS dead_letter_offset,
+       pgcursus_internal.dead_letter_id(r.headers) AS id
   FROM pgcursus_internal.topic_definitions t
   JOIN pgcursus_internal.partition_states p ON p.log_id = t.log_id AND p.partition = 0
  -- OFFSET 0 keeps the caller's conditions from being applied before the access check.

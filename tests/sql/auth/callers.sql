@@ -82,7 +82,7 @@ SELECT p.*
 SELECT set_eq($$SELECT proname::text FROM entry_points WHERE proargnames[1] IS DISTINCT FROM '_ticket'$$, ARRAY[
   -- These use no topic's data.
   'version', 'text_of', 'schema_id_of', 'other_headers', 'unpack_records', 'fail_unsupported_codec',
-  'check_storage_snapshot', 'registered_brokers', 'relay_outbox',
+  'check_storage_snapshot', 'registered_brokers', 'relay_outbox', 'dead_letter_id',
   -- These serve the views.
   'is_authorized', 'partition_end', 'group_state', 'count_live_members',
   -- These act for the owner of a table or function.

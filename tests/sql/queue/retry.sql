@@ -1,20 +1,19 @@
 -- The retry policy: configs, backoff, and the isolation of a job that always fails.
 BEGIN;
 \ir ../helpers.sql
+\ir ../queue_helpers.sql
 SELECT no_plan();
 SELECT pg_temp.create_topic('t', 3), pg_temp.create_topic('one', 1) \g /dev/null
 SELECT pg_temp.append('t', ARRAY(SELECT (p * 20 + n)::text FROM generate_series(0, 19) n), p) FROM generate_series(0, 2) p \g /dev/null
 SELECT pg_temp.append('one', ARRAY(SELECT n::text FROM generate_series(0, 99) n)) \g /dev/null
 
--- Lets all leases and backoffs end.
-CREATE FUNCTION pg_temp.wait() RETURNS void LANGUAGE sql AS $$
-  UPDATE queue_deliveries SET leased_until = now() - interval '1 s' WHERE leased_until IS NOT NULL;
-  UPDATE queue_deliveries SET available_at = now() WHERE available_at > now();
-  UPDATE queue_positions SET next_expiry = now() - interval '1 s';
-$$;
 CREATE FUNCTION pg_temp.letters(_group text) RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('%s*%s %s', text_of(o.payload), h ->> '__dlq.errors.delivery.count', h ->> '__dlq.errors.message'), ', ' ORDER BY o.id)
     FROM outbox_records o, headers_of(o.headers) h WHERE h ->> '__dlq.errors.group' = _group
+$$;
+-- Unlike release(), a share consumer's RELEASE reports a failure.
+CREATE FUNCTION pg_temp.release_as_share_consumer(_receipts text[]) RETURNS void LANGUAGE sql AS $$
+  SELECT acknowledge_receipts(verified_caller(caller_ticket()), _receipts, 'fail', NULL, NULL)
 $$;
 -- A worker that fails its whole batch if job 30 is in it. Returns the number of jobs done and the sizes of those batches.
 CREATE FUNCTION pg_temp.work(_group text, _topic text, _failure text, OUT done int, OUT sizes int[]) LANGUAGE plpgsql AS $$
@@ -30,7 +29,7 @@ BEGIN
       CONTINUE;
     END IF;
     sizes := sizes || cardinality(_batch.receipts);
-    PERFORM release(VARIADIC _batch.receipts) WHERE _failure = 'release';
+    PERFORM pg_temp.release_as_share_consumer(_batch.receipts) WHERE _failure = 'release';
     PERFORM retry(r, error => 'failed') FROM unnest(_batch.receipts) r WHERE _failure = 'retry';
     PERFORM pg_temp.wait();
   END LOOP;
@@ -47,7 +46,9 @@ SELECT is((pg_temp.work(name, 't', failure)).done, 59, 'the_other_jobs_are_done_
 SELECT matches(pg_temp.letters(name), format('^30\*%s [a-z ]+$', greatest(attempts, 2)), 'one_dead_letter_with_' || name) FROM cases;
 
 SELECT configure_queue('once', max_attempts => 1) \g /dev/null
-SELECT release(receipt) FROM take('once', 'one') \g /dev/null
+SELECT release(receipt) FROM generate_series(1, 3) n, take('once', 'one', n / n) \g /dev/null
+SELECT is((SELECT array_agg(("offset", delivery, pg_temp.release_as_share_consumer(ARRAY[receipt])))::text FROM take('once', 'one')),
+          '{"(0,1,\"\")"}', 'release_keeps_the_attempt');
 SELECT retry(receipt, error => 'no') FROM take('once', 'one', 5) WHERE "offset" = 2 \g /dev/null
 SELECT is(pg_temp.letters('once'), '0*1 released by the worker, 2*1 no', 'a_failure_of_the_job_itself_gets_no_extra_attempt');
 

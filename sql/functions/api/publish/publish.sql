@@ -10,7 +10,8 @@
 --            idempotency_key  optional; later records with the same idempotency key are dropped for the duration of the
 --              broker setting idempotency_key_ttl_ms;
 --            deliver_at   optional; the record enters the log at this time. Until then the view delayed lists it.
--- Returns:   a sequence number that increases with each call. It is not an offset. cancel_delayed() takes it.
+-- Returns:   the record's ID, which increases with each call. It is not an offset. take() returns it as the job's ID, and
+--            publish_status() tells whether the record was appended or dropped as a duplicate.
 -- Example:   SELECT pgcursus.publish('orders', key => 'order-7', payload => '{"id": 7}');
 -- Errors:    undefined_object for an unknown topic; invalid_parameter_value for an unknown partition, invalid headers
 --            or an oversized record; insufficient_privilege if the role may not write to the topic;

@@ -6,7 +6,8 @@
 -- Errors:    as acknowledge().
 -- Tables:    queue_deliveries (written).
 --
--- The delivery counts as an attempt. After a failure, use retry(), which waits and records the error.
+-- Use it for jobs that were not attempted, for example at shutdown: the delivery does not count. After a failure, use
+-- retry(), or the job is never dead-lettered.
 CREATE OR REPLACE FUNCTION pgcursus.release(VARIADIC receipts text[])
 RETURNS int
 LANGUAGE plpgsql VOLATILE

@@ -6,16 +6,16 @@
 --            lease        the time after which unacknowledged records are delivered again; NULL: the queue's lease,
 --              30 seconds unless configure_queue() has changed it;
 --            max_bytes    the approximate maximum size of keys and payloads; the first record is always returned.
--- Returns:   committed records, each with its delivery count and a receipt for acknowledge(), retry(), release(),
---            reject() and extend(); no rows if all records are acknowledged, leased or waiting for a retry.
--- Example:   SELECT "offset", payload, receipt FROM pgcursus.take('mailers', 'mails', 10);
+-- Returns:   committed records, each with its ID, its delivery count and a receipt for acknowledge(), retry(),
+--            release(), reject() and extend(); no rows if no job is available or the queue is paused.
+-- Example:   SELECT id, payload, receipt FROM pgcursus.take('mailers', 'mails', 10);
 -- Errors:    as consume(); also invalid_parameter_value if the group is not a queue. After the queue or its
 --            offsets were deleted, reset_offset() or configure_queue() with the topic starts it again.
 -- Tables:    queue_positions, queue_deliveries (written), group_definitions (written when the group is new),
 --            partition_states, record_batches, transaction_states, transaction_partitions (read).
 --
 -- Use it for work that takes longer than a transaction should: take, commit, process, acknowledge. Until the caller
--- commits, other workers wait briefly for the partition and then skip it. For work done inside the transaction,
+-- commits, other workers may wait briefly for the partition and then skip it. For work done inside the transaction,
 -- consume() is simpler and exactly-once.
 --
 -- Records that keep failing are delivered in smaller batches and finally alone, so a short result does not mean that

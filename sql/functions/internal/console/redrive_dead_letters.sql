@@ -1,9 +1,9 @@
 -- redrive_dead_letters: does the work of redrive() for a broker's client, in steps of about 1,000 jobs.
 --
--- Arguments: _letters  the result of find_dead_letter_topic(); _before  as in redrive_queue().
--- Returns:   as redrive_queue().
+-- Arguments: _letters  the result of find_dead_letter_topic(); _before  as in settle_dead_letters().
+-- Returns:   as settle_dead_letters().
 -- Errors:    as existing_queue().
--- Tables:    topic_definitions (read), and as redrive_queue().
+-- Tables:    topic_definitions (read), and as settle_dead_letters().
 CREATE OR REPLACE FUNCTION pgcursus_internal.redrive_dead_letters(
   _group text, _topic text, _letters text, _before bigint,
   OUT redriven bigint, OUT skipped bigint, OUT continue_before bigint)
@@ -23,6 +23,7 @@ BEGIN
     SELECT 0::bigint, 0::bigint INTO redriven, skipped;
     RETURN;
   END IF;
-  SELECT r.* INTO redriven, skipped, continue_before FROM redrive_queue(_queue, _source, _letters_log_id, _before, 1000) r;
+  SELECT r.* INTO redriven, skipped, continue_before
+    FROM settle_dead_letters(_queue, _source, _letters_log_id, 'redrive', NULL, _before, 1000) r;
 END
 $$;

@@ -35,6 +35,9 @@ BEGIN
   IF (_configs ->> 'share.retry.backoff.ms')::bigint > (_configs ->> 'share.retry.backoff.max.ms')::bigint THEN
     RETURN format('share.retry.backoff.ms (%s) must not exceed share.retry.backoff.max.ms (%s)',
                   _configs ->> 'share.retry.backoff.ms', _configs ->> 'share.retry.backoff.max.ms');
+  ELSIF (_configs ->> 'share.ordered')::boolean
+        AND btrim(_configs ->> 'share.isolation.level') COLLATE "C" ILIKE 'read_uncommitted' THEN
+    RETURN 'share.ordered requires share.isolation.level=read_committed';
   END IF;
   RETURN NULL;
 END

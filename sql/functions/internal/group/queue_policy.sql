@@ -23,7 +23,9 @@ AS $$
                   pgcursus_internal.group_config_default('share.retention.hold.max.ms'))::bigint,
          (c.configs ->> 'share.partition.max.record.locks')::int,
          (c.configs ->> 'share.renew.acknowledge.enable')::boolean IS NOT FALSE,
-         (btrim(c.configs ->> 'share.isolation.level') COLLATE "C" ILIKE 'read_uncommitted') IS TRUE
+         (btrim(c.configs ->> 'share.isolation.level') COLLATE "C" ILIKE 'read_uncommitted') IS TRUE,
+         (c.configs ->> 'share.ordered')::boolean IS TRUE,
+         (c.configs ->> 'share.paused')::boolean IS TRUE
     FROM (SELECT) one
     LEFT JOIN pgcursus_internal.group_configs c ON c.group_name = _group
 $$;

@@ -5,8 +5,8 @@
 --              partition is locked or already has held records.
 -- Returns:   a relay_result per batch, in partition and offset order, and one for any duplicates. `more` is NULL.
 -- Errors:    none.
--- Tables:    outbox_records, outbox_key_states, and as append() (written), published_keys,
---            skipped_outbox_records (read).
+-- Tables:    outbox_records, outbox_key_states, and as append() and store_record_ids() (written),
+--            published_keys, skipped_outbox_records (read).
 --
 -- Records with a used idempotency key are dropped, as are those of a truncated or deleted topic; the result counts
 -- both. Records that append() rejects for another reason are held. Batches are about 256 KiB, like a broker's. Building
@@ -32,7 +32,8 @@ BEGIN
            min(t.topic) AS topic, min(t.staged_at) AS staged_at,
            array_agg(t.key_state_id) FILTER (WHERE t.key_state_id IS NOT NULL) AS key_state_ids,
            sum(coalesce(octet_length(t.payload), 0) + coalesce(octet_length(t.key), 0))::int AS byte_count,
-           array_agg(t.id) AS ids, array_agg(t.byte_count) AS sizes, array_agg(t.payload) AS payloads,
+           array_agg(t.id) AS ids, array_agg(coalesce(t.delayed_id, t.id)) AS published_ids,
+           array_agg(t.byte_count) AS sizes, array_agg(t.payload) AS payloads,
            CASE WHEN count(t.key) > 0 THEN array_agg(t.key) END AS keys,
            CASE WHEN count(t.created_at) > 0 THEN array_agg(t.created_at) END AS timestamps,
            CASE WHEN count(t.event_type) > 0 THEN array_agg(t.event_type) END AS event_types,
@@ -50,8 +51,8 @@ BEGIN
                         / 262144 AS batch
               FROM taken u
              WHERE u.idempotency_key IS NULL
-                OR u.id = (SELECT k.record_id FROM published_keys k
-                            WHERE k.log_id = u.log_id AND k.idempotency_key = u.idempotency_key)
+                OR coalesce(u.delayed_id, u.id) = (SELECT k.record_id FROM published_keys k
+                                                    WHERE k.log_id = u.log_id AND k.idempotency_key = u.idempotency_key)
              ORDER BY u.log_id, u.partition, batch, u.id) t
      GROUP BY t.log_id, t.partition, t.batch
      ORDER BY t.log_id, t.partition, t.batch
@@ -80,6 +81,7 @@ BEGIN
       IF _result.status = 'appended' THEN
         _moved.end_offset := _result.last_offset + 1;
         _moved.record_count := _result.appended_count;
+        PERFORM store_record_ids(_batch.log_id, _batch.partition, _result.base_offset, _batch.published_ids);
       ELSIF _result.status = 'stale_topic' THEN  -- the log no longer belongs to a topic
         _moved.dropped_count := _batch.record_count;
       ELSE
@@ -91,11 +93,11 @@ BEGIN
       -- Put the records back, without their idempotency keys, which are now recorded as used.
       INSERT INTO outbox_records (xid, log_id, partition, is_held, topic, staged_at, id, byte_count, created_at, key,
                                   payload, event_type, metadata, headers, schema_version, aggregate_version, event_id,
-                                  payload_digest) OVERRIDING SYSTEM VALUE
+                                  payload_digest, delayed_id) OVERRIDING SYSTEM VALUE
       SELECT pg_current_xact_id(), _batch.log_id, _batch.partition, true, _batch.topic, _batch.staged_at, r.*
         FROM unnest(_batch.ids, _batch.sizes, _batch.timestamps, _batch.keys, _batch.payloads, _batch.event_types,
                     _batch.metadata, _batch.headers, _batch.schema_versions, _batch.aggregate_versions, _batch.event_ids,
-                    _batch.payload_digests) r;
+                    _batch.payload_digests, nullif(_batch.published_ids, _batch.ids)) r;
       _moved.is_held := true;
     END IF;
     RETURN NEXT _moved;

@@ -1,12 +1,11 @@
 -- acknowledge_receipts: applies an outcome of acknowledge_records() to receipts from take().
 --
--- Returns:   the number of receipts.
 -- Errors:    invalid_parameter_value for an invalid receipt; insufficient_privilege as authorize();
 --            object_not_in_prerequisite_state if the caller no longer holds a record.
 -- Tables:    topic_definitions, group_definitions (read), and as acknowledge_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_receipts(
   _caller pgcursus_internal.sql_caller, _receipts text[], _outcome text, _duration_ms bigint, _error text)
-RETURNS int
+RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
@@ -40,6 +39,5 @@ BEGIN
                                                                     array_to_string(_batch.offsets[:10], ', ')),
       HINT = 'The record was already acknowledged or its lease expired. Roll back the work done for it.';
   END LOOP;
-  RETURN coalesce(cardinality(_receipts), 0);
 END
 $$;

@@ -1,4 +1,4 @@
--- acquire_records: leases records of one partition to a worker: released and expired records first, then new ones.
+-- acquire_records: leases records of one partition to a worker: returned ones first, then prefetched and new ones.
 --
 -- Arguments: _holder    the worker;
 --            _max_count, _max_bytes  as in visible_offsets();
@@ -9,7 +9,7 @@
 -- Returns:   one row per set of offsets, with its delivery count, including this delivery, and approximate size;
 --            is_redriven  the records are in redriven_records; room  how many more the delivery may contain.
 -- Errors:    as dead_letter_records().
--- Tables:    queue_positions, queue_deliveries (written), partition_states, record_batches, transaction_states (read).
+-- Tables:    queue_positions, queue_deliveries (written), and as partition_tail() and next_jobs().
 --
 -- The caller holds lock_queue() and lock_queue_partition().
 CREATE OR REPLACE FUNCTION pgcursus_internal.acquire_records(
@@ -20,14 +20,16 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 #variable_conflict use_column
 DECLARE
-  _now      timestamptz := clock_timestamp();
-  _old      queue_positions;
-  _new      queue_positions;
-  _earliest bigint;
-  _end      bigint;
-  _seen     record;
-  _count    bigint;
-  _withheld bigint := 0::bigint;  -- the part of _max_count that exceeds the limit on leased records
+  _max_prefetched CONSTANT int := 1000;  -- so many blocked jobs hold back the partition of an ordered queue
+  _now            CONSTANT timestamptz := clock_timestamp();
+  _old            queue_positions;
+  _new            queue_positions;
+  _earliest       bigint;
+  _end            bigint;
+  _seen           record;
+  _prefetched     bigint := 0::bigint;
+  _has_prefetched boolean := true;      -- some of them may be available
+  _withheld       bigint := 0::bigint;  -- the part of _max_count that exceeds the limit on leased records
 BEGIN
   SELECT q.* INTO _old FROM queue_position(_group_id, _log_id, _partition) q;
   SELECT t.earliest_offset, CASE WHEN _policy.reads_uncommitted THEN t.high_watermark ELSE t.committed_limit END
@@ -38,7 +40,7 @@ BEGIN
   END IF;
   _new := _old;
   IF _old.version IS NULL THEN
-    _new := ROW(_log_id, _partition, _group_id, 0, _earliest, 'infinity', _now)::queue_positions;
+    _new := first_queue_position(_group_id, _log_id, _partition, _earliest);
     IF _policy.from_age IS NOT NULL THEN
       _new.next_offset := least(_end, offset_at_timestamp(
         _log_id, _partition, (extract(epoch FROM _now) - extract(epoch FROM _policy.from_age)) * 1000));
@@ -46,17 +48,13 @@ BEGIN
       _new.next_offset := _end;
     END IF;
   ELSIF _old.next_expiry <= _now THEN
-    UPDATE queue_deliveries d SET leased_until = NULL
-     WHERE d.ctid = ANY (ARRAY(SELECT o.ctid
-                                 FROM queue_deliveries o
-                                WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id
-                                  AND isfinite(o.leased_until) AND o.leased_until <= _now
-                                ORDER BY o.leased_until
-                                  FOR UPDATE SKIP LOCKED));
-    -- Recheck skipped rows in a second: the transaction that is acknowledging them may roll back.
-    _new.next_expiry := least(
-      (SELECT _now + interval '1 second' FROM first_lease_end(_group_id, _log_id, _partition, '-infinity') e WHERE e.at <= _now),
-      (SELECT e.at FROM first_lease_end(_group_id, _log_id, _partition, _now) e), 'infinity');
+    _new.next_expiry := expire_leases(_old, _policy.lease_ms);
+  END IF;
+  IF NOT _policy.is_ordered THEN
+    _new.is_keyed := false;
+  ELSIF NOT _new.is_keyed THEN
+    _new.is_keyed := add_order_keys(_group_id, _log_id, _partition);
+    _max_count := CASE WHEN _new.is_keyed THEN _max_count ELSE 0 END;
   END IF;
 
   IF _policy.max_leased IS NOT NULL THEN
@@ -69,11 +67,10 @@ BEGIN
 
   FOR offsets, delivery_count, is_redriven, byte_count, room IN
     SELECT a.*
-      FROM reacquire_records(_group_id, _log_id, _partition, _holder, _max_count, _max_bytes, _until, _policy.max_attempts,
-                             _taken) a
+      FROM reacquire_records(_group_id, _log_id, _partition, _holder, _max_count, _max_bytes, _until, _policy, _taken) a
      WHERE EXISTS (SELECT FROM queue_deliveries d  -- usually saves the call
                     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-                      AND d.leased_until IS NULL AND d.available_at <= _now)
+                      AND d.leased_until IS NULL AND NOT d.is_prefetched AND d.available_at <= _now)
   LOOP
     _max_count := room;
     IF redelivery_limit(delivery_count - 1, 1, _policy.max_attempts) IS NOT NULL THEN
@@ -85,30 +82,44 @@ BEGIN
     RETURN NEXT;
   END LOOP;
 
-  IF _max_count > 0 AND _max_bytes > 0 AND _new.next_offset < _end THEN
-    IF _new.next_offset < _earliest THEN  -- DeleteRecords is how an administrator purges a queue
-      RAISE WARNING 'queue "%" skips offsets % to %, which were deleted from partition % of topic "%"',
-        (SELECT g.name FROM group_definitions g WHERE g.group_id = _group_id), _new.next_offset, _earliest - 1, _partition,
-        topic_of_log(_log_id);
-    END IF;
-    SELECT v.* INTO _seen
-      FROM visible_offsets(_log_id, _partition, greatest(_new.next_offset, _earliest), _end, _max_count, _max_bytes,
-                           _policy.reads_uncommitted) v;
-    _new.next_offset := _seen.next_offset;
-    IF NOT isempty(_seen.offsets) THEN
-      _new.next_expiry := least(_new.next_expiry, _until);
-      _count := count_offsets(_seen.offsets);
+  IF _max_count > 0 AND _max_bytes > 0 AND least(_new.prefetched_from, _new.next_offset) < _earliest THEN
+    _new := skip_deleted_jobs(_new, _earliest);
+  END IF;
+  delivery_count := 1;
+  is_redriven := false;
+  -- Each round delivers prefetched jobs, or else new ones. An ordered queue must prefetch those, to learn their keys.
+  WHILE _max_count > 0 AND _max_bytes > 0 LOOP
+    offsets := '{}';
+    IF _new.prefetched_from IS NOT NULL AND _has_prefetched THEN
+      SELECT l.* INTO offsets, byte_count, _prefetched, _new.prefetched_from
+        FROM lease_prefetched_jobs(_new, _earliest, _policy.is_ordered, _holder, _max_count, _max_bytes, _until) l;
+      _has_prefetched := false;
+    ELSIF _new.next_offset >= _end OR (_policy.is_ordered AND _prefetched >= _max_prefetched) THEN
+      EXIT;
+    ELSIF _policy.is_ordered THEN
+      _seen := next_jobs(_group_id, _log_id, _partition, _new.next_offset, _end, _max_prefetched - _prefetched, 16777216);
+      EXIT WHEN _seen.next_offset = _new.next_offset;  -- an open transaction
+      _new := prefetch_jobs(_new, _seen.offsets, _seen.next_offset, _is_ordered => true);
+      _has_prefetched := true;
+    ELSE
+      SELECT n.* INTO offsets, _new.next_offset, byte_count
+        FROM next_jobs(_group_id, _log_id, _partition, _new.next_offset, _end, _max_count, _max_bytes, _policy.reads_uncommitted) n;
       INSERT INTO queue_deliveries (
         log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, is_uncommitted)
-      VALUES (_log_id, _partition, _group_id, lower(_seen.offsets), 1, _until, _holder, _seen.offsets, _count,
-              _policy.reads_uncommitted);
-      offsets := _seen.offsets;
-      delivery_count := 1;
-      is_redriven := false;
-      byte_count := _seen.byte_count;
-      room := _max_count - _count + _withheld;
-      RETURN NEXT;
+      SELECT _log_id, _partition, _group_id, lower(offsets), 1, _until, _holder, offsets, count_offsets(offsets),
+             _policy.reads_uncommitted
+       WHERE NOT isempty(offsets);
+      _end := _new.next_offset;
     END IF;
+    CONTINUE WHEN isempty(offsets);
+    _max_count := _max_count - count_offsets(offsets);
+    _max_bytes := _max_bytes - byte_count;
+    room := _max_count + _withheld;
+    _new.next_expiry := least(_new.next_expiry, _until);
+    RETURN NEXT;
+  END LOOP;
+  IF _new.prefetched_from IS NULL THEN
+    _new.window_until := NULL;
   END IF;
   IF _new IS DISTINCT FROM _old THEN
     PERFORM store_queue_position(_new);

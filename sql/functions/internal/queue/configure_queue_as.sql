@@ -1,7 +1,7 @@
 -- configure_queue_as: implements configure_queue() for the role that _ticket proves; see verified_caller().
 CREATE OR REPLACE FUNCTION pgcursus_internal.configure_queue_as(
   _ticket text, "group" text, max_attempts int, lease interval, backoff interval, max_backoff interval,
-  max_hold interval, topic text)
+  max_hold interval, topic text, ordered boolean, paused boolean)
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -17,7 +17,7 @@ DECLARE
 BEGIN
   PERFORM check_group_name(configure_queue_as."group");
   PERFORM authorize(_caller, 'join_group', 'group', configure_queue_as."group");
-  IF num_nonnulls(max_attempts, lease, backoff, max_backoff, max_hold) > 0 THEN
+  IF num_nonnulls(max_attempts, lease, backoff, max_backoff, max_hold, ordered, paused) > 0 THEN
     PERFORM authorize(_caller, 'alter_group_configs', 'group', configure_queue_as."group");
   END IF;
   IF _hold_ms > _hold_limit AND NOT has_privileges_of(_caller, current_user) THEN
@@ -43,7 +43,7 @@ BEGIN
     'share.record.lock.duration.ms', round(extract(epoch FROM lease) * 1000),
     'share.retry.backoff.ms', round(extract(epoch FROM backoff) * 1000),
     'share.retry.backoff.max.ms', round(extract(epoch FROM max_backoff) * 1000),
-    _hold_config, _hold_ms)), false, false);
+    'share.ordered', ordered, 'share.paused', paused, _hold_config, _hold_ms)), false, false);
   IF _reason IS NOT NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = _reason,
       HINT = 'Durations are stored in milliseconds, under the names of the share group configs.';

@@ -2,7 +2,7 @@
 --
 -- Arguments: _suffix   as in dead_letter_topic();
 --            _headers  additional headers, encoded by header_block();
---            _is_redrivable  also add the headers with each record's offset and signature;
+--            _is_redrivable  also add the headers with each record's offset, ID and signature;
 --            _redriven_to    a group ID: copy from its redriven_records instead of the log.
 -- Errors:    as dead_letter_topic() and check_log_not_removed().
 -- Tables:    record_batches, partition_states, outbox_relay_idle (read), outbox_records (written), and as
@@ -38,10 +38,13 @@ BEGIN
   END IF;
   PERFORM check_log_not_removed(_target, _name);
   FOR _letter IN
-    SELECT r.* FROM stored_records(_log_id, _partition, _offsets) r WHERE _redriven_to IS NULL
+    SELECT r.*, j.id AS job_id
+      FROM stored_records(_log_id, _partition, _offsets) r, job_id_at(_log_id, _partition, r.record_offset) j
+     WHERE _redriven_to IS NULL
      UNION ALL
     SELECT r.record_offset, r.unix_ms, r.byte_count, r.key, r.payload, r.event_type, r.metadata, r.headers,
-           r.schema_version, r.aggregate_version, r.event_id, r.payload_digest
+           r.schema_version, r.aggregate_version, r.event_id, r.payload_digest,
+           coalesce(r.job_id, offset_job_id(r.partition, r.record_offset))
       FROM redriven_records r
      WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _redriven_to
        AND r.record_offset >= lower(_offsets) AND r.record_offset < upper(_offsets) AND _offsets @> r.record_offset
@@ -49,7 +52,8 @@ BEGIN
   LOOP
     _letter.headers := join_headers(_letter.headers, _headers);
     IF _is_redrivable THEN
-      _letter.headers := join_headers(_letter.headers, header_block(jsonb_build_object('__dlq.errors.offset', _letter.record_offset)));
+      _letter.headers := join_headers(_letter.headers, header_block(jsonb_build_object(
+        '__dlq.errors.offset', _letter.record_offset, '__dlq.job.id', _letter.job_id)));
       _letter.headers := join_headers(_letter.headers, dead_letter_signature(
         _letter.key, _letter.payload, _letter.event_type, _letter.metadata, _letter.headers, _letter.schema_version,
         _letter.aggregate_version, _letter.event_id, _letter.payload_digest));

@@ -1,4 +1,4 @@
--- dead_letter_offsets: finds the newest dead letters of a queue that have not been redriven.
+-- dead_letter_offsets: finds the newest dead letters of a queue that have not been redriven or discarded.
 --
 -- Arguments: _letters  the dead-letter topic, which need not exist; _before  an offset in it; NULL: its end.
 -- Returns:   offsets     of the rows that the view dead_letters has for the queue;

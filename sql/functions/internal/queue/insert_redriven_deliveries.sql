@@ -1,6 +1,6 @@
 -- insert_redriven_deliveries: makes redriven records available to a queue, at offsets where it has no job.
 --
--- Tables:    queue_deliveries (written).
+-- Tables:    queue_deliveries, queue_positions (written).
 --
 -- No row may start within the range of another, so rows that span one of the offsets are split first. The caller holds
 -- the partition's consumer_lock_key().
@@ -11,9 +11,10 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _first bigint;
-  _row   queue_deliveries;
-  _range int8range;
+  _first    bigint;
+  _row      queue_deliveries;
+  _range    int8range;
+  _position queue_positions;
 BEGIN
   LOOP  -- repeated, because a concurrent acknowledgement may replace a row by others
     FOR _first IN
@@ -40,5 +41,10 @@ BEGIN
   END LOOP;
   INSERT INTO queue_deliveries (log_id, partition, group_id, first_offset, delivery_count, offsets, is_redriven)
   SELECT _log_id, _partition, _group_id, lower(u.r), 0, int8multirange(u.r), true FROM unnest(_offsets) AS u (r);
+  SELECT q.* INTO _position FROM queue_position(_group_id, _log_id, _partition) q WHERE q.is_keyed;
+  IF FOUND THEN
+    _position.is_keyed := false;
+    PERFORM store_queue_position(_position);
+  END IF;
 END
 $$;

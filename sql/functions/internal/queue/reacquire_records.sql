@@ -9,7 +9,7 @@
 -- administrator has deleted are dropped. So are aborted ones, if the queue has been switched to read_committed.
 CREATE OR REPLACE FUNCTION pgcursus_internal.reacquire_records(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
-  _max_attempts int, _taken bigint)
+  _policy pgcursus_internal.queue_settings, _taken bigint)
 RETURNS TABLE (offsets int8multirange, delivery_count int, is_redriven boolean, byte_count bigint, room bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -31,15 +31,14 @@ BEGIN
     SELECT d.*
       FROM queue_deliveries d
      WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.leased_until IS NULL
-       AND d.available_at <= _now
+       AND NOT d.is_prefetched AND d.available_at <= _now
+       AND (NOT _policy.is_ordered OR NOT EXISTS (SELECT FROM key_blockers(d.order_key, d.first_offset)))
      ORDER BY d.available_at, d.first_offset
        FOR UPDATE SKIP LOCKED
   LOOP
     EXIT WHEN _max_count <= 0 OR _max_bytes <= 0;
     IF _row.is_uncommitted THEN
-      SELECT p.reads_uncommitted INTO _row.is_uncommitted
-        FROM group_definitions g, queue_policy(g.name) p
-       WHERE g.group_id = _group_id;
+      _row.is_uncommitted := _policy.reads_uncommitted;
       -- After such a switch, the row waits for the outcome of its transactions.
       UPDATE queue_deliveries d SET available_at = _now + interval '1 second'
        WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
@@ -47,14 +46,14 @@ BEGIN
          AND upper(d.offsets) > (SELECT u.first_offset FROM first_unstable_offset(_log_id, _partition) u);
       CONTINUE WHEN FOUND;
     END IF;
-    _is_exhausted := _row.is_rejected OR (_row.is_isolated AND _row.delivery_count >= _max_attempts);
+    _is_exhausted := _row.is_rejected OR (_row.is_isolated AND _row.delivery_count >= _policy.max_attempts);
     IF _is_exhausted THEN
       CONTINUE WHEN _dead_letter_budget <= 0 OR _dead_letter_bytes <= 0;
       _can_dead_letter := coalesce(_can_dead_letter, can_dead_letter(_log_id));
       CONTINUE WHEN NOT _can_dead_letter;
       _count := _dead_letter_budget;
     ELSE
-      _limit := redelivery_limit(_row.delivery_count, _row.batch_size, _max_attempts);
+      _limit := redelivery_limit(_row.delivery_count, _row.batch_size, _policy.max_attempts);
       EXIT WHEN _limit <= _taken;  -- the row comes first in a later delivery
       _count := least(_max_count, _limit - _taken);
     END IF;
@@ -101,10 +100,10 @@ BEGIN
     byte_count := _seen.byte_count;
     INSERT INTO queue_deliveries (
       log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, is_redriven,
-      last_error, is_uncommitted)
+      last_error, is_uncommitted, order_key)
     VALUES (_log_id, _partition, _group_id, lower(_seen.offsets), _row.delivery_count + 1, _until, _holder, _seen.offsets,
             coalesce(_limit, greatest(_row.batch_size, _count)), _row.is_redriven, _row.last_error,
-            _row.is_uncommitted);
+            _row.is_uncommitted, _row.order_key);
     _max_count := least(_max_count, _limit - _taken) - _count;
     _max_bytes := _max_bytes - byte_count;
     _taken := _taken + _count;

@@ -15,13 +15,12 @@ SET jit = off
 AS $$
 DECLARE
   _caller      CONSTANT sql_caller := verified_caller(_ticket);
+  _count       CONSTANT int := coalesce(cardinality(_receipts), 0);
   _duration_ms bigint;
 BEGIN
   CASE _outcome
     WHEN 'accept' THEN
-      IF accept_delivery(_caller, _receipts) THEN
-        RETURN cardinality(_receipts);
-      END IF;
+      _receipts := accept_deliveries(_caller, _receipts);
     WHEN 'release', 'reject' THEN
       NULL;
     WHEN 'extend' THEN
@@ -33,6 +32,9 @@ BEGIN
       END IF;
       _duration_ms := ceil(extract(epoch FROM _duration) * 1000)::bigint;
   END CASE;
-  RETURN acknowledge_receipts(_caller, _receipts, _outcome, _duration_ms, _error);
+  IF _receipts IS NOT NULL THEN
+    PERFORM acknowledge_receipts(_caller, _receipts, _outcome, _duration_ms, _error);
+  END IF;
+  RETURN _count;
 END
 $$;

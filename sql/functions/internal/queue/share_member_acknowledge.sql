@@ -46,7 +46,7 @@ BEGIN
     END IF;
     RETURN NEXT;
   END LOOP;
-  IF _outcomes && '{fail,undo}' THEN
+  IF _outcomes && '{fail,release}' THEN
     PERFORM notify_brokers('control', 'group ' || _group);  -- wake waiting consumers
   END IF;
 END

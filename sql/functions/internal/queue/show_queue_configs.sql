@@ -3,12 +3,15 @@
 -- Arguments: _ticket  from caller_ticket().
 -- Tables:    group_definitions, group_configs (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_queue_configs(_ticket text)
-RETURNS TABLE ("group" text, max_attempts int, lease interval, backoff interval, max_backoff interval, max_hold interval)
+RETURNS TABLE (
+  "group" text, max_attempts int, lease interval, backoff interval, max_backoff interval, max_hold interval,
+  ordered boolean, paused boolean)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT n.name, p.max_attempts, p.lease_ms * interval '1 millisecond', p.backoff_ms * interval '1 millisecond',
-         justify_hours(p.max_backoff_ms * interval '1 millisecond'), justify_hours(p.max_hold_ms * interval '1 millisecond')
+         justify_hours(p.max_backoff_ms * interval '1 millisecond'), justify_hours(p.max_hold_ms * interval '1 millisecond'),
+         p.is_ordered, p.is_paused
     FROM (SELECT g.name FROM group_definitions g WHERE g.registered AND g.selector = 'queue'
            UNION
           SELECT c.group_name

@@ -2,10 +2,9 @@
 --
 -- Arguments: _row; _offsets  its offsets that were not accepted; the rest as in acknowledge_records().
 --            These outcomes return records to the queue:
---              release  at once;
+--              release  at once. The worker has not attempted the job, so the delivery does not count;
 --              retry    after _duration_ms, or else the queue's backoff. The worker blames the record itself;
---              fail     a share consumer's RELEASE: after the queue's backoff, or at once if none is configured;
---              undo     at once. The worker never received the record, so the delivery does not count.
+--              fail     a share consumer's RELEASE: after the queue's backoff, or at once if none is configured.
 -- Errors:    as dead_letter_records().
 -- Tables:    queue_deliveries (written), group_definitions, group_configs (read), and as dead_letter_records().
 --
@@ -46,7 +45,7 @@ BEGIN
      GROUP BY n.outcome, n.run
      ORDER BY 2
   LOOP
-    _new := _row;
+    _new := without_record_copy(_row);
     _new.offsets := _run.offsets;
     _new.first_offset := lower(_run.offsets);
     IF _run.outcome = 'extend' THEN
@@ -60,10 +59,10 @@ BEGIN
       _new.last_error := coalesce(left(_error, 4000), CASE _run.outcome WHEN 'reject' THEN 'rejected by the worker' END,
                                   _row.last_error);
       _new.is_isolated := false;
-      _new.delivery_count := _row.delivery_count - (_run.outcome = 'undo')::int;
+      _new.delivery_count := _row.delivery_count - (_run.outcome = 'release')::int;
       _new.is_rejected := _run.outcome = 'reject'
                           OR (_row.delivery_count >= _policy.max_attempts
-                              AND (_run.outcome = 'retry' OR (_row.is_isolated AND _run.outcome <> 'undo')));
+                              AND (_run.outcome = 'retry' OR (_row.is_isolated AND _run.outcome <> 'release')));
       IF _new.is_rejected THEN
         IF can_dead_letter(_row.log_id) THEN
           PERFORM dead_letter_records(_row, _run.offsets, coalesce(_new.last_error, 'released by the worker'));

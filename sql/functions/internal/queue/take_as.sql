@@ -1,4 +1,7 @@
 -- take_as: implements take() for the role that _ticket proves; see verified_caller().
+--
+-- Workers call it for every job, and starting a statement costs more than running it. A call therefore needs only one
+-- more statement after the lookup, if a window is open (see open_window()) or if the queue is empty.
 CREATE OR REPLACE FUNCTION pgcursus_internal.take_as(
   _ticket text, "group" text, topic text, max_records int, lease interval, max_bytes bigint)
 RETURNS SETOF pgcursus.queued_record
@@ -12,78 +15,68 @@ SET jit = off
 AS $$
 #variable_conflict use_column
 DECLARE
-  _caller     CONSTANT sql_caller := verified_caller(_ticket);
-  _timeout_ms CONSTANT int := 500;
-  _topic      topic_definitions := worker_topic(_caller, take_as."group", take_as.topic);
-  _holder     text := replace(gen_random_uuid()::text, '-', '');
-  _partition  int := floor(random() * _topic.partition_count)::int;
-  _lease_ms   bigint := CASE WHEN take_as.lease IS NOT NULL THEN lease_ms(take_as.lease) END;
-  _group_id   bigint;
-  _job        queued_record;
-  _taken      record;
-  _loss       text;
+  _caller    CONSTANT sql_caller := verified_caller(_ticket);
+  _topic     CONSTANT topic_definitions := worker_topic(_caller, take_as."group", take_as.topic);
+  _lease_ms  CONSTANT bigint := CASE WHEN take_as.lease IS NOT NULL THEN lease_ms(take_as.lease) END;
+  _now       CONSTANT timestamptz := clock_timestamp();
+  _holder    CONSTANT text := replace(gen_random_uuid()::text, '-', '');
+  _queue     record;
+  _count     int := 0;
 BEGIN
   IF coalesce(take_as.max_records, 0) < 1 OR coalesce(take_as.max_bytes, -1) < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = 'max_records must be positive and max_bytes must not be negative';
-  ELSIF _topic.is_packed THEN
-    PERFORM fail_packed_queue(_topic.name);
   END IF;
-  _group_id := lock_queue(take_as."group", ARRAY[_topic.name], _caller);
-  IF _group_id IS NULL THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('group "%s" is not a work queue', take_as."group"),
-      HINT = 'It is a consumer group. Use consume(), or choose another group name.';
-  END IF;
-  _loss := lost_queue_position(take_as."group", ARRAY[_topic.log_id]);
-  IF _loss IS NOT NULL THEN
-    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = _loss,
-      HINT = 'Choose where it continues with reset_offset(), or call configure_queue() with the topic.';
-  END IF;
+  SELECT g.group_id, w.partition, w.prefetched_from, w.next_expiry, pg_advisory_xact_lock_shared(group_lock_key(g.name)),
+         (SELECT _now + coalesce(_lease_ms, p.lease_ms) * interval '1 millisecond'
+            FROM queue_policy(g.name) p
+           WHERE w.partition IS NOT NULL AND uses_windows(p)) AS until
+    INTO _queue
+    FROM group_definitions g
+    LEFT JOIN LATERAL (SELECT q.partition, q.prefetched_from, q.next_expiry
+                         FROM queue_positions q
+                        WHERE q.log_id = _topic.log_id AND q.group_id = g.group_id AND q.window_until > _now
+                        ORDER BY q.window_until DESC
+                        LIMIT 1) w ON true
+   WHERE g.name = take_as."group" AND g.registered AND g.selector = 'queue' AND _topic.name = ANY (g.topics);
 
-  FOR _job IN
-    SELECT *
-      FROM take_from_batch(_group_id, take_as."group", _topic.name, _topic.log_id, _partition, _holder, take_as.max_records,
-                           take_as.max_bytes, _lease_ms,
-                           CASE _topic.partition_count WHEN 1 THEN _timeout_ms ELSE 0 END)  -- another may be free
-  LOOP
-    EXIT WHEN _job.receipt IS NULL;
-    RETURN NEXT _job;
-  END LOOP;
-  IF FOUND THEN
-    RETURN;
-  END IF;
-
-  FOR _taken IN
-    SELECT t.*
-      FROM queue_policy(take_as."group") p,
-           take_records(_group_id,
-                        array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
-                        ARRAY(SELECT generate_series(0, _topic.partition_count - 1)),
-                        _holder, take_as.max_records, take_as.max_bytes, coalesce(_lease_ms, p.lease_ms),
-                        false, _timeout_ms, p) t
-     WHERE t.partition IS NOT NULL
-  LOOP
-    IF _taken.is_redriven THEN
-      RETURN QUERY
-      SELECT _topic.name, r.partition, r.record_offset, r.key, r.payload,
-             coalesce(record_timestamp(r.unix_ms), now()), r.event_type, r.metadata,
-             other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata), _taken.delivery_count,
-             format_receipt(_group_id, _topic.log_id, r.partition, r.record_offset, _holder)
-        FROM redriven_records r
-       WHERE r.log_id = _taken.log_id AND r.partition = _taken.partition AND r.group_id = _group_id
-         AND r.record_offset >= lower(_taken.offsets) AND r.record_offset < upper(_taken.offsets)
-         AND _taken.offsets @> r.record_offset
-       ORDER BY r.record_offset;
-      CONTINUE;
-    END IF;
+  IF _queue.next_expiry BETWEEN _now AND _queue.until AND (take_as.max_bytes >= 1048576 OR take_as.max_records = 1) THEN
     RETURN QUERY
-    SELECT _topic.name, _taken.partition, r.record_offset, r.key, r.payload,
-           coalesce(record_timestamp(r.unix_ms), r.appended_at), r.event_type, r.metadata,
-           CASE WHEN r.headers IS NOT NULL
-                THEN other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata) END,
-           _taken.delivery_count, format_receipt(_group_id, _topic.log_id, _taken.partition, r.record_offset, _holder)
-      FROM records_at(_taken.log_id, _taken.partition, _taken.offsets) r;
-  END LOOP;
+    UPDATE queue_deliveries d
+       SET is_prefetched = false, delivery_count = 1, leased_until = _queue.until, holder = _holder,
+           batch_size = take_as.max_records
+     WHERE d.ctid = ANY (ARRAY(
+             SELECT c.ctid
+               FROM queue_deliveries c
+              WHERE c.log_id = _topic.log_id AND c.partition = _queue.partition AND c.group_id = _queue.group_id
+                AND c.is_prefetched AND c.order_key IS NULL
+                AND c.first_offset >= (SELECT greatest(_queue.prefetched_from, p.earliest_offset)
+                                         FROM partition_states p
+                                        WHERE p.log_id = _topic.log_id AND p.partition = _queue.partition)
+                AND NOT EXISTS (SELECT
+                                  FROM queue_deliveries r
+                                 WHERE r.log_id = _topic.log_id AND r.partition = _queue.partition AND r.group_id = _queue.group_id
+                                   AND r.leased_until IS NULL AND NOT r.is_prefetched AND r.available_at <= _now)
+              ORDER BY c.first_offset
+              LIMIT take_as.max_records
+                FOR UPDATE SKIP LOCKED))
+    RETURNING _topic.name, d.partition, d.first_offset, d.key, d.payload, d.created_at, d.event_type, d.metadata, d.headers, 1,
+              format_receipt(d.group_id, d.log_id, d.partition, d.first_offset, _holder), d.job_id;
+    GET DIAGNOSTICS _count = ROW_COUNT;
+    IF _count = take_as.max_records THEN
+      RETURN;
+    END IF;
+  ELSIF _queue.group_id IS NOT NULL THEN
+    PERFORM
+       FROM generate_series(0, _topic.partition_count - 1) AS p (n), queue_work(_queue.group_id, _topic.log_id, p.n, _now) w
+      WHERE w.has_redeliveries OR w.has_expiries OR w.has_new_jobs
+         OR EXISTS (SELECT FROM lost_offsets l WHERE l.group_name = take_as."group" AND l.log_id = _topic.log_id)
+      LIMIT 1;
+    IF NOT FOUND THEN
+      RETURN;
+    END IF;
+  END IF;
+  RETURN QUERY SELECT * FROM take_jobs(_caller, take_as."group", _topic, _holder, take_as.max_records, _lease_ms,
+                                       take_as.max_bytes, _count);
 END
 $$;

@@ -10,12 +10,13 @@
 --
 -- A caller whose commit does not wait for the standbys, although acknowledgements do, first calls check_standbys().
 --
--- The caller holds lock_queue(), which also keeps the topics' logs from being replaced. Partitions are tried in random
--- order to reduce contention. The first call sets the queue's position in all of them, even if it needs no more records:
--- a worker with another _from_end could otherwise skip the backlog of the remaining ones.
+-- The caller holds lock_queue(), which also keeps the topics' logs from being replaced. Partitions with
+-- redeliveries come first, and otherwise the order is random, to reduce contention. The first call sets the queue's
+-- position in all of them, even if it needs no more records: a worker with another _from_end could otherwise skip the
+-- backlog of the remaining ones.
 CREATE OR REPLACE FUNCTION pgcursus_internal.take_records(
   _group_id bigint, _log_ids bigint[], _partitions int[], _holder text, _max_count bigint, _max_bytes bigint,
-  _lease_ms bigint, _from_end boolean, _timeout_ms int, _policy pgcursus_internal.queue_settings)
+  _lease_ms bigint, _from_end boolean, _timeout_ms int, _policy pgcursus_internal.queue_settings, _taken bigint DEFAULT 0)
 RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, is_redriven boolean, wait_ms bigint)
 LANGUAGE plpgsql VOLATILE
 SET plan_cache_mode = force_generic_plan
@@ -29,7 +30,6 @@ DECLARE
   _partition_state record;
   _busy            int;  -- array index of a partition that another worker has locked
   _is_locked       boolean := false;
-  _taken           bigint := 0::bigint;
   _bytes           bigint;
   _room            bigint;
   _last            int8multirange;  -- the offsets and delivery count of the last result row
@@ -44,27 +44,21 @@ BEGIN
   END IF;
 
   _max_bytes := least(greatest(_max_bytes, 1), 1099511627776);  -- prevents overflow
+  IF _policy.is_paused THEN
+    _max_count := 0;
+  END IF;
   FOR _partition_state IN
-    SELECT w.ordinal::int AS ordinal, w.log_id, w.partition, p.version IS NULL AS is_new,
-           least(p.next_expiry, CASE WHEN r.available_at > _now THEN r.available_at END) AS next_expiry,
-           p.version IS NULL OR p.next_expiry <= _now
-             OR p.next_offset < (SELECT e.high_watermark FROM partition_tail(w.log_id, w.partition) e)
-             OR (r.available_at <= _now) IS TRUE AS has_records
-      FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS w (log_id, partition, ordinal)
-      JOIN topic_definitions t ON t.log_id = w.log_id AND w.partition BETWEEN 0 AND t.partition_count - 1
-      LEFT JOIN LATERAL queue_position(_group_id, w.log_id, w.partition) p ON true
-      LEFT JOIN LATERAL (SELECT d.available_at
-                           FROM queue_deliveries d
-                          WHERE d.log_id = w.log_id AND d.partition = w.partition AND d.group_id = _group_id
-                            AND d.leased_until IS NULL
-                          ORDER BY d.available_at
-                          LIMIT 1) r ON true
-     ORDER BY random()
+    SELECT p.ordinal::int AS ordinal, p.log_id, p.partition, w.is_new, w.next_at,
+           w.has_redeliveries OR w.has_expiries OR w.has_new_jobs AS has_records
+      FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS p (log_id, partition, ordinal)
+      JOIN topic_definitions t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1
+     CROSS JOIN LATERAL queue_work(_group_id, p.log_id, p.partition, _now) w
+     ORDER BY w.has_redeliveries OR w.has_expiries DESC, random()
   LOOP
     CONTINUE WHEN (_max_count <= 0 OR _max_bytes <= 0) AND NOT _partition_state.is_new;
-    _next := least(_next, _partition_state.next_expiry);
+    _next := least(_next, _partition_state.next_at);
     CONTINUE WHEN NOT _partition_state.has_records;
-    IF _policy.max_leased IS NOT NULL THEN  -- an acknowledgement may make room, and sends no notification
+    IF _policy.max_leased IS NOT NULL OR _policy.is_ordered THEN  -- an acknowledgement may help, and sends no notification
       _next := least(_next, _now + interval '100 ms');
     END IF;
     IF NOT lock_queue_partition(_group_id, _partition_state.log_id, _partition_state.partition, 0) THEN

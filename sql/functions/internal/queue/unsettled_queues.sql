@@ -2,7 +2,7 @@
 --
 -- Returns:   first_offset  of the first such job; next_offset  where the queue's undelivered jobs begin.
 -- Tables:    group_definitions, group_configs, queue_positions, queue_deliveries, partition_states (read), and as
---            visible_offsets().
+--            next_jobs().
 --
 -- A queue that has not polled the partition yet needs all of it, unless it is configured to start at the end. Redriven
 -- jobs do not count, because they have copies.
@@ -29,7 +29,8 @@ BEGIN
                            ORDER BY d.first_offset
                            LIMIT 1),
                          CASE WHEN n.next_offset < _end
-                              THEN lower((visible_offsets(_log_id, _partition, n.next_offset, _end, 1, 1)).offsets) END)
+                              THEN (SELECT lower(j.offsets)
+                                      FROM next_jobs(g.group_id, _log_id, _partition, n.next_offset, _end, 1, 1) j) END)
          OFFSET 0) AS u (first_offset)
    WHERE t.log_id = _log_id AND u.first_offset < _end
    ORDER BY g.group_id;

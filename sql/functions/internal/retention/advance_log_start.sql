@@ -4,7 +4,7 @@
 --            _earliest  the new log start offset, which must not be inside a row.
 -- Returns:   the new state, for store_cleaner_state().
 -- Errors:    none.
--- Tables:    partition_states (written).
+-- Tables:    partition_states, job_state_cleanups (written), record_ids, job_outcomes (read).
 --
 -- The rows below _earliest are no longer read and are deleted later. end_offset is raised too, so that the log end
 -- offset survives their deletion.
@@ -17,6 +17,13 @@ BEGIN
   UPDATE partition_states p
      SET earliest_offset = _earliest, end_offset = greatest(p.end_offset, _earliest)
    WHERE p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition;
+  INSERT INTO job_state_cleanups
+  SELECT _cleaner.log_id, _cleaner.partition
+   WHERE EXISTS (SELECT FROM record_ids i
+                  WHERE i.log_id = _cleaner.log_id AND i.partition = _cleaner.partition AND i.base_offset < _earliest)
+      OR EXISTS (SELECT FROM job_outcomes o
+                  WHERE o.log_id = _cleaner.log_id AND o.partition = _cleaner.partition AND o.record_offset < _earliest)
+      ON CONFLICT DO NOTHING;
   IF _cleaner.indexed_offset < _earliest THEN
     _cleaner.indexed_offset := _earliest;
   END IF;

@@ -1,18 +1,19 @@
 -- reset_queue_partition: sets a queue's start offset in a partition and discards its deliveries.
 --
 -- Arguments: _offset  NULL deletes the partition's state.
--- Tables:    queue_positions, queue_deliveries, redriven_records, redrive_progress, queue_holds, lost_offsets (written),
---            group_definitions (read).
+-- Tables:    queue_positions, queue_deliveries, redriven_records, redrive_progress, queue_holds, lost_offsets,
+--            job_outcomes (written), group_definitions (read).
 --
--- Unsettled redriven jobs become dead letters again, because the log may no longer have them. The caller holds
--- lock_group().
+-- Unsettled redriven jobs become dead letters again, because the log may no longer have them. Cancelled jobs stay
+-- cancelled, unless the state is deleted. The caller holds lock_group().
 CREATE OR REPLACE FUNCTION pgcursus_internal.reset_queue_partition(_group_id bigint, _log_id bigint, _partition int, _offset bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _version bigint := (SELECT q.version FROM queue_position(_group_id, _log_id, _partition) q);
+  _version  CONSTANT bigint := (SELECT q.version FROM queue_position(_group_id, _log_id, _partition) q);
+  _position queue_positions := first_queue_position(_group_id, _log_id, _partition, _offset);
 BEGIN
   IF _offset IS NULL AND _version IS NOT NULL THEN
     INSERT INTO lost_offsets (log_id, partition, group_name, next_offset)
@@ -25,7 +26,10 @@ BEGIN
   DELETE FROM queue_deliveries d WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id;
   WITH discarded AS (
     DELETE FROM redriven_records r WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
-    RETURNING r.letter_log_id, r.letter_offset
+    RETURNING r.letter_log_id, r.letter_offset, r.job_id
+  ), dead AS (
+    UPDATE job_outcomes o SET outcome = 'dead'
+     WHERE o.log_id = _log_id AND o.job_id = ANY (ARRAY(SELECT d.job_id FROM discarded d)) AND o.group_id = _group_id
   )
   UPDATE redrive_progress p SET offsets = p.offsets - l.offsets
     FROM (SELECT d.letter_log_id, range_agg(int8range(d.letter_offset, d.letter_offset + 1)) AS offsets
@@ -34,11 +38,13 @@ BEGIN
    WHERE p.log_id = l.letter_log_id AND p.group_name = (SELECT g.name FROM group_definitions g WHERE g.group_id = _group_id);
   DELETE FROM queue_holds h WHERE h.log_id = _log_id AND h.partition = _partition AND h.group_id = _group_id;
   DELETE FROM queue_positions q WHERE q.log_id = _log_id AND q.partition = _partition AND q.group_id = _group_id;
-  IF _offset IS NOT NULL THEN
+  IF _offset IS NULL THEN
+    DELETE FROM job_outcomes o WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id;
+  ELSE
     DELETE FROM lost_offsets l USING group_definitions g
      WHERE g.group_id = _group_id AND l.group_name = g.name AND l.log_id = _log_id AND l.partition = _partition;
-    PERFORM store_queue_position(
-      ROW(_log_id, _partition, _group_id, coalesce(_version, 0), _offset, 'infinity', now())::queue_positions);
+    _position.version := coalesce(_version, 0);
+    PERFORM store_queue_position(_position);
   END IF;
 END
 $$;

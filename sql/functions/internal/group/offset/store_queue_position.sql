@@ -11,8 +11,8 @@ BEGIN
   DELETE FROM queue_positions q
    WHERE q.log_id = _position.log_id AND q.partition = _position.partition AND q.group_id = _position.group_id
      AND q.version = _position.version;
-  INSERT INTO queue_positions (log_id, partition, group_id, version, next_offset, next_expiry)
-  VALUES (_position.log_id, _position.partition, _position.group_id, _position.version + 1, _position.next_offset,
-          _position.next_expiry);
+  _position.version := _position.version + 1;
+  _position.moved_at := clock_timestamp();
+  INSERT INTO queue_positions VALUES (_position.*);
 END
 $$;

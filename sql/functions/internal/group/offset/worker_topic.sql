@@ -12,7 +12,7 @@ DECLARE
 BEGIN
   IF current_setting('transaction_isolation') <> 'read committed' THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-      MESSAGE = 'consume() and take() require isolation level READ COMMITTED',
+      MESSAGE = 'consume() and work queues require isolation level READ COMMITTED',
       HINT = 'An older snapshot would not show the offsets committed by other workers.';
   END IF;
   FOREACH _role IN ARRAY _caller.roles LOOP

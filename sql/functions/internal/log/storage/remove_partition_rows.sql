@@ -5,7 +5,7 @@
 -- Errors:    none.
 -- Tables:    producer_states, latest_keys, latest_producers, log_segments, cleaner_states, queue_positions,
 --            queue_deliveries, nack_retries, stable_offset_floors, retention_schedule, log_epoch_ends, high_watermarks,
---            queue_holds, redriven_records, redrive_progress, lost_offsets (written).
+--            queue_holds, redriven_records, redrive_progress, lost_offsets, record_ids, job_outcomes (written).
 --
 -- A chunk is a range of keys. With IN, stale statistics could make a plan rescan the subquery for each row.
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_partition_rows(_log_id bigint, _partition int)
@@ -99,6 +99,14 @@ AS $$
                              LIMIT 500) s
               ORDER BY s.group_id DESC, s.first_offset DESC LIMIT 1)
     RETURNING 1
+  ), ids AS (
+    DELETE FROM record_ids i
+     WHERE i.ctid = ANY (ARRAY(SELECT s.ctid FROM record_ids s WHERE s.log_id = _log_id AND s.partition = _partition LIMIT 500))
+    RETURNING 1
+  ), outcomes AS (
+    DELETE FROM job_outcomes o
+     WHERE o.ctid = ANY (ARRAY(SELECT s.ctid FROM job_outcomes s WHERE s.log_id = _log_id AND s.partition = _partition LIMIT 500))
+    RETURNING 1
   ), holds AS (
     DELETE FROM queue_holds h
      WHERE h.log_id = _log_id AND h.partition = _partition
@@ -139,5 +147,5 @@ AS $$
          + (SELECT count(*) FROM deliveries) + (SELECT count(*) FROM nacks) + (SELECT count(*) FROM floors)
          + (SELECT count(*) FROM schedule) + (SELECT count(*) FROM epoch_ends) + (SELECT count(*) FROM watermarks)
          + (SELECT count(*) FROM holds) + (SELECT count(*) FROM redriven) + (SELECT count(*) FROM redrives)
-         + (SELECT count(*) FROM lost)
+         + (SELECT count(*) FROM lost) + (SELECT count(*) FROM ids) + (SELECT count(*) FROM outcomes)
 $$;

@@ -14,10 +14,10 @@ BEGIN
   ), moved AS (
     INSERT INTO outbox_records (
       xid, log_id, partition, topic, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key,
-      schema_version, aggregate_version, event_id, payload_digest)
+      schema_version, aggregate_version, event_id, payload_digest, delayed_id)
     SELECT pg_current_xact_id(), d.log_id, d.partition, d.topic, d.byte_count, d.created_at, d.key, d.payload,
            d.event_type, d.metadata, d.headers, d.idempotency_key, d.schema_version, d.aggregate_version, d.event_id,
-           d.payload_digest
+           d.payload_digest, d.id
       FROM due d
      ORDER BY d.deliver_at, d.id
   ), counted AS (

@@ -1,26 +1,31 @@
--- redrive_as: implements redrive() for the role that _ticket proves; see verified_caller().
-CREATE OR REPLACE FUNCTION pgcursus_internal.redrive_as(_ticket text, "group" text, topic text)
+-- settle_dead_letters_as: implements redrive() and discard() for the role that _ticket proves; see verified_caller().
+--
+-- Arguments: _action, _ids  as in settle_dead_letters().
+CREATE OR REPLACE FUNCTION pgcursus_internal.settle_dead_letters_as(
+  _ticket text, _name text, _topic_name text, _action text, _ids bigint[])
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _caller  CONSTANT sql_caller := verified_caller(_ticket);
-  _topic   CONSTANT topic_definitions := worker_topic(_caller, redrive_as."group", redrive_as.topic);
+  _topic   CONSTANT topic_definitions := worker_topic(_caller, _name, _topic_name);
   _group   group_definitions;
   _letters topic_definitions;
   _result  record;
 BEGIN
-  IF _topic.is_packed THEN
+  IF _action IS NULL OR _action NOT IN ('redrive', 'discard') THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid action "%s"', _action);
+  ELSIF _topic.is_packed THEN
     PERFORM fail_packed_queue(_topic.name);
   END IF;
-  PERFORM pg_advisory_xact_lock_shared(group_lock_key(redrive_as."group"));
+  PERFORM pg_advisory_xact_lock_shared(group_lock_key(_name));
   SELECT g.* INTO _group
     FROM group_definitions g
-   WHERE g.name = redrive_as."group" AND g.registered AND g.selector = 'queue' AND _topic.name = ANY (g.topics);
+   WHERE g.name = _name AND g.registered AND g.selector = 'queue' AND _topic.name = ANY (g.topics);
   IF NOT FOUND THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object',
-      MESSAGE = format('group "%s" is not a work queue of topic "%s"', redrive_as."group", _topic.name),
+      MESSAGE = format('group "%s" is not a work queue of topic "%s"', _name, _topic.name),
       HINT = 'Pass the source topic, not its dead-letter topic.';
   ELSIF topic_of_log(_topic.log_id) IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
@@ -32,12 +37,12 @@ BEGIN
     RETURN 0::bigint;
   END IF;
   PERFORM readable_topic(_caller, 'fetch', _letters.name, NULL);
-  _result := redrive_queue(_group, _topic, _letters.log_id, NULL, NULL);
+  _result := settle_dead_letters(_group, _topic, _letters.log_id, _action, _ids, NULL, NULL);
   IF _result.skipped > 0 THEN
     RAISE WARNING '% dead letters of group "%" remain in topic "%"', _result.skipped, _group.name, _letters.name
       USING DETAIL = 'The queue has not settled their offsets since it was rewound or its topic was re-created, '
                      'or a client has written them to the dead-letter topic.';
   END IF;
-  RETURN _result.redriven;
+  RETURN _result.settled;
 END
 $$;

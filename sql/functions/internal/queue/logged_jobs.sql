@@ -1,19 +1,20 @@
--- records_at: returns the records of a partition that have the given offsets, in order.
+-- logged_jobs: returns the records of a partition that have the given offsets, in order, with the columns of take().
 --
--- Returns:   the offset, the record's elements of the arrays in record_batches, and its append time.
--- Tables:    record_batches (read).
+-- Tables:    record_batches, record_ids (read).
 --
 -- The view record_rows unnests whole rows, which can have thousands of records. This function unnests only the slice
 -- from low to high. There is no SET clause, so that it can be inlined.
-CREATE OR REPLACE FUNCTION pgcursus_internal.records_at(_log_id bigint, _partition int, _offsets int8multirange)
+CREATE OR REPLACE FUNCTION pgcursus_internal.logged_jobs(_log_id bigint, _partition int, _offsets int8multirange)
 RETURNS TABLE (
-  record_offset bigint, key bytea, payload bytea, unix_ms bigint, event_type text, schema_version bigint,
-  aggregate_version bigint, metadata text, headers bytea, appended_at timestamptz)
+  record_offset bigint, id bigint, key bytea, payload bytea, created_at timestamptz, event_type text, metadata text,
+  headers jsonb)
 LANGUAGE sql STABLE
 AS $$
-  SELECT r.base_offset + coalesce(r.offset_delta, r.n - 1), r.key, r.payload, r.unix_ms, r.event_type, r.schema_version,
-         r.aggregate_version, r.metadata, r.headers,
-         coalesce(r.appended_at + r.delay * interval '1 microsecond', r.appended_at)
+  SELECT o.record_offset, j.id, r.key, r.payload,
+         coalesce(pgcursus_internal.record_timestamp(r.unix_ms), r.appended_at + r.delay * interval '1 microsecond', r.appended_at),
+         r.event_type, r.metadata,
+         CASE WHEN r.headers IS NOT NULL
+              THEN pgcursus_internal.other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata) END
     FROM (SELECT s.base_offset, s.appended_at, generate_series(s.low, s.high) AS n,
                  unnest(s.offset_deltas[s.low:s.high]) AS offset_delta, unnest(s.keys[s.low:s.high]) AS key,
                  unnest(s.payloads[s.low:s.high]) AS payload, unnest(s.timestamps[s.low:s.high]) AS unix_ms,
@@ -33,5 +34,7 @@ AS $$
                              AND a.base_offset >= (SELECT pgcursus_internal.batch_start(_log_id, _partition, lower(_offsets)))
                            ORDER BY a.base_offset) b
                   OFFSET 0) s) r  -- OFFSET 0 computes low and high once
-   WHERE _offsets @> (r.base_offset + coalesce(r.offset_delta, r.n - 1))
+   CROSS JOIN LATERAL (SELECT r.base_offset + coalesce(r.offset_delta, r.n - 1)) AS o (record_offset)
+   CROSS JOIN LATERAL pgcursus_internal.job_id_at(_log_id, _partition, o.record_offset) j
+   WHERE _offsets @> o.record_offset
 $$;

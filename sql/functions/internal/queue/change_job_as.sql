@@ -1,0 +1,22 @@
+-- change_job_as: implements cancel_job() and run_job_now() for the role that _ticket proves; see verified_caller().
+--
+-- Arguments: _cancels  false: run_job_now().
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_job_as(_ticket text, _group text, _topic text, _id bigint, _cancels boolean)
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _caller CONSTANT sql_caller := verified_caller(_ticket);
+  _found  CONSTANT topic_definitions := worker_topic(_caller, _group, _topic);
+  _queue  group_definitions;
+BEGIN
+  PERFORM queue_of_topic(_group, _found);
+  PERFORM lock_queue(_group, ARRAY[_found.name], _caller);
+  _queue := existing_queue(_group, _found.name);
+  IF _cancels THEN
+    RETURN cancel_queue_job(_queue, _found, _id);
+  END IF;
+  RETURN end_job_backoff(_queue, _found, _id);
+END
+$$;

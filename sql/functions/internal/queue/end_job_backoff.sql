@@ -1,0 +1,27 @@
+-- end_job_backoff: makes a job that is waiting for its next attempt available at once; see run_job_now().
+--
+-- Arguments: as cancel_queue_job().
+-- Returns:   whether the job was in a backoff.
+-- Tables:    as find_job() and detach_job().
+CREATE OR REPLACE FUNCTION pgcursus_internal.end_job_backoff(
+  _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _id bigint)
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _job job_state;
+  _row queue_deliveries;
+BEGIN
+  WHILE _row.first_offset IS NULL LOOP  -- a concurrent call may replace the row
+    _job := find_job(_group.group_id, _topic.log_id, _id);
+    IF _job.state <> 'retrying' OR _job.until IS NULL THEN
+      RETURN false;
+    END IF;
+    _row := detach_job(_group.group_id, _topic.log_id, _job.partition, _job."offset");
+  END LOOP;
+  _row.available_at := '-infinity';
+  INSERT INTO queue_deliveries VALUES (_row.*);
+  PERFORM notify_brokers('control', 'group ' || _group.name);  -- wake waiting share consumers
+  RETURN true;
+END
+$$;

@@ -1,0 +1,49 @@
+-- find_job: returns the state of a job in a queue; see job_status().
+--
+-- Arguments: _group_id  NULL: a queue that does not exist yet.
+-- Tables:    job_outcomes, queue_positions, queue_deliveries (read), and as locate_record() and visible_offsets().
+--
+-- It is STABLE, so its statements share a snapshot.
+CREATE OR REPLACE FUNCTION pgcursus_internal.find_job(_group_id bigint, _log_id bigint, _id bigint)
+RETURNS pgcursus.job_state
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+  _record   CONSTANT publish_state := locate_record(_log_id, _id);
+  _outcome  job_outcomes;
+  _delivery queue_deliveries;
+  _job      job_state;
+BEGIN
+  SELECT o.* INTO _outcome FROM job_outcomes o WHERE o.log_id = _log_id AND o.job_id = _id AND o.group_id = _group_id;
+  _job.id := _id;
+  _job.partition := coalesce(_record.partition, _outcome.partition);
+  _job."offset" := coalesce(_record."offset", _outcome.record_offset);
+  SELECT d.* INTO _delivery FROM delivery_at(_group_id, _log_id, _job.partition, _job."offset") d;
+
+  IF FOUND AND (_record.state = 'appended' OR _delivery.is_redriven) THEN
+    SELECT s.* INTO _job.state, _job.attempts, _job.error, _job.until FROM delivery_state(_delivery, clock_timestamp()) s;
+  ELSIF _outcome.outcome = 'cancelled' THEN
+    SELECT 'cancelled', _outcome.attempts, _outcome.error INTO _job.state, _job.attempts, _job.error;
+  ELSIF _record.state IN ('cancelled', 'duplicate') THEN
+    SELECT 'cancelled', 0, 'dropped as a duplicate of job ' || _record.duplicate_of INTO _job.state, _job.attempts, _job.error;
+  ELSIF _record.state IN ('delayed', 'pending') THEN
+    SELECT CASE _record.state WHEN 'delayed' THEN 'scheduled' ELSE 'waiting' END, 0,
+           'has the idempotency key of job ' || _record.duplicate_of, _record.deliver_at
+      INTO _job.state, _job.attempts, _job.error, _job.until;
+  ELSIF _id < 0 AND _outcome.outcome IS NULL
+        AND isempty((visible_offsets(_log_id, _job.partition, _job."offset", _job."offset" + 1, 1, 1)).offsets) THEN
+    _job.state := 'unknown';  -- a marker, or a record that is aborted, uncommitted or compacted
+  ELSIF _record."offset" >= coalesce((SELECT q.next_offset FROM queue_position(_group_id, _log_id, _job.partition) q), 0) THEN
+    SELECT 'waiting', 0 INTO _job.state, _job.attempts;
+  ELSIF _outcome.outcome IN ('dead', 'discarded') THEN
+    SELECT CASE _outcome.outcome WHEN 'dead' THEN 'dead' ELSE 'cancelled' END, _outcome.attempts, _outcome.error
+      INTO _job.state, _job.attempts, _job.error;
+  ELSE
+    _job.state := CASE WHEN _job."offset" IS NULL THEN 'unknown' ELSE 'completed' END;
+  END IF;
+  RETURN _job;
+END
+$$;

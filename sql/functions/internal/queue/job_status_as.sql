@@ -1,0 +1,15 @@
+-- job_status_as: implements job_status() for the role that _ticket proves; see verified_caller().
+CREATE OR REPLACE FUNCTION pgcursus_internal.job_status_as(_ticket text, _group text, _topic text, _id bigint)
+RETURNS pgcursus.job_state
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _caller CONSTANT sql_caller := verified_caller(_ticket);
+  _found  topic_definitions;
+BEGIN
+  PERFORM check_group_name(_group), authorize(_caller, 'consume', 'group', _group);
+  _found := readable_topic(_caller, 'consume', _topic, NULL);
+  RETURN find_job((queue_of_topic(_group, _found)).group_id, _found.log_id, _id);
+END
+$$;

@@ -1,0 +1,28 @@
+-- jobs: the unsettled jobs of each work queue, in the topics that the role may read.
+--
+-- It reads the records, so select a group and a topic. The view queues counts jobs, and job_status() finds one by its
+-- ID, at a cost that does not depend on the backlog.
+--
+-- Columns:
+--   group       queue name
+--   topic       topic name
+--   id          the result of publish(); negative for a record that was written otherwise
+--   state       scheduled, waiting, running or retrying
+--   attempts    number of deliveries so far, including a running one
+--   error       the last error that a worker reported
+--   until       when the job's delay, lease or backoff ends
+--   partition   partition number
+--   offset      offset; NULL until the record is in the log
+--   key         record key
+--   payload     record value
+--   timestamp   record timestamp, or else the time when it was published or appended
+--   event_type  event type
+--   metadata    metadata set by the producer
+--   headers     record headers, as in take()
+CREATE OR REPLACE VIEW pgcursus.jobs WITH (security_barrier) AS
+SELECT g.name AS "group", t.name AS topic, (j.job).*
+  FROM pgcursus_internal.group_definitions g
+  JOIN pgcursus_internal.topic_definitions t ON t.name = ANY (g.topics)
+ CROSS JOIN LATERAL (
+    SELECT pgcursus_internal.visible_jobs((SELECT pgcursus_internal.caller_ticket()), g.name, t.name) AS job OFFSET 0) j
+ WHERE g.registered AND g.selector = 'queue' AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);
