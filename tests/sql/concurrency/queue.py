@@ -25,7 +25,7 @@ psql(create_topic("t", f"_partitions => {PARTITIONS}"))
 psql("CREATE TABLE results (job text); SELECT pgcursus.configure_queue('g', max_attempts => 10000)")
 
 # Acquires a few records and commits their results with the acknowledgement. After the lease expires, that fails and
-# stores nothing. Single records use take_from_batch(), the others take_records().
+# stores nothing.
 STEPS = r"""SELECT coalesce(array_agg(receipt), '{}') AS jobs FROM pgcursus.take('g', 't', (ARRAY[1, 7])[1 + (random() < 0.5)::int], '100 ms') \gset
 BEGIN;
 INSERT INTO results SELECT (regexp_match(j, '^\d+-(\d+-\d+-\d+)'))[1] FROM unnest(:'jobs'::text[]) j;
@@ -97,23 +97,49 @@ with Session() as first, Session() as second, Session() as observer:
     first.run("ROLLBACK")
     second.run("ROLLBACK")
 
-    # The fast path examines the partition before it waits for the lock.
+    # Prefetched jobs are leased without the partition's lock.
     first.run(create_topic("one", "_partitions => 1"))
-    first.run("SELECT pgcursus.publish_batch_now('one', NULL::text[], '{a,b,c,d}'::text[])")
-    group, log = first.run("SELECT receipt FROM pgcursus.take('fast', 'one')").split("-")[:2]
-    fast = f"""SELECT count(*), max("offset") FROM take_from_batch({group}, 'fast', 'one', {log}, 0, 'a', 1, 99, NULL, %d)"""
-    for outcome, name in ("1|2", "continues_at_the_new_position"), ("0|", "stops_at_the_end_of_the_row"):
-        first.run("BEGIN; SELECT FROM pgcursus.take('fast', 'one')")
-        equal(
-            second.run("SELECT count(*) FROM pgcursus.take('fast', 'one')"),
-            "0",
-            f"a_timeout_returns_nothing_{outcome[0]}",
-        )
-        second.send(fast % 600000)
-        ok(wait_until_blocked(observer, second), f"the_fast_path_waits_and_{name}")
-        first.run("COMMIT")
-        equal(second.response(), outcome, f"the_fast_path_{name}")
-    first.run("BEGIN; SELECT FROM pgcursus.take('fast', 'one')")
+    first.run("SELECT pgcursus.set_test_database()")
+    first.run("SELECT array_agg(publish('one', 'k', n)) AS ids FROM generate_series(0, 399) n \\gset\n")
+    ids = first.run("SELECT :'ids'").strip("{}").split(",")
+    first.run("SELECT relay_outbox(); SELECT FROM take('fast', 'one')")
+    first.run("UPDATE queue_positions SET window_until = 'infinity' WHERE window_until IS NOT NULL")
+    take, cancel = """SELECT max("offset") FROM take('fast', 'one', %d)""", "SELECT cancel_job('fast', 'one', %s)"
+    equal(first.run("BEGIN; " + take % 1), "1", "a_worker_takes_a_prefetched_job")
+    equal(second.run(take % 1), "2", "another_takes_the_next_meanwhile")
+
+    # A cancellation and a delivery of the same job exclude each other.
+    second.send(cancel % ids[1])
+    ok(wait_until_blocked(observer, second), "a_cancellation_waits_for_a_delivery")
+    first.run("COMMIT")
+    equal(second.response(), "f", "and_fails_if_that_commits")
+    equal(second.run("BEGIN; " + cancel % ids[3]), "t", "a_prefetched_job_is_cancelled")
+    equal(first.run(take % 1), "4", "workers_skip_it_meanwhile")
+    second.run("ROLLBACK")
+    equal(first.run(take % 1), "3", "and_receive_it_after_a_rollback")
+    equal(first.run("BEGIN; " + take % 300), "304", "a_worker_takes_jobs_from_the_log")
+    second.send(cancel % ids[300])
+    ok(wait_until_blocked(observer, second), "a_cancellation_waits_for_the_partition")
+    first.run("COMMIT")
+    equal(second.response(), "f", "and_finds_the_job_running")
+    equal(second.run("BEGIN; " + cancel % ids[305]), "t", "a_job_in_the_log_is_cancelled")
+    equal(first.run(cancel % ids[306]), "t", "cancellations_do_not_wait_for_each_other")
+    equal(first.run(take % 1), "", "workers_cannot_pass_an_uncommitted_cancellation")
+    second.run("COMMIT")
+    equal(first.run(take % 1), "307", "they_skip_a_committed_one")
+    first.run(take % 1000)
+    for name, delay in ("a_pending", "NULL"), ("a_scheduled", "now() + '1 h'"):
+        job = first.run(f"SELECT publish('one', 'k', 0, deliver_at => {delay})")
+        equal(second.run("BEGIN; " + cancel % job), "t", f"{name}_job_is_cancelled")
+        first.send("SELECT relay_outbox('infinity')")
+        ok(delay == "NULL" or wait_until_blocked(observer, first), f"{name}_job_does_not_move_meanwhile")
+        second.run("COMMIT")
+        first.response()
+        equal(first.run(take % 1), "", f"{name}_job_is_not_delivered")
+    first.run("BEGIN; " + take % 1)
+    group, log = first.run(
+        "SELECT group_id || ' ' || log_id FROM group_definitions g, topic_definition('one') WHERE g.name = 'fast'"
+    ).split()
     lock = f"SELECT pg_try_advisory_xact_lock(consumer_lock_key({group}, {log}, 0))"
     equal(second.run(lock), "t", "polling_an_empty_queue_locks_no_partition")
     first.run("COMMIT")
