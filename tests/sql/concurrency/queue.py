@@ -74,7 +74,8 @@ with Session() as observer:
     equal(observer.run("SELECT count(*) FROM outbox_records"), "0", "none_was_dead_lettered")
     equal(observer.run("SELECT sum(lag) FROM group_lag"), "0", "nothing_is_left")
 
-# Lock waits, step by step.
+# Lock waits, step by step. A queue with a limit on leased records opens no window.
+psql("""INSERT INTO pgcursus_internal.group_configs VALUES ('h', '{"share.partition.max.record.locks": "1000"}')""")
 TAKE = "SELECT string_agg(partition || ':' || \"offset\", ' ') FROM pgcursus.take('h', 't', 1)"
 with Session() as first, Session() as second, Session() as observer:
     first.run(TAKE)
@@ -99,7 +100,7 @@ with Session() as first, Session() as second, Session() as observer:
 
     # Prefetched jobs are leased without the partition's lock.
     first.run(create_topic("one", "_partitions => 1"))
-    first.run("SELECT pgcursus.set_test_database()")
+    first.run("SELECT pgcursus.set_test_database(force => true)")
     first.run("SELECT array_agg(publish('one', 'k', n)) AS ids FROM generate_series(0, 399) n \\gset\n")
     ids = first.run("SELECT :'ids'").strip("{}").split(",")
     first.run("SELECT relay_outbox(); SELECT FROM take('fast', 'one')")
