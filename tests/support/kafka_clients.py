@@ -2,30 +2,22 @@
 
 import asyncio
 import pathlib
-import subprocess
 import sys
 
 import pytest
 
 import harness
+import python_environment
 
 REQUIREMENTS = pathlib.Path(__file__).with_name("kafka-clients.txt")
 TIMEOUT_MS = 300000  # for sessions and requests; the largest that librdkafka accepts
-PYTHON = f"python{sys.version_info[0]}.{sys.version_info[1]}"
+PYTHON = python_environment.PYTHON
 FOLDER = harness.BUILD / f"kafka-clients-{PYTHON}"
 
 
 def download():
     """Downloads the libraries, unless FOLDER has them. Returns False if the package index is unreachable."""
-    FOLDER.parent.mkdir(exist_ok=True)
-    # Test files run in parallel, so the installation is locked.
-    done = subprocess.run(
-        ["flock", f"{FOLDER}.lock", harness.ROOT / "tools/python-environment", sys.executable, FOLDER, REQUIREMENTS],
-        stderr=subprocess.PIPE,
-        text=True,
-    )
-    assert done.returncode in (0, 3), done.stderr
-    return done.returncode == 0
+    return python_environment.create(FOLDER, REQUIREMENTS)
 
 
 def install():
