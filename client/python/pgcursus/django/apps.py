@@ -1,0 +1,23 @@
+from typing import Any
+
+from django.apps import AppConfig
+from django.db import DEFAULT_DB_ALIAS, connection
+from django.db.models.signals import post_migrate
+
+from ..database import has_schema
+from . import load_queues
+
+
+class PgcursusConfig(AppConfig):
+    name = "pgcursus.django"
+    label = "pgcursus"
+
+    def ready(self) -> None:
+        post_migrate.connect(create_queues, sender=self)
+
+
+def create_queues(using: str, **_: Any) -> None:
+    """Applies the setting TASKS after each `migrate`, so that a new queue needs no migration."""
+    if using == DEFAULT_DB_ALIAS and has_schema(connection):
+        for queue in load_queues():
+            queue.create(connection)

@@ -1,0 +1,69 @@
+"""A pytest plugin that runs jobs inside the test's transaction, without a broker or a worker."""
+
+import contextlib
+import dataclasses
+from collections.abc import Iterator
+from datetime import timedelta
+
+import pytest
+
+from .database import Database, Duration, interval, query
+from .job import Outcome, RunningJob
+from .queue import Queue
+
+
+@dataclasses.dataclass
+class JobRunner:
+    """The value of the fixture run_jobs."""
+
+    db: Database
+    queues: list[Queue]
+
+    def __call__(self, *, after: Duration = 0) -> list[RunningJob]:
+        """Runs the jobs that are due within `after`, including those that they enqueue, and returns them.
+
+        The first error of a task is raised. Its job then has a failed attempt, and the next call retries it.
+        """
+        done: list[RunningJob] = []
+        while True:
+            query(self.db, "SELECT pgcursus.relay_outbox(clock_timestamp() + %s)", interval(after))
+            taken = next(((queue, job) for queue in self.queues for job in queue.take(self.db, 1)), None)
+            if taken is None:
+                return done
+            queue, job = taken
+            try:
+                queue.run(job)
+            except Exception as error:
+                with contextlib.suppress(Exception):  # the task's error may have aborted the transaction
+                    dataclasses.replace(Outcome.of_failure(error), delay=timedelta(0)).settle(self.db, job)
+                raise
+            Outcome.of_success(job).settle(self.db, job)
+            done.append(job)
+
+
+@pytest.fixture
+def run_jobs(pgcursus_db: Database, pgcursus_queues: list[Queue]) -> JobRunner:
+    """run_jobs(after=0) runs the enqueued jobs in this process and in the test's transaction."""
+    return JobRunner(pgcursus_db, pgcursus_queues)
+
+
+@pytest.fixture
+def pgcursus_db(request: pytest.FixtureRequest) -> Iterator[Database]:
+    """The test's connection to a test database. Override it unless you use pytest-django."""
+    if not request.config.pluginmanager.hasplugin("django"):
+        pytest.fail("run_jobs needs pytest-django, or your own fixtures pgcursus_db and pgcursus_queues")
+    from django.db import connection
+
+    request.getfixturevalue("db")
+    query(connection, "SELECT pgcursus.set_test_database()")
+    yield connection
+    if not connection.in_atomic_block:  # the test has committed, and Django empties only its own tables
+        query(connection, "SELECT pgcursus.reset_topics()")
+
+
+@pytest.fixture
+def pgcursus_queues() -> list[Queue]:
+    """The queues that run_jobs works on, by descending priority. Override it unless you use Django."""
+    from .django import load_queues
+
+    return load_queues()
