@@ -32,13 +32,13 @@ CONSOLE_PACKAGES = chromium chromium-driver python3-selenium fonts-inter fonts-j
 # For the programs in tests/support/java. A JDK or a Maven from elsewhere is used if it is on the path.
 JAVA_PACKAGES = $(if $(shell command -v javac),,default-jdk-headless) $(if $(shell command -v mvn),,maven)
 # For the programs in examples/.
-EXAMPLE_PACKAGES = python3-django python3-psycopg2 python3-pytest-django $(NODE_PACKAGES)
+EXAMPLE_PACKAGES = $(NODE_PACKAGES)
 # For bench/kafka and bench/brokers.
 BENCH_PACKAGES := python3-matplotlib python3-psutil python3-psycopg python3-yaml
 # For `make cluster` and its fault checker.
 CLUSTER_PACKAGES := patroni etcd-server python3-etcd python3-yaml haproxy openssl iproute2 nftables
 LINT_PACKAGES := clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml
-DIST_PACKAGES := debhelper lintian git python3
+DIST_PACKAGES := debhelper lintian git python3 python3-build python3-setuptools python3-wheel
 FUZZ_PACKAGES := clang libclang-rt-14-dev
 
 # ---------------------------------------------------------------- flavours
@@ -294,9 +294,11 @@ deps-console:
 deps-java:
 	@tools/install-packages $(JAVA_PACKAGES)
 
+# Debian's Django is too old for its tasks API, so the frameworks also come from PyPI.
 .PHONY: deps-examples
-deps-examples:
+deps-examples: deps deps-test
 	@tools/install-packages $(EXAMPLE_PACKAGES)
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import python_frameworks; python_frameworks.download()'
 
 .PHONY: deps-cluster
 deps-cluster:
@@ -475,7 +477,7 @@ uninstall: ## remove the files of `make install`
 	  $(addprefix $(DESTDIR)$(DATADIR)/,$(COMPLETION) pgcursus/pgcursus.sql)
 
 .PHONY: dist
-dist: deps-build deps-dist ## source archive, Debian packages, schema, SBOM and checksums in build/dist
+dist: deps-build deps-dist ## source archive, Debian and Python packages, schema, SBOM and checksums in build/dist
 	@tools/dist $(BUILD)/dist
 
 .PHONY: test-dist
