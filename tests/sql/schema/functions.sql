@@ -69,5 +69,9 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o JOIN pg_proc p USING (oi
 SELECT is((SELECT array_agg(DISTINCT o.proname::text) FROM pg_temp.ours o JOIN pg_proc p USING (oid),
                   regexp_matches(p.prosrc, $$--[^\n]*|\mE'(?:[^'\\]|\\.|'')*'|'(?:[^']|'')*'$$, 'g') AS m (token)
             WHERE m.token[1] ~ $$^'.*\\$$), NULL, 'backslashes_are_only_in_escape_strings');
+-- A scan that is disabled but unavoidable has a cost at which PostgreSQL compiles the statement for each execution.
+SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o JOIN pg_proc p USING (oid)
+            WHERE p.proconfig && '{enable_seqscan=off,enable_sort=off}' AND NOT p.proconfig @> '{jit=off}'), NULL,
+          'a_function_that_disables_a_scan_also_disables_jit');
 SELECT * FROM finish();
 ROLLBACK;

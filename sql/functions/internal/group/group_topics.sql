@@ -8,6 +8,7 @@ RETURNS TABLE (topic text, log_id bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off  -- avoids serialization conflicts with other groups
+SET jit = off
 AS $$
   SELECT t.name, t.log_id
     FROM group_definitions g

@@ -8,6 +8,7 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off  -- avoids serialization conflicts with other groups
+SET jit = off
 AS $$
 DECLARE
   _current group_definitions;

@@ -47,6 +47,7 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_sort = off
+SET jit = off
 AS $$
 DECLARE
   _first_base bigint;  -- base offsets of the first and last batch to return

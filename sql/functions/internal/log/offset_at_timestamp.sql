@@ -16,6 +16,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 -- Use the index even if the statistics say that the table is small.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
 DECLARE
   _ms    bigint := ceil(greatest(least(_unix_ms, 9223372036854775807), -9223372036854775807))::bigint;

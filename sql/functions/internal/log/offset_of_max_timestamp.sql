@@ -12,6 +12,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
 DECLARE
   _end      bigint := partition_end(_log_id, _partition);

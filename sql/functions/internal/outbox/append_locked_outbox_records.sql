@@ -14,6 +14,7 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
 DECLARE
   _count  bigint := 0::bigint;

@@ -26,6 +26,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_row_change(
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET enable_seqscan = off
+SET jit = off
 AS $$
 DECLARE
   _state_id CONSTANT bytea := sha256(

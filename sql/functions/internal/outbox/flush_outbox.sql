@@ -13,6 +13,7 @@ LANGUAGE plpgsql VOLATILE
 -- Use the index even if the statistics say that the table is empty.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
 DECLARE
   _ids bigint[];

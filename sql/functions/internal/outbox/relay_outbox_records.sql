@@ -17,6 +17,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 -- Use the indexes even if the statistics say that the table is empty.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
 DECLARE
   _everything     CONSTANT bigint := 9223372036854775807;

@@ -17,6 +17,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_hashjoin = off
 SET enable_mergejoin = off
+SET jit = off
 AS $$
 DECLARE
   _count CONSTANT int := (_to - _base_offset)::int;

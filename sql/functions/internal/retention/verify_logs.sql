@@ -18,6 +18,7 @@ LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
 DECLARE
   _deadline timestamptz := clock_timestamp() + interval '50 ms';

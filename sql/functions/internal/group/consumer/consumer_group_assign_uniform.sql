@@ -13,6 +13,7 @@ RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET enable_seqscan = off  -- the table may have been empty when the statements were planned
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET jit = off
 AS $$
 DECLARE
   _member    record;

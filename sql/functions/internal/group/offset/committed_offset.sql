@@ -7,6 +7,7 @@ LANGUAGE plpgsql STABLE
 -- The cached plan must use the index even if the table was small when it was planned.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
 BEGIN
   RETURN (

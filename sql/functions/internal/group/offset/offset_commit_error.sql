@@ -11,6 +11,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 -- The cached plan must use the index even if the table was small when it was planned.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
 BEGIN
   RETURN (

@@ -12,6 +12,7 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 -- A sequential scan would make SERIALIZABLE publishers conflict with each other.
 SET enable_seqscan = off
+SET jit = off
 AS $$
 DECLARE
   _window    CONSTANT int := 1000;

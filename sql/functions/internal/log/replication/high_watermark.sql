@@ -12,6 +12,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET plan_cache_mode = force_generic_plan
+SET jit = off
 AS $$
 BEGIN
   RETURN (SELECT t.high_watermark FROM partition_tail(_log_id, _partition) t);

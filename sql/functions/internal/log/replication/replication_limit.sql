@@ -9,6 +9,7 @@ RETURNS bigint
 LANGUAGE plpgsql STABLE
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
 BEGIN
   RETURN (SELECT least(w.high_watermark, CASE WHEN _read_committed THEN w.stable_offset END)

@@ -14,6 +14,7 @@ RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
 DECLARE
   _no_limit    CONSTANT bigint := 9223372036854775807;

@@ -13,6 +13,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
 DECLARE
   _row_overhead CONSTANT int := 160;  -- fixed columns and index entries

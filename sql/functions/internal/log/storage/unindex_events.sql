@@ -12,6 +12,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_hashjoin = off
 SET enable_mergejoin = off
+SET jit = off
 AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = _log_id AND t.event_sourcing) THEN

@@ -17,6 +17,7 @@ SET enable_bitmapscan = off
 SET enable_hashjoin = off
 SET enable_mergejoin = off
 SET enable_sort = off
+SET jit = off
 AS $$
 DECLARE
   _events stream_events;

@@ -19,6 +19,7 @@ SET enable_bitmapscan = off
 SET enable_hashjoin = off
 SET enable_nestloop = off
 SET enable_sort = on
+SET jit = off
 AS $$
 DECLARE
   _events stream_events;

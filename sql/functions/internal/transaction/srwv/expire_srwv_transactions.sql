@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.expire_srwv_transactions(OUT done b
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
+SET jit = off
 AS $$
 DECLARE
   _limit     CONSTANT int := 1000;
