@@ -33,7 +33,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.object_get_as, pgcursus_internal.object_parts_as
 '),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.settle_receipts,
+  pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.settle_receipts, pgcursus_internal.accept_deliveries,
   pgcursus_internal.consume_as, pgcursus_internal.commit_offset_as, pgcursus_internal.take_as,
   pgcursus_internal.settle_dead_letters_as, pgcursus_internal.configure_queue_as, pgcursus_internal.change_job_as,
   pgcursus_internal.cancel_delayed_as, pgcursus_internal.publish_status_as,

@@ -111,8 +111,9 @@ ALTER TABLE pgcursus_internal.redriven_records ADD COLUMN job_id bigint;
 COMMENT ON COLUMN pgcursus_internal.redriven_records.job_id IS 'See job_id_at(). NULL: redriven by release 0.1.';
 
 ALTER TYPE pgcursus_internal.queue_settings
-  ADD ATTRIBUTE is_ordered boolean,  -- share.ordered.
-  ADD ATTRIBUTE is_paused  boolean;  -- share.paused.
+  ADD ATTRIBUTE is_ordered   boolean,  -- share.ordered.
+  ADD ATTRIBUTE is_paused    boolean,  -- share.paused.
+  ADD ATTRIBUTE uses_windows boolean;  -- take() may lease any prefetched job without a further check.
 
 ALTER TYPE pgcursus.queued_record ADD ATTRIBUTE id bigint CASCADE;
 COMMENT ON COLUMN pgcursus.queued_record.id IS 'The result of publish(); negative for a record that was written otherwise.';

@@ -90,12 +90,13 @@ SELECT set_eq($$SELECT proname::text FROM entry_points WHERE proargnames[1] IS D
 ], 'every_other_entry_point_takes_a_ticket');
 SELECT throws_ok(format('SELECT %s(%s)', p.proname,
                         (SELECT string_agg(CASE t::regtype::text WHEN 'text' THEN '''salaries''' WHEN 'boolean' THEN 'true'
+                                                                 WHEN 'text[]' THEN 'ARRAY[''1-1-0-0-a'']'
                                                                  WHEN 'bytea' THEN 'decode(''0000000001'', ''hex'')'
                                                                  ELSE 'NULL::' || t::regtype END, ', ' ORDER BY n)
                            FROM unnest(p.proargtypes) WITH ORDINALITY AS a (t, n))),
                  '42501', 'invalid caller ticket', p.proname || ' verifies its ticket')
   FROM entry_points p
- WHERE p.proargnames[1] = '_ticket' AND p.proname NOT IN ('read_as', 'begin_connector_grant', 'reset_topics_as', 'show_queue_configs');
+ WHERE p.proargnames[1] = '_ticket' AND p.proname NOT IN ('read_as', 'take_as', 'begin_connector_grant', 'reset_topics_as', 'show_queue_configs');
 
 -- The audit log names the role whose code has made a change, and believes no setting of that code.
 CREATE FUNCTION app.configure() RETURNS text LANGUAGE sql SECURITY DEFINER RETURN pgcursus.configure_queue('borrowed', 2);

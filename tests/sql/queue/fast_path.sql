@@ -70,7 +70,7 @@ SELECT is((SELECT (first_offset, last_offset)::text
 
 SELECT array_agg(receipt) AS jobs FROM take('g', 'w', 3) \gset
 CREATE FUNCTION pg_temp.left_over(_receipts text[]) RETURNS int LANGUAGE sql AS $$
-  SELECT coalesce(cardinality(accept_deliveries(verified_caller(caller_ticket()), _receipts)), 0)
+  SELECT coalesce(cardinality(accept_deliveries(NULL, _receipts)), 0)
 $$;
 SELECT is(pg_temp.left_over(regexp_replace(:'jobs', '[0-9a-f]{32}', 'abc', 'g')::text[]), 3, 'another_holder_cannot_accept_a_delivery');
 SELECT is(pg_temp.left_over(regexp_replace(:'jobs', '13-[0-9a-f]{32}', '13-abc')::text[]), 3, 'every_receipt_is_checked');
@@ -84,6 +84,18 @@ SET ROLE fast_path_worker;
 SELECT throws_ok(format('SELECT pgcursus.acknowledge(VARIADIC %L)', :'jobs'), '42501', NULL, 'acknowledging_needs_read_access');
 SELECT throws_ok($$SELECT pgcursus.take('g', 'w')$$, '42501', NULL, 'taking_needs_read_access');
 RESET ROLE;
+UPDATE topic_definitions SET auth_policy = 'open' WHERE name = 'w';
+SELECT add_acl_entries('{group}', '{g}', '{literal}', '{User:ann}', '{*}', '{read}', '{allow}') \g /dev/null
+SET ROLE fast_path_worker;
+SELECT throws_ok(format('SELECT pgcursus.acknowledge(VARIADIC %L)', :'jobs'), '42501', NULL, 'acknowledging_needs_the_group');
+SELECT throws_ok($$SELECT pgcursus.take('g', 'w')$$, '42501', NULL, 'taking_needs_the_group');
+RESET ROLE;
+DELETE FROM acl_entries;
+REVOKE pgcursus_reader FROM fast_path_worker;
+SET ROLE fast_path_worker;
+SELECT throws_ok($$SELECT pgcursus.take('g', 'w')$$, '42501', NULL, 'taking_needs_the_role_of_readers');
+RESET ROLE;
+SELECT throws_ok($$SELECT take_as('forged', 'g', 'w', 1, NULL, 1)$$, '42501', NULL, 'taking_needs_a_ticket');
 SELECT is(pg_temp.left_over((:'jobs'::text[])[2:2]), 0, 'a_job_is_accepted');
 SELECT throws_ok(format('SELECT pgcursus.acknowledge(VARIADIC %L)', :'jobs'), '55000', NULL, 'only_once');
 

@@ -13,7 +13,12 @@ CREATE OR REPLACE FUNCTION pgcursus.acknowledge(VARIADIC receipts text[])
 RETURNS int
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _rest CONSTANT text[] := pgcursus_internal.accept_deliveries(NULL, receipts);
 BEGIN
-  RETURN pgcursus_internal.settle_receipts(pgcursus_internal.caller_ticket(), receipts, 'accept');
+  IF _rest IS NOT NULL THEN
+    PERFORM pgcursus_internal.settle_receipts(pgcursus_internal.caller_ticket(), _rest, 'accept');
+  END IF;
+  RETURN coalesce(cardinality(receipts), 0);
 END
 $$;

@@ -14,7 +14,7 @@ AS $$
 DECLARE
   _right         CONSTANT jsonb := operation_rights() -> _operation -> _resource;
   _is_open       CONSTANT boolean :=  -- only ACLs can deny the operation
-    _right ->> 'policy' = 'none' OR (_topic.auth_policy = 'open' AND NOT is_dead_letter_topic(_name));
+    _right ->> 'policy' = 'none' OR is_unrestricted(_name, _topic.auth_policy);
   _type          text;
   _acl_name      text;
   _access        text;  -- what the topic's policy must allow

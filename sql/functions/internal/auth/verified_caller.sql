@@ -15,9 +15,7 @@ DECLARE
   _roles         name[];
   _may_have_acls boolean;
 BEGIN
-  SELECT s.requires_acls OR EXISTS (SELECT FROM acl_entries) INTO _may_have_acls
-    FROM cluster_settings s
-   WHERE s.is_only AND ticket_for(_role, s.signing_secret) = _ticket;
+  SELECT s.may_have_acls INTO _may_have_acls FROM access_settings() s WHERE ticket_for(_role, s.signing_secret) = _ticket;
   IF NOT FOUND THEN
     PERFORM check_initial_rows();
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege', MESSAGE = 'invalid caller ticket',

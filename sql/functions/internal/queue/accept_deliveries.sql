@@ -1,58 +1,66 @@
 -- accept_deliveries: the fast path of acknowledge(), for consecutive receipts that cover whole rows of one worker.
 --
--- Returns:   the receipts that it has not accepted, or NULL. acknowledge_receipts() decides on those, and raises
---            the errors.
+-- Arguments: _ticket  from caller_ticket(), or NULL to save its cost: then only if the topic is open to every caller.
+-- Returns:   the receipts that it has not accepted, or NULL. acknowledge_receipts() decides on those, and raises the
+--            errors.
 -- Tables:    queue_deliveries (written), group_definitions, topic_definitions (read), and as find_denial().
-CREATE OR REPLACE FUNCTION pgcursus_internal.accept_deliveries(_caller pgcursus_internal.sql_caller, _receipts text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.accept_deliveries(_ticket text, _receipts text[])
 RETURNS text[]
-LANGUAGE plpgsql VOLATILE
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
 AS $$
 DECLARE
-  _receipt   text := _receipts[1];
-  _group_id  bigint;
-  _log_id    bigint;
-  _partition int;
-  _first     bigint;
-  _end       bigint;
-  _holder    text;
-  _accepted  int8multirange;
+  _receipt       text := _receipts[1];
+  _parts         text[];
+  _ids           bigint[];  -- group ID, log ID, partition and the first offset
+  _end           bigint;
+  _is_authorized boolean;
+  _offsets       int8multirange;
+  _accepted      int8multirange;
 BEGIN
   IF is_receipt(_receipt) IS NOT TRUE THEN
     RETURN _receipts;
   END IF;
-  _group_id := split_part(_receipt, '-', 1)::bigint;
-  _log_id := split_part(_receipt, '-', 2)::bigint;
-  _partition := split_part(_receipt, '-', 3)::int;
-  _first := split_part(_receipt, '-', 4)::bigint;
-  _holder := split_part(_receipt, '-', 5);
-  _end := _first;
+  _parts := string_to_array(_receipt, '-');
+  _ids := _parts[:4]::bigint[];
+  _end := _ids[4];
   FOREACH _receipt IN ARRAY _receipts LOOP
-    IF _receipt IS DISTINCT FROM format_receipt(_group_id, _log_id, _partition, _end, _holder) THEN
+    IF _receipt IS DISTINCT FROM format_receipt(_ids[1], _ids[2], _ids[3]::int, _end, _parts[5]) THEN
       RETURN _receipts;
     END IF;
     _end := _end + 1;
   END LOOP;
 
-  PERFORM pg_advisory_xact_lock_shared(group_lock_key(g.name))
-     FROM group_definitions g, topic_definitions t
-    WHERE g.group_id = _group_id AND t.log_id = _log_id
-      AND coalesce(find_denial(_caller, 'consume', 'group', g.name), find_denial(_caller, 'consume', 'topic', t.name, t)) IS NULL;
-  IF NOT FOUND THEN
-    RETURN _receipts;
+  IF _ticket IS NOT NULL THEN
+    SELECT coalesce(find_denial(c, 'consume', 'group', g.name), find_denial(c, 'consume', 'topic', t.name, t)) IS NULL
+      INTO _is_authorized
+      FROM verified_caller(_ticket) c, group_definitions g, topic_definitions t
+     WHERE g.group_id = _ids[1] AND t.log_id = _ids[2];
   END IF;
-  WITH accepted AS (
+  FOR _offsets IN
     DELETE FROM queue_deliveries d
-     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-       AND d.first_offset >= _first AND d.first_offset < _end
-       AND d.holder = _holder AND upper(d.offsets) <= _end AND NOT d.is_redriven
+     WHERE d.log_id = _ids[2] AND d.partition = _ids[3]::int AND d.group_id = _ids[1]
+       AND d.first_offset >= _ids[4] AND d.first_offset < _end
+       AND d.holder = _parts[5] AND upper(d.offsets) <= _end AND NOT d.is_redriven
+       AND EXISTS (SELECT
+                     FROM topic_definitions t, access_settings() s
+                    WHERE t.log_id = _ids[2] AND (_is_authorized OR is_unrestricted(t.name, t.auth_policy) AND NOT s.may_have_acls))
+       AND (SELECT pg_advisory_xact_lock_shared(group_lock_key(g.name))  -- evaluated before the scan
+              FROM group_definitions g
+             WHERE g.group_id = _ids[1]) IS NOT NULL
     RETURNING d.offsets
-  )
-  SELECT range_agg(a.offsets) INTO _accepted FROM accepted a;
-  IF _accepted @> int8range(_first, _end) THEN
+  LOOP
+    _accepted := coalesce(_accepted + _offsets, _offsets);
+  END LOOP;
+  IF _accepted @> int8range(_ids[4], _end) THEN
     RETURN NULL;
   END IF;
-  RETURN ARRAY(SELECT format_receipt(_group_id, _log_id, _partition, n, _holder)
-                 FROM generate_series(_first, _end - 1) n
-                WHERE (_accepted @> n) IS NOT TRUE);
+  RETURN ARRAY(SELECT u.receipt
+                 FROM unnest(_receipts) WITH ORDINALITY AS u (receipt, n)
+                WHERE (_accepted @> (_ids[4] + u.n - 1)) IS NOT TRUE);
 END
 $$;

@@ -14,7 +14,7 @@ DECLARE
   _now       CONSTANT timestamptz := clock_timestamp();
   _length    CONSTANT interval := interval '200 ms';
   _min_count CONSTANT int := greatest(32, 2 * _batch_size);
-  _max_count CONSTANT int := least(greatest(256, 50 * _batch_size), 1000);
+  _max_count CONSTANT int := least(256 * _batch_size, 1000);
   _max_bytes CONSTANT int := 1048576;  -- take_as() relies on it
   _position  queue_positions;
   _end       bigint;

@@ -20,7 +20,7 @@ DECLARE
 BEGIN
   CASE _outcome
     WHEN 'accept' THEN
-      _receipts := accept_deliveries(_caller, _receipts);
+      _receipts := accept_deliveries(_ticket, _receipts);
     WHEN 'release', 'reject' THEN
       NULL;
     WHEN 'extend' THEN

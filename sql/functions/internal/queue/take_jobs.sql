@@ -1,18 +1,19 @@
 -- take_jobs: the general case of take(), which also opens a window for the following calls if there is a backlog.
 --
--- Arguments: _caller, _group, _topic  authorized by worker_topic(); _lease_ms  NULL: the queue's lease;
+-- Arguments: _caller, _group; _name  the topic; _lease_ms  NULL: the queue's lease;
 --            _taken  the jobs that the call has from a window, which count against _max_count; the others as in
 --            take_records().
 -- Errors:    as take().
 -- Tables:    as lock_queue(), take_records() and open_window().
 CREATE OR REPLACE FUNCTION pgcursus_internal.take_jobs(
-  _caller pgcursus_internal.sql_caller, _group text, _topic pgcursus_internal.topic_definitions, _holder text,
-  _max_count int, _lease_ms bigint, _max_bytes bigint, _taken int)
+  _caller pgcursus_internal.sql_caller, _group text, _name text, _holder text, _max_count int,
+  _lease_ms bigint, _max_bytes bigint, _taken int)
 RETURNS SETOF pgcursus.queued_record
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
   _max_window_batch CONSTANT int := 64;  -- larger deliveries are cheaper as one row
+  _topic            CONSTANT topic_definitions := worker_topic(_caller, _group, _name);
   _group_id         bigint;
   _policy           queue_settings;
   _loss             text;
@@ -47,7 +48,7 @@ BEGIN
            _run.delivery_count, format_receipt(_group_id, _topic.log_id, _run.partition, j.record_offset, _holder), j.id
       FROM queued_jobs(_group_id, _topic.log_id, _run.partition, _run.offsets, _run.is_redriven) j;
   END LOOP;
-  IF FOUND AND _max_count <= _max_window_batch AND uses_windows(_policy) THEN
+  IF FOUND AND _max_count <= _max_window_batch AND _policy.uses_windows THEN
     PERFORM open_window(_group_id, _topic, _run.partition, _max_count);
   END IF;
 END

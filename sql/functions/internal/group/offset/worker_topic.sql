@@ -16,7 +16,7 @@ BEGIN
       HINT = 'An older snapshot would not show the offsets committed by other workers.';
   END IF;
   FOREACH _role IN ARRAY _caller.roles LOOP
-    IF NOT has_function_privilege(_role, 'pgcursus.read(text, int, bigint, int, text)'::regprocedure, 'EXECUTE') THEN
+    IF NOT may_read_records(_role) THEN
       RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
         MESSAGE = format('role "%s" is not allowed to read records', _role),
         HINT = 'consume() and take() require the privileges of both pgcursus_reader and pgcursus_writer.';
