@@ -170,7 +170,7 @@ paths:
       - $ref: "#/components/parameters/group"
     post:
       operationId: release
-      summary: Makes records available again at once.
+      summary: Makes records available again at once, without using up an attempt.
       requestBody: {$ref: "#/components/requestBodies/Receipts"}
       responses:
         "204": {$ref: "#/components/responses/Applied"}
