@@ -212,7 +212,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.show_queues, pgcursus_internal.show_queue, pgcursus_internal.show_jobs, pgcursus_internal.find_dead_letter_topic,
-  pgcursus_internal.show_dead_letters, pgcursus_internal.redrive_dead_letters
+  pgcursus_internal.show_dead_letters, pgcursus_internal.change_dead_letters, pgcursus_internal.show_job,
+  pgcursus_internal.change_jobs, pgcursus_internal.pause_queue, pgcursus_internal.scheduled_topics, pgcursus_internal.show_schedules
 '),
 
 -- `pgcursus doctor`, and the warnings at startup.

@@ -32,7 +32,7 @@ static CONTROL_STATEMENT(
 static CONTROL_STATEMENT(stats_summaries,
                          .base.sql =
                              "SELECT \"group\", type, state, members, assigned, waiting,"
-                             " in_flight, delayed, dead_letters, total"
+                             " in_flight, delayed, dead_letters, has_more_dead_letters, total"
                              " FROM pgcursus_internal.group_stats($1)",
                          .base.types = {DB_INT4}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
@@ -46,6 +46,7 @@ enum summary_column {
   SUMMARY_IN_FLIGHT,
   SUMMARY_DELAYED,
   SUMMARY_DEAD_LETTERS,
+  SUMMARY_HAS_MORE_DEAD_LETTERS,
   SUMMARY_TOTAL,
 };
 static CONTROL_STATEMENT(stats_topics,
@@ -101,6 +102,21 @@ static void read_groups(struct stats *stats, const PGresult *rows) {
   stats->results.groups = groups;
   stats->results.group_count = (size_t)count;
   stats->results.group_total = count ? (size_t)db_get_int8(rows, 0, 5) : 0;
+}
+
+static void read_dead_letters(struct stats *stats, const PGresult *rows) {
+  struct stats_dead_letters *queues =
+      arena_try_allocate(&stats->arena, (size_t)PQntuples(rows) * sizeof *queues);
+  size_t count = 0;
+  for (int row = 0; queues && row < PQntuples(rows); row++) {
+    if (db_get_int8(rows, row, SUMMARY_DEAD_LETTERS) == 0) continue;
+    queues[count++] = (struct stats_dead_letters){
+        .group = PQgetvalue(rows, row, SUMMARY_GROUP),
+        .count = db_get_int8(rows, row, SUMMARY_DEAD_LETTERS),
+        .has_more = db_get_bool(rows, row, SUMMARY_HAS_MORE_DEAD_LETTERS)};
+  }
+  stats->results.dead_letters = queues;
+  stats->results.dead_letter_queue_count = count;
 }
 
 static double limit_or_nan(const PGresult *rows, int row, int column) {
@@ -174,6 +190,7 @@ static void publish_results(struct stats *stats) {
   read_groups(stats, stats->shown[GROUPS]);
   read_topics(stats, stats->shown[TOPICS], &before);
   read_server(stats, stats->shown[SERVER]);
+  read_dead_letters(stats, stats->shown[SUMMARIES]);
   stats->results.taken_us = clock_monotonic_us();
   clear_rows(shown);
   arena_release(&arena);
@@ -326,9 +343,10 @@ static size_t write_summaries(const PGresult *rows, struct buffer *out) {
                       "Jobs that a queue's workers have leased.", "group");
   write_summary_gauge(out, "pgcursus_queue_delayed_jobs", rows, SUMMARY_DELAYED,
                       "Jobs that have failed and wait for their next attempt.", "group");
-  write_summary_gauge(out, "pgcursus_queue_dead_letters", rows, SUMMARY_DEAD_LETTERS,
-                      "A queue's dead letters that have not been redriven, up to 10,000 per topic.",
-                      "group");
+  write_summary_gauge(
+      out, "pgcursus_queue_dead_letters", rows, SUMMARY_DEAD_LETTERS,
+      "A queue's dead letters that have not been redriven or discarded, up to 10,000 per topic.",
+      "group");
   return count ? (size_t)(db_get_int8(rows, 0, SUMMARY_TOTAL) - count) : 0;
 }
 

@@ -6,6 +6,7 @@
 #ifndef PGCURSUS_CLUSTER_STATS_H
 #define PGCURSUS_CLUSTER_STATS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -22,6 +23,13 @@ struct stats_group {
   int64_t lag;          /* records, upper bound */
   double waits_seconds; /* age of the oldest unconsumed record; 0: none */
   double held_seconds;  /* how long a queue has held back retention or compaction; 0: it does not */
+};
+
+/* A work queue that has dead letters. */
+struct stats_dead_letters {
+  const char *group;
+  int64_t count;
+  bool has_more; /* `count` is a lower bound */
 };
 
 struct stats_topic {
@@ -51,6 +59,8 @@ struct stats_results {
   size_t group_count, group_total;
   const struct stats_topic *topics;
   size_t topic_count;
+  const struct stats_dead_letters *dead_letters;
+  size_t dead_letter_queue_count;
   struct stats_server server;
   struct storage_status storage;
 };

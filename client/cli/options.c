@@ -1,6 +1,7 @@
 /* Table-driven option parsing and help output. */
 #include "options.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -162,7 +163,9 @@ enum option_outcome options_parse(const struct option_usage *usage, int argc, ch
   bool ended = false;
   while (words.next < argc) {
     char *word = argv[words.next++];
-    if (ended || word[0] != '-' || word[1] == '\0') {
+    bool is_option = word[0] == '-' && word[1] != '\0' &&
+                     !(usage->takes_negative_numbers && isdigit((unsigned char)word[1]));
+    if (ended || !is_option) {
       argv[kept++] = word;
       ended = ended || usage->stop_at_word;
       continue;

@@ -44,7 +44,8 @@ struct option_usage {
   size_t option_count;
   const struct option_spec *common; /* global options */
   size_t common_count;
-  bool stop_at_word; /* stop at the first positional argument */
+  bool stop_at_word;           /* stop at the first positional argument */
+  bool takes_negative_numbers; /* a word such as -7 is a positional argument */
 };
 
 enum option_outcome { OPTIONS_PARSED, OPTIONS_HELP_SHOWN, OPTIONS_WRONG };

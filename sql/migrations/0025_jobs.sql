@@ -217,3 +217,8 @@ DROP FUNCTION IF EXISTS
   pgcursus_internal.reacquire_records, pgcursus_internal.records_at, pgcursus_internal.redrive_as,
   pgcursus_internal.redrive_queue, pgcursus_internal.redrive_records, pgcursus_internal.show_queue_configs,
   pgcursus_internal.take_from_batch, pgcursus_internal.take_records;
+
+-- Likewise for the functions of the management API.
+DROP FUNCTION IF EXISTS
+  pgcursus_internal.group_stats, pgcursus_internal.queue_backlog, pgcursus_internal.redrive_dead_letters,
+  pgcursus_internal.show_jobs, pgcursus_internal.show_queue, pgcursus_internal.show_queues;

@@ -127,6 +127,7 @@ struct top {
     const struct stats_topic *topic;
     const struct stats_group *group;
     double waits_seconds;
+    const struct stats_dead_letters *queue;
   } rows[LIST_LENGTH];
   unsigned count;
 };
@@ -142,7 +143,8 @@ static void top_add(struct top *top, struct top_row row) {
 static void append_largest(struct buffer *out, const struct stats_results *stats) {
   struct top top = {.count = 0};
   for (size_t i = 0; i < stats->topic_count; i++) {
-    top_add(&top, (struct top_row){(double)stats->topics[i].bytes, &stats->topics[i], NULL, 0});
+    top_add(&top,
+            (struct top_row){.size = (double)stats->topics[i].bytes, .topic = &stats->topics[i]});
   }
   buffer_append_text(out, "\"largest\":[");
   for (unsigned i = 0; i < top.count; i++) {
@@ -169,7 +171,8 @@ static void append_behind(struct buffer *out, const struct stats_results *stats)
       lag += (double)row->lag;
       if (row->waits_seconds > waits) waits = row->waits_seconds;
     }
-    if (lag > 0) top_add(&top, (struct top_row){lag, NULL, first, waits});
+    if (lag > 0)
+      top_add(&top, (struct top_row){.size = lag, .group = first, .waits_seconds = waits});
   }
   buffer_append_text(out, "\"lagging_groups\":[");
   for (unsigned i = 0; i < top.count; i++) {
@@ -182,6 +185,26 @@ static void append_behind(struct buffer *out, const struct stats_results *stats)
                          top.rows[i].waits_seconds);
   }
   buffer_append_text(out, "],");
+}
+
+/* Dead letters are the application's failures, so they are not among the warnings, which also
+ * decide the exit status of `pgcursus doctor`. */
+static void append_dead_letters(struct buffer *out, const struct stats_results *stats) {
+  struct top top = {.count = 0};
+  for (size_t i = 0; i < stats->dead_letter_queue_count; i++) {
+    const struct stats_dead_letters *queue = &stats->dead_letters[i];
+    top_add(&top, (struct top_row){.size = (double)queue->count, .queue = queue});
+  }
+  buffer_append_format(out, "\"dead_letters\":{\"total_queues\":%zu,\"queues\":[",
+                       stats->dead_letter_queue_count);
+  for (unsigned i = 0; i < top.count; i++) {
+    const struct stats_dead_letters *queue = top.rows[i].queue;
+    buffer_append_format(out, "%s{\"group\":", i ? "," : "");
+    text_append_json_string(out, slice_text(queue->group));
+    buffer_append_format(out, ",\"dead_letters\":%lld,\"has_more_dead_letters\":%s}",
+                         (long long)queue->count, queue->has_more ? "true" : "false");
+  }
+  buffer_append_text(out, "]},");
 }
 
 static void respond_overview(struct api_call *call) {
@@ -197,6 +220,7 @@ static void respond_overview(struct api_call *call) {
   if (stats && api_sees_all(call)) {
     append_largest(body, stats);
     append_behind(body, stats);
+    append_dead_letters(body, stats);
   }
   buffer_append_text(body, "\"warnings\":");
   if (api_sees_all(call)) {

@@ -45,8 +45,9 @@ static const struct api_route api_routes[] = {
          "`brokers`, `postgresql`, `standby_reads` (`null` unless `read_from_standbys` is set), "
          "`totals`, and `history`, which has an array "
          "`times` and one array per series (`null` where unknown). Administrators also get "
-         "`warnings`, the `largest` topics, and `lagging_groups`, the groups with the "
-         "highest lag."},
+         "`warnings`, the `largest` topics, `lagging_groups`, the groups with the "
+         "highest lag, and `dead_letters`, with the five `queues` that have the most and "
+         "`total_queues`, the number that have any."},
 
     {"GET",
      "/topics",
@@ -158,8 +159,9 @@ static const struct api_route api_routes[] = {
 
 static const struct api_route *const tables[] = {
     api_routes, /* sessions, the overview and topics */
-    topic_detail_routes, group_routes, queue_routes, check_routes, schema_routes, bucket_routes,
-    connector_routes,    user_routes,  acl_routes,   quota_routes, NULL,
+    topic_detail_routes, group_routes,  queue_routes,  schedule_routes,
+    check_routes,        schema_routes, bucket_routes, connector_routes,
+    user_routes,         acl_routes,    quota_routes,  NULL,
 };
 
 const struct api console_api = {.path = API_PATH,

@@ -1,16 +1,20 @@
-/* The `queue` commands, which inspect work queues and redrive their dead letters. */
+/* The `queue` commands, which inspect and administer work queues and their jobs. */
+#include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "api_client.h"
 #include "cli.h"
 #include "groups.h"
 
-enum { DEFAULT_LIMIT = 100, MAX_JOBS = 1000, DEAD_LETTERS_PER_PAGE = 200 };
+enum { DEFAULT_LIMIT = 100, MAX_JOBS = 1000, DEAD_LETTERS_PER_PAGE = 200, IDS_PER_REQUEST = 100 };
 
-#define BACKLOG_COLUMNS                                                                 \
-  {"WAITING", "waiting", TABLE_NUMBER}, {"IN FLIGHT", "in_flight", TABLE_NUMBER},       \
-      {"DELAYED", "delayed", TABLE_NUMBER}, {"SCHEDULED", "scheduled", TABLE_NUMBER}, { \
-    "DEAD LETTERS", "dead_letters", TABLE_NUMBER                                        \
+#define BACKLOG_COLUMNS                                                                           \
+  {"SCHEDULED", "states.scheduled", TABLE_NUMBER}, {"WAITING", "states.waiting", TABLE_NUMBER},   \
+      {"RUNNING", "states.running", TABLE_NUMBER}, {"RETRYING", "states.retrying", TABLE_NUMBER}, \
+  {                                                                                               \
+    "DEAD LETTERS", "dead_letters", TABLE_NUMBER                                                  \
   }
 
 /* Prints rows with BACKLOG_COLUMNS. `name` is the member that identifies a row. */
@@ -28,14 +32,17 @@ static int print_backlog(const struct cli *cli, struct json_object *rows, const 
 /* ---- queue list and queue describe ----------------------------------------------------------- */
 
 int cmd_queue_list(struct cli *cli, int argc, char **argv) {
-  static const struct api_column columns[] = {
-      {"QUEUE", "group", TABLE_TEXT}, BACKLOG_COLUMNS, {"TOPICS", "topics", TABLE_LIST}};
+  static const struct api_column columns[] = {{"QUEUE", "group", TABLE_TEXT},
+                                              {"PAUSED", "is_paused", TABLE_FLAG},
+                                              BACKLOG_COLUMNS,
+                                              {"TOPICS", "topics", TABLE_LIST}};
   struct option_usage usage = {
       .command = "queue list",
       .synopsis = "",
       .description =
-          "Lists the work queues (share groups) with their jobs. A delayed job has failed "
-          "and waits for its next attempt. A scheduled job was published with a delay.",
+          "Lists the work queues (share groups) with their jobs by state. A scheduled job was "
+          "published with a delay. "
+          "A retrying job has failed and waits for its next attempt.",
       .examples =
           "  pgcursus queue list\n  pgcursus queue list --json | jq 'select(.dead_letters > 0)'\n",
   };
@@ -52,6 +59,8 @@ int cmd_queue_list(struct cli *cli, int argc, char **argv) {
 static int print_queue(const struct cli *cli, struct json_object *queue) {
   static const struct api_column properties[] = {
       {"QUEUE", "group", TABLE_TEXT},
+      {"PAUSED", "is_paused", TABLE_FLAG},
+      {"ORDERED", "is_ordered", TABLE_FLAG},
       {"MAX ATTEMPTS", "policy.max_attempts", TABLE_NUMBER},
       {"LEASE MS", "policy.lease_ms", TABLE_NUMBER},
       {"BACKOFF MS", "policy.backoff_ms", TABLE_NUMBER},
@@ -85,22 +94,116 @@ int cmd_queue_describe(struct cli *cli, int argc, char **argv) {
   return status;
 }
 
+/* ---- queue pause, queue resume and queue schedules ------------------------------------------- */
+
+static int change_queue(struct cli *cli, int argc, char **argv, struct option_usage usage,
+                        const char *route, bool is_paused) {
+  int words, status;
+  if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
+  status = api_request(cli, route, API_FIELDS({"group", argv[0]}), NULL);
+  if (status != EXIT_DONE) return status;
+  struct json_object *outcome = API_FIELDS({"group", argv[0]});
+  json_object_object_add(outcome, "is_paused", json_object_new_boolean(is_paused));
+  return api_print_outcome(cli, outcome, "%s queue %s", is_paused ? "paused" : "resumed", argv[0]);
+}
+
+int cmd_queue_pause(struct cli *cli, int argc, char **argv) {
+  struct option_usage usage = {
+      .command = "queue pause",
+      .synopsis = "GROUP",
+      .description =
+          "Stops the deliveries of a work queue. Jobs can still be published, and running jobs can "
+          "be settled.",
+      .examples = "  pgcursus queue pause mailers\n",
+  };
+  return change_queue(cli, argc, argv, usage, "POST /queues/{group}/pause", true);
+}
+
+int cmd_queue_resume(struct cli *cli, int argc, char **argv) {
+  struct option_usage usage = {
+      .command = "queue resume",
+      .synopsis = "GROUP",
+      .description = "Resumes the deliveries of a paused work queue.",
+      .examples = "  pgcursus queue resume mailers\n",
+  };
+  return change_queue(cli, argc, argv, usage, "POST /queues/{group}/resume", false);
+}
+
+int cmd_queue_schedules(struct cli *cli, int argc, char **argv) {
+  static const struct api_column columns[] = {
+      {"SCHEDULE", "name", TABLE_TEXT},
+      {"TOPIC", "topic", TABLE_TEXT},
+      {"CRON", "cron", TABLE_TEXT},
+      {"TIME ZONE", "time_zone", TABLE_TEXT},
+      {"NEXT RUN", "next_run_at", TABLE_TEXT},
+      {"LAST RUN", "last_run_at", TABLE_TEXT},
+      {"LAST JOB", "last_id", TABLE_NUMBER},
+      {"MISSED", "missed_runs", TABLE_NUMBER},
+      {"ERROR", "error", TABLE_TEXT},
+  };
+  struct option_usage usage = {
+      .command = "queue schedules",
+      .synopsis = "[TOPIC]",
+      .description =
+          "Lists the recurring jobs, which the SQL function schedule() creates. ERROR is why the "
+          "next run could not be published.",
+      .examples =
+          "  pgcursus queue schedules\n  pgcursus queue schedules --json | jq 'select(.error)'\n",
+  };
+  int words, status;
+  if (!cli_parse(cli, usage, argc, argv, 0, 1, &words, &status)) return status;
+  struct json_object *response;
+  status = api_request_all(cli, "GET /schedules", API_FIELDS({"topic", words ? argv[0] : NULL}),
+                           "schedules", &response);
+  if (status != EXIT_DONE) return status;
+  status = api_print_list(cli, api_member(response, "schedules"), API_COLUMNS(columns));
+  json_object_put(response);
+  return status;
+}
+
 /* ---- commands that work topic by topic ------------------------------------------------------- */
 
 struct visit {
   struct cli *cli;
   const char *group, *topic;
+  const char *route;
+  const char *state;        /* NULL: any */
   int64_t limit;            /* of rows per topic */
+  char **ids;               /* of the selected jobs */
+  int id_count;             /* 0: none were selected */
+  const char *counted;      /* the member of a response that counts the changed dead letters */
   struct json_object *rows; /* the output */
 };
 
-/* Sends a request for the current topic. `before` may be NULL, and `limit` 0. */
-static int request_topic(const struct visit *visit, const char *route, struct json_object *before,
-                         int64_t limit, struct json_object **response) {
-  struct json_object *parameters = API_FIELDS({"group", visit->group}, {"topic", visit->topic});
+/* Sends the request for the current topic. `before` may be NULL, and `limit` 0. The request has the
+ * selected IDs from `first_id` on, as many as fit. */
+static int request_topic(const struct visit *visit, struct json_object *before, int64_t limit,
+                         int first_id, struct json_object **response) {
+  struct json_object *parameters =
+      API_FIELDS({"group", visit->group}, {"topic", visit->topic}, {"state", visit->state});
   if (before) json_object_object_add(parameters, "before", json_object_get(before));
   if (limit) json_object_object_add(parameters, "limit", json_object_new_int64(limit));
-  return api_request(visit->cli, route, parameters, response);
+  if (visit->id_count > 0) {
+    struct json_object *ids = json_object_new_array();
+    for (int i = first_id; i < visit->id_count && i < first_id + IDS_PER_REQUEST; i++) {
+      json_object_array_add(ids, json_object_new_string(visit->ids[i]));
+    }
+    json_object_object_add(parameters, "ids", ids);
+  }
+  return api_request(visit->cli, visit->route, parameters, response);
+}
+
+/* Checks all IDs before the first request changes a job. Returns the exit status. */
+static int check_ids(char **ids, int count) {
+  for (int i = 0; i < count; i++) {
+    char *end;
+    errno = 0;
+    (void)strtoll(ids[i], &end, 10);
+    if (errno || end == ids[i] || *end) {
+      return cli_error("invalid job ID \"%s\": expected a 64-bit integer", ids[i]);
+    }
+  }
+  return EXIT_DONE;
 }
 
 /* Adds the rows to the output, with their topic. Returns their number. */
@@ -113,13 +216,18 @@ static int64_t add_rows(const struct visit *visit, struct json_object *rows) {
   return (int64_t)api_length(rows);
 }
 
-/* Calls `collect` for the topic of "GROUP [TOPIC]", or for each of the queue's. Prints the rows
- * that it has added, even if it then fails. */
+/* Calls `collect` for the topic of "GROUP [TOPIC [ID ...]]", or for each of the queue's. Prints the
+ * rows that it has added, even if it then fails. */
 static int visit_topics(struct visit visit, int words, char **argv,
                         int (*collect)(const struct visit *visit), const struct api_column *columns,
                         size_t count) {
-  int status;
   visit.group = argv[0];
+  if (words > 2) {
+    visit.ids = argv + 2;
+    visit.id_count = words - 2;
+  }
+  int status = check_ids(visit.ids, visit.id_count);
+  if (status != EXIT_DONE) return status;
   struct json_object *topics =
       group_topics(visit.cli, visit.group, words > 1 ? argv[1] : NULL, &status);
   visit.rows = json_object_new_array();
@@ -138,11 +246,10 @@ static int visit_topics(struct visit visit, int words, char **argv,
 
 static int collect_jobs(const struct visit *visit) {
   struct json_object *response;
-  int status = request_topic(visit, "GET /queues/{group}/topics/{topic}/jobs", NULL, visit->limit,
-                             &response);
+  int status = request_topic(visit, NULL, visit->limit, 0, &response);
   if (add_rows(visit, api_member(response, "jobs")) == visit->limit) {
-    cli_notice(visit->cli, "only the first %" PRId64 " jobs of %s are shown; see --limit",
-               visit->limit, visit->topic);
+    cli_notice(visit->cli, "only %" PRId64 " jobs of %s are shown; see --limit", visit->limit,
+               visit->topic);
   }
   json_object_put(response);
   return status;
@@ -150,28 +257,129 @@ static int collect_jobs(const struct visit *visit) {
 
 int cmd_queue_jobs(struct cli *cli, int argc, char **argv) {
   static const struct api_column columns[] = {
-      {"TOPIC", "topic", TABLE_TEXT},         {"PARTITION", "partition", TABLE_NUMBER},
-      {"OFFSET", "offset", TABLE_NUMBER},     {"STATE", "state", TABLE_TEXT},
-      {"ATTEMPTS", "attempts", TABLE_NUMBER}, {"UNTIL", "until", TABLE_TEXT},
-      {"MEMBER", "member", TABLE_TEXT},       {"LAST ERROR", "error", TABLE_TEXT},
+      {"TOPIC", "topic", TABLE_TEXT},   {"ID", "id", TABLE_NUMBER},
+      {"STATE", "state", TABLE_TEXT},   {"ATTEMPTS", "attempts", TABLE_NUMBER},
+      {"UNTIL", "until", TABLE_TEXT},   {"EVENT TYPE", "event_type", TABLE_TEXT},
+      {"MEMBER", "member", TABLE_TEXT}, {"LAST ERROR", "error", TABLE_TEXT},
   };
-  struct visit visit = {.cli = cli, .limit = DEFAULT_LIMIT};
-  const struct option_spec options[] = {{'n', "limit", "N", OPTION_INTEGER, &visit.limit, 1,
-                                         MAX_JOBS, "Show at most N jobs per topic. Default: 100."}};
+  struct visit visit = {
+      .cli = cli, .route = "GET /queues/{group}/topics/{topic}/jobs", .limit = DEFAULT_LIMIT};
+  const struct option_spec options[] = {
+      {0, "state", "STATE", OPTION_TEXT, &visit.state, 0, 0,
+       "Only jobs that are scheduled, waiting, running or retrying."},
+      {'n', "limit", "N", OPTION_INTEGER, &visit.limit, 1, MAX_JOBS,
+       "Show at most N jobs per topic. Default: 100."},
+  };
   struct option_usage usage = {
       .command = "queue jobs",
       .synopsis = "GROUP [TOPIC] [options]",
       .description =
-          "Lists the jobs that have been delivered but not settled. UNTIL is the end of the "
-          "lease or of the backoff. Jobs that have never been delivered are not listed.",
-      .examples = "  pgcursus queue jobs mailers\n",
+          "Lists the jobs that are not settled. UNTIL is the end of the delay, lease or backoff. "
+          "With --json, each job has its partition and offset, and the first 256 characters of its "
+          "key and payload. For dead jobs, see: pgcursus queue dead-letters",
+      .examples = "  pgcursus queue jobs mailers\n  pgcursus queue jobs mailers --state retrying\n",
       .options = options,
-      .option_count = 1,
+      .option_count = sizeof options / sizeof *options,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
   return visit_topics(visit, words, argv, collect_jobs, API_COLUMNS(columns));
 }
+
+int cmd_queue_job(struct cli *cli, int argc, char **argv) {
+  static const struct api_column properties[] = {
+      {"ID", "id", TABLE_NUMBER},
+      {"STATE", "state", TABLE_TEXT},
+      {"ATTEMPTS", "attempts", TABLE_NUMBER},
+      {"LAST ERROR", "error", TABLE_TEXT},
+      {"UNTIL", "until", TABLE_TEXT},
+      {"MEMBER", "member", TABLE_TEXT},
+      {"PARTITION", "partition", TABLE_NUMBER},
+      {"OFFSET", "offset", TABLE_NUMBER},
+      {"TIMESTAMP", "timestamp", TABLE_TEXT},
+      {"EVENT TYPE", "event_type", TABLE_TEXT},
+      {"METADATA", "metadata", TABLE_TEXT},
+      {"HEADERS", "headers", TABLE_TEXT},
+      {"KEY", "key", TABLE_TEXT},
+      {"PAYLOAD BYTES", "payload_bytes", TABLE_NUMBER},
+      {"PAYLOAD", "payload", TABLE_TEXT},
+  };
+  struct option_usage usage = {
+      .command = "queue job",
+      .synopsis = "GROUP TOPIC ID",
+      .description =
+          "Shows a job in any state, with the first 65,536 characters of its key and payload. The "
+          "ID is the result of publish(), and negative for a record that was written otherwise.",
+      .examples = "  pgcursus queue job mailers mails 4711\n",
+      .takes_negative_numbers = true,
+  };
+  int words, status;
+  if (!cli_parse(cli, usage, argc, argv, 3, 3, &words, &status)) return status;
+  status = check_ids(argv + 2, 1);
+  if (status != EXIT_DONE) return status;
+  struct json_object *job;
+  status = api_request(cli, "GET /queues/{group}/topics/{topic}/jobs/{id}",
+                       API_FIELDS({"group", argv[0]}, {"topic", argv[1]}, {"id", argv[2]}), &job);
+  if (status != EXIT_DONE) return status;
+  status = api_print_object(cli, job, API_COLUMNS(properties));
+  json_object_put(job);
+  return status;
+}
+
+/* ---- queue retry and queue cancel ------------------------------------------------------------ */
+
+static int change_selected_jobs(const struct visit *visit) {
+  int status = EXIT_DONE, failed = 0;
+  for (int first = 0; first < visit->id_count && status == EXIT_DONE; first += IDS_PER_REQUEST) {
+    struct json_object *response;
+    status = request_topic(visit, NULL, 0, first, &response);
+    add_rows(visit, api_member(response, "jobs"));
+    json_object_put(response);
+  }
+  for (size_t i = 0; i < api_length(visit->rows); i++) {
+    failed += !api_flag(json_object_array_get_idx(visit->rows, i), "is_done");
+  }
+  if (status != EXIT_DONE || failed == 0) return status;
+  (void)cli_error("%d of %zu jobs could not be changed in their state", failed,
+                  api_length(visit->rows));
+  return EXIT_REJECTED;
+}
+
+static int change_jobs(struct cli *cli, int argc, char **argv, struct option_usage usage,
+                       const char *route) {
+  static const struct api_column columns[] = {
+      {"ID", "id", TABLE_NUMBER}, {"DONE", "is_done", TABLE_FLAG}, {"STATE", "state", TABLE_TEXT}};
+  usage.synopsis = "GROUP TOPIC ID ...";
+  usage.takes_negative_numbers = true;
+  int words, status;
+  if (!cli_parse(cli, usage, argc, argv, 3, -1, &words, &status)) return status;
+  return visit_topics((struct visit){.cli = cli, .route = route}, words, argv, change_selected_jobs,
+                      API_COLUMNS(columns));
+}
+
+int cmd_queue_retry(struct cli *cli, int argc, char **argv) {
+  struct option_usage usage = {
+      .command = "queue retry",
+      .description =
+          "Ends the backoff of retrying jobs, so that workers receive them now. The exit status is "
+          "1 if a job was not in a backoff. For dead jobs, see: pgcursus queue redrive",
+      .examples = "  pgcursus queue retry mailers mails 4711\n",
+  };
+  return change_jobs(cli, argc, argv, usage, "POST /queues/{group}/topics/{topic}/retry");
+}
+
+int cmd_queue_cancel(struct cli *cli, int argc, char **argv) {
+  struct option_usage usage = {
+      .command = "queue cancel",
+      .description =
+          "Cancels jobs that are scheduled, waiting or retrying. Other groups still receive them. "
+          "The exit status is 1 if a job is running, completed, dead or unknown.",
+      .examples = "  pgcursus queue cancel mailers mails 4711 4712\n",
+  };
+  return change_jobs(cli, argc, argv, usage, "POST /queues/{group}/topics/{topic}/cancel");
+}
+
+/* ---- dead letters ---------------------------------------------------------------------------- */
 
 static int collect_dead_letters(const struct visit *visit) {
   struct json_object *page = NULL;
@@ -179,9 +387,8 @@ static int collect_dead_letters(const struct visit *visit) {
   int status;
   do {
     struct json_object *previous = page;
-    status = request_topic(visit, "GET /queues/{group}/topics/{topic}/dead-letters",
-                           api_member(previous, "older"),
-                           left < DEAD_LETTERS_PER_PAGE ? left : DEAD_LETTERS_PER_PAGE, &page);
+    status = request_topic(visit, api_member(previous, "older"),
+                           left < DEAD_LETTERS_PER_PAGE ? left : DEAD_LETTERS_PER_PAGE, 0, &page);
     json_object_put(previous);
     left -= add_rows(visit, api_member(page, "dead_letters"));
   } while (left > 0 && api_member(page, "older"));
@@ -193,18 +400,22 @@ static int collect_dead_letters(const struct visit *visit) {
 
 int cmd_queue_dead_letters(struct cli *cli, int argc, char **argv) {
   static const struct api_column columns[] = {
-      {"TOPIC", "topic", TABLE_TEXT},         {"PARTITION", "partition", TABLE_NUMBER},
-      {"OFFSET", "offset", TABLE_NUMBER},     {"ATTEMPTS", "attempts", TABLE_NUMBER},
-      {"FAILED AT", "failed_at", TABLE_TEXT}, {"ERROR", "error", TABLE_TEXT},
+      {"TOPIC", "topic", TABLE_TEXT},           {"ID", "id", TABLE_NUMBER},
+      {"PARTITION", "partition", TABLE_NUMBER}, {"OFFSET", "offset", TABLE_NUMBER},
+      {"ATTEMPTS", "attempts", TABLE_NUMBER},   {"FAILED AT", "failed_at", TABLE_TEXT},
+      {"ERROR", "error", TABLE_TEXT},
   };
-  struct visit visit = {.cli = cli, .limit = DEFAULT_LIMIT};
+  struct visit visit = {.cli = cli,
+                        .route = "GET /queues/{group}/topics/{topic}/dead-letters",
+                        .limit = DEFAULT_LIMIT};
   const struct option_spec options[] = {{'n', "limit", "N", OPTION_INTEGER, &visit.limit, 1, 100000,
                                          "Show at most N dead letters per topic. Default: 100."}};
   struct option_usage usage = {
       .command = "queue dead-letters",
       .synopsis = "GROUP [TOPIC] [options]",
       .description =
-          "Lists the failed jobs that have not been redriven, newest first. With --json, "
+          "Lists the failed jobs that have not been redriven or discarded, newest first. With "
+          "--json, "
           "each has the first 4,096 characters of its key and payload.",
       .examples =
           "  pgcursus queue dead-letters mailers\n"
@@ -217,26 +428,41 @@ int cmd_queue_dead_letters(struct cli *cli, int argc, char **argv) {
   return visit_topics(visit, words, argv, collect_dead_letters, API_COLUMNS(columns));
 }
 
-static int redrive_topic(const struct visit *visit) {
+/* Repeats the request until it has examined all dead letters, and adds to the counts. */
+static int settle_in_steps(const struct visit *visit, int first_id, int64_t *settled,
+                           int64_t *skipped) {
   struct json_object *step = NULL;
-  int64_t redriven = 0;
   int status;
   do {
     struct json_object *previous = step;
-    status = request_topic(visit, "POST /queues/{group}/topics/{topic}/redrive",
-                           api_member(previous, "continue_before"), 0, &step);
+    status = request_topic(visit, api_member(previous, "continue_before"), 0, first_id, &step);
     json_object_put(previous);
-    redriven += api_integer(step, "redriven");
+    *settled += api_integer(step, visit->counted);
   } while (api_member(step, "continue_before"));
-  int64_t skipped =
-      api_integer(step, "skipped"); /* each step counts those of the earlier ones again */
+  *skipped += api_integer(step, "skipped"); /* each step counts those of the earlier ones again */
   json_object_put(step);
-  if (status != EXIT_DONE && redriven == 0) return status;
-  struct json_object *row = API_FIELDS({"topic", visit->topic});
-  json_object_object_add(row, "redriven", json_object_new_int64(redriven));
-  json_object_object_add(row, "skipped", json_object_new_int64(skipped));
-  json_object_array_add(visit->rows, row);
   return status;
+}
+
+static int settle_dead_letters(const struct visit *visit) {
+  int64_t settled = 0, skipped = 0;
+  int status, first = 0;
+  do {
+    status = settle_in_steps(visit, first, &settled, &skipped);
+    first += IDS_PER_REQUEST;
+  } while (first < visit->id_count && status == EXIT_DONE);
+  if (status != EXIT_DONE && settled == 0) return status;
+  struct json_object *row = API_FIELDS({"topic", visit->topic});
+  json_object_object_add(row, visit->counted, json_object_new_int64(settled));
+  if (strcmp(visit->counted, "redriven") == 0) {
+    json_object_object_add(row, "skipped", json_object_new_int64(skipped));
+  }
+  json_object_array_add(visit->rows, row);
+  if (status != EXIT_DONE || settled >= visit->id_count) return status;
+  (void)cli_error("%" PRId64
+                  " of %d jobs could not be %s. To see a job's state, run: pgcursus queue job",
+                  visit->id_count - settled, visit->id_count, visit->counted);
+  return EXIT_REJECTED;
 }
 
 int cmd_queue_redrive(struct cli *cli, int argc, char **argv) {
@@ -245,14 +471,46 @@ int cmd_queue_redrive(struct cli *cli, int argc, char **argv) {
                                               {"SKIPPED", "skipped", TABLE_NUMBER}};
   struct option_usage usage = {
       .command = "queue redrive",
-      .synopsis = "GROUP [TOPIC]",
+      .synopsis = "GROUP [TOPIC [ID ...]]",
       .description =
-          "Returns the dead letters of a work queue to that queue, where they start again at "
+          "Returns all dead letters of a work queue, or those of the given jobs, to that queue, "
+          "where they start again at "
           "attempt 1. No other group receives them. A dead letter is skipped if the queue "
           "was rewound and has not settled its offset yet, or if a client wrote it.",
-      .examples = "  pgcursus queue redrive mailers\n",
+      .examples =
+          "  pgcursus queue redrive mailers\n  pgcursus queue redrive mailers mails 4711 4712\n",
+      .takes_negative_numbers = true,
   };
   int words, status;
-  if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
-  return visit_topics((struct visit){.cli = cli}, words, argv, redrive_topic, API_COLUMNS(columns));
+  if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
+  const struct visit visit = {
+      .cli = cli, .route = "POST /queues/{group}/topics/{topic}/redrive", .counted = "redriven"};
+  return visit_topics(visit, words, argv, settle_dead_letters, API_COLUMNS(columns));
+}
+
+int cmd_queue_discard(struct cli *cli, int argc, char **argv) {
+  static const struct api_column columns[] = {{"TOPIC", "topic", TABLE_TEXT},
+                                              {"DISCARDED", "discarded", TABLE_NUMBER}};
+  bool discards_all = false;
+  const struct option_spec options[] = {{0, "all", NULL, OPTION_FLAG, &discards_all, 0, 0,
+                                         "Discard all dead letters of the queue, or of TOPIC."}};
+  struct option_usage usage = {
+      .command = "queue discard",
+      .synopsis = "GROUP [TOPIC [ID ...]] [options]",
+      .description =
+          "Discards dead letters, which then cannot be redriven. Their records stay in the "
+          "dead-letter topic until retention removes them.",
+      .examples =
+          "  pgcursus queue discard mailers mails 4711 4712\n  pgcursus queue discard mailers "
+          "--all\n",
+      .options = options,
+      .option_count = 1,
+      .takes_negative_numbers = true,
+  };
+  int words, status;
+  if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
+  if (discards_all == (words > 2)) return cli_error("specify either a topic and job IDs, or --all");
+  const struct visit visit = {
+      .cli = cli, .route = "POST /queues/{group}/topics/{topic}/discard", .counted = "discarded"};
+  return visit_topics(visit, words, argv, settle_dead_letters, API_COLUMNS(columns));
 }

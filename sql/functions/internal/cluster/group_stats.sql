@@ -1,13 +1,14 @@
 -- group_stats: describes groups by name, for metrics.
 --
 -- Returns:   assigned  the number of partitions that have a member;
---            waiting, in_flight, delayed, dead_letters  the sums of queue_backlog(); NULL unless the group is a queue;
+--            waiting, in_flight, delayed, dead_letters, has_more_dead_letters  the totals of queue_backlog(); NULL unless
+--                      the group is a queue;
 --            total     the number of groups without the limit.
 -- Tables:    as the views groups and members, and as queue_backlog() (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.group_stats(_max_count int)
 RETURNS TABLE (
   "group" text, type text, state text, members bigint, assigned bigint, waiting bigint, in_flight bigint,
-  delayed bigint, dead_letters bigint, total bigint)
+  delayed bigint, dead_letters bigint, has_more_dead_letters boolean, total bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
@@ -19,7 +20,8 @@ AS $$
          b.*, (SELECT count(*) FROM every_group)
     FROM (SELECT a."group", a.type, a.state, a.members FROM every_group a ORDER BY a."group" LIMIT _max_count) g
    CROSS JOIN LATERAL (
-      SELECT sum(t.waiting)::bigint, sum(t.in_flight)::bigint, sum(t.delayed)::bigint, sum(t.dead_letters)::bigint
+      SELECT sum(t.waiting)::bigint, sum(t.in_flight)::bigint, sum(t.delayed)::bigint, sum(t.dead_letters)::bigint,
+             bool_or(t.has_more_dead_letters)
         FROM queue_backlog(g."group") t
        WHERE g.type = 'share') b
    ORDER BY g."group"

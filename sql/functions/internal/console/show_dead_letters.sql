@@ -22,11 +22,12 @@ AS $$
   )
   SELECT _letters,
          (SELECT coalesce(json_agg(json_build_object(
-                   'dead_letter_offset', r."offset", 'failed_at', r.appended_at,
+                   'id', dead_letter_id(r.headers), 'dead_letter_offset', r."offset", 'failed_at', r.appended_at,
                    'partition', substring(r.headers ->> '__dlq.errors.partition' FROM '^[0-9]{1,9}$')::int,
                    'offset', substring(r.headers ->> '__dlq.errors.offset' FROM '^[0-9]{1,18}$')::bigint,
                    'attempts', substring(r.headers ->> '__dlq.errors.delivery.count' FROM '^[0-9]{1,9}$')::int,
                    'error', left(r.headers ->> '__dlq.errors.message', 4096),
+                   'event_type', left(r.event_type, _characters),
                    'key', bytes_to_json(r.key, _characters), 'payload', bytes_to_json(r.payload, _characters),
                    'payload_bytes', octet_length(r.payload)) ORDER BY r."offset" DESC), '[]')
             FROM topic_definitions t

@@ -1,23 +1,27 @@
 -- show_queues: lists work queues for the console and the CLI.
 --
 -- Arguments: as show_groups().
--- Returns:   as show_groups(), and the sums of queue_backlog() over the queue's topics.
--- Tables:    as show_groups() and queue_backlog().
+-- Returns:   as show_groups(), and the sums of queue_backlog() over the queue's topics, also as job_counts().
+-- Tables:    as show_groups(), queue_backlog() and queue_policy().
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_queues(
   _names text[], _hidden text, _search text, _by_name boolean, _skip int, _max_count int)
 RETURNS TABLE (
   "group" text, members bigint, topics json, waiting bigint, in_flight bigint, delayed bigint, scheduled bigint,
-  dead_letters bigint, has_more_dead_letters boolean, oldest_unread_at timestamptz, total bigint)
+  dead_letters bigint, has_more_dead_letters boolean, states json, is_paused boolean, is_ordered boolean,
+  oldest_unread_at timestamptz, total bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
-  SELECT g."group", g.members, g.topics, b.*, g.oldest_unread_at, g.total
+  SELECT g."group", g.members, g.topics, b.waiting, b.in_flight, b.delayed, b.scheduled, b.dead_letters, b.has_more,
+         job_counts(b.waiting, b.in_flight, b.delayed, b.retrying, b.scheduled), p.is_paused, p.is_ordered,
+         g.oldest_unread_at, g.total
     FROM show_groups(_names, _hidden, _search, _by_name, _skip, _max_count, 'share') WITH ORDINALITY g
    CROSS JOIN LATERAL (
       SELECT coalesce(sum(t.waiting), 0)::bigint, coalesce(sum(t.in_flight), 0)::bigint, coalesce(sum(t.delayed), 0)::bigint,
-             coalesce(sum(t.scheduled), 0)::bigint, coalesce(sum(t.dead_letters), 0)::bigint,
-             coalesce(bool_or(t.has_more_dead_letters), false)
-        FROM queue_backlog(g."group") t) b
+             coalesce(sum(t.retrying), 0)::bigint, coalesce(sum(t.scheduled), 0)::bigint,
+             coalesce(sum(t.dead_letters), 0)::bigint, coalesce(bool_or(t.has_more_dead_letters), false)
+        FROM queue_backlog(g."group") t) AS b (waiting, in_flight, delayed, retrying, scheduled, dead_letters, has_more)
+   CROSS JOIN LATERAL queue_policy(g."group") p
    ORDER BY g.ordinality
 $$;

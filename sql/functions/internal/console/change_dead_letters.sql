@@ -1,12 +1,12 @@
--- redrive_dead_letters: does the work of redrive() for a broker's client, in steps of about 1,000 jobs.
+-- change_dead_letters: does the work of redrive() or discard() for a broker's client, in steps of about 1,000 jobs.
 --
--- Arguments: _letters  the result of find_dead_letter_topic(); _before  as in settle_dead_letters().
+-- Arguments: _letters  the result of find_dead_letter_topic(); _action, _ids, _before  as in settle_dead_letters().
 -- Returns:   as settle_dead_letters().
 -- Errors:    as existing_queue().
 -- Tables:    topic_definitions (read), and as settle_dead_letters().
-CREATE OR REPLACE FUNCTION pgcursus_internal.redrive_dead_letters(
-  _group text, _topic text, _letters text, _before bigint,
-  OUT redriven bigint, OUT skipped bigint, OUT continue_before bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_dead_letters(
+  _group text, _topic text, _letters text, _action text, _ids bigint[], _before bigint,
+  OUT settled bigint, OUT skipped bigint, OUT continue_before bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -20,10 +20,10 @@ BEGIN
   SELECT t.* INTO _source FROM topic_definitions t WHERE t.name = _topic;
   SELECT t.log_id INTO _letters_log_id FROM topic_definitions t WHERE t.name = _letters;
   IF _letters_log_id IS NULL OR _source.name IS NULL THEN
-    SELECT 0::bigint, 0::bigint INTO redriven, skipped;
+    SELECT 0::bigint, 0::bigint INTO settled, skipped;
     RETURN;
   END IF;
-  SELECT r.* INTO redriven, skipped, continue_before
-    FROM settle_dead_letters(_queue, _source, _letters_log_id, 'redrive', NULL, _before, 1000) r;
+  SELECT r.* INTO settled, skipped, continue_before
+    FROM settle_dead_letters(_queue, _source, _letters_log_id, _action, _ids, _before, 1000) r;
 END
 $$;
