@@ -24,6 +24,8 @@ export const topicLinks = (topics) => topics.map((topic, i) => [i > 0 && ', ', h
 
 export const queueTabs = (name, current) => tabs([['Jobs', `/console/queues/${part(name)}`], ['Offsets', `/console/groups/${part(name)}`]], current);
 
+export const queueListTabs = (current) => tabs([['Queues', '/console/queues'], ['Schedules', '/console/schedules']], current);
+
 // Polls a list at `path` and calls render(response, search, searchBox) for the latest search.
 export function pollList(view, path, placeholder, render) {
   let search = view.query.get('search') || '';

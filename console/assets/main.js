@@ -17,6 +17,8 @@ import * as groups from './groups.js';
 import * as group from './group.js';
 import * as queues from './queues.js';
 import * as queue from './queue.js';
+import * as job from './job.js';
+import * as schedules from './schedules.js';
 import * as schemas from './schemas.js';
 import * as subject from './subject.js';
 import * as users from './users.js';
@@ -44,6 +46,8 @@ const routes = [
   ['groups/{group}', 'groups', group],
   ['queues', 'queues', queues],
   ['queues/{queue}', 'queues', queue],
+  ['queues/{queue}/jobs/{id}', 'queues', job],
+  ['schedules', 'queues', schedules],
   ['schemas', 'schemas', schemas],
   ['schemas/{subject}', 'schemas', subject],
   ['security', 'security', users],

@@ -6,6 +6,7 @@ import { h } from './dom.js';
 import { blockers, may } from './main.js';
 import { card, empty, head, table, tiles } from './parts.js';
 import { plot } from './plot.js';
+import { deadLetterCount } from './queues.js';
 
 const keptMs = 20 * 60 * 1000;
 const past = { times: [] }; // accumulated here, because the broker sends only new points
@@ -16,7 +17,17 @@ function remember(points) {
   if (old > 0) for (const name of Object.keys(past)) past[name] = past[name].slice(old);
 }
 
-function warnings(found) {
+function deadLetterWarning({ queues, total_queues: total }) {
+  const others = total - queues.length;
+  return {
+    message: `${plural(total, 'queue has', 'queues have')} dead letters.`,
+    advice: ['Fix the cause and redrive them, or discard them: ', queues.map((queue, i) => [i > 0 && ', ',
+      h('a', { href: `/console/queues/${encodeURIComponent(queue.group)}` }, queue.group), ` (${deadLetterCount(queue)})`]),
+    others > 0 && [' and ', h('a', { href: '/console/queues' }, `${others} more`)], '.'],
+  };
+}
+
+function warnings(found, deadLetters) {
   if (!found) return null; // for administrators only
   if (blockers.holders) {
     found = [{
@@ -25,6 +36,7 @@ function warnings(found) {
       advice: h('a', { href: '/console/diagnostics' }, 'Open diagnostics'),
     }, ...found];
   }
+  if (deadLetters?.total_queues) found = [...found, deadLetterWarning(deadLetters)];
   if (!found.length) return h('p', { class: 'calm', key: 'warnings' }, 'No warnings.');
   return h('div', { class: 'notices', key: 'warnings' }, found.map((row) => h('div', { class: `notice${row.severity === 'error' ? ' urgent' : ''}` },
     h('div', null, h('p', null, h('strong', null, row.message)), h('p', null, row.advice)))));
@@ -58,7 +70,7 @@ function render(view, found) {
   const isNew = totals && totals.topics === 0;
   view.show('Overview',
     head('Overview', `${plural(alive, 'broker')}${postgresql.server ? ` on PostgreSQL ${postgresql.server.version.split(' ')[0]}, database ${postgresql.server.database}` : ''}`),
-    warnings(found.warnings),
+    warnings(found.warnings, found.dead_letters),
     isNew ? empty('No topics yet', 'Records are stored in topics. Create one here, or from a terminal:',
       h('pre', null, 'pgcursus topic create orders\nseq 3 | pgcursus produce orders'), h('p'),
       may('admin') && h('a', { class: 'button main', href: '/console/topics?new' }, 'Create a topic')) : [

@@ -75,14 +75,14 @@ export function select(properties, choices, chosen) {
 
 // A modal form. `render(state, change)` returns its content and runs again after each change(). `act` runs on submit.
 // The dialog closes if `act` succeeds, and otherwise shows the error.
-export function dialog({ title, button, isDangerous, render, act }) {
+export function dialog({ title, button, dismissal = 'Cancel', isDangerous, render, act }) {
   const box = h('dialog', { 'aria-labelledby': 'dialog-title' });
   const state = { error: null, isBusy: false, isReady: true };
   const change = (changes = {}) => {
     Object.assign(state, changes);
     show(box, h('form', { novalidate: true, onsubmit: submit }, h('h2', { id: 'dialog-title' }, title), render(state, change),
       state.error && h('p', { class: 'complaint', role: 'alert', key: 'complaint' }, state.error),
-      h('div', { class: 'end', key: 'end' }, h('button', { type: 'button', onclick: () => box.close() }, 'Cancel'),
+      h('div', { class: 'end', key: 'end' }, h('button', { type: 'button', onclick: () => box.close() }, dismissal),
         h('button', { class: `main${isDangerous ? ' danger' : ''}`, disabled: state.isBusy || !state.isReady },
           typeof button === 'function' ? button(state) : button))));
   };

@@ -1,75 +1,122 @@
-// One work queue: its backlog, unsettled jobs, dead letters, members and retry policy, and the redrive dialog.
+// One work queue: its jobs by state, with the actions on them, and its schedules, members and retry policy.
 
 import { part, post } from './api.js';
 import { h } from './dom.js';
 import { ago, duration, number, plural, secondsSince, unknown } from './format.js';
 import { membersCard, queueTabs, topicLinks } from './group_parts.js';
+import { actionButtons, jobsPath, jobUrl, nextStep, queueUrl } from './job_parts.js';
 import { go } from './main.js';
-import { card, dialog, facts, field, head, pill, select, table, tell, tiles } from './parts.js';
-import { deadLetterCount } from './queues.js';
+import { card, dialog, facts, field, head, muted, pill, select, table, tell } from './parts.js';
+import { deadLetterCount, queueFlags } from './queues.js';
+import { scheduleTable } from './schedules.js';
 
-const maxJobs = 20;
-const lettersPerPage = 10;
+const maxJobs = 100;
+const lettersPerPage = 25;
+
+// The title and the explanation of each state, in the order of a job's life.
+const states = {
+  scheduled: ['Scheduled', 'published with a delay'],
+  waiting: ['Waiting', 'not attempted yet'],
+  running: ['Running', 'leased by workers'],
+  retrying: ['Retrying', 'failed, will run again'],
+  dead: ['Dead', 'failed, can be redriven'],
+};
 
 const note = (text) => h('p', { class: 'inside muted' }, text);
-const recordLink = (topic, partition, offset, ...content) => h('a', { href: `/console/records?topic=${part(topic)}&partition=${partition}&at=${offset}` }, content);
+const countOf = (backlog, state) => state === 'dead' ? backlog.dead_letters : backlog.states[state];
 
-function redrive(name, backlog, path, onDone) {
-  dialog({
-    title: `Redrive the dead letters of ${name}?`,
-    button: 'Redrive',
-    render: () => h('p', null, `The failed jobs of ${backlog.topic} (${deadLetterCount(backlog)}) return to this queue and start again at attempt 1. `
-      + 'No other group receives them. Fix the cause of the failures first.'),
-    async act() {
-      let total = 0;
-      let step = {};
-      do {
-        step = await post(`${path}/redrive`, { before: step.continue_before });
-        total += step.redriven;
-      } while (step.continue_before !== null);
-      tell(`${plural(total, 'job')} returned to ${name}.${step.skipped ? ` ${plural(step.skipped, 'dead letter')} could not be returned.` : ''}`);
-      onDone();
+// The state that most likely needs attention.
+const firstState = (backlog) => ['dead', 'retrying', 'running', 'waiting', 'scheduled'].find((state) => countOf(backlog, state)) ?? 'waiting';
+
+function stateLinks(backlog, current, url) {
+  return h('nav', { class: 'tiles states', 'aria-label': 'Job states', key: 'states' }, Object.entries(states).map(([state, [title, explanation]]) => h('a', {
+    href: url(state), 'aria-current': state === current && 'true',
+  }, h('span', null, title), h('strong', null, state === 'dead' ? deadLetterCount(backlog) : number(backlog.states[state])), h('span', null, explanation))));
+}
+
+function summaryOf(job) {
+  const payload = typeof job.payload === 'string' ? job.payload.slice(0, 200) : job.payload && muted(`binary, ${plural(job.payload_bytes, 'byte')}`);
+  return [job.event_type && [pill(job.event_type), ' '], payload ?? pill('tombstone')];
+}
+
+// [title, class, cell] for the columns after the ID. A traceback is shown in full only on the job's page.
+function columnsOf(state) {
+  const payload = ['Payload', 'mono clipped', summaryOf];
+  const optionalPayload = ['Payload', 'mono clipped optional', summaryOf];
+  const attempts = ['Attempts', 'number optional', (job) => number(job.attempts)];
+  const error = ['Last error', 'clipped', (job) => job.error ?? unknown('No error')];
+  const next = ['Next', 'number', nextStep];
+  return {
+    scheduled: [payload, next],
+    waiting: [payload, ['Published', 'number', (job) => [job.is_redriven && [pill('redriven'), ' '], ago(job.timestamp)]]],
+    running: [payload, ['Member', 'mono wrap optional', (job) => job.member ?? unknown('Not held by a member')], attempts, next],
+    retrying: [error, optionalPayload, attempts, next],
+    dead: [error, optionalPayload, attempts, ['Failed', 'number optional', (job) => ago(job.failed_at)]],
+  }[state];
+}
+
+// `selected` is a set of IDs, as strings. A dead letter that a client has written may have no ID.
+function jobTable(title, jobs, state, { selected, render, urlOf }) {
+  const ids = jobs.filter((job) => job.id !== null).map((job) => String(job.id));
+  const box = (label, covered) => h('input', {
+    type: 'checkbox', 'aria-label': label, checked: covered.every((id) => selected.has(id)), onchange(event) {
+      covered.forEach((id) => event.target.checked ? selected.add(id) : selected.delete(id));
+      render();
     },
   });
+  const isSelectable = state !== 'running' && ids.length > 0;
+  const columns = [
+    isSelectable && [[box('Select all', ids), h('span', { class: 'unheard' }, 'Selected')], 'choice', (job) => job.id !== null && box(`Select job ${job.id}`, [String(job.id)])],
+    ['ID', 'id', (job) => job.id === null ? unknown() : h('a', { href: urlOf(job.id) }, String(job.id))],
+    ...columnsOf(state)].filter(Boolean);
+  return table(title, columns, jobs.map((job) => ({ key: String(job.dead_letter_offset ?? job.id), cells: columns.map(([, , cell]) => cell(job)) })));
 }
 
-function jobState(job) {
-  const left = duration(-secondsSince(job.until));
-  const [text, kind, detail] = { in_flight: ['in flight', 'good', `lease ends in ${left}`], delayed: ['delayed', 'warn', `retry in ${left}`], waiting: ['waiting', '', job.is_redriven && 'redriven'] }[job.state];
-  return [pill(text, kind), detail && h('span', { class: 'muted optional' }, ` ${detail}`)];
+// The last line of the list. `pageUrl(before)` is the address of another page of dead letters.
+function paging(page, count, before, pageUrl) {
+  if (page.jobs) return page.jobs.length === maxJobs && count > maxJobs && h('p', { class: 'more' }, `Showing ${maxJobs} of ${number(count)}. Find any other job by its ID.`);
+  return (before !== null || page.older !== null) && h('p', { class: 'more' }, h('span', null, before !== null && h('a', { href: pageUrl(null) }, 'Newest')),
+    page.older !== null && h('a', { href: pageUrl(page.older) }, 'Older'));
 }
 
-function jobsCard(topic, { jobs, problem }) {
-  const title = 'Unsettled jobs';
-  if (problem || !jobs.length) return card(title, null, note(problem ?? 'No job is in flight or waiting for another attempt.'));
-  return card(title, jobs.length === maxJobs ? `the first ${maxJobs}` : null, table(title,
-    [['Partition / offset', 'name'], ['State'], ['Attempts', 'number optional'], ['Member', 'mono wrap optional'], ['Last error', 'wrap']], jobs.map((job) => ({
-      key: `${job.partition}/${job.offset}`,
-      cells: [recordLink(topic, job.partition, job.offset, `${job.partition} / ${job.offset}`), jobState(job), number(job.attempts),
-        job.member ?? unknown('Not held by a member'), job.error ?? unknown('No error')],
-    }))));
-}
-
-function payloadOf(letter) {
-  if (letter.payload === null) return pill('tombstone');
-  return typeof letter.payload === 'string' ? letter.payload.slice(0, 200) : h('span', { class: 'muted' }, `binary, ${plural(letter.payload_bytes, 'byte')}`);
-}
-
-// `pageUrl(before)` is the address of another page of dead letters.
-function deadLettersCard(page, isFirstPage, pageUrl) {
-  const title = 'Dead letters';
+function jobsCard(page, backlog, state, list) {
+  const title = `${states[state][0]} jobs`;
   if (page.problem) return card(title, null, note(page.problem));
-  const rows = page.dead_letters.map((letter) => ({
-    key: String(letter.dead_letter_offset),
-    cells: [recordLink(page.dead_letter_topic, 0, letter.dead_letter_offset, `${letter.partition ?? '?'} / ${letter.offset ?? '?'}`), letter.error ?? unknown(),
-      payloadOf(letter), number(letter.attempts), ago(letter.failed_at)],
-  }));
-  const isOnlyPage = isFirstPage && page.older === null;
-  return card(title, rows.length ? 'newest first' : null, [
-    rows.length ? table(title, [['Partition / offset', 'name'], ['Error', 'wrap'], ['Payload', 'mono clipped optional'], ['Attempts', 'number optional'], ['Failed', 'number optional']], rows)
-      : note(isOnlyPage ? 'No job has failed, or all have been redriven.' : 'This part of the dead-letter topic has none of this queue.'),
-    !isOnlyPage && h('p', { class: 'more' }, h('span', null, !isFirstPage && h('a', { href: pageUrl(null) }, 'Newest')),
-      page.older !== null && h('a', { href: pageUrl(page.older) }, 'Older'))]);
+  const { selected, path, before, onChanged } = list;
+  const jobs = page.jobs ?? page.dead_letters;
+  const footer = paging(page, countOf(backlog, state), before, list.pageUrl);
+  const takesAll = state === 'dead' && !selected.size;
+  const buttons = (jobs.length > 0 || footer) && actionButtons(state, path, takesAll ? undefined : [...selected], (verb) => `${verb} ${takesAll ? 'all' : 'selected'}`, onChanged);
+  return h('section', { class: 'card jobs', key: 'jobs' },
+    h('header', null, h('div', null, h('h2', null, title), selected.size > 0 && muted(`${selected.size} selected; the list is not being updated`)), h('div', { class: 'actions' }, buttons)),
+    jobs.length ? jobTable(title, jobs, state, list) : note(footer ? 'This part of the dead-letter topic has no jobs of this queue.' : `No job is ${state}.`),
+    footer);
+}
+
+function tools(queue, topic) {
+  const find = (event) => {
+    event.preventDefault();
+    go(jobUrl(queue.group, topic, event.target.elements.job.value.trim()));
+  };
+  return h('form', { class: 'tools', key: 'tools', onsubmit: find },
+    queue.topics.length > 1 && field('Topic', select({ onchange: (event) => go(queueUrl(queue.group, event.target.value)) }, queue.topics.map((name) => [name, name]), topic)),
+    h('input', { class: 'field', name: 'job', required: true, pattern: '\\s*-?[0-9]{1,19}\\s*', title: 'An integer', placeholder: 'Job ID', 'aria-label': 'Job ID', autocomplete: 'off' }),
+    h('button', null, 'Find job'));
+}
+
+function pauseButton({ group: name, is_paused: isPaused }, onDone) {
+  const verb = isPaused ? 'Resume' : 'Pause';
+  return h('button', { class: isPaused && 'main', onclick: () => dialog({
+    title: `${verb} ${name}?`,
+    button: `${verb} the queue`,
+    render: () => h('p', null, isPaused ? 'Workers receive jobs again.'
+      : 'Workers receive no jobs until the queue is resumed. Running jobs can finish, and new ones can be published.'),
+    async act() {
+      await post(`/queues/${part(name)}/${verb.toLowerCase()}`, {});
+      tell(`${verb}d queue ${name}.`);
+      onDone();
+    },
+  }) }, verb);
 }
 
 function policyCard(policy) {
@@ -79,15 +126,11 @@ function policyCard(policy) {
     ['Max backoff', time(policy.max_backoff_ms)], ['Max retention hold', time(policy.max_hold_ms)]]));
 }
 
-const tilesOf = (backlog) => tiles([['Waiting', number(backlog.waiting), 'available to workers'], ['In flight', number(backlog.in_flight), 'leased by workers'],
-  ['Delayed', number(backlog.delayed), 'until their next attempt'], ['Scheduled', number(backlog.scheduled), 'published with a delay'],
-  ['Dead letters', deadLetterCount(backlog), 'not redriven']]);
-
 const holdNotice = (backlog) => backlog.held_since && h('div', { class: 'notice', key: 'hold' }, h('div', null,
   h('p', null, h('strong', null, `Unsettled jobs have held back the cleanup of ${backlog.topic} for ${duration(secondsSince(backlog.held_since))}.`)),
   h('p', null, 'Process them, or they are dead-lettered when the retention hold ends.')));
 
-// Jobs and dead letters need more rights than the counts, so a denial replaces only their cards.
+// Jobs and schedules need other rights than the counts, so a denial affects only their cards.
 const unlessDenied = (response) => response.catch((failure) => {
   if (failure.status !== 403) throw failure;
   return { problem: failure.message };
@@ -96,24 +139,46 @@ const unlessDenied = (response) => response.catch((failure) => {
 export function open(view) {
   const name = view.queue;
   const before = view.query.get('before');
-  const url = (topic, older) => `/console/queues/${part(name)}?topic=${part(topic)}${older === null ? '' : `&before=${older}`}`;
-  const refresh = view.every(5, async () => {
-    const queue = await view.get(`/queues/${part(name)}`);
-    const backlog = queue.topic_details.find((row) => row.topic === view.query.get('topic')) ?? queue.topic_details[0];
-    const path = backlog && `/queues/${part(name)}/topics/${part(backlog.topic)}`;
-    const [jobs, letters] = backlog ? await Promise.all([view.get(`${path}/jobs`, { limit: maxJobs }),
-      view.get(`${path}/dead-letters`, { before, limit: lettersPerPage })].map(unlessDenied)) : [];
-    const canRedrive = Boolean(backlog && !letters.problem && (backlog.dead_letters || backlog.has_more_dead_letters));
+  const selected = new Set();
+  let state = Object.keys(states).find((known) => known === view.query.get('state'));
+  let queue, backlog, page, schedules;
+
+  function render() {
+    const topic = backlog?.topic;
+    const url = (shown, older = null) => `${queueUrl(name, topic)}&state=${shown}${older === null ? '' : `&before=${older}`}`;
+    const urlOf = (id) => jobUrl(name, topic, id);
+    const onChanged = () => {
+      selected.clear();
+      refresh();
+    };
     view.show(name,
-      head(name, backlog ? ['Work queue on ', topicLinks(queue.topics)] : 'Work queue without topics',
-        canRedrive && h('button', { class: 'main', onclick: () => redrive(name, backlog, path, refresh) }, 'Redrive dead letters'), { href: '/console/queues', text: 'Queues' }),
+      // The policy is shown to those who may read the group's configs, which pausing changes.
+      head(name, [backlog ? ['Work queue on ', topicLinks(queue.topics)] : 'Work queue without topics', queueFlags(queue)],
+        queue.policy && pauseButton(queue, refresh), { href: '/console/queues', text: 'Queues' }),
       queueTabs(name, 'Jobs'),
-      queue.topics.length > 1 && h('div', { class: 'tools', key: 'tools' },
-        field('Topic', select({ onchange: (event) => go(url(event.target.value, null)) }, queue.topics.map((topic) => [topic, topic]), backlog.topic))),
-      backlog && [holdNotice(backlog), tilesOf(backlog)],
+      queue.is_paused && h('div', { class: 'notice', key: 'paused' }, h('p', null, h('strong', null, 'This queue is paused.'), ' Workers receive no jobs.')),
+      backlog && [holdNotice(backlog), tools(queue, topic), stateLinks(backlog, state, url)],
       h('div', { class: 'grid', key: 'grid' },
-        backlog && [deadLettersCard(letters, before === null, (older) => url(backlog.topic, older)), jobsCard(backlog.topic, jobs)],
+        backlog && jobsCard(page, backlog, state, { selected, render, urlOf, onChanged, before, path: jobsPath(name, topic), pageUrl: (older) => url(state, older) }),
+        schedules?.length > 0 && card('Schedules', null, scheduleTable(schedules, urlOf)),
         membersCard(queue.member_list, 'No share consumer is connected. Workers that use SQL or the REST API are not members.'),
         queue.policy && policyCard(queue.policy)));
+  }
+
+  const refresh = view.every(5, async () => {
+    const found = await view.get(`/queues/${part(name)}`);
+    const counts = found.topic_details.find((row) => row.topic === (backlog?.topic ?? view.query.get('topic'))) ?? found.topic_details[0];
+    if (counts) {
+      state ??= firstState(counts);
+      const path = jobsPath(name, counts.topic);
+      const [jobs, recurring] = await Promise.all([
+        state === 'dead' ? view.get(`${path}/dead-letters`, { before, limit: lettersPerPage }) : view.get(`${path}/jobs`, { state, limit: maxJobs }),
+        view.get('/schedules', { topic: counts.topic })].map(unlessDenied));
+      if (counts.topic !== backlog?.topic) selected.clear(); // an ID belongs to one topic
+      if (!selected.size) page = jobs; // selected jobs must stay visible
+      schedules = recurring.schedules;
+    }
+    [queue, backlog] = [found, counts];
+    render();
   });
 }

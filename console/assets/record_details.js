@@ -9,6 +9,7 @@ import { schemaLink, typeNames } from './schemas.js';
 const maxHexBytes = 65536;
 export const isBinary = (value) => value !== null && typeof value === 'object';
 const bytesOf = (value) => isBinary(value) ? Uint8Array.from(atob(value.base64), (letter) => letter.charCodeAt(0)) : new TextEncoder().encode(value);
+export const shownBytes = (value) => bytesOf(value).length;
 const hex = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(' ');
 
 // The text of a value that is not null: as it is, or in hexadecimal if it is binary.
@@ -46,7 +47,7 @@ function origin(decoded) {
 }
 
 // `chosen` maps "key" and "payload" to the name of a form.
-function content(record, name, title, chosen, render) {
+export function content(record, name, title, chosen, render) {
   if (record[name] === null) {
     return [h('h2', null, title), h('p', { class: 'muted' }, name === 'key' ? 'none' : 'Tombstone: deletes the key in a compacted topic.')];
   }
@@ -65,6 +66,9 @@ function content(record, name, title, chosen, render) {
     origin(record[`${name}_decoded`])];
 }
 
+export const headerList = (headers) => headers && [h('h2', null, 'Headers'), h('dl', { class: 'facts mono' }, Object.entries(headers).flatMap(([name, value]) => [
+  h('dt', null, name), h('dd', null, value === null ? 'null' : textOf(value))]))];
+
 export function recordDetails(record, chosen, render, loadWhole) {
   const facts = [
     ['Partition and offset', `${record.partition} / ${number(record.offset)}`], ['Timestamp', full(record.timestamp)],
@@ -78,7 +82,6 @@ export function recordDetails(record, chosen, render, loadWhole) {
       record.is_truncated && h('p', { class: 'muted' }, 'This record is truncated. ', h('button', { type: 'button', class: 'link', onclick: loadWhole }, 'Load the whole record')),
       content(record, 'payload', 'Payload', chosen, render), content(record, 'key', 'Key', chosen, render)),
     h('section', null,
-      record.headers && [h('h2', null, 'Headers'), h('dl', { class: 'facts mono' }, Object.entries(record.headers).flatMap(([name, value]) => [
-        h('dt', null, name), h('dd', null, value === null ? 'null' : textOf(value))]))],
+      headerList(record.headers),
       h('h2', null, 'Details'), h('dl', { class: 'facts' }, facts.flatMap(([name, value]) => [h('dt', null, name), h('dd', null, value)]))));
 }

@@ -24,6 +24,8 @@ PICTURES = [
     ("group", "groups/shop-analytics", [], "analytics-1"),
     ("rewind", "groups/shop-billing", ["Reset offsets", "earliest offset"], "replayed"),
     ("queue", "queues/shop-mailers", [], "552 mailbox is full"),
+    ("job", "queues/shop-mailers?state=retrying", ["-"], "Retry job"),  # Kafka's records have negative IDs
+    ("schedules", "schedules", [], "shop-sales-report"),
     ("bucket", "buckets/shop-settings", [], "new-checkout"),
     ("objects", "stores/shop-files", [], "exports/stock.csv"),
     ("connectors", "connectors", [], "shop-ratings"),

@@ -414,8 +414,16 @@ console("GET /queues", path="/queues?search={prefix}", shows=SHARE_GROUP, uses=[
 queue = "/queues/{share_group}"
 console("GET /queues/{group}", path=queue)
 console("GET /queues/{group}", path=queue, operation="describe_group_configs", also=["describe_group"], shows="policy")
-for method, name in (("GET", "jobs"), ("GET", "dead-letters"), ("POST", "redrive")):
-    console(f"{method} /queues/{{group}}/topics/{{topic}}/{name}", path=f"{queue}/topics/{TOPIC}/{name}")
+for action in ("pause", "resume"):
+    console("POST /queues/{group}/" + action, path=f"{queue}/{action}")
+route, path = "/queues/{group}/topics/{topic}/", f"{queue}/topics/{TOPIC}/"
+console(f"GET {route}jobs", path=path + "jobs", shows=SECRET)
+console(f"GET {route}jobs/{{id}}", path=path + "jobs/-1", shows=SECRET)
+console(f"GET {route}dead-letters", path=path + "dead-letters")
+for action in ("cancel", "retry", "redrive", "discard"):
+    console(f"POST {route}{action}", dict(ids=[-1]), path=path + action)
+console("GET /schedules", shows=TOPIC, uses=["{schedule}"])
+console("GET /schedules", path="/schedules?topic={topic}", shows="@yearly", uses=["{schedule}"])
 console("POST /groups/{group}/offsets", dict(topic=TOPIC, target="latest"))
 console("GET /subjects", path="/subjects?search={prefix}", shows=SUBJECT)
 console("GET /subjects/{subject}")

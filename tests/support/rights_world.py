@@ -9,6 +9,7 @@ import re
 import srwv_wire
 from credentials import log_in
 from group_member import generous_timeouts
+from harness import sql
 from registry_client import Registry
 from rights_clients import PASSWORD, error_codes, leaves
 
@@ -36,6 +37,7 @@ class Administrator(contextlib.ExitStack):
 
     def __init__(self, broker):
         super().__init__()
+        self.dsn = broker.dsn
         self._kafka = self.enter_context(contextlib.closing(log_in(broker, "PLAIN", "root", PASSWORD)))
         self.crs2 = self.enter_context(broker.client()).call
         self.srwv = self.enter_context(srwv_wire.Client(broker.listen)).call
@@ -195,6 +197,11 @@ class World:
         """A receipt for the first record."""
         path = f"/api/v1/topics/{self.topic}/queues/{self.share_group}/take"
         return self.root.registry.request("POST", path, {"lease_ms": 600000})[1]["records"][0]["receipt"]
+
+    @functools.cached_property
+    def schedule(self):
+        sql(self.root.dsn, f"SELECT pgcursus.schedule('{self.name_of('schedule')}', '{self.topic}', '@yearly')")
+        return self.name_of("schedule")
 
     @functools.cached_property
     def _producer(self):

@@ -54,13 +54,19 @@ def test_jobs_are_counted_and_listed_by_state(broker, topic, queue):
     sql(broker.dsn, f"SELECT pgcursus.publish('{topic}', key => NULL, payload => 'x', deliver_at => now() + '1 hour')")
     wait_until(lambda: backlog(broker, queue) == [4, 1, 1, 1, 1], every=0.2, what="the counts")
     jobs = [(j["offset"], j["state"], j["attempts"], j["error"], j["member"]) for j in rows(broker, "jobs", queue)]
-    assert jobs == [(0, "in_flight", 1, None, None), (1, "delayed", 1, "timeout", None)]
+    assert jobs == [
+        (0, "running", 1, None, None),
+        (1, "retrying", 1, "timeout", None),
+        *[(offset, "waiting", 0, None, None) for offset in range(3, 7)],
+        (None, "scheduled", 0, None, None),
+    ]
+    assert [job["payload"] for job in rows(broker, "jobs", queue, "--state", "retrying")] == ["1"]
     assert len(rows(broker, "jobs", queue, topic, "-n", 1)) == 1
     [letter] = rows(broker, "dead-letters", queue)
     assert (letter["topic"], letter["offset"], letter["payload"], letter["attempts"]) == (topic, 2, "2", 1)
     assert run(broker, "queue", "dead-letters", queue)[1].endswith("bad  address\n"), "no escape reaches the terminal"
     described = run(broker, "queue", "describe", queue)[1].splitlines()
-    assert described[1].split()[-1] == "3" and described[-1].split() == [topic, "4", "1", "1", "1", "1"]
+    assert described[3].split()[-1] == "3" and described[-1].split() == [topic, "1", "4", "1", "1", "1"]
     names = ("waiting_jobs", "in_flight_jobs", "delayed_jobs", "dead_letters")
     series = [f'pgcursus_queue_{name}{{group="{queue}"}}' for name in names]
     wait_until(lambda: [metric_of(broker, each) for each in series] == [4, 1, 1, 1], every=0.2)
@@ -84,6 +90,95 @@ def test_redrive_returns_all_dead_letters_to_their_own_queue(broker, topic, queu
     assert sql(broker.dsn, audited) == [[str(count)]]
 
 
+def test_single_jobs_are_inspected_and_changed_by_their_negative_ids(broker, topic, queue):
+    publish(broker, topic, 6)
+    reject(broker, queue, topic, 3, "bad")
+    take = f"FROM pgcursus.take('{queue}', '{topic}', 1, '10 minutes')"
+    sql(broker.dsn, f"SELECT pgcursus.retry(receipt, delay => '1 hour', error => 'timeout') {take}")
+    [[running]] = sql(broker.dsn, f"SELECT id {take}")
+    letters = wait_until(lambda: rows(broker, "dead-letters", queue), every=0.2, what="the dead letters")
+    kept, discarded, redriven = (letter["id"] for letter in letters)
+    retrying, _, waiting = (job["id"] for job in rows(broker, "jobs", queue))
+    assert waiting < 0
+
+    [job] = rows(broker, "job", queue, topic, retrying)
+    assert (job["id"], job["state"], job["error"], job["payload"]) == (retrying, "retrying", "timeout", "3")
+    assert rows(broker, "retry", queue, topic, retrying)[0]["is_done"]
+    assert rows(broker, "redrive", queue, topic, redriven) == [{"topic": topic, "redriven": 1, "skipped": 0}]
+    assert rows(broker, "discard", queue, topic, discarded) == [{"topic": topic, "discarded": 1}]
+    status, out, errors = run(broker, "queue", "cancel", queue, topic, running, waiting)
+    assert status == 1 and "1 of 2 jobs" in errors
+    assert out.split()[3:] == [str(waiting), "yes", "cancelled", running, "no", "running"]
+
+    assert sorted(sql(broker.dsn, f"SELECT id FROM pgcursus.take('{queue}', '{topic}', 10)")) == sorted(
+        [[str(redriven)], [str(retrying)]]
+    )
+    assert [letter["id"] for letter in rows(broker, "dead-letters", queue)] == [kept]
+    audited = f"""SELECT operation, details -> 'ids' FROM pgcursus.audit_log
+                   WHERE object_name = '{queue}' AND protocol <> 'sql' ORDER BY event_id"""
+    changes = dict(run_job_now=retrying, redrive=redriven, discard=discarded, cancel_job=waiting)
+    assert sql(broker.dsn, audited) == [[operation, f"[{job}]"] for operation, job in changes.items()]
+
+
+@pytest.mark.slow
+def test_more_ids_than_fit_in_a_request_are_all_changed(broker, topic, queue):
+    publish(broker, topic, 420)
+    reject(broker, queue, topic, 210, "bad")
+    wait_until(lambda: backlog(broker, queue)[-1] == 210, every=0.2, what="the dead letters")
+    waiting, dead = ([row["id"] for row in rows(broker, name, queue, "-n", 205)] for name in ("jobs", "dead-letters"))
+    assert len(rows(broker, "cancel", queue, topic, *waiting)) == 205
+    assert rows(broker, "discard", queue, topic, *dead)[0]["discarded"] == 205
+    assert backlog(broker, queue) == [5, 0, 0, 0, 5]
+    assert rows(broker, "discard", queue, "--all")[0]["discarded"] == 5
+
+
+@pytest.mark.slow
+def test_wrong_selections_change_nothing(broker, topic, queue):
+    publish(broker, topic, 2)
+    reject(broker, queue, topic, 1, "bad")
+    wait_until(lambda: backlog(broker, queue) == [1, 0, 0, 0, 1], every=0.2, what="the dead letter")
+    dead, waiting = -1, rows(broker, "jobs", queue)[0]["id"]
+    for arguments, expected, message in (
+        (["discard", queue], 2, "job IDs, or --all"),
+        (["discard", queue, topic], 2, "job IDs, or --all"),
+        (["discard", queue, topic, dead, "--all"], 2, "job IDs, or --all"),
+        (["cancel", queue, topic, waiting, 2**63], 2, f'invalid job ID "{2**63}"'),
+        (["redrive", queue, topic, waiting], 1, "1 of 1 jobs could not be redriven"),
+        (["retry", queue, topic, dead], 1, "1 of 1 jobs could not be changed"),
+        (["job", queue, topic, -(2**63)], 1, f"has no job {-(2**63)}"),
+        (["jobs", queue, "--state", "delayed"], 1, "expected scheduled, waiting, running or retrying"),
+        (["pause", queue + "x"], 1, f"Did you mean {queue}?"),
+    ):
+        status, _, errors = run(broker, "queue", *arguments)
+        assert status == expected and message in errors, arguments
+    assert backlog(broker, queue) == [1, 0, 0, 0, 1]
+
+
+def test_a_paused_queue_delivers_nothing_until_it_is_resumed(broker, topic, queue):
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '{topic}', ordered => true)")
+    publish(broker, topic, 1)
+    for command, is_paused, taken in (("pause", True, "0"), ("resume", False, "1")):
+        assert rows(broker, command, queue) == [{"group": queue, "is_paused": is_paused}]
+        [listed] = [row for row in rows(broker, "list") if row["group"] == queue]
+        for shown in (listed, *rows(broker, "describe", queue)):
+            assert (shown["is_paused"], shown["is_ordered"]) == (is_paused, True)
+        assert sql(broker.dsn, f"SELECT count(*) FROM pgcursus.take('{queue}', '{topic}')") == [[taken]]
+    audited = f"""SELECT details ->> 'share.paused' FROM pgcursus.audit_log
+                   WHERE object_name = '{queue}' AND protocol <> 'sql' ORDER BY event_id"""
+    assert sql(broker.dsn, audited) == [["true"], ["false"]]
+
+
+@pytest.mark.slow
+def test_schedules_are_listed_with_their_runs(broker, make_topic, new_name):
+    topic, other, name = make_topic(), make_topic(), new_name()
+    sql(broker.dsn, f"SELECT pgcursus.schedule('{name}-b', '{other}', '@yearly')")
+    sql(broker.dsn, f"SELECT pgcursus.schedule('{name}-a', '{topic}', '0 0 29 2 *', 'Asia/Tokyo', 'secret')")
+    assert [row["topic"] for row in rows(broker, "schedules") if row["name"].startswith(name)] == [topic, other]
+    [row] = rows(broker, "schedules", topic)
+    assert (row["cron"], row["time_zone"], row["last_run_at"], row["error"]) == ("0 0 29 2 *", "Asia/Tokyo", None, None)
+    assert row["next_run_at"][4:16] == "-02-28T15:00" and "secret" not in str(row)
+
+
 @pytest.mark.slow
 def test_dead_letters_need_read_access_to_their_topic(broker, client, topic, queue):
     publish(broker, topic, 1)
@@ -91,8 +186,8 @@ def test_dead_letters_need_read_access_to_their_topic(broker, client, topic, que
     wait_until(lambda: rows(broker, "dead-letters", queue), every=0.2, what="the dead letter")
     closed = {"auth_policy": "deny_read"}
     assert Api(broker).request("PATCH", f"/api/v1/topics/{topic}.dlq", closed)[0] < 300
-    for command in ("dead-letters", "redrive"):
-        status, out, errors = run(broker, "queue", command, queue)
+    for command in (["dead-letters"], ["redrive"], ["discard", "--all"]):
+        status, out, errors = run(broker, "queue", *command, queue)
         assert (status, out) == (1, "") and f'dead-letter topic "{topic}.dlq" is denied' in errors
     assert backlog(broker, queue) == [0, 0, 0, 0, 1]
 

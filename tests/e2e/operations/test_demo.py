@@ -32,6 +32,8 @@ def test_the_demo_fills_the_broker_can_run_twice_and_stops_cleanly(start_broker,
         "sum(lag) > 1000 FROM group_lag WHERE \"group\" = 'shop-analytics'",
         "sum(waiting) > 0 AND sum(delayed) > 0 FROM queues",
         "count(DISTINCT error) = 2 FROM dead_letters",
+        "count(*) = 2 AND count(error) = 0 FROM schedules",
+        "count(*) = 3 FROM jobs WHERE state = 'scheduled'",
         "count(DISTINCT bucket) = 2 FROM kv",
         "count(*) = 2 FROM objects",
         "count(*) > 0 FROM shop_demo.ratings",  # through both connectors

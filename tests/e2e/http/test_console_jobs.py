@@ -1,0 +1,54 @@
+"""The management API's routes for jobs. test_cli_queues.py covers what the CLI can request."""
+
+import pytest
+
+from api_client import Api
+from cli_command import run
+from harness import sql, wait_until
+
+pytestmark = pytest.mark.slow
+
+
+def fail_jobs(broker, queue, topic, count):
+    """Dead-letters new jobs, whose IDs are -1, -100001 and so on, and returns the path of their routes."""
+    sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', 'secret') FROM generate_series(1, {count})")
+    sql(broker.dsn, f"SELECT pgcursus.reject(receipt, reason => 'bad') FROM pgcursus.take('{queue}', '{topic}', 100)")
+    path = f"/queues/{queue}/topics/{topic}"
+    wait_until(lambda: len(Api(broker).get(f"{path}/dead-letters")["dead_letters"]) == count, what="the dead letters")
+    return path
+
+
+def test_invalid_ids_never_select_all_dead_letters(broker, topic, new_name):
+    api, path = Api(broker), fail_jobs(broker, new_name(), topic, 2)
+    for action in ("discard", "redrive", "cancel", "retry"):
+        for ids in (None, [], "", -1, "[-1]", {}, [None], [1.5], ["1,2"], [""], [[-1]], [2**63], [-1] * 101):
+            status, response = api.post(f"{path}/{action}", {"ids": ids})
+            assert (status, response["error"]) == (400, "invalid_parameter"), (action, ids)
+        assert api.post(f"{path}/{action}?ids=-1", None)[0] == 400
+        assert api.post(f"{path}/{action}", {"id": -1})[0] == 400
+    assert api.post(f"{path}/discard", {"ids": [-1, "-100001"]}) == (200, {"discarded": 2, "continue_before": None})
+
+
+def test_a_job_shows_its_dead_letter_only_to_a_reader_of_that_topic(broker, topic, new_name):
+    api, path = Api(broker), fail_jobs(broker, new_name(), topic, 1)
+    sql(broker.dsn, f"SELECT pgcursus.delete_records('{topic}', 0, 1)")
+    job = api.get(f"{path}/jobs/-1")
+    assert (job["state"], job["error"], job["payload"], job["headers"]) == ("dead", "bad", "secret", None)
+    assert api.request("PATCH", f"/api/v1/topics/{topic}.dlq", {"auth_policy": "deny_read"})[0] < 300
+    job = api.get(f"{path}/jobs/-1")
+    assert (job["state"], job["payload"], job["timestamp"]) == ("dead", None, None)
+
+
+def test_dead_letters_are_on_the_overview_but_not_among_the_findings_of_the_doctor(start_broker, database):
+    broker = start_broker(database)
+    for number in range(1, 7):
+        sql(database, f"SELECT pgcursus.create_topic('t{number}', 1)")
+        fail_jobs(broker, f"q{number}", f"t{number}", number)
+    queues = [{"group": f"q{n}", "dead_letters": n, "has_more_dead_letters": False} for n in (6, 5, 4, 3, 2)]
+    expected = {"total_queues": 6, "queues": queues}
+    wait_until(lambda: Api(broker).get("/overview").get("dead_letters") == expected, every=0.2, what="the overview")
+    status, out, _ = run(broker, "doctor")
+    assert "single_broker" in out and "dead letter" not in out
+    sql(database, "SELECT pgcursus.discard('q' || n, 't' || n) FROM generate_series(1, 6) n")
+    wait_until(lambda: Api(broker).get("/overview")["dead_letters"]["total_queues"] == 0, every=0.2)
+    assert run(broker, "doctor")[0] == status
