@@ -18,12 +18,12 @@ export function nextStep({ state, until }) {
   return `${{ running: 'lease ends', retrying: 'retry', scheduled: 'due' }[state]} in ${duration(-secondsSince(until))}`;
 }
 
-// Redrives or discards dead letters, all of them if `ids` is undefined. `counted` is the response's member for their number.
-async function settle(path, counted, ids) {
+// Redrives or discards dead letters in steps. `counted` is the response's member for their number.
+async function settle(path, counted, selection) {
   let count = 0;
   let step = {};
   do {
-    step = await post(path, { ids, before: step.continue_before });
+    step = await post(path, { ...selection, before: step.continue_before });
     count += step[counted];
   } while (step.continue_before !== null);
   return { count, skipped: step.skipped ?? 0 };
@@ -57,7 +57,7 @@ const actions = {
     verb: 'Redrive',
     states: ['dead'],
     consequence: 'A redriven job returns to this queue and starts again at attempt 1. No other group receives it. Fix the cause of the failure first.',
-    run: (path, ids) => settle(`${path}/redrive`, 'redriven', ids),
+    run: (path, ids) => settle(`${path}/redrive`, 'redriven', { ids }),
     outcome: 'returned to the queue',
     whyNot: 'could not be returned',
   },
@@ -66,7 +66,7 @@ const actions = {
     states: ['dead'],
     isDangerous: true,
     consequence: 'A discarded job can no longer be redriven. This cannot be undone.',
-    run: (path, ids) => settle(`${path}/discard`, 'discarded', ids),
+    run: (path, ids) => settle(`${path}/discard`, 'discarded', { ids, all: !ids }),
     outcome: 'discarded',
     whyNot: 'no longer dead',
   },

@@ -40,23 +40,25 @@ function summaryOf(job) {
 }
 
 // [title, class, cell] for the columns after the ID. A traceback is shown in full only on the job's page.
-function columnsOf(state) {
+function columnsOf(state, deadLetterTopic) {
   const payload = ['Payload', 'mono clipped', summaryOf];
   const optionalPayload = ['Payload', 'mono clipped optional', summaryOf];
   const attempts = ['Attempts', 'number optional', (job) => number(job.attempts)];
   const error = ['Last error', 'clipped', (job) => job.error ?? unknown('No error')];
   const next = ['Next', 'number', nextStep];
+  const failed = ['Failed', 'number optional', (job) => h('a', {
+    href: `/console/records?topic=${part(deadLetterTopic)}&partition=0&at=${job.dead_letter_offset}` }, ago(job.failed_at))];
   return {
     scheduled: [payload, next],
     waiting: [payload, ['Published', 'number', (job) => [job.is_redriven && [pill('redriven'), ' '], ago(job.timestamp)]]],
     running: [payload, ['Member', 'mono wrap optional', (job) => job.member ?? unknown('Not held by a member')], attempts, next],
     retrying: [error, optionalPayload, attempts, next],
-    dead: [error, optionalPayload, attempts, ['Failed', 'number optional', (job) => ago(job.failed_at)]],
+    dead: [error, optionalPayload, attempts, failed],
   }[state];
 }
 
-// `selected` is a set of IDs, as strings. A dead letter that a client has written may have no ID.
-function jobTable(title, jobs, state, { selected, render, urlOf }) {
+// `details` come from columnsOf(). `selected` is a set of IDs, as strings. A dead letter that a client has written may have no ID.
+function jobTable(title, jobs, details, { selected, render, urlOf }, isSelectable) {
   const ids = jobs.filter((job) => job.id !== null).map((job) => String(job.id));
   const box = (label, covered) => h('input', {
     type: 'checkbox', 'aria-label': label, checked: covered.every((id) => selected.has(id)), onchange(event) {
@@ -64,11 +66,11 @@ function jobTable(title, jobs, state, { selected, render, urlOf }) {
       render();
     },
   });
-  const isSelectable = state !== 'running' && ids.length > 0;
+  const hasBoxes = isSelectable && ids.length > 0;
   const columns = [
-    isSelectable && [[box('Select all', ids), h('span', { class: 'unheard' }, 'Selected')], 'choice', (job) => job.id !== null && box(`Select job ${job.id}`, [String(job.id)])],
+    hasBoxes && [[box('Select all', ids), h('span', { class: 'unheard' }, 'Selected')], 'choice', (job) => job.id !== null && box(`Select job ${job.id}`, [String(job.id)])],
     ['ID', 'id', (job) => job.id === null ? unknown() : h('a', { href: urlOf(job.id) }, String(job.id))],
-    ...columnsOf(state)].filter(Boolean);
+    ...details].filter(Boolean);
   return table(title, columns, jobs.map((job) => ({ key: String(job.dead_letter_offset ?? job.id), cells: columns.map(([, , cell]) => cell(job)) })));
 }
 
@@ -89,7 +91,8 @@ function jobsCard(page, backlog, state, list) {
   const buttons = (jobs.length > 0 || footer) && actionButtons(state, path, takesAll ? undefined : [...selected], (verb) => `${verb} ${takesAll ? 'all' : 'selected'}`, onChanged);
   return h('section', { class: 'card jobs', key: 'jobs' },
     h('header', null, h('div', null, h('h2', null, title), selected.size > 0 && muted(`${selected.size} selected; the list is not being updated`)), h('div', { class: 'actions' }, buttons)),
-    jobs.length ? jobTable(title, jobs, state, list) : note(footer ? 'This part of the dead-letter topic has no jobs of this queue.' : `No job is ${state}.`),
+    jobs.length ? jobTable(title, jobs, columnsOf(state, page.dead_letter_topic), list, state !== 'running')
+      : note(footer ? 'This part of the dead-letter topic has no jobs of this queue.' : `No job is ${state}.`),
     footer);
 }
 

@@ -85,10 +85,13 @@ def test_dead_letters_are_on_the_overview_until_they_are_redriven_or_discarded(b
     assert states(mailers, 0, 1, 2, 3, 4) == ["cancelled", "dead", "waiting", "dead", "waiting"]
     confirm(browser, "Redrive all", "Redrive all dead jobs")
     browser.see("24 jobs returned to the queue", "No job is dead")
+    reject(mailers, 2)
+    confirm(browser, "Discard all", "Discard all dead jobs")
+    browser.see("2 jobs discarded", "No job is dead")
     browser.click("Waiting")
     browser.see("Waiting jobs", "redriven")
     browser.click("Offsets")
-    browser.see("Start offset", "Consumer lag\n39")
+    browser.see("Start offset", "Consumer lag\n37")
     browser.click("Overview")
     browser.see("No warnings")
 

@@ -237,8 +237,13 @@ static void query_discard(struct api_call *call, struct db_value dead_letter_top
   settle_dead_letters(call, &discard_dead_letters, dead_letter_topic);
 }
 
+/* Unknown parameters are ignored, so a misspelled `ids` must not mean all dead letters. */
 static void discard(struct api_call *call) {
-  check_dead_letter_topic(call, false, query_discard);
+  if (api_number(call, "all") == (api_text(call, "ids").data != NULL)) {
+    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "Specify either ids or all.");
+  } else {
+    check_dead_letter_topic(call, false, query_discard);
+  }
 }
 
 /* ------------------------------------------------------------------ jobs */
@@ -297,10 +302,9 @@ static void change_jobs(struct api_call *call) {
 /* ------------------------------------------------------------------ routes */
 
 #define JOB_IDS "An array of up to 100 job IDs, as numbers or strings"
-#define DEAD_LETTER_SELECTION                                                         \
+#define CONTINUATION                                                                  \
   OPTIONAL("before", "`continue_before` from the previous response", .type = DB_INT8, \
-           .maximum = INT64_MAX),                                                     \
-      OPTIONAL("ids", JOB_IDS ". Omitted: all dead letters")
+           .maximum = INT64_MAX)
 #define QUEUE_AND_TOPIC \
   REQUIRED("group", "Queue name"), REQUIRED("topic", "A topic that the queue consumes")
 
@@ -417,7 +421,7 @@ const struct api_route queue_routes[] = {
      {OPERATION_CONSUME},
      "Returns about 1,000 dead letters to the queue, and to no other group. The client must also "
      "be allowed to read the dead-letter topic.",
-     {QUEUE_AND_TOPIC, DEAD_LETTER_SELECTION},
+     {QUEUE_AND_TOPIC, CONTINUATION, OPTIONAL("ids", JOB_IDS ". Omitted: all dead letters")},
      .reads_records = true,
      .handle = redrive,
      .response = "`redriven`; `skipped`, the number that [cannot be returned](../guides/queues.md) "
@@ -427,7 +431,8 @@ const struct api_route queue_routes[] = {
      {OPERATION_CONSUME},
      "Discards about 1,000 dead letters, which then cannot be redriven. The client must also be "
      "allowed to read the dead-letter topic.",
-     {QUEUE_AND_TOPIC, DEAD_LETTER_SELECTION},
+     {QUEUE_AND_TOPIC, CONTINUATION, OPTIONAL("ids", JOB_IDS),
+      OPTIONAL("all", "`true` instead of `ids`: all dead letters", .type = DB_BOOL)},
      .reads_records = true,
      .handle = discard,
      .response = "`discarded` and `continue_before`. Repeat the request until that is `null`."},

@@ -171,6 +171,7 @@ struct visit {
   int64_t limit;            /* of rows per topic */
   char **ids;               /* of the selected jobs */
   int id_count;             /* 0: none were selected */
+  bool selects_all;         /* --all */
   const char *counted;      /* the member of a response that counts the changed dead letters */
   struct json_object *rows; /* the output */
 };
@@ -180,7 +181,8 @@ struct visit {
 static int request_topic(const struct visit *visit, struct json_object *before, int64_t limit,
                          int first_id, struct json_object **response) {
   struct json_object *parameters =
-      API_FIELDS({"group", visit->group}, {"topic", visit->topic}, {"state", visit->state});
+      API_FIELDS({"group", visit->group}, {"topic", visit->topic}, {"state", visit->state},
+                 {"all", visit->selects_all ? "true" : NULL});
   if (before) json_object_object_add(parameters, "before", json_object_get(before));
   if (limit) json_object_object_add(parameters, "limit", json_object_new_int64(limit));
   if (visit->id_count > 0) {
@@ -491,8 +493,9 @@ int cmd_queue_redrive(struct cli *cli, int argc, char **argv) {
 int cmd_queue_discard(struct cli *cli, int argc, char **argv) {
   static const struct api_column columns[] = {{"TOPIC", "topic", TABLE_TEXT},
                                               {"DISCARDED", "discarded", TABLE_NUMBER}};
-  bool discards_all = false;
-  const struct option_spec options[] = {{0, "all", NULL, OPTION_FLAG, &discards_all, 0, 0,
+  struct visit visit = {
+      .cli = cli, .route = "POST /queues/{group}/topics/{topic}/discard", .counted = "discarded"};
+  const struct option_spec options[] = {{0, "all", NULL, OPTION_FLAG, &visit.selects_all, 0, 0,
                                          "Discard all dead letters of the queue, or of TOPIC."}};
   struct option_usage usage = {
       .command = "queue discard",
@@ -509,8 +512,7 @@ int cmd_queue_discard(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
-  if (discards_all == (words > 2)) return cli_error("specify either a topic and job IDs, or --all");
-  const struct visit visit = {
-      .cli = cli, .route = "POST /queues/{group}/topics/{topic}/discard", .counted = "discarded"};
+  if (visit.selects_all == (words > 2))
+    return cli_error("specify either a topic and job IDs, or --all");
   return visit_topics(visit, words, argv, settle_dead_letters, API_COLUMNS(columns));
 }

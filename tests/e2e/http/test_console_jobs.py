@@ -2,6 +2,7 @@
 
 import pytest
 
+import srwv_wire
 from api_client import Api
 from cli_command import run
 from harness import sql, wait_until
@@ -25,13 +26,15 @@ def test_invalid_ids_never_select_all_dead_letters(broker, topic, new_name):
             status, response = api.post(f"{path}/{action}", {"ids": ids})
             assert (status, response["error"]) == (400, "invalid_parameter"), (action, ids)
         assert api.post(f"{path}/{action}?ids=-1", None)[0] == 400
-        assert api.post(f"{path}/{action}", {"id": -1})[0] == 400
+    for body in ({"id": -1}, {"all": False}, {"all": True, "ids": [-1]}, {"all": True, "ids": None}):
+        assert api.post(f"{path}/discard", body)[0] == 400, body
     assert api.post(f"{path}/discard", {"ids": [-1, "-100001"]}) == (200, {"discarded": 2, "continue_before": None})
 
 
 def test_a_job_shows_its_dead_letter_only_to_a_reader_of_that_topic(broker, topic, new_name):
     api, path = Api(broker), fail_jobs(broker, new_name(), topic, 1)
-    sql(broker.dsn, f"SELECT pgcursus.delete_records('{topic}', 0, 1)")
+    with srwv_wire.Client(broker.listen) as client:
+        client.call("delete_records", topic=topic, before_offset=1)
     job = api.get(f"{path}/jobs/-1")
     assert (job["state"], job["error"], job["payload"], job["headers"]) == ("dead", "bad", "secret", None)
     assert api.request("PATCH", f"/api/v1/topics/{topic}.dlq", {"auth_policy": "deny_read"})[0] < 300
@@ -49,6 +52,6 @@ def test_dead_letters_are_on_the_overview_but_not_among_the_findings_of_the_doct
     wait_until(lambda: Api(broker).get("/overview").get("dead_letters") == expected, every=0.2, what="the overview")
     status, out, _ = run(broker, "doctor")
     assert "single_broker" in out and "dead letter" not in out
-    sql(database, "SELECT pgcursus.discard('q' || n, 't' || n) FROM generate_series(1, 6) n")
+    sql(database, 'SELECT pgcursus.discard("group", topic, ARRAY[id]) FROM pgcursus.dead_letters')
     wait_until(lambda: Api(broker).get("/overview")["dead_letters"]["total_queues"] == 0, every=0.2)
     assert run(broker, "doctor")[0] == status

@@ -34,12 +34,13 @@ SELECT is(pg_temp.listed(NULL), 'run backoff due new pending soon late', 'all_st
 SELECT is(pg_temp.shown('done dead run due new pending soon never'),
           'completed/done dead/dead running/run retrying/due waiting/new waiting/pending scheduled/soon cancelled/never',
           'a_job_has_its_payload_in_every_state');
-SELECT is_empty($$SELECT FROM configure_queue('b', topic => 'big'), show_job('b', 'big', pg_temp.id('soon'), NULL, 10)$$,
+SELECT configure_queue('b', topic => 'big') \g /dev/null
+SELECT is_empty($$SELECT FROM show_job('b', 'big', pg_temp.id('soon'), NULL, 10)$$,
                 'a_job_of_another_topic_is_not_shown');
 
 SELECT relay_outbox('infinity') \g /dev/null
 SELECT is(ARRAY[pg_temp.counts('g') -> 'scheduled', pg_temp.counts('other') -> 'scheduled'], '{0,0}', 'due_jobs_are_not_scheduled');
-SELECT delete_records('t', 0, 2) \g /dev/null
+SELECT pg_temp.delete_records('t', 2) \g /dev/null
 SELECT is(pg_temp.shown('dead'), 'dead', 'a_deleted_record_is_not_shown');
 SELECT is(pg_temp.shown('dead', 't.dlq'), 'dead/dead', 'its_dead_letter_is');
 SELECT redrive('g', 't') \g /dev/null
