@@ -15,7 +15,7 @@ export const statePill = (state) => pill(state, { running: 'accent', retrying: '
 // What a job is waiting for, or null.
 export function nextStep({ state, until }) {
   if (!until) return state === 'retrying' ? 'due' : null;
-  return `${{ running: 'lease ends', retrying: 'retry', scheduled: 'due' }[state]} in ${duration(-secondsSince(until))}`;
+  return `${{ running: 'lease ends', retrying: 'retry' }[state] ?? 'due'} in ${duration(-secondsSince(until))}`;
 }
 
 // Redrives or discards dead letters in steps. `counted` is the response's member for their number.

@@ -45,13 +45,13 @@ function columnsOf(state, deadLetterTopic) {
   const optionalPayload = ['Payload', 'mono clipped optional', summaryOf];
   const attempts = ['Attempts', 'number optional', (job) => number(job.attempts)];
   const error = ['Last error', 'clipped', (job) => job.error ?? unknown('No error')];
-  const next = ['Next', 'number', nextStep];
+  const next = ['Next', state === 'scheduled' ? 'number' : 'number optional', nextStep];
   const failed = ['Failed', 'number optional', (job) => h('a', {
     href: `/console/records?topic=${part(deadLetterTopic)}&partition=0&at=${job.dead_letter_offset}` }, ago(job.failed_at))];
   return {
     scheduled: [payload, next],
     waiting: [payload, ['Published', 'number', (job) => [job.is_redriven && [pill('redriven'), ' '], ago(job.timestamp)]]],
-    running: [payload, ['Member', 'mono wrap optional', (job) => job.member ?? unknown('Not held by a member')], attempts, next],
+    running: [payload, ['Member', 'mono whole optional', (job) => job.member ?? unknown('Not held by a member')], attempts, next],
     retrying: [error, optionalPayload, attempts, next],
     dead: [error, optionalPayload, attempts, failed],
   }[state];
