@@ -200,7 +200,15 @@ class World:
 
     @functools.cached_property
     def schedule(self):
-        sql(self.root.dsn, f"SELECT pgcursus.schedule('{self.name_of('schedule')}', '{self.topic}', '@yearly')")
+        """The row is inserted directly, because the policy of a closed world admits no SQL role to schedule()."""
+        sql(
+            self.root.dsn,
+            f"""INSERT INTO pgcursus_internal.schedule_definitions
+                       (name, topic_id, cron, time_zone, payload, roles, next_run_at, due_at)
+                SELECT '{self.name_of("schedule")}', topic_id, '@yearly', 'UTC', '{SECRET}', ARRAY[current_user],
+                       now() + '1 year', now() + '1 year'
+                  FROM pgcursus_internal.topic_definitions WHERE name = '{self.topic}'""",
+        )
         return self.name_of("schedule")
 
     @functools.cached_property
