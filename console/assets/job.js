@@ -19,7 +19,7 @@ function stateCard(job, topic) {
     job.timestamp && ['Timestamp', full(job.timestamp)],
     job.offset !== null && ['Partition and offset', h('a', { href: `/console/records?topic=${part(topic)}&partition=${job.partition}&at=${job.offset}` }, position)],
     job.metadata && ['Metadata', job.metadata],
-  ]), 'third');
+  ]), 'half');
 }
 
 function recordCard(job, forms, render) {
@@ -38,7 +38,7 @@ export function open(view) {
   const render = () => view.show(title,
     head(title, ['On ', topicLinks([topic])], actionButtons(job.state, jobsPath(view.queue, topic), [String(job.id)], (verb) => `${verb} job`, refresh),
       { href: queueUrl(view.queue, topic), text: view.queue }),
-    h('div', { class: 'grid top', key: 'grid' }, stateCard(job, topic), h('div', { class: 'stack two-thirds' },
+    h('div', { class: 'grid top', key: 'grid' }, stateCard(job, topic), h('div', { class: 'stack half' },
       job.error && card('Last error', null, h('div', { class: 'inside' }, h('pre', { class: 'value', tabindex: 0 }, job.error))),
       recordCard(job, forms, render))));
   const refresh = view.every(5, async () => {

@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { ago, duration, full, number, plural, secondsSince, unknown } from './format.js';
 import { queueListTabs, topicLinks } from './group_parts.js';
-import { empty, head, muted, pill, table } from './parts.js';
+import { empty, head, pill, table } from './parts.js';
 
 // A run is published within moments, unless its schedule has an error.
 function nextRun({ next_run_at: time }) {
@@ -13,12 +13,12 @@ function nextRun({ next_run_at: time }) {
 
 // On a queue's page, `jobUrl(id)` is the address of a run, and the topic is omitted.
 export function scheduleTable(schedules, jobUrl) {
-  const columns = [['Schedule', 'name'], !jobUrl && ['Topic', 'wrap optional'], ['Cron', 'optional'], ['Next run', 'whole'], ['Last run', 'whole optional'],
+  const columns = [['Schedule', 'name'], !jobUrl && ['Topic', 'optional'], ['Cron', 'optional'], ['Next run', 'whole'], ['Last run', 'whole optional'],
     ['Missed', 'number optional'], ['Status', 'wrap']];
   const lastRun = (row) => jobUrl ? h('a', { href: jobUrl(row.last_id) }, ago(row.last_run_at)) : ago(row.last_run_at);
   return table('Schedules', columns.filter(Boolean), schedules.map((row) => ({
     key: row.name,
-    cells: [row.name, ...(jobUrl ? [] : [topicLinks([row.topic])]), [h('code', null, row.cron), ' ', muted(row.time_zone)], nextRun(row),
+    cells: [row.name, ...(jobUrl ? [] : [topicLinks([row.topic])]), [h('code', null, row.cron), h('div', { class: 'muted' }, row.time_zone)], nextRun(row),
       row.last_run_at ? lastRun(row) : unknown('Never'), number(row.missed_runs), row.error ? [pill('failing', 'bad'), ' ', row.error] : pill('active', 'good')],
   })));
 }

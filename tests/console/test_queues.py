@@ -181,7 +181,7 @@ def test_schedules_are_shown_with_their_runs_and_errors(browser, mailers):
     outcomes = "SELECT count(error), count(last_id), max(error) FROM pgcursus.schedules"
     wait_until(lambda: sql(mailers.dsn, outcomes)[0][:2] == ["1", "1"], what="the runs")
     browser.open(mailers, "schedules")
-    browser.see("2 schedules", "@yearly Europe/Lisbon\tin ", " late", "failing " + sql(mailers.dsn, outcomes)[0][2])
+    browser.see("2 schedules", "@yearly\nEurope/Lisbon", " late", "failing " + sql(mailers.dsn, outcomes)[0][2])
     browser.check_page("schedules")
     browser.open(mailers, "queues/mailers?state=dead")
     browser.see("report", "orphan")
