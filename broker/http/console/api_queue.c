@@ -319,10 +319,9 @@ const struct api_route queue_routes[] = {
      .response =
          "`queues`, each with `is_paused`, `is_ordered`, and `states`, the number of jobs that are "
          "`scheduled`, `waiting`, `running` and `retrying`. As in the metrics, `waiting` is the "
-         "number "
-         "available to workers, including retries that are due, `in_flight` the number leased, and "
-         "`delayed` the number in a backoff. `dead_letters` "
-         "is a lower bound if `has_more_dead_letters`. `is_end` is as for groups."},
+         "number available to workers, including retries that are due, `in_flight` the number "
+         "leased, and `delayed` the number in a backoff. `dead_letters` is a lower bound if "
+         "`has_more_dead_letters`. `is_end` is as for groups."},
     {"GET",
      "/queues/{group}",
      {OPERATION_DESCRIBE_GROUP, OPERATION_DESCRIBE_GROUP_CONFIGS},
@@ -330,8 +329,7 @@ const struct api_route queue_routes[] = {
      {REQUIRED("group", "Queue name")},
      .handle = describe_queue,
      .response = "`is_paused`, `is_ordered`, `topic_details` with the same counts for each topic, "
-                 "`member_list`, and with "
-                 "DescribeConfigs the retry `policy`."},
+                 "`member_list`, and with DescribeConfigs the retry `policy`."},
     {"POST",
      "/queues/{group}/pause",
      {OPERATION_ALTER_GROUP_CONFIGS},
@@ -374,9 +372,8 @@ const struct api_route queue_routes[] = {
      .is_metered = true,
      .handle = describe_job,
      .response = "The same members as in the list, `metadata`, `headers`, and 65,536 characters of "
-                 "the `key` and "
-                 "`payload`. If the topic no longer has the record, `timestamp` and the record's "
-                 "other members are `null`, "
+                 "the `key` and `payload`. If the topic no longer has the record, `timestamp` and "
+                 "the record's other members are `null`, "
                  "unless the job has a dead letter that the client may read."},
     {"POST",
      "/queues/{group}/topics/{topic}/cancel",
@@ -402,8 +399,7 @@ const struct api_route queue_routes[] = {
      "/queues/{group}/topics/{topic}/dead-letters",
      {OPERATION_CONSUME},
      "Lists the dead letters that have not been redriven or discarded, newest first. The client "
-     "must also be "
-     "allowed to read the dead-letter topic.",
+     "must also be allowed to read the dead-letter topic.",
      {QUEUE_AND_TOPIC, OPTIONAL("before", "`older` from the previous response", .type = DB_INT8),
       OPTIONAL("limit", "Maximum number of results", .type = DB_INT4, .minimum = 1, .maximum = 200,
                .otherwise = 50, .has_default = true)},
@@ -411,11 +407,10 @@ const struct api_route queue_routes[] = {
      .is_audited = true,
      .is_metered = true,
      .handle = list_dead_letters,
-     .response =
-         "`dead_letters`, each with its job's `id`, `error`, `attempts`, `event_type`, source "
-         "`partition` and `offset`, "
-         "and the first 4,096 characters of its `key` and `payload`; `dead_letter_topic`; and "
-         "`older`, which is `null` on the last page. An earlier page may be empty."},
+     .response = "`dead_letters`, each with its job's `id`, `error`, `attempts`, `event_type`, "
+                 "source `partition` and `offset`, "
+                 "and the first 4,096 characters of its `key` and `payload`; `dead_letter_topic`; "
+                 "and `older`, which is `null` on the last page. An earlier page may be empty."},
     {"POST",
      "/queues/{group}/topics/{topic}/redrive",
      {OPERATION_CONSUME},

@@ -62,7 +62,6 @@ const struct api_route schedule_routes[] = {
      .handle = list_schedules,
      .response = "`schedules`, each with its `name`, `topic`, `cron`, `time_zone`, `next_run_at`, "
                  "`last_run_at`, `last_id`, `missed_runs`, `error` and `role`, as in the view of "
-                 "that name; and "
-                 "`total`, their number before paging."},
+                 "that name; and `total`, their number before paging."},
     {0},
 };

@@ -41,8 +41,7 @@ int cmd_queue_list(struct cli *cli, int argc, char **argv) {
       .synopsis = "",
       .description =
           "Lists the work queues (share groups) with their jobs by state. A scheduled job was "
-          "published with a delay. "
-          "A retrying job has failed and waits for its next attempt.",
+          "published with a delay. A retrying job has failed and waits for its next attempt.",
       .examples =
           "  pgcursus queue list\n  pgcursus queue list --json | jq 'select(.dead_letters > 0)'\n",
   };
@@ -80,8 +79,8 @@ int cmd_queue_describe(struct cli *cli, int argc, char **argv) {
       .command = "queue describe",
       .synopsis = "GROUP",
       .description =
-          "Shows the retry policy of a work queue, its jobs by topic, and its members. "
-          "Workers that use SQL or the REST API are not members.",
+          "Shows the retry policy of a work queue, its jobs by topic, and its members. Workers "
+          "that use SQL or the REST API are not members.",
       .examples = "  pgcursus queue describe mailers\n",
   };
   int words, status;
@@ -476,9 +475,9 @@ int cmd_queue_redrive(struct cli *cli, int argc, char **argv) {
       .synopsis = "GROUP [TOPIC [ID ...]]",
       .description =
           "Returns all dead letters of a work queue, or those of the given jobs, to that queue, "
-          "where they start again at "
-          "attempt 1. No other group receives them. A dead letter is skipped if the queue "
-          "was rewound and has not settled its offset yet, or if a client wrote it.",
+          "where they start again at attempt 1. No other group receives them. A dead letter is "
+          "skipped if the queue was rewound and has not settled its offset yet, or if a client "
+          "wrote it.",
       .examples =
           "  pgcursus queue redrive mailers\n  pgcursus queue redrive mailers mails 4711 4712\n",
       .takes_negative_numbers = true,

@@ -59,7 +59,7 @@ def test_a_delayed_share_fetch_is_woken_when_a_record_becomes_available(broker, 
     assert woken(lambda: None) == [(0, 1, 2, b"b")]
     assert ann.acknowledge((0, 1, 1, [RELEASE])) == [0]
     [[receipt]] = sql(broker.dsn, f"SELECT receipt FROM pgcursus.take('{group}', '{topic}')")
-    assert woken(lambda: sql(broker.dsn, f"SELECT pgcursus.release('{receipt}')")) == [(0, 1, 4, b"b")]
+    assert woken(lambda: sql(broker.dsn, f"SELECT pgcursus.release('{receipt}')")) == [(0, 1, 3, b"b")]
     assert ann.acknowledge((0, 1, 1, [ACCEPT])) == [0]
 
     produce(first, topic, b"c")

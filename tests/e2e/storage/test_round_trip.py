@@ -588,7 +588,7 @@ def test_records_round_trip_through_share_fetches_and_dead_letters(broker, secon
     wait_until(lambda: len(offsets_in(broker, topic)) == len(log.records), every=0.2, what="the dead letters")
     appended = sql(
         broker.dsn,
-        f"""SELECT floor(extract(epoch FROM appended_at) * 1000), headers ->> '__dlq.signature'
+        f"""SELECT floor(extract(epoch FROM appended_at) * 1000), headers ->> '__dlq.job.id', headers ->> '__dlq.signature'
               FROM pgcursus.records WHERE topic = '{topic}' ORDER BY "offset" """,
     )
     failure = dict(group=group, topic=log.topic, message="rejected by the worker", partition=0, **{"delivery.count": 1})
@@ -597,11 +597,12 @@ def test_records_round_trip_through_share_fetches_and_dead_letters(broker, secon
             r,
             timestamp=r.time,
             headers=r.headers
-            + [(f"__dlq.errors.{k}", str(v).encode()) for k, v in dict(failure, offset=offset).items()]
+            + [(f"__dlq.errors.{k}", str(v).encode()) for k, v in failure.items()]
+            + [("__dlq.job.id", job.encode()), ("__dlq.errors.offset", str(offset).encode())]
             + [("__dlq.signature", signature.encode())],
             appended_ms=int(appended_ms),
         )
-        for (offset, r), [appended_ms, signature] in zip(sorted(log.records.items()), appended)
+        for (offset, r), [appended_ms, job, signature] in zip(sorted(log.records.items()), appended)
     ]
     check(broker, topic, dict(enumerate(letters)))
 
