@@ -28,6 +28,7 @@ import combined_connect
 import combined_crowd
 import combined_delay
 import combined_faults
+import combined_jobs
 import combined_packed
 import combined_patroni
 import combined_resources as resources
@@ -60,6 +61,7 @@ REQUIRED_COVERAGE = [
     "jobs redriven",
     "reads served by standbys",
     *combined_shared.REQUIRED_COVERAGE,
+    *combined_jobs.REQUIRED_COVERAGE,
 ]
 
 
@@ -201,11 +203,12 @@ class Round:
         with self.cluster.connect() as session:
             for what, query in {
                 "delayed records": "SELECT count(*) FROM pgcursus.delayed HAVING count(*) > 0",
+                "schedules": combined_jobs.DUE_SCHEDULES,
                 "connector records": combined_connect.BACKLOG,
                 "outbox records": "SELECT count(*) FROM pgcursus_internal.outbox_records HAVING count(*) > 0",
                 "jobs": f"""SELECT "group", waiting + taken + delayed FROM pgcursus.queues WHERE waiting + taken + delayed > 0
                              UNION ALL SELECT topic, 1 FROM pgcursus_internal.outbox_records
-                             UNION ALL SELECT error, 1 FROM pgcursus.dead_letters WHERE "group" = '{rules.RETRYING_QUEUE}'""",
+                             UNION ALL SELECT error, 1 FROM pgcursus.dead_letters WHERE "group" <> '{rules.PLAIN_QUEUE}'""",
                 "lag": f"""SELECT "group", partition, lag FROM pgcursus.group_lag
                             WHERE "group" IN ('transformers', '{rules.EXACTLY_ONCE_GROUP}') AND lag > 0""",
                 "open transactions": "SELECT topic, partition FROM pgcursus.partitions WHERE stable_offset < end_offset",
@@ -288,7 +291,7 @@ class Run:
         self.required_coverage = list(REQUIRED_COVERAGE)
         # Each module has producers() and consumers().
         self.modules = [workloads, combined_connect, combined_delay, combined_packed, combined_shared, combined_streams]
-        self.modules.append(combined_crowd)
+        self.modules += [combined_crowd, combined_jobs]
         if not options.no_acls:
             self.modules.append(combined_access)
 
@@ -368,6 +371,7 @@ class Run:
                     lambda: not self.cluster.query(exists, [name]) and client.error_code("create_topic", **fields),
                 )
         workloads.configure_queues(self.cluster)
+        combined_jobs.create(self.cluster)
         combined_connect.create(self.cluster)
         wait_for("the event topic is created", lambda: combined_shared.create_event_topic(self.cluster))
         if self.options.streams_application:
@@ -405,6 +409,8 @@ class Run:
         """Deletes the data outside TOPICS that later rounds do not need. A workload trims TOPICS during the faults."""
         combined_connect.delete_old_sink_rows(self.cluster)
         self.cluster.query("DELETE FROM pgcursus_internal.audit_events RETURNING 1")
+        if self.cluster.query("SELECT FROM pgcursus.topics WHERE topic = %s", [combined_jobs.LETTERS]):
+            self.delete_records(combined_jobs.LETTERS, 0, -1)
         if self.options.streams_application:
             for topic, number, end in combined_streams.carry_counts_forward(self.cluster):
                 self.delete_records(topic, number, end)
@@ -425,6 +431,7 @@ class Run:
         self.coverage["unknown outcomes"] += sum(operation.outcome is None for operation in history.operations)
         self.coverage["records acknowledged"] += len(history.of("WRITE"))
         self.coverage["delayed records cancelled"] += len(history.of("CANCEL"))
+        combined_jobs.note_coverage(self.coverage, history)
         for claim in history.of("OWN"):
             kind = "partition" if claim.member.startswith("kafka-incremental") else "task"
             self.coverage[f"{kind} ownerships confirmed"] += len(claim.tasks)

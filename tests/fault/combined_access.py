@@ -5,11 +5,21 @@ import json
 
 import crs2client as crs2
 import psycopg
-from combined_rules import DELAYED, EXACTLY_ONCE_GROUP, INPUT, LEDGER, PLAIN_QUEUE, QUEUE, RETRYING_QUEUE
+from combined_rules import (
+    DELAYED,
+    EXACTLY_ONCE_GROUP,
+    INPUT,
+    LEDGER,
+    ORDERED_QUEUE,
+    PLAIN_QUEUE,
+    QUEUE,
+    RETRYING_QUEUE,
+    TASKS,
+)
 from combined_workloads import APPLICATION, BUCKET, Crs2, Sql
 
 INTRUDER = "intruder"
-GUARDED = [("topic", name) for name in (INPUT, QUEUE, LEDGER, DELAYED, f"_kv_{BUCKET}")]
+GUARDED = [("topic", name) for name in (INPUT, QUEUE, LEDGER, DELAYED, TASKS, f"_kv_{BUCKET}")]
 GUARDED += [("group", name) for name in (EXACTLY_ONCE_GROUP, PLAIN_QUEUE, RETRYING_QUEUE)]
 # Either set of entries admits the application and excludes the intruder.
 ENTRIES = [[(f"User:role:{APPLICATION}", "allow")], [("User:*", "allow"), (f"User:role:{INTRUDER}", "deny")]]
@@ -39,6 +49,14 @@ ATTEMPTS = [
     f"SELECT 1 FROM pgcursus.records WHERE topic = '{QUEUE}.dlq' LIMIT 1",
     "SELECT 1 FROM pgcursus.dead_letters LIMIT 1",
     "SELECT 1 FROM pgcursus.delayed LIMIT 1",
+    "SELECT 1 FROM pgcursus.jobs LIMIT 1",
+    *(
+        f"SELECT pgcursus.{name}('{ORDERED_QUEUE}', '{TASKS}', 1)"
+        for name in ("job_status", "cancel_job", "run_job_now")
+    ),
+    f"SELECT pgcursus.discard('{ORDERED_QUEUE}', '{TASKS}', '{{1}}')",
+    f"SELECT pgcursus.publish_status('{TASKS}', 1)",
+    f"SELECT pgcursus.schedule('forged', '{TASKS}', '@daily')",
     f"SELECT pgcursus.kv_get('{BUCKET}', 'a')",
     f"SELECT pgcursus.kv_put('{BUCKET}', 'a', 'forged'::bytea)",
 ]

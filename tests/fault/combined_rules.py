@@ -1,4 +1,4 @@
-"""The invariants of combined.py (C1 to C25). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C31). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
@@ -14,6 +14,13 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     TAKE, ACK   jobs, as in queue_rules.py; queue (None, or RETRYING_QUEUE, whose dead letters are redriven).
                 A TAKE `is_volatile` if it commits asynchronously
     RETRY       jobs, and the least `delay` in seconds before their next attempt
+    ENQUEUE     value, record_key, path ("outbox", "protocol" or "schedule"), id, deliver_at: a job of TASKS.
+                In its queues, jobs are named by their values, and a TAKE also has places [(value, (number, offset))],
+                ids {value: ID}, its lease in seconds, and the time `at` which it ended (Unix ms)
+    RELEASE, REJECT   jobs, queue. In the queues of TASKS, these and ACK and RETRY also have their `take`
+    CANCEL_JOB  queue, value; OK: cancelled, failed: too late
+    REDRIVE, DISCARD  queue, jobs {value}; OK: all were dead letters, failed: none was
+    STATUS      queue, value, state: the result of job_status()
     PROCESS     lifetime (group, first offset, number), path, seen: records of LEDGER whose offsets the group commits
     LOST        lifetime: a client was told that the group has no position
     EVENT       stream, version, offset
@@ -52,6 +59,8 @@ LEDGER = "ledger"
 CONNECTED = "rows"  # between the source connector and the sink connector
 EXACTLY_ONCE_GROUP = "sql-workers"
 PLAIN_QUEUE, RETRYING_QUEUE = "queue-workers", "retrying-workers"
+TASKS = "tasks"
+ORDERED_QUEUE, UNORDERED_QUEUE = JOB_QUEUES = "ordered-workers", "unordered-workers"
 
 
 class Log(typing.NamedTuple):
@@ -464,6 +473,123 @@ def check_intruders_are_denied(history):
         assert attempt.is_denied, attempt
 
 
+# ---- the jobs of TASKS, after the drain -------------------------------------------------------------
+
+
+def by_job(history, queue, *kinds):
+    """value -> the operations on that job of a queue which have or may have taken effect"""
+    found = collections.defaultdict(list)
+    for o in history.of(*kinds, outcome=None):
+        if o.queue == queue and o.outcome != "failed":
+            for value in [o.value] if o.kind in ("CANCEL_JOB", "STATUS") else o.jobs:
+                found[value].append(o)
+    return found
+
+
+def may_happen_between(operations, start, end):
+    """Whether one of them may have taken effect in that period. One with an unknown outcome may have done so late."""
+    return any(o.began < end and (o.outcome is None or o.ended > start) for o in operations)
+
+
+def places_of_jobs(history):
+    """value -> each (partition number, offset) from which it was delivered"""
+    places = collections.defaultdict(set)
+    for take in history.of("TAKE"):
+        for value, place in take.places if take.queue in JOB_QUEUES else ():
+            places[value].add(place)
+    return places
+
+
+def check_jobs(history):
+    """C26: a job keeps its ID and due time, and each queue acknowledges it once unless it is cancelled or discarded"""
+    jobs, places = history.of("ENQUEUE", outcome=None), places_of_jobs(history)
+    for queue in JOB_QUEUES:
+        own = History(o for o in history.operations if o.queue == queue)
+        queue_rules.check_acknowledged_once(own)
+        queue_rules.check_no_redelivery_after_acknowledgement(own)
+        takes, ends = by_job(history, queue, "TAKE"), by_job(history, queue, "ACK", "CANCEL_JOB", "DISCARD")
+        for job in jobs:
+            assert job.outcome != "OK" or ends[job.value], f"{queue} has lost {job}"
+            assert job.path == "schedule" or len(places[job.value]) <= 1, f"{job}\nis at {places[job.value]}"
+            for take in takes[job.value]:
+                assert job.outcome != "failed", f"{job}\nwas aborted, but delivered by {take}"
+                assert take.at >= (job.deliver_at or 0), f"{job}\nwas delivered early by {take}"
+                assert not job.id or take.ids.get(job.value, job.id) == job.id, f"{job}\nhas another ID in {take}"
+
+
+def check_order_per_key(history):
+    """C27: in an ordered queue, the jobs of a key run one at a time, and none before the earlier ones are settled"""
+    places, takes = places_of_jobs(history), by_job(history, ORDERED_QUEUE, "TAKE")
+    ends = by_job(history, ORDERED_QUEUE, "ACK", "REJECT", "CANCEL_JOB")
+    reports = by_job(history, ORDERED_QUEUE, "ACK", "REJECT", "RETRY", "RELEASE")
+    redrives = by_job(history, ORDERED_QUEUE, "REDRIVE")
+    for jobs in by("record_key", history.of("ENQUEUE", outcome=None)).values():
+        values = sorted((job.value for job in jobs if places[job.value]), key=lambda value: min(places[value]))
+        for earlier, later in itertools.combinations(values, 2):
+            for take in takes[later]:
+                # A redriven job regains its place, and must be settled again.
+                returns = [o.began for o in redrives[earlier] if o.outcome == "OK" and o.ended < take.began]
+                assert may_happen_between(
+                    ends[earlier], max(returns, default=-math.inf), take.ended
+                ), f"{later} has overtaken {earlier} in {take}"
+        # A report that succeeds shows that no crash or closed connection has taken the lease back.
+        leases = sorted(
+            (o.take.ended, min(o.began, o.take.began + o.take.lease), value)
+            for value in values
+            for o in reports[value]
+            if o.outcome == "OK" and o.take.ended < o.take.began + o.take.lease
+        )
+        for (_, until, first), (since, _, second) in zip(leases, leases[1:]):
+            assert until <= since, f"{first} was leased until {until}, and {second} from {since}"
+
+
+def check_cancellation(history):
+    """C28: a job that cancel_job() has cancelled was not running, and is never delivered or completed afterwards"""
+    for queue in JOB_QUEUES:
+        operations = by_job(history, queue, "TAKE", "ACK", "REJECT", "RETRY", "RELEASE")
+        for cancel in (o for o in history.of("CANCEL_JOB") if o.queue == queue):
+            for o in operations[cancel.value]:
+                assert o.outcome != "OK" or (o.kind != "ACK" and o.began < cancel.ended), f"{o}\ndespite {cancel}"
+
+
+def check_dead_letters(history):
+    """C29: a dead letter returns only if redrive() names it, and never after discard()"""
+    known = {job.value for job in history.of("ENQUEUE", outcome=None)}
+    for queue in JOB_QUEUES:
+        takes, redrives = by_job(history, queue, "TAKE"), by_job(history, queue, "REDRIVE")
+        rejections = by_job(history, queue, "REJECT")
+        for o in (o for o in history.of("REJECT", "DISCARD", "REDRIVE") if o.queue == queue):
+            for value in known.intersection(o.jobs):
+                assert may_happen_between(rejections[value], -math.inf, o.ended), f"{value} was not dead in {o}"
+                for take in (take for take in takes[value] if take.began > o.ended):
+                    assert o.kind != "DISCARD", f"{take}\ndespite {o}"
+                    assert may_happen_between(redrives[value], o.began, take.ended), f"{take}\ndespite {o}"
+
+
+def check_schedules(history):
+    """C30: a due schedule publishes exactly one run, also if it has missed others or is replaced meanwhile"""
+    places, cancels = places_of_jobs(history), [by_job(history, queue, "CANCEL_JOB") for queue in JOB_QUEUES]
+    for job in (o for o in history.of("ENQUEUE", outcome=None) if o.path == "schedule"):
+        is_due = job.outcome == "OK" and not all(own[job.value] for own in cancels)
+        assert is_due <= len(places[job.value]) <= 1, f"{job}\nhas published {places[job.value] or 'nothing'}"
+
+
+def check_job_states(history):
+    """C31: job_status() reports a job as settled or unknown only if it may have been settled, and always once it has been"""
+    causes = dict(completed=["ACK"], dead=["REJECT"], cancelled=["CANCEL_JOB", "DISCARD"])
+    causes["unknown"] = causes["completed"] + causes["cancelled"]  # retention has removed it
+    known = {job.value for job in history.of("ENQUEUE")}
+    for queue in JOB_QUEUES:
+        operations = by_job(history, queue, "REJECT", *causes["unknown"])
+        for status in (o for o in history.of("STATUS") if o.queue == queue and o.value in known):
+            earlier = [o for o in operations[status.value] if o.began < status.ended]
+            if status.state in causes:
+                assert any(o.kind in causes[status.state] for o in earlier), f"nothing explains {status}"
+            for o in earlier:
+                if o.outcome == "OK" and o.kind != "REJECT" and o.ended < status.began:
+                    assert o.kind in causes.get(status.state, ()), f"{status}\nafter {o}"
+
+
 ALWAYS = [
     check_intruders_are_denied,
     check_no_unexpected_errors,
@@ -492,4 +618,10 @@ AFTER_DRAIN = [
     check_key_order,
     check_shared_groups,
     check_event_streams,
+    check_jobs,
+    check_order_per_key,
+    check_cancellation,
+    check_dead_letters,
+    check_schedules,
+    check_job_states,
 ]

@@ -356,16 +356,15 @@ class GroupUser(Interfaces):
 # ---- one queue --------------------------------------------------------------------------------------
 
 
-class ShareConsumer(KafkaWire):
-    """Serves the queue of the take() workers as a member of a share group. It sometimes drops its connection."""
+class ShareMember(KafkaWire):
+    """A member of a Kafka share group, on a topic with two partitions."""
 
-    pause, is_steady = 0.1, False
     # UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH, SHARE_SESSION_NOT_FOUND and INVALID_SHARE_SESSION_EPOCH
     RETRIABLE = KafkaWire.RETRIABLE | {25, 110, 122, 123}
-    ACCEPT, INVALID_RECORD_STATE = 1, 121
+    INVALID_RECORD_STATE = 121
 
     def connect(self):
-        self.member, self.epoch = dict(group_id=PLAIN_QUEUE, member_id=uuid.uuid4().hex), 0
+        self.member_id, self.epoch = uuid.uuid4().hex, 0
         return super().connect()
 
     def call(self, api, partitions, **fields):
@@ -374,31 +373,45 @@ class ShareConsumer(KafkaWire):
         self.epoch += 1
         return [row for topic in self.check(response)["responses"] for row in topic["partitions"]]
 
-    def step(self):
+    def fetch(self, group, topic):
+        """Returns the partitions of the response."""
         if self.epoch == 0:
-            joining = dict(self.member, member_epoch=0, subscribed_topic_names=[QUEUE])
+            self.member = dict(group_id=group, member_id=self.member_id)
+            joining = dict(self.member, member_epoch=0, subscribed_topic_names=[topic])
             joined = self.check(self.connection.call("share_group_heartbeat", 1, **joining))
             self.topic_id = joined["assignment"]["topic_partitions"][0]["topic_id"]
-        began = time.monotonic()
         partitions = [{"partition_index": number} for number in range(2)]
-        for row in self.call("share_fetch", partitions, max_wait_ms=0, max_records=3):
-            for acquired in self.check(row)["acquired_records"]:
+        return [self.check(row) for row in self.call("share_fetch", partitions, max_wait_ms=0, max_records=3)]
+
+    def acknowledge(self, number, ranges, acknowledge_type):
+        """Returns false if a lease has ended."""
+        batches = [dict(first_offset=a, last_offset=b, acknowledge_types=[acknowledge_type]) for a, b in ranges]
+        [row] = self.call("share_acknowledge", [{"partition_index": number, "acknowledgement_batches": batches}])
+        return row["error_code"] != self.INVALID_RECORD_STATE and bool(self.check(row))
+
+
+class ShareConsumer(ShareMember):
+    """Serves the queue of the take() workers. It sometimes drops its connection."""
+
+    pause, is_steady = 0.1, False
+    ACCEPT = 1
+
+    def step(self):
+        began = time.monotonic()
+        for row in self.fetch(PLAIN_QUEUE, QUEUE):
+            for acquired in row["acquired_records"]:
                 self.accept(began, row["partition_index"], acquired)
 
     def accept(self, began, number, acquired):
-        bounds = {name: acquired[name] for name in ("first_offset", "last_offset")}
-        offsets = range(acquired["first_offset"], acquired["last_offset"] + 1)
-        jobs = {(number, offset): acquired["delivery_count"] for offset in offsets}
+        first, last = acquired["first_offset"], acquired["last_offset"]
+        jobs = {(number, offset): acquired["delivery_count"] for offset in range(first, last + 1)}
         self.record(self.begin("TAKE", jobs=jobs, is_volatile=True, began=began))
         if self.random.random() < 0.05:
             raise Unavailable("the consumer has dropped its connection")
 
         def request():
-            batches = [dict(bounds, acknowledge_types=[self.ACCEPT])]
-            [row] = self.call("share_acknowledge", [{"partition_index": number, "acknowledgement_batches": batches}])
-            if row["error_code"] == self.INVALID_RECORD_STATE:  # the lease has ended
+            if not self.acknowledge(number, [(first, last)], self.ACCEPT):
                 return dict(outcome="failed")
-            self.check(row)
             self.round.coverage["jobs accepted by share consumers"] += len(jobs)
 
         self.perform(self.begin("ACK", jobs=jobs, change=self.new_label()), request)

@@ -485,7 +485,7 @@ class SqlConsumer(Sql):
 
 
 class QueueWorker(Sql):
-    """take() and acknowledge(). It sometimes abandons its jobs, or works for longer than its lease."""
+    """take() and acknowledge(). It sometimes abandons or releases its jobs, or works for longer than its lease."""
 
     pause, LEASE = 0.1, 1.0
 
@@ -495,7 +495,7 @@ class QueueWorker(Sql):
             'SELECT partition, "offset", delivery, receipt FROM pgcursus.take(%s, %s, %s, %s::interval)',
             PLAIN_QUEUE,
             QUEUE,
-            self.random.choice((1, 2, 20, 20, 60)),  # small requests can use the fast path
+            self.random.choice((1, 2, 20, 20, 60)),
             f"{self.LEASE} s",
         )
         if not rows:
@@ -507,14 +507,15 @@ class QueueWorker(Sql):
             return
         if luck < 0.06:
             time.sleep(1.5 * self.LEASE)
+        kind, function = ("RELEASE", "release") if self.random.random() < 0.1 else ("ACK", "acknowledge")
 
         def request():
             try:
-                self.execute("SELECT pgcursus.acknowledge(VARIADIC %s::text[])", [row[3] for row in rows])
+                self.execute(f"SELECT pgcursus.{function}(VARIADIC %s::text[])", [row[3] for row in rows])
             except psycopg.errors.ObjectNotInPrerequisiteState:  # the lease has ended
                 return dict(outcome="failed")
 
-        self.perform(self.begin("ACK", jobs=jobs, change=self.new_label()), request)
+        self.perform(self.begin(kind, jobs=jobs, change=self.new_label()), request)
 
 
 class RetryingWorker(Sql):

@@ -1,6 +1,7 @@
 """The invariants of work queues (W1 to W4), as assertions on a history.
 
-TAKE and ACK operations have `jobs`: (partition, offset) -> the record's delivery count at that time.
+TAKE and ACK operations have `jobs`: (partition, offset) -> the record's delivery count at that time. release()
+does not use up an attempt, so successive deliveries can have the same count, but a later one never has a lower count.
 """
 
 from history import Later, Latest

@@ -13,6 +13,50 @@ ROWS, LEDGER = (rules.CONNECTED, 0), (rules.LEDGER, 0)
 ENTRIES = {0: "direct", 1: "overtaking", 2: "queued", 3: "flushing"}
 
 
+ORDERED, UNORDERED = ({"queue": queue} for queue in rules.JOB_QUEUES)
+OFFSETS = {"a1": 0, "a2": 1, "a3": 2, "b1": 3, "run": 4}  # of jobs, whose first letter is their key
+
+
+def tell_jobs(story):
+    """In the ordered queue, a1 is retried, rejected and redriven, and b1 is discarded. In the other, a3 is cancelled."""
+    tell = story.tell
+
+    def take(name, queue, *values):
+        jobs, places = dict.fromkeys(values, 1), [(value, (0, OFFSETS[value])) for value in values]
+        ids = {value: OFFSETS[value] + 1 for value in values}
+        return tell("TAKE", name, jobs=jobs, places=places, ids=ids, lease=30, **queue)
+
+    def report(kind, name, take, *values):
+        tell(kind, name, queue=take.queue, take=take, jobs=dict.fromkeys(values or take.jobs, 1))
+
+    for value, offset in OFFSETS.items():
+        path = "schedule" if value == "run" else "outbox"
+        tell("ENQUEUE", value, value=value, record_key=value[0], id=offset + 1, path=path)
+    tell("ENQUEUE", outcome="failed", value="aborted", record_key="a", path="protocol")
+    tell("STATUS", "waiting", value="a3", state="waiting", **UNORDERED)
+    tell("CANCEL_JOB", "cancel a3", value="a3", **UNORDERED)
+    tell("STATUS", "is cancelled", value="a3", state="cancelled", **UNORDERED)
+    everything = take("take all", UNORDERED, "a1", "a2", "b1", "run")
+    tell("CANCEL_JOB", "late cancel", outcome="failed", value="a1", **UNORDERED)
+    report("ACK", "ack all", everything)
+    tell("STATUS", "completed", value="a1", state="completed", **UNORDERED)
+
+    first = take("first take", ORDERED, "a1", "b1", "run")
+    report("ACK", "ack run", first, "run")
+    report("RETRY", "retry a1", first, "a1")
+    report("REJECT", "reject b1", first, "b1")
+    report("REJECT", "reject a1", take("take a1", ORDERED, "a1"))
+    running = take("take a2", ORDERED, "a2")
+    tell("REDRIVE", "redrive", jobs={"a1"}, **ORDERED)
+    tell("DISCARD", "discard", jobs={"b1"}, **ORDERED)
+    report("ACK", "ack a2", running)
+    report("ACK", "ack a1", take("take a1 again", ORDERED, "a1"))
+    report("ACK", "ack a3", take("take a3", ORDERED, "a3"))
+    for name, operation in story.named.items():
+        if operation.kind == "TAKE":
+            story.change(name, at=5000)
+
+
 def faultless_story():
     """A round with every kind of operation. A failover takes back an acks=1 record that no consumer had seen."""
     story = Story()
@@ -114,6 +158,7 @@ def faultless_story():
     tell("STREAM", "stream", stream="a", version=1, versions=[1, 2], log_start=0)
     tell("STREAM", "removed stream", stream="a", version=1, versions=None, log_start=1)
     tell("TRIM", "trim", partition=IN, offset=1)
+    tell_jobs(story)
     groups = {"readers": INPUT, EXACTLY_ONCE_GROUP: INPUT, "auditors": OUTPUT}
     tell(
         "AUDIT",
@@ -157,6 +202,13 @@ def store(partition, records):
 
 def tell(kind, **facts):
     return lambda story: story.tell(kind, **facts)
+
+
+def move(name, before):
+    """Makes an operation happen just before another."""
+    return lambda story: story.change(
+        name, began=story.named[before].began - 0.2, ended=story.named[before].began - 0.1
+    )
 
 
 def both(*doctors):
@@ -285,6 +337,41 @@ DOCTORED = {
         "a backoff is cut short": change("retry", delay=60),
         "a job is redriven twice": tell("ACK", jobs={(0, 1): 1}, queue=rules.RETRYING_QUEUE),
         "a dead letter is never redriven": change("ack after retry", jobs={(0, 0): 1}),
+    },
+    rules.check_jobs: {
+        "a job is lost": change("ack a3", outcome="failed"),
+        "a job is cancelled in both queues": change("ack a3", kind="CANCEL_JOB", value="a3", **UNORDERED),
+        "a job is acknowledged twice": change("retry a1", kind="ACK"),
+        "a job comes back": move("ack a1", before="take a1 again"),
+        "a job is published twice": change("take a3", places=[("a3", (0, 2)), ("a3", (0, 9))]),
+        "an aborted job is delivered": change("a2", outcome="failed"),
+        "a delayed job is early": change("a2", deliver_at=5001),
+        "a job has another ID": change("take a1 again", ids={"a1": -1}),
+    },
+    rules.check_order_per_key: {
+        "a job overtakes a retry": both(move("take a2", before="take a1"), change("ack a2", outcome=None)),
+        "a job overtakes a redriven one": both(move("take a3", before="take a1 again"), change("ack a3", outcome=None)),
+        "a redriven job joins a running one": move("take a1 again", before="ack a2"),
+    },
+    rules.check_cancellation: {
+        "a cancelled job is delivered": change("take all", jobs={"a3": 1}),
+        "a running job is cancelled": change("late cancel", outcome="OK"),
+        "a completed job is cancelled": tell("CANCEL_JOB", value="a2", **ORDERED),
+    },
+    rules.check_dead_letters: {
+        "another job is redriven": change("redrive", jobs={"b1"}),
+        "a discarded job returns": change("discard", jobs={"a1"}),
+        "a job that is not dead is discarded": change("discard", jobs={"b1", "a2"}),
+    },
+    rules.check_schedules: {
+        "a run is repeated": change("take a3", places=[("run", (1, 0))]),
+        "a run is lost": both(change("take all", places=[]), change("first take", places=[])),
+    },
+    rules.check_job_states: {
+        "a waiting job is completed": change("waiting", state="completed"),
+        "a waiting job is unknown": change("waiting", state="unknown"),
+        "a cancelled job is waiting": change("is cancelled", state="waiting"),
+        "a completed job is dead": change("completed", state="dead"),
     },
 }
 
