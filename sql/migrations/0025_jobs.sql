@@ -25,10 +25,11 @@ CREATE INDEX record_ids_max_id ON pgcursus_internal.record_ids (max_id);
 
 -- Published records that will never enter the log, for one day; see publish_status().
 CREATE TABLE pgcursus_internal.dropped_records (
-  id           bigint      PRIMARY KEY,                 -- The result of publish().
-  log_id       bigint      NOT NULL,                    -- Log ID.
-  duplicate_of bigint,                                  -- The record that has its idempotency key. NULL: cancelled.
-  dropped_at   timestamptz NOT NULL DEFAULT now()       -- Expiry counts from here.
+  id           bigint      NOT NULL,                -- The result of publish().
+  log_id       bigint      NOT NULL,                -- Log ID.
+  duplicate_of bigint,                              -- The record that has its idempotency key. NULL: cancelled.
+  dropped_at   timestamptz NOT NULL DEFAULT now(),  -- Expiry counts from here.
+  PRIMARY KEY (log_id, id)
 );
 CREATE INDEX dropped_records_dropped_at ON pgcursus_internal.dropped_records (dropped_at);
 

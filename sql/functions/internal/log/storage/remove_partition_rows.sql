@@ -5,7 +5,8 @@
 -- Errors:    none.
 -- Tables:    producer_states, latest_keys, latest_producers, log_segments, cleaner_states, queue_positions,
 --            queue_deliveries, nack_retries, stable_offset_floors, retention_schedule, log_epoch_ends, high_watermarks,
---            queue_holds, redriven_records, redrive_progress, lost_offsets, record_ids, job_outcomes (written).
+--            queue_holds, redriven_records, redrive_progress, lost_offsets, record_ids, job_outcomes, dropped_records
+--            (written).
 --
 -- A chunk is a range of keys. With IN, stale statistics could make a plan rescan the subquery for each row.
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_partition_rows(_log_id bigint, _partition int)
@@ -107,6 +108,10 @@ AS $$
     DELETE FROM job_outcomes o
      WHERE o.ctid = ANY (ARRAY(SELECT s.ctid FROM job_outcomes s WHERE s.log_id = _log_id AND s.partition = _partition LIMIT 500))
     RETURNING 1
+  ), dropped AS (
+    DELETE FROM dropped_records d
+     WHERE d.ctid = ANY (ARRAY(SELECT s.ctid FROM dropped_records s WHERE s.log_id = _log_id AND _partition = 0 LIMIT 500))
+    RETURNING 1
   ), holds AS (
     DELETE FROM queue_holds h
      WHERE h.log_id = _log_id AND h.partition = _partition
@@ -148,4 +153,5 @@ AS $$
          + (SELECT count(*) FROM schedule) + (SELECT count(*) FROM epoch_ends) + (SELECT count(*) FROM watermarks)
          + (SELECT count(*) FROM holds) + (SELECT count(*) FROM redriven) + (SELECT count(*) FROM redrives)
          + (SELECT count(*) FROM lost) + (SELECT count(*) FROM ids) + (SELECT count(*) FROM outcomes)
+         + (SELECT count(*) FROM dropped)
 $$;
