@@ -11,5 +11,14 @@ SELECT create_topic('gone', 1), pg_temp.publish('gone', 'g1', '1 h'), cancel_del
 SELECT drop_topic('gone'), pg_temp.run_steps('remove_old_logs()') \g /dev/null
 SELECT is((SELECT count(*) FROM dropped_records), 0::bigint, 'dropped_records_are_deleted_with_their_topic');
 
+-- Compaction
+SELECT pg_temp.make('state', '{"cleanup.policy": "compact"}'), configure_queue('state', topic => 'state') \g /dev/null
+SELECT pg_temp.publish('state', n), relay_outbox() FROM unnest('{a1,a2,a3 b1,a4,a5,a6}'::text[]) n \g /dev/null
+SELECT cancel_job('state', 'state', pg_temp.id('a1')), pg_temp.take('state', 'state'), reject(pg_temp.receipt('state', 'a2')),
+       pg_temp.acknowledge('state', 'a3 b1 a4 a5 a6'), relay_outbox(), pg_temp.compacted(0, 1) \g /dev/null
+SELECT is(pg_temp.status('state', 'state', 'a1 a2 b1 a4 a6'), 'unknown dead/1/rejected by the worker completed unknown completed',
+          'compaction_deletes_ids_and_outcomes_unless_a_record_or_a_dead_letter_remains');
+SELECT is(pg_temp.take('again', 'state'), 'b1 a5 a6', 'the_remaining_records_keep_their_ids');
+
 SELECT * FROM finish();
 ROLLBACK;

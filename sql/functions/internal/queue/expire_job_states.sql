@@ -2,11 +2,7 @@
 --
 -- Returns:   done  rows removed; more  whether there may be more to remove.
 -- Errors:    none.
--- Tables:    dropped_records, record_ids, job_outcomes, job_state_cleanups (written), partition_states,
---            topic_definitions, redriven_records (read).
---
--- The outcome of a dead or redriven job outlives its record for as long as the dead letter or its copy does. A later
--- advance of the log start offset removes it.
+-- Tables:    dropped_records, job_state_cleanups (written), partition_states (read), and as forget_job_states().
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_job_states(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -15,12 +11,10 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-  _limit        CONSTANT int := 2000;
-  _cleanup      job_state_cleanups;
-  _earliest     bigint;
-  _end          bigint;
-  _first_letter bigint;
-  _count        bigint;
+  _limit    CONSTANT int := 2000;
+  _cleanup  job_state_cleanups;
+  _earliest bigint;
+  _end      bigint;
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);
   DELETE FROM dropped_records d
@@ -39,30 +33,8 @@ BEGIN
       (SELECT o.record_offset FROM job_outcomes o
         WHERE o.log_id = _cleanup.log_id AND o.partition = _cleanup.partition AND o.record_offset > _cleanup.next_offset
         ORDER BY o.record_offset OFFSET _limit LIMIT 1));
-    _first_letter := (SELECT p.earliest_offset
-                        FROM topic_definitions t
-                        JOIN partition_states p ON p.log_id = t.log_id AND p.partition = 0
-                       WHERE t.name = dead_letter_topic_name(topic_of_log(_cleanup.log_id), '.dlq'));
-
-    DELETE FROM record_ids i
-     WHERE i.log_id = _cleanup.log_id AND i.partition = _cleanup.partition
-       AND i.base_offset >= _cleanup.next_offset AND i.base_offset < _end AND i.base_offset + cardinality(i.ids) <= _earliest;
-    GET DIAGNOSTICS _count = ROW_COUNT;
-    done := done + _count;
-    DELETE FROM job_outcomes o
-     WHERE o.ctid = ANY (ARRAY(
-             SELECT j.ctid
-               FROM job_outcomes j
-              WHERE j.log_id = _cleanup.log_id AND j.partition = _cleanup.partition
-                AND j.record_offset >= _cleanup.next_offset AND j.record_offset < _end
-                AND (j.letter_from >= _first_letter) IS NOT TRUE
-                AND NOT EXISTS (SELECT FROM redriven_records r
-                                 WHERE r.log_id = j.log_id AND r.partition = j.partition AND r.group_id = j.group_id
-                                   AND r.record_offset = j.record_offset
-                                OFFSET 0)
-                FOR UPDATE SKIP LOCKED));
-    GET DIAGNOSTICS _count = ROW_COUNT;
-    done := done + _count;
+    done := done + forget_job_states(_cleanup.log_id, _cleanup.partition, _cleanup.next_offset, _end,
+                                     int8multirange(int8range(_earliest, NULL)));
 
     IF _end < _earliest THEN
       UPDATE job_state_cleanups c SET next_offset = _end WHERE c.log_id = _cleanup.log_id AND c.partition = _cleanup.partition;

@@ -6,7 +6,7 @@
 --            done  the number of rows rewritten or deleted; records, bytes  the amounts removed.
 -- Errors:    none.
 -- Tables:    record_batches, log_segments, partition_states, latest_keys (written), latest_producers,
---            transaction_states (read), and as save_producer_states() and compact_markers().
+--            transaction_states (read), and as save_producer_states(), compact_markers() and forget_compacted_jobs().
 --
 -- Once index_latest() has indexed its key, a record is removed if a closed segment has a later record with that key, or
 -- if its transaction was aborted. Each producer's latest record is kept.
@@ -120,6 +120,7 @@ BEGIN
      WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition
        AND b.base_offset = ANY (_empty_bases);
   END IF;
+  PERFORM forget_compacted_jobs(cleaner.log_id, cleaner.partition, cleaner.pass_offset, _to);
   _markers := compact_markers(cleaner.log_id, cleaner.partition, cleaner.pass_offset, least(_to, _last), _before);
   cleaner.pass_deleted_since := least(cleaner.pass_deleted_since, _markers.emptied_since);
   IF cardinality(_empty_bases) > 0 OR _markers.removed_count > 0 THEN
