@@ -20,5 +20,12 @@ SELECT is(pg_temp.status('state', 'state', 'a1 a2 b1 a4 a6'), 'unknown dead/1/re
           'compaction_deletes_ids_and_outcomes_unless_a_record_or_a_dead_letter_remains');
 SELECT is(pg_temp.take('again', 'state'), 'b1 a5 a6', 'the_remaining_records_keep_their_ids');
 
+-- A queue that is rewound
+SELECT create_topic('r', 1), pg_temp.publish('r', 'r0 r1 r2 r3 r4 r5'), relay_outbox(), pg_temp.take('r', 'r') \g /dev/null
+SELECT reject(receipt, 'no') FROM held WHERE "group" = 'r' ORDER BY name \g /dev/null
+SELECT discard('r', 'r', pg_temp.ids('r2')), reset_offset('r', 'r', 0, '1') \g /dev/null
+SELECT cancel_job('r', 'r', pg_temp.id('r3')), pg_temp.take('r', 'r'), pg_temp.acknowledge('r', 'r1 r2') \g /dev/null
+SELECT is(pg_temp.status('r', 'r', 'r0 r1 r2'), 'dead/1/no completed completed', 'a_replayed_job_loses_its_outcome');
+
 SELECT * FROM finish();
 ROLLBACK;

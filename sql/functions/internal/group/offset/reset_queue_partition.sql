@@ -5,7 +5,8 @@
 --            job_outcomes (written), group_definitions (read).
 --
 -- Unsettled redriven jobs become dead letters again, because the log may no longer have them. Cancelled jobs stay
--- cancelled, unless the state is deleted. The caller holds lock_group().
+-- cancelled, unless the state is deleted. Dead and discarded jobs from _offset on return to the queue. The caller holds
+-- lock_group().
 CREATE OR REPLACE FUNCTION pgcursus_internal.reset_queue_partition(_group_id bigint, _log_id bigint, _partition int, _offset bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -41,6 +42,11 @@ BEGIN
   IF _offset IS NULL THEN
     DELETE FROM job_outcomes o WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id;
   ELSE
+    UPDATE job_outcomes o SET outcome = 'redriven'
+     WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.outcome IN ('dead', 'discarded')
+       AND o.record_offset >= (SELECT greatest(_offset, p.earliest_offset)
+                                 FROM partition_states p
+                                WHERE p.log_id = _log_id AND p.partition = _partition);
     DELETE FROM lost_offsets l USING group_definitions g
      WHERE g.group_id = _group_id AND l.group_name = g.name AND l.log_id = _log_id AND l.partition = _partition;
     _position.version := coalesce(_version, 0);
