@@ -8,7 +8,8 @@
 --            selected_dead_letters() and insert_redriven_deliveries().
 --
 -- A dead letter keeps its source offset, so the queue must have passed that offset and have no job there. That holds
--- unless the queue was rewound or the topic re-created. Only the partitions that have dead letters are locked.
+-- unless the queue was rewound or the topic re-created. A rewind can also leave the dead letter of a job that is
+-- cancelled later. Only the partitions that have dead letters are locked.
 CREATE OR REPLACE FUNCTION pgcursus_internal.redrive_records(
   _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _letters_log_id bigint,
   _offsets int8multirange, _ids bigint[], OUT handled int8multirange, OUT job_ids bigint[], OUT skipped int8multirange)
@@ -42,6 +43,11 @@ BEGIN
                l.key, l.payload, l.event_type, l.metadata, l.signed_headers, l.schema_version, l.aggregate_version,
                l.event_id, l.payload_digest))
          AND NOT EXISTS (SELECT FROM delivery_at(_group.group_id, p.log_id, p.partition, l.source_offset))
+         AND NOT EXISTS (SELECT
+                           FROM job_outcomes o
+                          WHERE o.log_id = p.log_id AND o.job_id = l.job_id AND o.group_id = _group.group_id
+                            AND o.outcome IN ('cancelled', 'discarded')
+                         OFFSET 0)
        ORDER BY l.record_offset
           ON CONFLICT DO NOTHING
       RETURNING c.partition, c.record_offset, c.letter_offset, c.job_id

@@ -41,7 +41,7 @@ BEGIN
   IF _result.skipped > 0 THEN
     RAISE WARNING '% dead letters of group "%" remain in topic "%"', _result.skipped, _group.name, _letters.name
       USING DETAIL = 'The queue has not settled their offsets since it was rewound or its topic was re-created, '
-                     'or a client has written them to the dead-letter topic.';
+                     'their jobs were cancelled, or a client has written them to the dead-letter topic.';
   END IF;
   RETURN _result.settled;
 END
