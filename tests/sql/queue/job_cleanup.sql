@@ -32,5 +32,14 @@ SELECT is(pg_temp.take('r', 'r'), 'r5', 'only_the_other_one_runs');
 SELECT discard('r', 'r', pg_temp.ids('r3 r4')) \g /dev/null
 SELECT is_empty($$SELECT FROM dead_letters WHERE id = ANY (pg_temp.ids('r3 r4'))$$, 'such_a_dead_letter_can_be_discarded');
 
+-- A redriven job of a topic that was created again
+SELECT create_topic('n', 1), pg_temp.publish('n', 'old'), relay_outbox(), pg_temp.take('n', 'n') \g /dev/null
+SELECT reject(pg_temp.receipt('n', 'old')), relay_outbox(), drop_topic('n'), create_topic('n', 1) \g /dev/null
+SELECT configure_queue('n', topic => 'n'), pg_temp.publish('n', 'new'), relay_outbox(), pg_temp.take('n', 'n'), pg_temp.acknowledge('n', 'new'),
+       redrive('n', 'n') \g /dev/null
+SELECT is(pg_temp.status('n', 'n', 'old new'), 'waiting/0 completed', 'jobs_that_share_an_offset_have_their_own_states');
+SELECT ok(NOT cancel_job('n', 'n', pg_temp.id('new')), 'the_completed_one_cannot_be_cancelled');
+SELECT is(pg_temp.take('n', 'n'), 'old', 'the_redriven_one_runs');
+
 SELECT * FROM finish();
 ROLLBACK;

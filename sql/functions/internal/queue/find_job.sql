@@ -1,7 +1,8 @@
 -- find_job: returns the state of a job in a queue; see job_status().
 --
 -- Arguments: _group_id  NULL: a queue that does not exist yet.
--- Tables:    job_outcomes, queue_positions, queue_deliveries (read), and as locate_record() and visible_offsets().
+-- Tables:    job_outcomes, queue_positions, queue_deliveries, redriven_records (read), and as locate_record() and
+--            visible_offsets().
 --
 -- It is STABLE, so its statements share a snapshot.
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_job(_group_id bigint, _log_id bigint, _id bigint)
@@ -21,9 +22,16 @@ BEGIN
   _job.id := _id;
   _job.partition := coalesce(_record.partition, _outcome.partition);
   _job."offset" := coalesce(_record."offset", _outcome.record_offset);
-  SELECT d.* INTO _delivery FROM delivery_at(_group_id, _log_id, _job.partition, _job."offset") d;
+  -- A job that is redriven after the topic was re-created has the offset of another record.
+  SELECT d.* INTO _delivery
+    FROM delivery_at(_group_id, _log_id, _job.partition, _job."offset") d
+   WHERE CASE WHEN NOT d.is_redriven THEN _record.state = 'appended'
+              ELSE EXISTS (SELECT
+                             FROM redriven_records r
+                            WHERE r.log_id = _log_id AND r.partition = _job.partition AND r.group_id = _group_id
+                              AND r.record_offset = _job."offset" AND coalesce(r.job_id, _id) = _id) END;
 
-  IF FOUND AND (_record.state = 'appended' OR _delivery.is_redriven) THEN
+  IF FOUND THEN
     SELECT s.* INTO _job.state, _job.attempts, _job.error, _job.until FROM delivery_state(_delivery, clock_timestamp()) s;
   ELSIF _outcome.outcome = 'cancelled' THEN
     SELECT 'cancelled', _outcome.attempts, _outcome.error INTO _job.state, _job.attempts, _job.error;
