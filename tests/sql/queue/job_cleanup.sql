@@ -41,5 +41,12 @@ SELECT is(pg_temp.status('n', 'n', 'old new'), 'waiting/0 completed', 'jobs_that
 SELECT ok(NOT cancel_job('n', 'n', pg_temp.id('new')), 'the_completed_one_cannot_be_cancelled');
 SELECT is(pg_temp.take('n', 'n'), 'old', 'the_redriven_one_runs');
 
+-- DeleteRecords
+SELECT create_topic('cut', 1), pg_temp.publish('cut', 'c1 c2 c3'), relay_outbox(), pg_temp.take('cut', 'cut') \g /dev/null
+SELECT pg_temp.publish('cut', 'c4'), relay_outbox(), pg_temp.delete_records('cut', 1), configure_queue('cut', ordered => true) \g /dev/null
+SELECT is((SELECT string_agg(text_of(payload), ' ' ORDER BY id) FROM jobs WHERE topic = 'cut'), 'c2 c3 c4',
+          'the_view_has_the_rest_of_a_partly_deleted_delivery');
+SELECT is(pg_temp.take('cut', 'cut'), '', 'those_jobs_block_their_keys');
+
 SELECT * FROM finish();
 ROLLBACK;

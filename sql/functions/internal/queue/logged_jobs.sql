@@ -31,7 +31,8 @@ AS $$
                     FROM (SELECT a.*
                             FROM pgcursus_internal.record_batches a
                            WHERE a.log_id = _log_id AND a.partition = _partition AND a.base_offset < upper(_offsets)
-                             AND a.base_offset >= (SELECT pgcursus_internal.batch_start(_log_id, _partition, lower(_offsets)))
+                             AND a.base_offset >= (SELECT coalesce(pgcursus_internal.batch_start(_log_id, _partition, lower(_offsets)),
+                                                                   lower(_offsets)))
                            ORDER BY a.base_offset) b
                   OFFSET 0) s) r  -- OFFSET 0 computes low and high once
    CROSS JOIN LATERAL (SELECT r.base_offset + coalesce(r.offset_delta, r.n - 1)) AS o (record_offset)
