@@ -32,5 +32,6 @@ SELECT g.name AS "group",
            min(x.leased_until) FILTER (WHERE x.leased_until > c.now) AS next_lease_expiry
       FROM pgcursus_internal.queue_deliveries x
      CROSS JOIN LATERAL unnest(x.offsets) AS o
-     WHERE x.log_id = p.log_id AND x.partition = p.partition AND x.group_id = g.group_id) d
+     WHERE x.log_id = p.log_id AND x.partition = p.partition AND x.group_id = g.group_id
+       AND (NOT x.is_prefetched OR x.first_offset >= p.earliest_offset)) d
  WHERE g.registered AND g.selector = 'queue' AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);

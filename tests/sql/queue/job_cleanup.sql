@@ -47,6 +47,8 @@ SELECT pg_temp.publish('cut', 'c4'), relay_outbox(), pg_temp.delete_records('cut
 SELECT is((SELECT string_agg(text_of(payload), ' ' ORDER BY id) FROM jobs WHERE topic = 'cut'), 'c2 c3 c4',
           'the_view_has_the_rest_of_a_partly_deleted_delivery');
 SELECT is(pg_temp.take('cut', 'cut'), '', 'those_jobs_block_their_keys');
+SELECT configure_queue('cut', paused => true), pg_temp.delete_records('cut', 4) \g /dev/null
+SELECT is((SELECT waiting::int FROM queues WHERE topic = 'cut'), 0, 'deleted_prefetched_jobs_are_not_waiting');
 
 SELECT * FROM finish();
 ROLLBACK;
