@@ -48,6 +48,8 @@ CREATE TABLE pgcursus_internal.job_outcomes (
   PRIMARY KEY (log_id, job_id, group_id)
 );
 CREATE INDEX job_outcomes_offset ON pgcursus_internal.job_outcomes (log_id, partition, record_offset);
+CREATE INDEX job_outcomes_cancelled ON pgcursus_internal.job_outcomes (log_id, partition, group_id, record_offset)
+ WHERE outcome = 'cancelled';
 
 -- Partitions that may have rows in record_ids or job_outcomes below their log start offset; see
 -- expire_job_states().

@@ -1,0 +1,33 @@
+-- Index entries that jobs read, with plans for empty tables. In one transaction, dead entries stay as under an old snapshot.
+BEGIN;
+\ir ../helpers.sql
+\ir ../queue_helpers.sql
+SELECT no_plan();
+SET client_min_messages = error;
+
+ANALYZE job_outcomes, queue_deliveries, record_ids;
+CREATE FUNCTION pg_temp.entries(_table regclass) RETURNS numeric LANGUAGE sql AS $$
+  SELECT pg_stat_get_xact_tuples_returned(_table) + sum(pg_stat_get_xact_tuples_returned(i.indexrelid))
+    FROM pg_index i WHERE i.indrelid = _table
+$$;
+CREATE FUNCTION pg_temp.reads(_table regclass, _query text) RETURNS int LANGUAGE plpgsql AS $$
+DECLARE
+  _before CONSTANT numeric := pg_temp.entries(_table);
+BEGIN
+  EXECUTE _query;
+  RETURN pg_temp.entries(_table) - _before;
+END
+$$;
+
+-- Many outcomes in another queue
+SELECT create_topic('t', 1), configure_queue('slow', topic => 't') \g /dev/null
+SELECT pg_temp.publish('t', '_' || n), relay_outbox(), pg_temp.status('slow', 't', '_' || n), pg_temp.take('slow', 't', 1)
+  FROM generate_series(1, 7) n \g /dev/null
+SELECT count(publish('t', NULL, 'x'::text)), relay_outbox() FROM generate_series(1, 600) \g /dev/null
+SELECT reject(VARIADIC array_agg(receipt)) FROM take('failing', 't', 1000) \g /dev/null
+SELECT cmp_ok(pg_temp.reads('job_outcomes', q), '<', 20, name || '_does_not_read_the_dead_jobs_of_other_queues')
+  FROM (VALUES ('take', $$SELECT take('slow', 't', 100)$$),
+               ('the_view_queues', $$SELECT waiting FROM queues WHERE "group" = 'slow'$$)) AS c (name, q);
+
+SELECT * FROM finish();
+ROLLBACK;
