@@ -47,7 +47,9 @@ CREATE TABLE pgcursus_internal.job_outcomes (
   letter_from   bigint,           -- The dead letter is at or after this offset of the dead-letter topic.
   PRIMARY KEY (log_id, job_id, group_id)
 );
-CREATE INDEX job_outcomes_offset ON pgcursus_internal.job_outcomes (log_id, partition, record_offset);
+-- The predicate keeps a lookup by ID from using this index, as a plan for an empty table otherwise does.
+CREATE INDEX job_outcomes_offset ON pgcursus_internal.job_outcomes (log_id, partition, record_offset)
+ WHERE record_offset IS NOT NULL;
 CREATE INDEX job_outcomes_cancelled ON pgcursus_internal.job_outcomes (log_id, partition, group_id, record_offset)
  WHERE outcome = 'cancelled';
 

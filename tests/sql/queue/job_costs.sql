@@ -28,6 +28,11 @@ SELECT reject(VARIADIC array_agg(receipt)) FROM take('failing', 't', 1000) \g /d
 SELECT cmp_ok(pg_temp.reads('job_outcomes', q), '<', 20, name || '_does_not_read_the_dead_jobs_of_other_queues')
   FROM (VALUES ('take', $$SELECT take('slow', 't', 100)$$),
                ('the_view_queues', $$SELECT waiting FROM queues WHERE "group" = 'slow'$$)) AS c (name, q);
+SELECT cmp_ok(pg_temp.reads('job_outcomes', q), '<', 300, name || '_does_not_read_all_outcomes')
+  FROM (VALUES ('job_status', $$SELECT pg_temp.status('slow', 't', '_7')$$),
+               ('redrive', $$SELECT redrive('failing', 't', pg_temp.ids('_7'))$$),
+               ('the_relay', $$SELECT publish('t', NULL, 'x'::text), relay_outbox()$$),
+               ('the_cleanup', $$SELECT pg_temp.delete_records('t', 5), expire_job_states()$$)) AS c (name, q);
 
 SELECT * FROM finish();
 ROLLBACK;

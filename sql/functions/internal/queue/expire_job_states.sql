@@ -29,9 +29,11 @@ BEGIN
       _earliest,
       (SELECT i.base_offset FROM record_ids i
         WHERE i.log_id = _cleanup.log_id AND i.partition = _cleanup.partition AND i.base_offset > _cleanup.next_offset
+          AND i.base_offset < _earliest
         ORDER BY i.base_offset OFFSET _limit LIMIT 1),
       (SELECT o.record_offset FROM job_outcomes o
         WHERE o.log_id = _cleanup.log_id AND o.partition = _cleanup.partition AND o.record_offset > _cleanup.next_offset
+          AND o.record_offset < _earliest
         ORDER BY o.record_offset OFFSET _limit LIMIT 1));
     done := done + forget_job_states(_cleanup.log_id, _cleanup.partition, _cleanup.next_offset, _end,
                                      int8multirange(int8range(_earliest, NULL)));

@@ -40,7 +40,11 @@ BEGIN
   DELETE FROM queue_holds h WHERE h.log_id = _log_id AND h.partition = _partition AND h.group_id = _group_id;
   DELETE FROM queue_positions q WHERE q.log_id = _log_id AND q.partition = _partition AND q.group_id = _group_id;
   IF _offset IS NULL THEN
-    DELETE FROM job_outcomes o WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id;
+    -- One statement for each partial index.
+    DELETE FROM job_outcomes o
+     WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.outcome = 'cancelled';
+    DELETE FROM job_outcomes o
+     WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.record_offset IS NOT NULL;
   ELSE
     UPDATE job_outcomes o SET outcome = 'redriven'
      WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.outcome IN ('dead', 'discarded')

@@ -106,7 +106,7 @@ AS $$
     RETURNING 1
   ), outcomes AS (
     DELETE FROM job_outcomes o
-     WHERE o.ctid = ANY (ARRAY(SELECT s.ctid FROM job_outcomes s WHERE s.log_id = _log_id AND s.partition = _partition LIMIT 500))
+     WHERE o.ctid = ANY (ARRAY(SELECT s.ctid FROM job_outcomes s WHERE s.log_id = _log_id LIMIT 500))
     RETURNING 1
   ), dropped AS (
     DELETE FROM dropped_records d
