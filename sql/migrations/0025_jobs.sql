@@ -65,12 +65,13 @@ CREATE TABLE pgcursus_internal.job_state_cleanups (
 ALTER TABLE pgcursus_internal.queue_positions
   ADD COLUMN prefetched_from bigint,
   ADD COLUMN window_until    timestamptz,
-  ADD COLUMN is_keyed        boolean NOT NULL DEFAULT false;
+  ADD COLUMN keyed_from      bigint;
 COMMENT ON COLUMN pgcursus_internal.queue_positions.prefetched_from IS
   'No prefetched job has a lower offset. NULL: there are none.';
 COMMENT ON COLUMN pgcursus_internal.queue_positions.window_until IS
   'Until then, take() may lease the prefetched jobs without looking at other partitions; see open_window().';
-COMMENT ON COLUMN pgcursus_internal.queue_positions.is_keyed IS 'Every row of queue_deliveries has an order_key.';
+COMMENT ON COLUMN pgcursus_internal.queue_positions.keyed_from IS
+  'Every row of queue_deliveries has an order_key, and none has a lower offset. NULL: some may have no order_key.';
 CREATE INDEX queue_positions_window ON pgcursus_internal.queue_positions (log_id, group_id, window_until)
  WHERE window_until IS NOT NULL;
 

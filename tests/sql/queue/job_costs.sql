@@ -34,5 +34,22 @@ SELECT cmp_ok(pg_temp.reads('job_outcomes', q), '<', 300, name || '_does_not_rea
                ('the_relay', $$SELECT publish('t', NULL, 'x'::text), relay_outbox()$$),
                ('the_cleanup', $$SELECT pg_temp.delete_records('t', 5), expire_job_states()$$)) AS c (name, q);
 
+-- An ordered queue with one key and 50 waiting jobs
+SELECT create_topic('o', 1), configure_queue('o', ordered => true) \g /dev/null
+CREATE FUNCTION pg_temp.reads_after(_jobs int) RETURNS int LANGUAGE plpgsql AS $$
+DECLARE
+  _step CONSTANT text := $q$SELECT acknowledge(receipt) FROM take('o', 'o', 2)$q$;
+BEGIN
+  PERFORM count(publish('o', 'k', 'x'::text)), relay_outbox() FROM generate_series(1, _jobs + 1);
+  FOR _ IN 1 .. _jobs LOOP
+    EXECUTE _step;
+  END LOOP;
+  RETURN pg_temp.reads('queue_deliveries', _step);
+END
+$$;
+SELECT count(publish('o', 'k', 'x'::text)) FROM generate_series(1, 50) \g /dev/null
+SELECT pg_temp.reads_after(10) AS early \gset
+SELECT cmp_ok(pg_temp.reads_after(100), '<', :early + 20, 'an_ordered_queue_does_not_read_its_settled_jobs');
+
 SELECT * FROM finish();
 ROLLBACK;

@@ -51,10 +51,17 @@ BEGIN
     _new.next_expiry := expire_leases(_old, _policy.lease_ms);
   END IF;
   IF NOT _policy.is_ordered THEN
-    _new.is_keyed := false;
-  ELSIF NOT _new.is_keyed THEN
-    _new.is_keyed := add_order_keys(_group_id, _log_id, _partition);
-    _max_count := CASE WHEN _new.is_keyed THEN _max_count ELSE 0 END;
+    _new.keyed_from := NULL;
+  ELSIF (CASE WHEN _new.keyed_from IS NULL THEN add_order_keys(_group_id, _log_id, _partition) ELSE true END) THEN
+    _new.keyed_from := least(_new.next_offset, (
+      SELECT d.first_offset
+        FROM queue_deliveries d
+       WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+         AND d.first_offset >= coalesce(_new.keyed_from, 0)
+       ORDER BY d.first_offset
+       LIMIT 1));
+  ELSE
+    _max_count := 0;
   END IF;
 
   IF _policy.max_leased IS NOT NULL THEN
@@ -67,7 +74,8 @@ BEGIN
 
   FOR offsets, delivery_count, is_redriven, byte_count, room IN
     SELECT a.*
-      FROM reacquire_records(_group_id, _log_id, _partition, _holder, _max_count, _max_bytes, _until, _policy, _taken) a
+      FROM reacquire_records(_group_id, _log_id, _partition, _holder, _max_count, _max_bytes, _until, _policy, _taken,
+                             _new.keyed_from) a
      WHERE EXISTS (SELECT FROM queue_deliveries d  -- usually saves the call
                     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
                       AND d.leased_until IS NULL AND NOT d.is_prefetched AND d.available_at <= _now)
@@ -92,7 +100,7 @@ BEGIN
     offsets := '{}';
     IF _new.prefetched_from IS NOT NULL AND _has_prefetched THEN
       SELECT l.* INTO offsets, byte_count, _prefetched, _new.prefetched_from
-        FROM lease_prefetched_jobs(_new, _earliest, _policy.is_ordered, _holder, _max_count, _max_bytes, _until) l;
+        FROM lease_prefetched_jobs(_new, _earliest, _holder, _max_count, _max_bytes, _until) l;
       _has_prefetched := false;
     ELSIF _new.next_offset >= _end OR (_policy.is_ordered AND _prefetched >= _max_prefetched) THEN
       EXIT;

@@ -41,9 +41,9 @@ BEGIN
   END LOOP;
   INSERT INTO queue_deliveries (log_id, partition, group_id, first_offset, delivery_count, offsets, is_redriven)
   SELECT _log_id, _partition, _group_id, lower(u.r), 0, int8multirange(u.r), true FROM unnest(_offsets) AS u (r);
-  SELECT q.* INTO _position FROM queue_position(_group_id, _log_id, _partition) q WHERE q.is_keyed;
+  SELECT q.* INTO _position FROM queue_position(_group_id, _log_id, _partition) q WHERE q.keyed_from IS NOT NULL;
   IF FOUND THEN
-    _position.is_keyed := false;
+    _position.keyed_from := NULL;
     PERFORM store_queue_position(_position);
   END IF;
 END

@@ -7,9 +7,8 @@
 --
 -- The caller holds lock_queue_partition(), so no two workers lease jobs of one key.
 CREATE OR REPLACE FUNCTION pgcursus_internal.lease_prefetched_jobs(
-  _position pgcursus_internal.queue_positions, _earliest bigint, _is_ordered boolean, _holder text, _max_count bigint,
-  _max_bytes bigint, _until timestamptz,
-  OUT offsets int8multirange, OUT byte_count bigint, OUT remaining bigint, OUT prefetched_from bigint)
+  _position pgcursus_internal.queue_positions, _earliest bigint, _holder text, _max_count bigint, _max_bytes bigint,
+  _until timestamptz, OUT offsets int8multirange, OUT byte_count bigint, OUT remaining bigint, OUT prefetched_from bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
 #variable_conflict use_column
@@ -22,7 +21,8 @@ BEGIN
                     FROM queue_deliveries d
                    WHERE d.log_id = _position.log_id AND d.partition = _position.partition AND d.group_id = _position.group_id
                      AND d.is_prefetched AND d.first_offset >= greatest(_position.prefetched_from, _earliest)
-                     AND (NOT _is_ordered OR NOT EXISTS (SELECT FROM key_blockers(d.order_key, d.first_offset)))
+                     AND (_position.keyed_from IS NULL
+                          OR NOT EXISTS (SELECT FROM key_blockers(d.order_key, d.first_offset, _position.keyed_from)))
                    ORDER BY d.first_offset
                    LIMIT _max_count
                      FOR UPDATE SKIP LOCKED) l

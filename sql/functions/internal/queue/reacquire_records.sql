@@ -1,5 +1,5 @@
 -- reacquire_records: leases released, expired and redriven records to a worker. Arguments and result are those of
--- acquire_records().
+-- acquire_records(), and _keyed_from is that of an ordered queue's position.
 --
 -- Errors:    as dead_letter_records().
 -- Tables:    queue_deliveries (written), and as visible_offsets(), redriven_offsets() and dead_letter_records().
@@ -9,7 +9,7 @@
 -- administrator has deleted are dropped. So are aborted ones, if the queue has been switched to read_committed.
 CREATE OR REPLACE FUNCTION pgcursus_internal.reacquire_records(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
-  _policy pgcursus_internal.queue_settings, _taken bigint)
+  _policy pgcursus_internal.queue_settings, _taken bigint, _keyed_from bigint)
 RETURNS TABLE (offsets int8multirange, delivery_count int, is_redriven boolean, byte_count bigint, room bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -32,7 +32,7 @@ BEGIN
       FROM queue_deliveries d
      WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.leased_until IS NULL
        AND NOT d.is_prefetched AND d.available_at <= _now
-       AND (NOT _policy.is_ordered OR NOT EXISTS (SELECT FROM key_blockers(d.order_key, d.first_offset)))
+       AND (_keyed_from IS NULL OR NOT EXISTS (SELECT FROM key_blockers(d.order_key, d.first_offset, _keyed_from)))
      ORDER BY d.available_at, d.first_offset
        FOR UPDATE SKIP LOCKED
   LOOP
