@@ -137,6 +137,14 @@ with Session() as first, Session() as second, Session() as observer:
         second.run("COMMIT")
         first.response()
         equal(first.run(take % 1), "", f"{name}_job_is_not_delivered")
+    first.run("SELECT publish('one', 'k', 0), relay_outbox()")
+    first.run("BEGIN; " + take % 1)
+    job = second.run("SELECT publish('one', 'k', 0)")
+    second.run("BEGIN; SET LOCAL lock_timeout = '1 s'")
+    equal(second.run(cancel % job), "t", "cancelling_a_pending_job_does_not_wait_for_workers")
+    second.run("COMMIT")
+    first.run("COMMIT")
+    equal(first.run(take % 1), "", "which_do_not_receive_it")
     first.run("BEGIN; " + take % 1)
     group, log = first.run(
         "SELECT group_id || ' ' || log_id FROM group_definitions g, topic_definition('one') WHERE g.name = 'fast'"

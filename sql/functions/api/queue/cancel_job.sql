@@ -8,7 +8,8 @@
 -- Tables:    as cancel_queue_job().
 --
 -- The record stays in the topic, and other groups still receive it. Keep the transaction short: if the job was waiting
--- in the log, workers may receive no new jobs from its partition until the caller commits.
+-- in the log, workers may receive no new jobs from its partition until the caller commits. If it was committed but
+-- still in the outbox, the call appends it, and producers wait for the partition as they do after publish_now().
 CREATE OR REPLACE FUNCTION pgcursus.cancel_job("group" text, topic text, id bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE

@@ -18,7 +18,8 @@ AS $$
 DECLARE
   _job       job_state;
   _row       queue_deliveries;
-  _is_locked boolean := false;  -- workers cannot acquire new jobs from the partition
+  _outbox_id bigint;
+  _is_locked boolean := false;  -- workers cannot acquire the job from the log
 BEGIN
   LOOP
     _job := find_job(_group.group_id, _topic.log_id, _id);
@@ -31,8 +32,13 @@ BEGIN
     ELSIF _job."offset" IS NULL THEN
       -- The relay cannot see this transaction's own records. Locking another row would stall it.
       EXIT WHEN EXISTS (SELECT FROM outbox_records o WHERE o.id = _id AND o.xid = pg_current_xact_id() AND age(o.xmin) <= 0);
-      PERFORM flush_outbox(_topic.log_id, _job.partition, o.id + 1)
-         FROM (SELECT coalesce((SELECT m.id FROM outbox_records m WHERE m.delayed_id = _id), _id)) AS o (id);
+      PERFORM lock_partition(_topic.log_id, _job.partition);
+      _outbox_id := coalesce((SELECT o.id FROM outbox_records o WHERE o.delayed_id = _id),
+                             (SELECT o.id FROM outbox_records o WHERE o.id = _id));
+      IF _outbox_id IS NOT NULL THEN
+        PERFORM flush_outbox(_topic.log_id, _job.partition, _outbox_id + 1);
+        _is_locked := true;  -- they cannot see it yet
+      END IF;
     ELSIF EXISTS (SELECT FROM delivery_at(_group.group_id, _topic.log_id, _job.partition, _job."offset")) THEN
       _row := detach_job(_group.group_id, _topic.log_id, _job.partition, _job."offset");
       EXIT WHEN _row.first_offset IS NOT NULL;
