@@ -25,10 +25,11 @@ CREATE INDEX record_ids_max_id ON pgcursus_internal.record_ids (max_id);
 
 -- Published records that will never enter the log, for one day; see publish_status().
 CREATE TABLE pgcursus_internal.dropped_records (
-  id           bigint      PRIMARY KEY,                 -- The result of publish().
-  log_id       bigint      NOT NULL,                    -- Log ID.
-  duplicate_of bigint,                                  -- The record that has its idempotency key. NULL: cancelled.
-  dropped_at   timestamptz NOT NULL DEFAULT now()       -- Expiry counts from here.
+  id           bigint      NOT NULL,                -- The result of publish().
+  log_id       bigint      NOT NULL,                -- Log ID.
+  duplicate_of bigint,                              -- The record that has its idempotency key. NULL: cancelled.
+  dropped_at   timestamptz NOT NULL DEFAULT now(),  -- Expiry counts from here.
+  PRIMARY KEY (log_id, id)
 );
 CREATE INDEX dropped_records_dropped_at ON pgcursus_internal.dropped_records (dropped_at);
 
@@ -39,14 +40,18 @@ CREATE TABLE pgcursus_internal.job_outcomes (
   group_id      bigint NOT NULL,  -- See group_definitions.
   partition     int    NOT NULL,  -- Partition number.
   record_offset bigint,           -- NULL until the record is in the log; see store_record_ids().
-  -- A dead job becomes redriven or discarded.
+  -- A dead job becomes discarded, or redriven if redrive() or an offset reset returns it to the queue.
   outcome       text   NOT NULL CHECK (outcome IN ('cancelled', 'dead', 'redriven', 'discarded')),
   attempts      int    NOT NULL,  -- Deliveries before the outcome.
   error         text,             -- The last error.
   letter_from   bigint,           -- The dead letter is at or after this offset of the dead-letter topic.
   PRIMARY KEY (log_id, job_id, group_id)
 );
-CREATE INDEX job_outcomes_offset ON pgcursus_internal.job_outcomes (log_id, partition, record_offset);
+-- The predicate keeps a lookup by ID from using this index, as a plan for an empty table otherwise does.
+CREATE INDEX job_outcomes_offset ON pgcursus_internal.job_outcomes (log_id, partition, record_offset)
+ WHERE record_offset IS NOT NULL;
+CREATE INDEX job_outcomes_cancelled ON pgcursus_internal.job_outcomes (log_id, partition, group_id, record_offset)
+ WHERE outcome = 'cancelled';
 
 -- Partitions that may have rows in record_ids or job_outcomes below their log start offset; see
 -- expire_job_states().
@@ -60,12 +65,13 @@ CREATE TABLE pgcursus_internal.job_state_cleanups (
 ALTER TABLE pgcursus_internal.queue_positions
   ADD COLUMN prefetched_from bigint,
   ADD COLUMN window_until    timestamptz,
-  ADD COLUMN is_keyed        boolean NOT NULL DEFAULT false;
+  ADD COLUMN keyed_from      bigint;
 COMMENT ON COLUMN pgcursus_internal.queue_positions.prefetched_from IS
   'No prefetched job has a lower offset. NULL: there are none.';
 COMMENT ON COLUMN pgcursus_internal.queue_positions.window_until IS
   'Until then, take() may lease the prefetched jobs without looking at other partitions; see open_window().';
-COMMENT ON COLUMN pgcursus_internal.queue_positions.is_keyed IS 'Every row of queue_deliveries has an order_key.';
+COMMENT ON COLUMN pgcursus_internal.queue_positions.keyed_from IS
+  'Every row of queue_deliveries has an order_key, and none has a lower offset. NULL: some may have no order_key.';
 CREATE INDEX queue_positions_window ON pgcursus_internal.queue_positions (log_id, group_id, window_until)
  WHERE window_until IS NOT NULL;
 
