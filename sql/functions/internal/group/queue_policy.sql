@@ -27,7 +27,8 @@ AS $$
          (c.configs ->> 'share.ordered')::boolean IS TRUE,
          (c.configs ->> 'share.paused')::boolean IS TRUE,
          ((c.configs ->> 'share.ordered')::boolean OR (c.configs ->> 'share.paused')::boolean
-          OR c.configs ? 'share.partition.max.record.locks' OR (c.configs ->> 'share.delivery.count.limit')::int = 1) IS NOT TRUE
+          OR c.configs ? 'share.partition.max.record.locks' OR (c.configs ->> 'share.delivery.count.limit')::int = 1
+          OR btrim(c.configs ->> 'share.isolation.level') COLLATE "C" ILIKE 'read_uncommitted') IS NOT TRUE
     FROM (SELECT) one
     LEFT JOIN pgcursus_internal.group_configs c ON c.group_name = _group
 $$;
