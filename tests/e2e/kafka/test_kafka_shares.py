@@ -189,7 +189,7 @@ def test_share_fetch_limits_the_stored_batches_that_it_holds(broker, topic, grou
               FROM take('{group}', '{topic}', 120)""",
     )
     ann = Member(broker, group, topic).heartbeat()
-    jobs = [(0, n, 2, "x") for n in range(1, 120) if n % 3 != 1]
+    jobs = [(0, n, 1, "x") for n in range(1, 120) if n % 3 != 1]
     assert (ann.fetch(max_records=120), ann.fetch(max_records=120)) == (jobs[:75], jobs[75:])
 
 

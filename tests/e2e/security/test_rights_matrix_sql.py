@@ -37,6 +37,10 @@ CALLS = {
     "reject": ("consume", RECEIPT),
     "retry": ("consume", RECEIPT),
     "redrive": ("consume", "'q', 'NAME'"),
+    "discard": ("consume", "'q', 'NAME', '{1}'"),
+    "job_status": ("consume", "'q', 'NAME', 1"),
+    "cancel_job": ("consume", "'q', 'NAME', 1"),
+    "run_job_now": ("consume", "'q', 'NAME', 1"),
     "configure_queue": ("consume", "'new', topic => 'NAME'"),
     "extend": ("consume", f"'1 minute', {RECEIPT}"),
     "commit_offset": ("commit_offsets", "'new', 'NAME', 0, 1"),
@@ -48,6 +52,7 @@ CALLS = {
     "lock_streams": ("produce", "'NAME-events', ARRAY['new']"),
     "pending_records": ("produce", "'NAME'"),
     "cancel_delayed": ("produce", "'NAME', id => 1"),
+    "publish_status": ("produce", "'NAME', 1"),
     "schedule": ("produce", "'s', 'NAME', '@daily'"),
     "outbox": ("produce", "'public.source', 'NAME'"),
     "kv_get": ("read_bucket", "'NAME', 'k'"),
@@ -112,7 +117,7 @@ def attempt(connection, call, name="open", role="tester", is_member=True, requir
         groups = ", ".join(owner.removesuffix("owner") + kind for kind in ("reader", "writer"))
         connection.execute(f"CREATE ROLE {role}" + (f" IN ROLE {groups}" if is_member else ""))
         connection.execute(f"ALTER TABLE public.source OWNER TO {role}")
-        if RECEIPT in call or call.startswith("redrive"):
+        if RECEIPT in call or "'q'" in call:
             connection.execute(f"SELECT set_config('test.receipt', receipt, true) FROM pgcursus.take('q', '{name}')")
         if "test.upload" in call:
             connection.execute(f"SELECT set_config('test.upload', {UPLOAD}::text, true)")
