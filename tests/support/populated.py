@@ -232,6 +232,10 @@ def populate(broker):
         broker.dsn,
         "SELECT pgcursus.commit_offset('deleted', 'plain', 0, 1); SELECT pgcursus_internal.remove_group('deleted')",
     )
+    sql(
+        broker.dsn,
+        "SELECT pgcursus.cancel_delayed('plain', pgcursus.publish('plain', payload => 'x', deliver_at => '3000-01-01'))",
+    )
     transient = {
         "push_claims",
         "deferred_notifications",
@@ -240,6 +244,7 @@ def populate(broker):
         "outbox_key_states",
         "delayed_count_changes",
         "skipped_outbox_records",
+        "job_state_cleanups",
     }
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
     wait_until(lambda: empty_tables(broker.dsn) <= transient | after_replication_events, what="rows in every table")
