@@ -226,6 +226,16 @@ void api_reject_result(struct api_call *call, const struct control_result *resul
   }
 }
 
+void api_respond_row(struct request *request, const struct control_result *result) {
+  struct api_call *call = api_call_of(request);
+  if (result->status != CONTROL_OK) {
+    api_reject_result(call, result);
+    return;
+  }
+  json_append_row(&call->reply.body, result->rows, 0);
+  api_respond(call);
+}
+
 void api_respond_empty(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   if (result->status == CONTROL_OK) {

@@ -156,6 +156,9 @@ void api_reject(struct api_call *call, unsigned status, const char *error, const
 /* Sends the error for any result other than CONTROL_OK. */
 void api_reject_result(struct api_call *call, const struct control_result *result);
 
+/* A request_callback for a statement that returns one row: sends it as an object, or the error. */
+void api_respond_row(struct request *request, const struct control_result *result);
+
 /* A request_callback for a change that returns nothing: sends 204 No Content or the error. */
 void api_respond_empty(struct request *request, const struct control_result *result);
 

@@ -130,16 +130,6 @@ static bool read_ids(struct api_call *call, struct db_value *ids) {
   return is_valid;
 }
 
-static void respond_row(struct request *request, const struct control_result *result) {
-  struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
-  json_append_row(&call->reply.body, result->rows, 0);
-  api_respond(call);
-}
-
 static void respond_jobs(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   if (result->status != CONTROL_OK) {
@@ -208,7 +198,7 @@ static void query_dead_letters(struct api_call *call, struct db_value dead_lette
       &call->request, &show_dead_letters,
       DB_VALUES(call->values[PARAMETER_GROUP], dead_letter_topic, call->values[PARAMETER_BEFORE],
                 db_number(api_number(call, "limit")), db_number(DEAD_LETTER_CHARACTERS)),
-      respond_row);
+      api_respond_row);
 }
 
 static void list_dead_letters(struct api_call *call) {
@@ -222,7 +212,7 @@ static void settle_dead_letters(struct api_call *call, const struct control_stat
   request_query(&call->request, statement,
                 DB_VALUES(call->values[PARAMETER_GROUP], call->values[PARAMETER_TOPIC],
                           dead_letter_topic, ids, call->values[PARAMETER_BEFORE]),
-                respond_row);
+                api_respond_row);
 }
 
 static void query_redrive(struct api_call *call, struct db_value dead_letter_topic) {
@@ -275,7 +265,7 @@ static void on_job(struct request *request, const struct control_result *result)
     api_reject(call, MHD_HTTP_NOT_FOUND, "job_not_found", "Topic \"%.*s\" has no job %lld.",
                SLICE_PRINT(topic), (long long)api_number(call, "id"));
   } else {
-    respond_row(request, result);
+    api_respond_row(request, result);
   }
 }
 

@@ -13,16 +13,6 @@ static CONTROL_STATEMENT(show_schedules,
                          .base.types = {DB_TEXT_ARRAY, DB_INT4, DB_INT4},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
-static void on_schedules(struct request *request, const struct control_result *result) {
-  struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
-  json_append_row(&call->reply.body, result->rows, 0);
-  api_respond(call);
-}
-
 static void on_topics_filtered(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   if (result->status != CONTROL_OK) {
@@ -33,7 +23,7 @@ static void on_topics_filtered(struct request *request, const struct control_res
       request, &show_schedules,
       DB_VALUES(rows_text_array(request, request->state, NULL),
                 db_number(api_number(call, "limit")), db_number(api_number(call, "skip"))),
-      on_schedules);
+      api_respond_row);
 }
 
 /* The topics are filtered before paging, so that `total` does not count hidden schedules. */

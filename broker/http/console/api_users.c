@@ -42,22 +42,12 @@ static struct slice encode_configured(struct request *request) {
   return slice_text(text);
 }
 
-static void on_users(struct request *request, const struct control_result *result) {
-  struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
-  json_append_row(&call->reply.body, result->rows, 0);
-  api_respond(call);
-}
-
 static void list_users(struct api_call *call) {
   request_query(
       &call->request, &show_users,
       DB_VALUES(db_text(encode_configured(&call->request)), db_text(api_text(call, "search")),
                 db_number(api_number(call, "limit")), db_number(api_number(call, "skip"))),
-      on_users);
+      api_respond_row);
 }
 
 /* ------------------------------------------------------------------ changing users */
