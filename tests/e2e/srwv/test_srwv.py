@@ -324,7 +324,7 @@ def test_compaction_and_integrity_checks_run_on_request(start_broker, database):
         first.call("produce", topic=topic, records=[(b"k", b"%d" % number)])
     done = second.call("trigger_log_compaction")
     assert done["success"] and done["records_removed"] == 3 and done["bytes_removed"] >= 6
-    assert values(first.fetch(topic)) == [b"3"]
+    wait_until(lambda: values(first.fetch(topic)) == [b"3"], what="the other broker to drop its cached batches")
     shown = [row for row in first.call("get_compaction_status")["topics"] if row["topic"] == topic]
     assert shown == [
         {"topic": topic, "partition_count": 2, "cleanup_policy": "compact", "segment_count": 3, "total_bytes": 2}

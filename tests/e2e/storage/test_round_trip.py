@@ -552,10 +552,15 @@ def test_records_round_trip_after_compaction(database, start_broker):
     one_pass = (
         "DO $$ BEGIN WHILE (pgcursus_internal.compact_logs(0.001, 1, 604800000)).more LOOP COMMIT; END LOOP; END $$;"
     )
-    sql(database, one_pass * 2)
+
+    def is_compacted():  # a pass does nothing while the broker's housekeeping holds its locks
+        sql(database, one_pass * 2)
+        return len(offsets_in(broker, log.topic)) < len(log.records) / 2
+
+    wait_until(is_compacted, what="compaction")
     left = offsets_in(broker, log.topic)
     newest = {record.key: offset for offset, record in sorted(log.records.items())}
-    assert set(newest.values()) <= set(left) and len(left) < len(log.records) / 2
+    assert set(newest.values()) <= set(left)
     check(broker, log.topic, {offset: log.records[offset] for offset in left})
 
 
