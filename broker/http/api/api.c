@@ -605,7 +605,7 @@ static bool takes_parameter(const void *owner, const char *name) {
 }
 
 static const char *find_unknown_parameter(const struct api_call *call) {
-  if (call->body) {
+  if (call->body && !call->route->has_open_body) {
     json_object_object_foreach(call->body, name, value) {
       (void)value;
       if (!takes_parameter(call, name)) return name;

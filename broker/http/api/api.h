@@ -48,6 +48,7 @@ struct api_route {
   /* It reveals or grants more than Kafka's protocol can. While authentication is disabled, it is
    * therefore relayed only for local clients. */
   bool is_sensitive;
+  bool has_open_body;    /* the handler validates the members that are not parameters */
   size_t max_body_bytes; /* 0: the default of api_body.c */
   /* Set `statement`, `handle` or both; see api_run_statement(). A statement's response is its only
    * row, or all rows in an array named `list`, or empty if `is_silent`. */

@@ -67,6 +67,7 @@ static const struct api_route api_routes[] = {
      {OPERATION_CREATE_TOPIC, OPERATION_SET_TOPIC_POLICY},
      "Creates a topic. " TOPIC_SETTINGS,
      {REQUIRED("topic", "Topic name")},
+     .has_open_body = true,
      .handle = api_create_topic},
     {"GET",
      "/topics/{topic}",
@@ -83,6 +84,7 @@ static const struct api_route api_routes[] = {
      {OPERATION_ALTER_TOPIC_CONFIGS, OPERATION_ADD_PARTITIONS, OPERATION_SET_TOPIC_POLICY},
      "Alters a topic. " TOPIC_SETTINGS,
      {REQUIRED("topic", "Topic name")},
+     .has_open_body = true,
      .handle = api_change_topic},
     {"DELETE",
      "/topics/{topic}",
@@ -167,4 +169,5 @@ static const struct api_route *const tables[] = {
 const struct api console_api = {.path = API_PATH,
                                 .tables = tables,
                                 .content_type = "application/json",
+                                .rejects_unknown_parameters = true,
                                 .write_error = api_write_error};

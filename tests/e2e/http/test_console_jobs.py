@@ -26,6 +26,7 @@ def test_invalid_ids_never_select_all_dead_letters(broker, topic, new_name):
             status, response = api.post(f"{path}/{action}", {"ids": ids})
             assert (status, response["error"]) == (400, "invalid_parameter"), (action, ids)
         assert api.post(f"{path}/{action}?ids=-1", None)[0] == 400
+        assert api.post(f"{path}/{action}", {"id": [-1]})[0] == 400
     for body in ({"id": -1}, {"all": False}, {"all": True, "ids": [-1]}, {"all": True, "ids": None}):
         assert api.post(f"{path}/discard", body)[0] == 400, body
     assert api.post(f"{path}/discard", {"ids": [-1, "-100001"]}) == (200, {"discarded": 2, "continue_before": None})
