@@ -26,6 +26,9 @@ static enum table_kind next_kind(const struct table *table) {
 }
 
 void table_add_bytes(struct table *table, struct pgcursus_bytes text) {
+  const char *line_end = text.length ? memchr(text.data, '\n', text.length) : NULL;
+  if (line_end && next_kind(table) == TABLE_FIRST_LINE)
+    text.length = (size_t)(line_end - (const char *)text.data);
   bool is_value = text.data && (text.length > 0 || next_kind(table) == TABLE_TEXT);
   table_keep(table, is_value ? memory_copy_slice(slice_of(text.data, text.length)) : NULL);
 }
@@ -95,7 +98,7 @@ static void write_value(const char *value, enum table_kind kind, struct buffer *
     write_list(value ? value : "", out);
   } else if (!value) {
     buffer_append_text(out, "null");
-  } else if (kind == TABLE_TEXT) {
+  } else if (kind == TABLE_TEXT || kind == TABLE_FIRST_LINE) {
     text_append_json_string(out, slice_text(value));
   } else {
     buffer_append_text(out, value);

@@ -13,9 +13,10 @@
 
 enum table_kind {
   TABLE_TEXT,
-  TABLE_NUMBER, /* right-aligned */
-  TABLE_FLAG,   /* "true" or "false"; displayed as yes or no */
-  TABLE_LIST,   /* comma-separated; an array in JSON */
+  TABLE_FIRST_LINE, /* text, of which only the first line is kept */
+  TABLE_NUMBER,     /* right-aligned */
+  TABLE_FLAG,       /* "true" or "false"; displayed as yes or no */
+  TABLE_LIST,       /* comma-separated; an array in JSON */
 };
 
 struct table_column {

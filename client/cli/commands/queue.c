@@ -261,7 +261,7 @@ int cmd_queue_jobs(struct cli *cli, int argc, char **argv) {
       {"TOPIC", "topic", TABLE_TEXT},   {"ID", "id", TABLE_NUMBER},
       {"STATE", "state", TABLE_TEXT},   {"ATTEMPTS", "attempts", TABLE_NUMBER},
       {"UNTIL", "until", TABLE_TEXT},   {"EVENT TYPE", "event_type", TABLE_TEXT},
-      {"MEMBER", "member", TABLE_TEXT}, {"LAST ERROR", "error", TABLE_TEXT},
+      {"MEMBER", "member", TABLE_TEXT}, {"LAST ERROR", "error", TABLE_FIRST_LINE},
   };
   struct visit visit = {
       .cli = cli, .route = "GET /queues/{group}/topics/{topic}/jobs", .limit = DEFAULT_LIMIT};
@@ -362,7 +362,8 @@ int cmd_queue_retry(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
       .command = "queue retry",
       .description =
-          "Ends the backoff of retrying jobs, so that workers receive them now. The exit status is "
+          "Ends the backoff of retrying jobs, so that workers receive them now. Use \"queue "
+          "redrive\" for dead letters. The exit status is "
           "1 if a job was not in a backoff. For dead jobs, see: pgcursus queue redrive",
       .examples = "  pgcursus queue retry mailers mails 4711\n",
   };
@@ -404,7 +405,7 @@ int cmd_queue_dead_letters(struct cli *cli, int argc, char **argv) {
       {"TOPIC", "topic", TABLE_TEXT},           {"ID", "id", TABLE_NUMBER},
       {"PARTITION", "partition", TABLE_NUMBER}, {"OFFSET", "offset", TABLE_NUMBER},
       {"ATTEMPTS", "attempts", TABLE_NUMBER},   {"FAILED AT", "failed_at", TABLE_TEXT},
-      {"ERROR", "error", TABLE_TEXT},
+      {"ERROR", "error", TABLE_FIRST_LINE},
   };
   struct visit visit = {.cli = cli,
                         .route = "GET /queues/{group}/topics/{topic}/dead-letters",

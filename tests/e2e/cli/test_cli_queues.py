@@ -180,6 +180,15 @@ def test_schedules_are_listed_with_their_runs(broker, make_topic, new_name):
 
 
 @pytest.mark.slow
+def test_a_list_shows_the_first_line_of_an_error(broker, topic, queue):
+    publish(broker, topic, 1)
+    reject(broker, queue, topic, 1, "summary\ntraceback")
+    letters = wait_until(lambda: rows(broker, "dead-letters", queue), every=0.2, what="the dead letter")
+    assert letters[0]["error"] == "summary\ntraceback"
+    table = run(broker, "queue", "dead-letters", queue)[1]
+    assert "summary" in table and "traceback" not in table
+
+
 def test_dead_letters_need_read_access_to_their_topic(broker, client, topic, queue):
     publish(broker, topic, 1)
     reject(broker, queue, topic, 1, "secret")
