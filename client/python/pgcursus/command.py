@@ -57,6 +57,8 @@ def load_queues(modules: list[str]) -> list[Queue]:
     """Imports the modules, and returns the queues among their global variables."""
     queues: dict[str, Queue] = {}
     for module in modules:
+        if module.endswith(".py") and os.path.isfile(module):
+            sys.exit(f'"{module}" is a file: specify the module, "{module[:-3].replace("/", ".")}"')
         for value in vars(importlib.import_module(module)).values():
             if isinstance(value, Queue) and queues.setdefault(value.name, value) is not value:
                 sys.exit(f'queue "{value.name}" is declared twice')

@@ -17,6 +17,12 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 
+def check_timeout(timeout: object) -> None:
+    seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
+    if not isinstance(seconds, (int, float)) or not seconds > 0:
+        raise ValueError(f"invalid timeout {timeout!r}: expected a positive number of seconds or a timedelta")
+
+
 class Queue:
     """The topic `name`, and the group that works on it, which by default has the same name.
 
@@ -35,6 +41,7 @@ class Queue:
         max_backoff: Duration | None = None,
         ordered: bool | None = None,
     ) -> None:
+        check_timeout(timeout)
         self.name, self.group, self.timeout = name, group or name, timeout
         self.max_attempts, self.backoff, self.max_backoff, self.ordered = max_attempts, backoff, max_backoff, ordered
         self.tasks: dict[str | None, Task[..., Any]] = {}
@@ -69,6 +76,8 @@ class Queue:
 
     def task(self, function: Any = None, /, *, name: str | None = None, timeout: Duration | None = None) -> Any:
         """A decorator that declares a task. `name` defaults to the function's module and name."""
+        if timeout is not None:
+            check_timeout(timeout)
 
         def declare(function: Callable[P, R]) -> Task[P, R]:
             task = Task(self, name or f"{function.__module__}.{function.__qualname__}", function, timeout)
@@ -153,7 +162,7 @@ class Task(Generic[P, R]):
     timeout: Duration | None = None
     key: str | None = None
     at: datetime | None = None
-    delay: timedelta | None = None
+    after: timedelta | None = None
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
         return self.function(*args, **kwargs)
@@ -165,11 +174,13 @@ class Task(Generic[P, R]):
         if at is not None and at.utcoffset() is None:
             raise ValueError(f'time "{at}" has no time zone')
         task = self if key is None else dataclasses.replace(self, key=key)
-        return task if at is None and delay is None else dataclasses.replace(task, at=at, delay=interval(delay))
+        return task if at is None and delay is None else dataclasses.replace(task, at=at, after=interval(delay))
 
     def enqueue(self, db: Database, /, *args: P.args, **kwargs: P.kwargs) -> Job:
         """Adds a job in the current transaction of `db`. Raises TypeError unless the arguments fit and are JSON."""
+        if isinstance(db, (str, int, float, list, dict)):
+            raise TypeError(f'expected a connection as the first argument of enqueue() for "{self.name}", not {db!r}')
         signature = inspect.signature(self.function)
         signature.bind(*args, **kwargs)
         arguments = dict(zip(signature.parameters, args)) | kwargs
-        return self.queue.publish(db, self.name, arguments, self.key, self.at, self.delay)
+        return self.queue.publish(db, self.name, arguments, self.key, self.at, self.after)

@@ -47,18 +47,27 @@ def run_jobs(pgcursus_db: Database, pgcursus_queues: list[Queue]) -> JobRunner:
     return JobRunner(pgcursus_db, pgcursus_queues)
 
 
-@pytest.fixture
-def pgcursus_db(request: pytest.FixtureRequest) -> Iterator[Database]:
-    """The test's connection to a test database. Override it unless you use pytest-django."""
-    if not request.config.pluginmanager.hasplugin("django"):
-        pytest.fail("run_jobs needs pytest-django, or your own fixtures pgcursus_db and pgcursus_queues")
-    from django.db import connection
+class DjangoFixtures:
+    @pytest.fixture
+    def pgcursus_db(self, db: None) -> Iterator[Database]:
+        """Django's connection. pytest-django creates a test database only if `db` is among a test's arguments."""
+        from django.db import connection
 
-    request.getfixturevalue("db")
-    query(connection, "SELECT pgcursus.set_test_database()")
-    yield connection
-    if not connection.in_atomic_block:  # the test has committed, and Django empties only its own tables
-        query(connection, "SELECT pgcursus.reset_topics()")
+        query(connection, "SELECT pgcursus.set_test_database()")
+        yield connection
+        if not connection.in_atomic_block:  # the test has committed, and Django empties only its own tables
+            query(connection, "SELECT pgcursus.reset_topics()")
+
+
+class OtherFixtures:
+    @pytest.fixture
+    def pgcursus_db(self) -> Database:
+        """The test's connection to a test database. Override it."""
+        pytest.fail("run_jobs needs pytest-django, or your own fixtures pgcursus_db and pgcursus_queues")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(DjangoFixtures() if config.pluginmanager.hasplugin("django") else OtherFixtures())
 
 
 @pytest.fixture

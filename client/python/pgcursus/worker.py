@@ -16,7 +16,13 @@ from typing import Any
 
 import psycopg
 from psycopg.conninfo import conninfo_to_dict
-from psycopg.errors import LockNotAvailable, ObjectNotInPrerequisiteState, ReadOnlySqlTransaction
+from psycopg.errors import (
+    InvalidSchemaName,
+    LockNotAvailable,
+    ObjectNotInPrerequisiteState,
+    ReadOnlySqlTransaction,
+    UndefinedObject,
+)
 
 from .database import query
 from .job import Outcome, RunningJob
@@ -138,6 +144,7 @@ class Worker:
             log.info("worker is stopping")
             while (self.unsettled or any(slot.job for slot in self.slots)) and time.monotonic() < self.stop_at:
                 self.step()
+            self.interrupt_jobs()
         finally:
             self.close()
 
@@ -154,7 +161,7 @@ class Worker:
                 self.settle_jobs()
                 self.take_jobs()
 
-    def close(self) -> None:
+    def interrupt_jobs(self) -> None:
         for slot in list(self.slots):
             self.check(slot)
         for slot in [slot for slot in self.slots if slot.job]:
@@ -164,6 +171,9 @@ class Worker:
             self.settle_jobs()
         for job, _ in self.unsettled:
             log.error("could not settle %s: it runs again when its lease expires", job)
+
+    def close(self) -> None:
+        """Also runs after an unexpected error. The jobs then run again when their leases expire."""
         for slot in self.slots:
             slot.pipe.close()
         deadline = time.monotonic() + 1  # for the processes to flush their output
@@ -275,5 +285,7 @@ class Worker:
                     return queue.take(db, count, self.lease)
             except psycopg.Error as error:
                 log.error('could not take jobs from queue "%s": %s', queue.name, error)
+                if isinstance(error, (InvalidSchemaName, UndefinedObject)):
+                    log.error('create the queue with "python -m pgcursus setup", or with Django\'s "migrate"')
                 self.paused_until[queue] = time.monotonic() + ERROR_PAUSE_SECONDS
         return []

@@ -97,6 +97,11 @@ def test_the_django_backend_and_the_tests_of_the_example(installed, cluster, pro
     assert "11 passed" in run(project, environment, "-m", "pytest", "-n", "2")
 
 
+def test_run_jobs_alone_makes_pytest_django_create_a_test_database(installed, empty_database, project):
+    # No test of the example requests the fixture db, and the application's database has no tables.
+    assert "2 passed" in run(project, on(empty_database, installed), "-m", "pytest")
+
+
 def receive_mail(server, final_reply):
     """Acts as an SMTP server (RFC 5321) up to the end of the message. Returns the connection and the message."""
     connection = server.accept()[0]
