@@ -615,7 +615,9 @@ static const char *find_unknown_parameter(const struct api_call *call) {
 }
 
 static void on_body(struct api_call *call) {
-  const char *unknown = call->api->rejects_unknown_parameters ? find_unknown_parameter(call) : NULL;
+  bool is_change = strcmp(call->route->method, "GET") != 0;
+  bool is_strict = call->api->strictness >= (is_change ? API_STRICT_IN_CHANGES : API_STRICT_ALWAYS);
+  const char *unknown = is_strict ? find_unknown_parameter(call) : NULL;
   if (unknown) {
     api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "Unknown parameter \"%s\".",
                unknown);

@@ -68,7 +68,8 @@ struct api {
   /* NULL-terminated. Each table ends with a row whose path is NULL. */
   const struct api_route *const *tables;
   const char *content_type;
-  bool rejects_unknown_parameters;
+  /* In which requests an unknown parameter is an error. Otherwise it is ignored. */
+  enum { API_STRICT_NEVER, API_STRICT_IN_CHANGES, API_STRICT_ALWAYS } strictness;
   /* Writes the body of an error response. */
   void (*write_error)(struct api_call *call, unsigned status, const char *error, struct slice text);
 };

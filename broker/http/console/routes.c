@@ -169,5 +169,5 @@ static const struct api_route *const tables[] = {
 const struct api console_api = {.path = API_PATH,
                                 .tables = tables,
                                 .content_type = "application/json",
-                                .rejects_unknown_parameters = true,
+                                .strictness = API_STRICT_IN_CHANGES,
                                 .write_error = api_write_error};

@@ -77,5 +77,5 @@ static void write_error(struct api_call *call, unsigned status, const char *erro
 const struct api rest_api = {.path = API_PATH,
                              .tables = (const struct api_route *const[]){routes, NULL},
                              .content_type = "application/json",
-                             .rejects_unknown_parameters = true,
+                             .strictness = API_STRICT_ALWAYS,
                              .write_error = write_error};
