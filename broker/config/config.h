@@ -243,6 +243,15 @@ struct config {
   int64_t max_partitions_per_topic;
   int64_t max_partitions;
 
+  /* Tiered storage */
+  char *remote_storage_url; /* "" = off */
+  char *remote_storage_endpoint;
+  unsigned remote_storage_addressing; /* enum s3_addressing */
+  int64_t remote_delete_delay_ms;
+  size_t remote_cache_bytes;
+  int64_t remote_storage_timeout_ms;
+  int64_t remote_storage_check_interval_ms;
+
   /* Limits per principal; 0: none */
   int64_t max_groups_per_principal;
   int64_t max_group_members;

@@ -41,6 +41,8 @@ static const char *const log_level_names[] = {"debug", "info", "warn", "error", 
 static const char *const log_format_names[] = {"text", "json", NULL};
 /* ... and enum config_srwv_compression. */
 static const char *const srwv_compression_names[] = {"off", "on-demand", "always", NULL};
+/* ... and enum s3_addressing. */
+static const char *const addressing_names[] = {"auto", "path", "virtual", NULL};
 /* ... and enum config_tls_version. */
 static const char *const tls_version_names[] = {"1.2", "1.3", NULL};
 
@@ -289,6 +291,28 @@ const struct config_setting config_settings[] = {
     NUMBER(NULL, max_partitions_per_topic, "1024", 1, INT_MAX,
            "Maximum number of partitions per topic."),
     NUMBER(NULL, max_partitions, "100000", 1, INT_MAX, "Maximum total number of partitions."),
+
+    TEXT("Tiered storage", remote_storage_url, "",
+         "Location of the history of tiered topics, as s3://BUCKET/PREFIX. Credentials and the "
+         "region come from the AWS_* environment variables. If empty, tiered storage is off."),
+    TEXT(NULL, remote_storage_endpoint, "",
+         "http:// or https:// URL of an S3-compatible store. If empty, AWS_ENDPOINT_URL_S3, "
+         "AWS_ENDPOINT_URL or Amazon S3 is used."),
+    ROW_OF("remote_storage_addressing", remote_storage_addressing, CONFIG_CHOICE, 0, "auto", 0, 0,
+           addressing_names, NULL,
+           "Where the bucket's name goes in a request: path, virtual (in the host name), or auto, "
+           "which is virtual for Amazon S3 and path for other stores."),
+    NUMBER(NULL, remote_delete_delay_ms, "604800000", 0, MAX_MS,
+           "Time for which an object is kept after its records were removed, so that a database "
+           "restored from a backup of that age can still read it."),
+    NUMBER(NULL, remote_cache_bytes, "268435456", 8 << 20, 1024 * GIB,
+           "Maximum memory for records that were read from the store."),
+    TUNING(remote_storage_timeout_ms, "60000", 100, 3600000,
+           "Maximum duration of a request to the store. An interrupted upload is repeated after "
+           "twice this time."),
+    TUNING(remote_storage_check_interval_ms, "10000", 20, 3600000,
+           "Interval at which a broker confirms that the store belongs to this database. Use the "
+           "same value on all brokers."),
 
     NUMBER("Limits per principal", max_groups_per_principal, "10000", 0, INT_MAX,
            "Maximum number of groups that one principal has created. 0 means no limit."),
