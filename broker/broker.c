@@ -50,6 +50,7 @@
 #include "log/read/read.h"
 #include "log/read/standby_read.h"
 #include "log/read/tail_cache.h"
+#include "log/remote/remote_storage.h"
 #include "log/wake.h"
 #include "log/watermarks.h"
 #include "net/budget.h"
@@ -284,6 +285,7 @@ static unsigned share_descriptors(struct broker_process *broker) {
   const struct config *config = broker->parts.config;
   unsigned reserved =
       config->max_database_connections + status_count_descriptors(config) + OTHER_DESCRIPTORS;
+  if (*config->remote_storage_url) reserved += REMOTE_STORAGE_DESCRIPTORS;
   if (broker->parts.standbys) reserved += standbys_session_count(broker->parts.standbys);
   unsigned max = config->max_client_connections;
   descriptors_raise_limit();
@@ -374,6 +376,7 @@ static void open_broker_registry(struct broker_process *broker) {
       .database = &broker->database,
       .broker_id = broker->parts.broker_id,
       .endpoints = broker->parts.endpoints,
+      .remote_storage_url = remote_storage_url(broker->parts.remote),
       .sessions = broker->parts.config->max_database_connections,
   };
   broker->parts.broker_registry = broker_registry_open(&options);
@@ -422,6 +425,7 @@ static void open_log(struct broker_process *broker) {
       .database = &broker->database,
       .budget = broker->parts.budget,
       .cache = broker->parts.cache,
+      .blocks = remote_storage_blocks(broker->parts.remote),
       .wake = broker->parts.wake,
       .workers = broker->parts.workers,
       .standbys = broker->parts.standbys,
@@ -556,7 +560,9 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
   broker->status = status_open(&status_options);
   broker->parts.api_relay = status_api_relay(broker->status);
   deferred_measure_iterations(loop);
-  if (!open_workers(broker) || !open_oauth(broker) || !open_ports(broker)) {
+  broker->parts.remote = remote_storage_open(loop, config);
+  if (!broker->parts.remote || !open_workers(broker) || !open_oauth(broker) ||
+      !open_ports(broker)) {
     broker_close(broker);
     return NULL;
   }
@@ -571,6 +577,7 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
   open_groups(broker);
   open_buckets(broker);
   open_housekeeping(broker);
+  remote_storage_start(broker->parts.remote, broker->parts.control, broker->parts.broker_id);
   broker->connectors = connector_runner_open(&broker->database, broker->parts.broker_id);
   front_ends_open(&broker->front_ends, broker_protocols, &broker->parts);
   ev_timer_init(&broker->timer, on_startup_tick, 0.01, 0.01);
@@ -651,6 +658,7 @@ void broker_close(struct broker_process *broker) {
   /* First, because a large result may start a job of another pool for an HTTP request. */
   standbys_stop(broker->parts.standbys);
   if (broker->database.bulk_workers) worker_pool_stop(broker->database.bulk_workers);
+  remote_storage_stop(broker->parts.remote);
   oauth_stop(broker->parts.oauth);
   if (broker->login_workers) worker_pool_stop(broker->login_workers);
   /* These are freed later, because a request that fails below may need a job for its response. */
@@ -693,6 +701,7 @@ void broker_close(struct broker_process *broker) {
   wake_free(broker->parts.wake);
   tail_cache_free(broker->parts.cache);
   front_ends_close(&broker->front_ends);
+  remote_storage_free(broker->parts.remote);
   if (broker->parts.schema_workers) worker_pool_stop(broker->parts.schema_workers);
   if (broker->parts.workers) worker_pool_stop(broker->parts.workers);
   endpoints_free(&broker->endpoints);

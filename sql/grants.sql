@@ -144,6 +144,13 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.source_batch_bytes
 '),
 
+-- Tiered storage.
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.check_remote_store, pgcursus_internal.remote_work_due, pgcursus_internal.begin_upload,
+  pgcursus_internal.finish_upload, pgcursus_internal.begin_deletions, pgcursus_internal.finish_deletions
+'),
+('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.remote_files'),
+
 -- Limits.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.store_broker_limits, pgcursus_internal.storage_status'),
 

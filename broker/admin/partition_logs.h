@@ -28,14 +28,15 @@ struct log_offsets {
   int64_t log_start_offset, high_watermark, last_stable_offset;
   int32_t leader_epoch;
   bool is_catching_up; /* after a failover (KIP-207) */
+  bool is_unavailable; /* the lookup needs remote storage, which has failed; retriable */
   bool has_match;      /* the timestamp lookup found a record */
   int64_t match_offset, match_timestamp;
   int32_t offset_epoch; /* leader epoch at the match; without a timestamp, at the log start */
 };
 
 /* Looks up the offsets of partitions (ListOffsets). `number` is a timestamp to search for, in Unix
- * milliseconds; INT64_MAX to find the record with the maximum timestamp; or NO_NUMBER for no
- * search. */
+ * milliseconds; INT64_MAX to find the record with the maximum timestamp; -4 to -6 for the offsets
+ * of the tiers (find_offsets.sql); or NO_NUMBER for no search. */
 void partition_logs_find_offsets(struct request *request, const struct partition_query *queries,
                                  size_t count, request_callback on_done);
 struct log_offsets partition_logs_offsets(const struct control_result *result, size_t index);

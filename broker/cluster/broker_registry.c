@@ -47,8 +47,8 @@ enum { STATEMENT_REGISTER, STATEMENT_LIST, STATEMENT_LEAVE, STATEMENT_TERMINATE 
 
 static const struct db_statement statements[] = {
     [STATEMENT_REGISTER] = {"register_broker",
-                            "SELECT pgcursus_internal.register_broker($1, $2, $3::jsonb)",
-                            {DB_TEXT, DB_TEXT, DB_TEXT}},
+                            "SELECT pgcursus_internal.register_broker($1, $2, $3::jsonb, $4)",
+                            {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT}},
     [STATEMENT_LIST] = {"registered_brokers",
                         "SELECT broker_id, l.value, started_at, last_seen, is_alive"
                         ", current_setting('max_connections')::int"
@@ -74,7 +74,7 @@ struct broker_registry {
   struct db_batch batch;
   struct broker_registry_options options;
   struct db_connection *connection;
-  struct db_parameter parameters[3];
+  struct db_parameter parameters[4];
   char *listeners; /* this broker's advertised addresses by listener name, as a JSON object */
   struct db_call call;
   unsigned sent_statement; /* the statement in flight */
@@ -276,6 +276,8 @@ static void broker_registry_send_statement(struct broker_registry *registry, uns
   registry->parameters[0] = db_bytes(slice_text(registry->options.broker_id));
   registry->parameters[1] = db_bytes(slice_text(registry->options.endpoints->advertised));
   registry->parameters[2] = db_bytes(slice_text(registry->listeners));
+  const char *store = registry->options.remote_storage_url;
+  registry->parameters[3] = store ? db_bytes(slice_text(store)) : db_null();
   registry->call = (struct db_call){.statement = statement, .parameters = registry->parameters};
   db_connection_send(registry->connection, &registry->batch, &registry->call, 1);
 }

@@ -23,6 +23,7 @@ struct broker_registry_options {
   const struct database *database;
   const char *broker_id;
   const struct endpoint *endpoints; /* a non-empty list that outlives the registry */
+  const char *remote_storage_url;   /* likewise; NULL: none */
   unsigned sessions;                /* PostgreSQL connections per broker */
 };
 

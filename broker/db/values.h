@@ -22,6 +22,7 @@
 #define DB_INT4_ARRAY 1007
 #define DB_TEXT_ARRAY 1009
 #define DB_INT8_ARRAY 1016
+#define DB_TIMESTAMPTZ 1184
 /* The schema's own types have no fixed OID. PostgreSQL infers a parameter's type if it is declared
  * as `unknown`, and since version 14 ignores an array's element type unless it is built in. */
 #define DB_INFERRED 705

@@ -9,7 +9,6 @@
 #include "db/values.h"
 
 #define TYPE_JSON 114
-#define TYPE_TIMESTAMPTZ 1184
 
 void json_append_time(struct buffer *out, int64_t unix_us) {
   int64_t fraction_us = (unix_us % 1000000 + 1000000) % 1000000;
@@ -45,7 +44,7 @@ void json_append_column(struct buffer *out, const PGresult *rows, int row, int c
     case DB_INT8:
       buffer_append_format(out, "%lld", (long long)db_get_int8(rows, row, column));
       break;
-    case TYPE_TIMESTAMPTZ:
+    case DB_TIMESTAMPTZ:
       append_time(out, db_get_int8(rows, row, column));
       break;
     case TYPE_JSON:

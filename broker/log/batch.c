@@ -310,6 +310,11 @@ static struct log_batch *split_next(struct split *split, uint32_t count, int64_t
   return copy_unchecked(&part);
 }
 
+static void split_release(struct split *split) {
+  for (int i = 0; i < COLUMN_COUNT; i++) db_array_release(&split->columns[i]);
+  db_array_release(&split->offset_deltas);
+}
+
 unsigned log_batch_split(const struct log_batch *row, struct slice delays,
                          struct log_batch **batches) {
   if (!log_batch_is_valid(row) || !array_is_valid(delays, row->record_count, DB_INT8)) return 0;
@@ -325,7 +330,18 @@ unsigned log_batch_split(const struct log_batch *row, struct slice delays,
     batches[count++] = split_next(&split, end - split.records.index, delay);
     delay = next;
   }
-  for (int i = 0; i < COLUMN_COUNT; i++) db_array_release(&split.columns[i]);
-  db_array_release(&split.offset_deltas);
+  split_release(&split);
   return count;
+}
+
+struct log_batch *log_batch_cut(const struct log_batch *batch, int64_t offset) {
+  struct split split = {.base_offset = offset};
+  struct log_record record;
+  batch_iterator_begin(&split.records, batch);
+  struct batch_iterator ahead = split.records;
+  while (batch_iterator_next(&ahead, &record) && record.offset < offset) split.records = ahead;
+  uint32_t count = batch->record_count - split.records.index;
+  struct log_batch *rest = count ? split_next(&split, count, 0) : NULL;
+  split_release(&split);
+  return rest;
 }

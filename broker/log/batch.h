@@ -85,6 +85,11 @@ struct log_batch *log_batch_copy(const struct log_batch *source)
 unsigned log_batch_split(const struct log_batch *row, struct slice delays,
                          struct log_batch **batches) __attribute__((warn_unused_result));
 
+/* The part of a batch with columns from `offset` on, which is inside its range, with one reference.
+ * NULL if no record is left. */
+struct log_batch *log_batch_cut(const struct log_batch *batch, int64_t offset)
+    __attribute__((warn_unused_result));
+
 /* A batch from finished columns that were appended at `base_offset`. */
 struct log_batch *log_batch_from_columns(const struct columns *columns, int64_t log_id,
                                          int32_t partition, int64_t base_offset,

@@ -260,7 +260,8 @@ static void acquire_charge(struct share_acquire *acquire, size_t bytes) {
 
 static void acquire_on_read(struct read_request *read, const struct read_result *result) {
   struct share_acquire *acquire = container_of(read, struct share_acquire, read);
-  static const enum control_status failures[] = {[READ_UNAVAILABLE] = CONTROL_UNAVAILABLE,
+  static const enum control_status failures[] = {[READ_PENDING] = CONTROL_UNAVAILABLE,
+                                                 [READ_UNAVAILABLE] = CONTROL_UNAVAILABLE,
                                                  [READ_TIMED_OUT] = CONTROL_TIMED_OUT,
                                                  [READ_FAILED] = CONTROL_FAILED};
   struct share_range *range = &acquire->ranges[acquire->current];

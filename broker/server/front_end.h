@@ -66,6 +66,7 @@ struct services {
   const struct fetcher_services *fetcher;
   struct metrics_subscriptions *metrics_subscriptions;
   struct quotas *quotas;
+  struct remote_storage *remote;
   struct standbys *standbys; /* NULL unless read_from_standbys is set */
   struct stats *stats;
   struct tail_cache *cache;

@@ -137,6 +137,7 @@ struct topic *topic_from_row(const PGresult *rows, int row) {
   topic->compression.codec = codec >= 0 ? (enum compression)codec : COMPRESSION_NONE;
   topic->compression.level = (int)db_array_next_int8(&rules);
   topic->is_packed = db_array_next_int8(&rules) != 0;
+  topic->is_tiered = db_array_next_int8(&rules) != 0;
   buffer_append_slice(&topic->preferred, db_get_bytes(rows, row, TOPIC_PREFERRED_BROKERS));
   buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LEADER_EPOCHS));
   buffer_append_slice(&topic->assignments, db_get_bytes(rows, row, TOPIC_ASSIGNMENTS));

@@ -115,6 +115,7 @@ struct topic {
   int64_t max_ahead_ms;     /* maximum lead of a record timestamp */
   bool stamps_on_append;    /* LogAppendTime (KIP-32) */
   bool is_packed;           /* pgcursus.storage.format */
+  bool is_tiered;           /* remote.storage.enable */
   bool sets_compression;    /* compression.type is not "producer" */
   struct compression_choice compression; /* no codec unless `sets_compression` */
   struct buffer preferred;               /* text array, see preferred_leaders.sql; empty: none */

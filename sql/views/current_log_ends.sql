@@ -27,7 +27,10 @@ SELECT p.log_id,
                   ORDER BY x.first_offset
                   LIMIT 1), e.end_offset) AS stable_offset,
        l.appended_at AS last_appended_at,
-       l.record_bytes
+       l.record_bytes,
+       p.log_start_offset,
+       p.remote_end_offset,
+       p.remote_bytes
   FROM pgcursus_internal.partition_states p
   LEFT JOIN LATERAL (
     SELECT b.last_offset,

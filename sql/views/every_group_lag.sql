@@ -5,10 +5,10 @@ SELECT g.name AS "group",
        x.partition,
        x.member COLLATE "C" AS member,
        done.committed,
-       p.earliest_offset,
+       f.earliest_offset,
        p.end_offset,
        p.stable_offset,
-       greatest(p.end_offset - greatest(done.next_offset, p.earliest_offset), 0) + coalesce(done.unsettled, 0) AS lag,
+       greatest(p.end_offset - greatest(done.next_offset, f.earliest_offset), 0) + coalesce(done.unsettled, 0) AS lag,
        done.committed_at
   FROM pgcursus_internal.group_definitions g
   CROSS JOIN LATERAL (
@@ -30,6 +30,8 @@ SELECT g.name AS "group",
       FROM pgcursus_internal.current_log_ends s
      WHERE s.log_id = t.log_id AND s.partition = x.partition
      LIMIT 1) p
+ CROSS JOIN LATERAL (  -- queues do not read from remote storage
+    SELECT CASE g.selector WHEN 'queue' THEN p.earliest_offset ELSE p.log_start_offset END) AS f (earliest_offset)
   LEFT JOIN LATERAL (
     (SELECT o.next_offset AS committed, o.committed_at, o.next_offset, 0::bigint AS unsettled
        FROM pgcursus_internal.offset_commits o

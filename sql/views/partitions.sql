@@ -12,6 +12,9 @@
 --   preferred_broker     the broker that clients are directed to; NULL: any
 --   log_id               internal ID of the topic's log
 --   high_watermark       where consumers stop: end_offset, unless a synchronous standby may lack the last records
+--   local_start_offset   the first offset in PostgreSQL; earlier records are only in remote storage
+--   remote_end_offset    the records below this offset have been uploaded; NULL: remote storage has none
+--   remote_bytes         size of the partition's files in remote storage
 CREATE OR REPLACE VIEW pgcursus.partitions WITH (security_barrier) AS
 SELECT v.*
   FROM pgcursus_internal.every_partition v

@@ -1,5 +1,6 @@
--- records: the retained records of all topics, including aborted and control records.
+-- records: the records of all topics in PostgreSQL, including aborted and control records.
 --
+-- The history of a tiered topic, below partitions.local_start_offset, is in the files that remote_files lists instead.
 -- Use it to scan topics. A condition on offset still unpacks every batch; the function records() returns the same rows
 -- and seeks by index. The first 17 columns match the type log_record. Topics that the role may not read are omitted,
 -- and the view is a security barrier. A packed batch that is compressed with gzip, snappy or zstd raises an error,

@@ -23,10 +23,12 @@
 --   created_at            time of creation
 --   log_id                internal ID of the topic's log; changes when the topic is truncated
 --   records_upper_bound   upper bound on the number of records
---   bytes                 total size of keys and payloads; packed records count with their compressed size
+--   bytes                 total size of keys and payloads in PostgreSQL; packed records count with their compressed size
 --   retention_ms          retention.ms; -1: unlimited; NULL: the broker default
 --   max_batch_bytes       max.message.bytes; NULL: the broker setting message_max_bytes applies
 --   storage_format        pgcursus.storage.format: arrays or packed
+--   tiered                remote.storage.enable
+--   remote_bytes          size of the topic's files in remote storage
 CREATE OR REPLACE VIEW pgcursus.topics WITH (security_barrier) AS
 SELECT t.name AS topic,
        t.partition_count AS partitions,
@@ -46,7 +48,7 @@ SELECT t.name AS topic,
        t.lifecycle_epoch,
        t.created_at,
        t.log_id,
-       (SELECT sum(p.end_offset - p.earliest_offset)::bigint
+       (SELECT sum(p.end_offset - p.log_start_offset)::bigint
           FROM pgcursus_internal.current_log_ends p
          WHERE p.log_id = t.log_id) AS records_upper_bound,
        (SELECT sum(coalesce(u.closed_bytes + u.active_bytes, 0) + coalesce(
@@ -59,7 +61,9 @@ SELECT t.name AS topic,
          WHERE p.log_id = t.log_id) AS bytes,
        t.retention_ms,
        t.max_batch_bytes,
-       CASE WHEN t.is_packed THEN 'packed' ELSE 'arrays' END AS storage_format
+       CASE WHEN t.is_packed THEN 'packed' ELSE 'arrays' END AS storage_format,
+       t.is_tiered AS tiered,
+       (SELECT sum(p.remote_bytes)::bigint FROM pgcursus_internal.partition_states p WHERE p.log_id = t.log_id) AS remote_bytes
   FROM pgcursus_internal.topic_definitions t
  WHERE pgcursus_internal.is_authorized(current_user, 'inspect_topic', 'topic', t.name)
    AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);

@@ -2,7 +2,8 @@
  *
  * For a plain page, show_records.sql returns exactly the records, in order of arrival. PostgreSQL
  * cannot look into packed topics or apply filters to decoded values, so for those
- * choose_page_rows.sql returns whole rows of the log, which a worker thread unpacks. */
+ * choose_page_rows.sql returns whole rows of the log, which a worker thread unpacks. For a tiered
+ * topic it also returns blocks in remote storage, which are loaded first. */
 #include <stdlib.h>
 
 #include "base/memory.h"
@@ -11,6 +12,8 @@
 #include "http/console/record_page.h"
 #include "http/rest/rest.h"
 #include "log/read/row_decoder.h"
+#include "log/remote/block_cache.h"
+#include "log/remote/remote_storage.h"
 #include "topic/topics.h"
 
 /* A search ends at one of these limits, and the client continues with the cursor. */
@@ -49,23 +52,33 @@ enum shown_column {
 static CONTROL_STATEMENT(
     choose_page_rows,
     .base.sql = "SELECT " FETCH_COLUMNS
-                ", page_starts, is_complete, page_partition "
+                ", page_starts, is_complete, page_partition, page_log_id, page_offset, page_block "
                 "FROM pgcursus_internal.choose_page_rows($1,$2,$3,$4,$5,$6) WITH ORDINALITY p "
                 "LEFT JOIN LATERAL (SELECT * FROM pgcursus_internal.fetch_batches(page_log_id, "
-                "page_partition, page_offset, 1, 1) WHERE page_offset IS NOT NULL) f ON true "
+                "page_partition, page_offset, 1, 1) WHERE page_offset IS NOT NULL AND page_block "
+                "IS NULL) f ON true "
                 "ORDER BY p.ordinality",
     .base.types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_BOOL, DB_INT4},
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true, .returns_values = true);
 
+/* A block of the page. Its committed batches are those from `first` to `end` in search.batches. */
+struct page_block {
+  size_t first, end;
+  int64_t base_offset, end_offset;
+};
+
 struct search {
   struct record_page page;
-  struct arena *arena; /* the request's */
-  bool reads_rows;     /* uses choose_page_rows */
+  struct api_call *call;
+  bool reads_rows; /* uses choose_page_rows */
   size_t max_candidates;
   const PGresult *rows;
   struct buffer batches; /* pointers to the struct log_batch that the candidates point into */
   size_t batch_bytes;
   bool is_corrupt;
+  struct block_read read;
+  int loaded_rows;
+  struct buffer blocks; /* struct page_block, in the order of the rows */
 };
 
 static int64_t *read_offsets(struct record_page *page, struct slice array) {
@@ -127,7 +140,8 @@ static bool add_batch(struct search *search, const struct log_batch *batch, int6
   batch_iterator_begin(&iterator, batch);
   while (next_unseen(page, &iterator, earliest, &skipped)) unseen++;
   size_t count = unseen < room ? unseen : room;
-  struct log_record *records = arena_try_allocate(search->arena, count * sizeof *records);
+  struct log_record *records =
+      arena_try_allocate(&search->call->request.arena, count * sizeof *records);
   if (records == NULL) return false;
   batch_iterator_begin(&iterator, batch);
   for (size_t i = count; page->is_back && i < unseen; i++)
@@ -172,13 +186,31 @@ static bool add_row(struct search *search, int row) {
   return is_whole;
 }
 
+static bool add_block(struct search *search, int row, const struct page_block *block) {
+  const PGresult *rows = search->rows;
+  bool is_back = search->page.is_back;
+  int64_t earliest = db_get_int8(rows, row, PQfnumber(rows, "page_offset"));
+  struct log_batch **batches = (void *)search->batches.data;
+  for (size_t i = block->first; i < block->end; i++) {
+    if (!add_batch(search, batches[is_back ? block->end - 1 - (i - block->first) : i], earliest))
+      return false;
+  }
+  search->page.ends[db_get_int4(rows, row, PQfnumber(rows, "page_partition"))] =
+      is_back ? block->base_offset : block->end_offset;
+  return true;
+}
+
 static void add_rows(struct search *search) {
   struct record_page *page = &search->page;
   const PGresult *rows = search->rows;
   page->starts = read_offsets(page, db_get_bytes(rows, 0, PQfnumber(rows, "page_starts")));
   page->ends = read_offsets(page, db_get_bytes(rows, 0, PQfnumber(rows, "page_starts")));
+  const struct page_block *block = (void *)search->blocks.data;
   for (int row = 1; row < PQntuples(rows); row++) {
-    if (search->batch_bytes > SEARCH_BYTES || !add_row(search, row)) return;
+    bool is_whole = db_is_null(rows, row, PQfnumber(rows, "page_block"))
+                        ? search->batch_bytes <= SEARCH_BYTES && add_row(search, row)
+                        : add_block(search, row, block++);
+    if (!is_whole) return;
   }
   page->is_complete = db_get_bool(rows, 0, PQfnumber(rows, "is_complete"));
 }
@@ -240,14 +272,60 @@ static void on_candidates(struct worker_job *job) {
   payload_schemas_load(request, &search->page.schemas, on_schemas);
 }
 
+static void load_next_block(struct search *search);
+
+/* The batches are retained here, because the worker must not change their reference counts. */
+static void on_block(struct block_read *read, const struct block *block) {
+  struct search *search = container_of(read, struct search, read);
+  if (block->state != BLOCK_LOADED) {
+    api_reject(search->call, MHD_HTTP_SERVICE_UNAVAILABLE, "unavailable",
+               "The records cannot be read: %s.", block_problem(block->state));
+    return;
+  }
+  struct page_block loaded = {.first = search->batches.length / sizeof(void *),
+                              .base_offset = block->base_offset,
+                              .end_offset = block->end_offset};
+  for (unsigned i = 0; i < block->batches.count; i++) {
+    struct log_batch *batch = block->batches.items[i];
+    bool is_aborted = batch->transaction_id && batch->decision != TRANSACTION_DECIDED_COMMIT;
+    if (batch->kind != BATCH_DATA || is_aborted) continue;
+    log_batch_retain(batch);
+    buffer_append(&search->batches, &batch, sizeof(void *));
+    search->batch_bytes += batch->memory;
+  }
+  loaded.end = search->batches.length / sizeof(void *);
+  buffer_append(&search->blocks, &loaded, sizeof loaded);
+  load_next_block(search);
+}
+
+/* After the last one, it starts the search. */
+static void load_next_block(struct search *search) {
+  struct request *request = &search->call->request;
+  const PGresult *rows = search->rows;
+  while (search->reads_rows && search->loaded_rows < PQntuples(rows)) {
+    int row = search->loaded_rows++;
+    search->read = (struct block_read){
+        .address = {.log_id = db_get_int8(rows, row, PQfnumber(rows, "page_log_id")),
+                    .partition = db_get_int4(rows, row, PQfnumber(rows, "page_partition")),
+                    .location = db_get_bytes(rows, row, PQfnumber(rows, "page_block"))},
+        .deadline_us = request->deadline_us,
+        .on_done = on_block};
+    if (search->read.address.location.length == 0) continue;
+    block_cache_read(remote_storage_blocks(request->front_end->services.remote), &search->read);
+    return;
+  }
+  request->job = (struct worker_job){.run = find_candidates, .done = on_candidates};
+  worker_pool_submit(request->front_end->services.workers, &request->job);
+}
+
 static void on_rows(struct request *request, const struct control_result *result) {
   if (result->status != CONTROL_OK) {
     api_reject_result(api_call_of(request), result);
     return;
   }
-  ((struct search *)request->state)->rows = result->rows;
-  request->job = (struct worker_job){.run = find_candidates, .done = on_candidates};
-  worker_pool_submit(request->front_end->services.workers, &request->job);
+  struct search *search = request->state;
+  search->rows = result->rows;
+  load_next_block(search);
 }
 
 static void free_search(struct api_call *call) {
@@ -256,6 +334,7 @@ static void free_search(struct api_call *call) {
   for (size_t i = 0; i < search->batches.length / sizeof(void *); i++)
     log_batch_release(batches[i]);
   buffer_release(&search->batches);
+  buffer_release(&search->blocks);
   record_page_release(&search->page);
 }
 
@@ -278,8 +357,8 @@ static void on_topic(struct api_call *call, struct topic *topic) {
   page->limit = limit;
   page->max_characters = (size_t)(characters < share ? characters : share);
   page->max_field_bytes = (size_t)share;
-  search->arena = &call->request.arena;
-  search->reads_rows = topic->is_packed || has_filter;
+  search->call = call;
+  search->reads_rows = topic->is_packed || topic->is_tiered || has_filter;
   search->max_candidates = has_filter ? SEARCH_RECORDS : (size_t)limit;
   call->request.state = search;
   call->on_free = free_search;

@@ -25,6 +25,11 @@
 #define RETRY_US 500000
 #define RETRY_DEADLINE_US 60000000
 
+/* How long a fetch without records waits for remote storage at least: with `reports_sources`, as
+ * Kafka's remote.fetch.max.wait.ms; otherwise if it also has local sources. */
+#define SHORT_BLOCK_WAIT_US 500000
+#define SHARED_BLOCK_WAIT_US 2000000
+
 /* A probe costs about as much as one read. */
 #define MIN_PROBE_SOURCES 4
 
@@ -132,6 +137,67 @@ static void fetcher_watch(struct fetcher_source *source) {
   if (source->waiter.partition) return;
   source->waiter.on_wake = fetcher_on_wake;
   wake_add(fetcher->services->wake, &source->waiter, source->topic->log_id, source->partition);
+}
+
+/* ------------------------------------------------------------------ remote storage */
+
+static void fetcher_on_block(struct block_waiter *waiter) {
+  struct fetcher *fetcher = container_of(waiter, struct fetcher_source, block_waiter)->fetcher;
+  if (fetcher->state != FETCHER_WAITING) return;
+  fetcher->current = 0;
+  fetcher_resume(fetcher);
+}
+
+static void fetcher_fail_block(struct fetcher_source *source, enum block_state state) {
+  bool is_final = state == BLOCK_DAMAGED && !source->fetcher->reports_sources;
+  source->status = is_final ? FETCHER_FAILED : FETCHER_UNAVAILABLE;
+  source->fetcher->reason = block_problem(state);
+}
+
+/* Sets a source aside. A failure is normally reported when the fetch ends, so that the other
+ * sources can deliver first. A stream never ends by itself, and retries unless the block is
+ * damaged. */
+static void fetcher_await_block(struct fetcher_source *source, struct block *block) {
+  struct fetcher *fetcher = source->fetcher;
+  bool fails_now = fetcher->until_us == FETCHER_FOREVER
+                       ? block->state == BLOCK_DAMAGED
+                       : block->state != BLOCK_LOADING && fetcher->source_count == 1;
+  source->is_behind = true;
+  if (fails_now && !fetcher->reports_sources && fetcher->records == 0) {
+    fetcher_fail_block(source, block->state);
+    return;
+  }
+  fetcher->awaits_blocks = true;
+  source->block_waiter.on_change = fetcher_on_block;
+  block_cache_wait(block, &source->block_waiter);
+}
+
+/* The end of the wait, which is extended while there are no records and a block is loading. */
+static int64_t fetcher_wait_end(const struct fetcher *fetcher) {
+  unsigned loading = 0;
+  for (unsigned i = 0; i < fetcher->source_count && fetcher->awaits_blocks; i++) {
+    const struct block *block = fetcher->sources[i].block_waiter.block;
+    loading += block && block->state == BLOCK_LOADING;
+  }
+  if (loading == 0 || fetcher->records > 0) return fetcher->until_us;
+  int64_t end = fetcher->reports_sources          ? fetcher->began_us + SHORT_BLOCK_WAIT_US
+                : loading < fetcher->source_count ? fetcher->began_us + SHARED_BLOCK_WAIT_US
+                                                  : INT64_MAX;
+  if (end > fetcher->deadline_us) end = fetcher->deadline_us;
+  return end > fetcher->until_us ? end : fetcher->until_us;
+}
+
+/* Fails the sources that are still set aside at the end of a fetch, where that hides no records. */
+static void fetcher_report_blocks(struct fetcher *fetcher) {
+  if (!fetcher->reports_sources && (fetcher->records > 0 || fetcher->stops_waiting)) return;
+  for (unsigned i = 0; i < fetcher->source_count && fetcher->awaits_blocks; i++) {
+    struct fetcher_source *source = &fetcher->sources[i];
+    const struct block *block = source->block_waiter.block;
+    if (block == NULL || source->status != FETCHER_OK || source->visible.part_count > 0) continue;
+    if (block->state != BLOCK_LOADING || !fetcher->reports_sources) {
+      fetcher_fail_block(source, block->state);
+    }
+  }
 }
 
 /* ------------------------------------------------------------------ reading */
@@ -288,7 +354,7 @@ static void fetcher_on_read(struct read_request *read, const struct read_result 
     fetcher_finish(fetcher);
     return;
   }
-  if (result->status != READ_OK) {
+  if (result->status != READ_OK && result->status != READ_PENDING) {
     fetcher_fail(fetcher, read_failures[result->status], result->reason);
     return;
   }
@@ -298,7 +364,11 @@ static void fetcher_on_read(struct read_request *read, const struct read_result 
       (!result->bounds_known || fetcher_take_bounds(fetcher, source, result))) {
     if (!result->bounds_known || source->next_offset <= result->log_end_offset)
       source->was_inside = true;
-    fetcher_take_batches(fetcher, source, result);
+    if (result->status == READ_PENDING) {
+      fetcher_await_block(source, result->block);
+    } else {
+      fetcher_take_batches(fetcher, source, result);
+    }
     if (!result->bounds_known) fetcher_extend_bounds(source, result);
   }
   fetcher_watch(source); /* for records after this read */
@@ -418,6 +488,7 @@ static void fetcher_on_bounds(struct bounds_request *request, enum read_status s
 /* Delivers the result, after one query for all the bounds that it lacks. */
 static void fetcher_finish(struct fetcher *fetcher) {
   unsigned count = 0;
+  fetcher_report_blocks(fetcher);
   for (unsigned i = fetcher->source_count; i-- > 0;) {
     if (!fetcher_lacks_bounds(&fetcher->sources[i])) continue;
     fetcher->current = i;
@@ -565,7 +636,7 @@ static bool fetcher_find_source(struct fetcher *fetcher, bool is_over) {
   for (; fetcher->current < fetcher->source_count; fetcher->current++) {
     const struct fetcher_source *source = &fetcher->sources[fetcher->current];
     bool has_more = source->is_behind || (source->was_woken && !is_over);
-    if (has_more && source->status == FETCHER_OK) return true;
+    if (has_more && source->status == FETCHER_OK && !source->block_waiter.block) return true;
   }
   return false;
 }
@@ -577,6 +648,11 @@ static bool fetcher_has_failed(const struct fetcher *fetcher) {
   return false;
 }
 
+static bool fetcher_is_over(const struct fetcher *fetcher) {
+  int64_t now = clock_monotonic_us();
+  return fetcher->stops_waiting || (now >= fetcher->until_us && now >= fetcher_wait_end(fetcher));
+}
+
 /* Reads the next source; at the end of a round delivers, begins another round, or waits. */
 static void fetcher_resume(struct fetcher *fetcher) {
   fetcher_reserve(fetcher, fetcher->bytes);
@@ -584,7 +660,7 @@ static void fetcher_resume(struct fetcher *fetcher) {
     fetcher->waited_us += clock_monotonic_us() - fetcher->waits_since_us;
     fetcher->waits_since_us = 0;
   }
-  bool is_over = fetcher->stops_waiting || clock_monotonic_us() >= fetcher->until_us;
+  bool is_over = fetcher_is_over(fetcher);
   bool is_full = fetcher_is_full(fetcher);
   if (!is_full && fetcher_find_source(fetcher, is_over)) {
     if (!fetcher_probe(fetcher)) fetcher_authorize(fetcher);
@@ -602,7 +678,7 @@ static void fetcher_resume(struct fetcher *fetcher) {
   } else if (is_over) {
     fetcher_finish(fetcher);
   } else {
-    fetcher_wait(fetcher, fetcher->until_us);
+    fetcher_wait(fetcher, fetcher_wait_end(fetcher));
   }
 }
 
@@ -611,6 +687,7 @@ static void fetcher_resume(struct fetcher *fetcher) {
 void fetcher_next(struct fetcher *fetcher) {
   assert(fetcher->state != FETCHER_READING && fetcher->state != FETCHER_LOADING_TOPIC);
   fetcher->waited_us = 0;
+  fetcher->began_us = clock_monotonic_us();
   for (unsigned i = 0; i < fetcher->source_count; i++) {
     struct fetcher_source *source = &fetcher->sources[i];
     if (fetcher->until_us == 0) source->known_end = 0;
@@ -728,6 +805,7 @@ void fetcher_end(struct fetcher *fetcher) {
   assert(fetcher->state != FETCHER_READING && fetcher->state != FETCHER_LOADING_TOPIC);
   for (unsigned i = 0; i < fetcher->source_count; i++) {
     wake_remove(fetcher->services->wake, &fetcher->sources[i].waiter);
+    block_cache_cancel(&fetcher->sources[i].block_waiter);
     visible_release(&fetcher->sources[i].visible);
     topic_release(fetcher->sources[i].topic);
   }

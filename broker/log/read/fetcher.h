@@ -3,7 +3,11 @@
  *
  * Each fetch ends with one call of `on_ready`, and nothing more is read until fetcher_next().
  * Request-response protocols fetch once. Streaming protocols call fetcher_next() after the previous
- * result has been sent, so a slow client holds one result in memory and blocks no other client. */
+ * result has been sent, so a slow client holds one result in memory and blocks no other client.
+ *
+ * A source that needs a block from remote storage is set aside until that is loaded, and the others
+ * continue. A fetch without any records then waits longer than `until_us`, and ends with an error
+ * instead of suggesting that there are none. */
 #ifndef PGCURSUS_LOG_READ_FETCHER_H
 #define PGCURSUS_LOG_READ_FETCHER_H
 
@@ -15,6 +19,7 @@
 #include "auth/identity.h"
 #include "log/read/read.h"
 #include "log/read/visible.h"
+#include "log/remote/block_cache.h"
 #include "log/wake.h"
 #include "topic/topics.h"
 
@@ -39,7 +44,7 @@ enum fetcher_status {
   FETCHER_TRUNCATED,    /* records below the offset were lost, from source->end_offset on */
   FETCHER_TOPIC_GONE,   /* the topic was deleted, or has a new log */
   FETCHER_DENIED,       /* read access was revoked */
-  FETCHER_UNAVAILABLE,  /* PostgreSQL is unavailable, or memory is short; retriable */
+  FETCHER_UNAVAILABLE,  /* PostgreSQL or remote storage is, or memory is short; retriable */
   FETCHER_TIMED_OUT,    /* the deadline passed before the query was sent */
   FETCHER_FAILED,       /* see fetcher->reason */
 };
@@ -81,6 +86,7 @@ struct fetcher_source {
   /* private to log/read/fetcher.c */
   struct fetcher *fetcher;
   struct wake_waiter waiter;
+  struct block_waiter block_waiter;
   int64_t known_end; /* lower bound of the end offset; 0: unknown */
   bool is_resolved;  /* FETCHER_FROM_LATEST has been resolved */
   bool was_inside;   /* a read found the offset in range */
@@ -112,6 +118,9 @@ struct fetcher {
   /* Report the bounds of every source. They are queried during the fetch, except for a source that
    * follows the end of its log. That one's are as recent as the last wake-up or poll. */
   bool needs_bounds;
+  /* The client gets an end offset and a retriable error for each source. One that waits for remote
+   * storage may then have no records, and its failure does not affect the others. */
+  bool reports_sources;
   /* Limits per fetch, which the last batch may exceed. Bytes are those of stored batches. Under
    * memory pressure a fetch is smaller, but has at least one batch. */
   int64_t max_records;
@@ -143,6 +152,8 @@ struct fetcher {
   size_t promised;  /* bytes reserved in the memory budget */
   size_t charged;   /* bytes by which reads have exceeded their reservations */
   bool stops_waiting;
+  bool awaits_blocks; /* some source has done so */
+  int64_t began_us;
   int64_t waits_since_us; /* 0: not waiting */
   ev_timer timer;
   struct topic_load load;

@@ -19,6 +19,7 @@
 #include "log/read/standby_read.h"
 #include "log/read/tail_cache.h"
 #include "log/read/unpack.h"
+#include "log/remote/block_cache.h"
 #include "log/wake.h"
 #include "net/budget.h"
 
@@ -32,6 +33,9 @@
  * sequential reader has less than that cached ahead of its offset. */
 #define READ_AHEAD_MIN_BYTES ((size_t)1 << 20)
 #define READ_AHEAD_MAX_BYTES ((size_t)4 << 20)
+
+/* Blocks to prefetch for a reader that has gone on to a prefetched one. Others get one. */
+#define PREFETCH_BLOCKS 8
 
 struct query_key {
   int64_t log_id;
@@ -331,6 +335,52 @@ static void fail_query(struct query *query, enum read_status status, const char 
   free_query(query);
 }
 
+/* ------------------------------------------------------------------ remote storage */
+
+/* Returns true if the reader has reached the end of the block. An object keeps the records that
+ * were deleted from its beginning, which must not be delivered. */
+static bool take_block(struct read_request *request, const struct block *block,
+                       int64_t earliest_offset) {
+  for (unsigned i = 0; i < block->batches.count; i++) {
+    struct log_batch *batch = block->batches.items[i];
+    if (batch->last_offset < request->next_offset) continue;
+    if (!wants_more(request)) return false;
+    batch = batch->base_offset < earliest_offset ? log_batch_cut(batch, earliest_offset)
+                                                 : log_batch_retain(batch);
+    if (batch) take_batch(request, batch);
+    log_batch_release(batch);
+  }
+  request->next_offset = block->end_offset;
+  return true;
+}
+
+/* Takes batches from consecutive loaded blocks, and prefetches the following ones. Returns the
+ * block that the reader has to wait for because it has no batch yet, or NULL. */
+static struct block *read_from_blocks(struct read_pool *pool, struct read_request *request,
+                                      const struct fetch_rows *fetched) {
+  struct block_cache *cache = pool->options.blocks;
+  struct block_address address = {.log_id = request->log_id, .partition = request->partition};
+  struct block *block = NULL;
+  struct cursor locations;
+  unsigned ahead = 1;
+  db_array_open(&locations, buffer_slice(&fetched->remote_blocks));
+  while (db_array_read_bytes(&locations, &address.location)) {
+    block = request->batch_count ? block_cache_prefetch(cache, &address)
+                                 : block_cache_get(cache, &address);
+    if (block && block->was_prefetched) ahead = PREFETCH_BLOCKS;
+    if (block == NULL || block->state != BLOCK_LOADED) break;
+    bool has_finished = take_block(request, block, fetched->earliest_offset);
+    block_cache_note_read(block, has_finished);
+    block = NULL;
+    if (!has_finished) break;
+  }
+  if (block && block->state != BLOCK_LOADING) ahead = 0;
+  while (ahead-- > 0 && db_array_read_bytes(&locations, &address.location)) {
+    if (block_cache_prefetch(cache, &address) == NULL) break;
+  }
+  return request->batch_count ? NULL : block;
+}
+
 /* ------------------------------------------------------------------ results */
 
 static struct query *query_of_batch(struct db_batch *batch) {
@@ -347,22 +397,28 @@ static void complete_reader(struct read_pool *pool, struct read_request *request
                             const struct fetch_rows *fetched) {
   unsigned before = request->batch_count;
   for (unsigned i = 0; i < fetched->batch_count; i++) take_batch(request, fetched->batches[i]);
-  bool progressed = request->batch_count > before;
+  bool is_remote = fetched->remote_blocks.length > 0;
+  struct block *awaited = is_remote ? read_from_blocks(pool, request, fetched) : NULL;
   int64_t limit = request->committed ? fetched->stable_offset : fetched->end_offset;
-  if (progressed && wants_more(request) && request->next_offset < limit) {
+  /* Blocks without records are passed over, because an empty result means that the log has none. */
+  bool continues = is_remote ? request->batch_count == 0 && awaited == NULL
+                             : request->batch_count > before && request->next_offset < limit;
+  if (continues && wants_more(request)) {
     read_serve_request(pool, request);
     return;
   }
-  read_ahead(pool, request);
-  finish_reader(request, &(struct read_result){.status = READ_OK,
-                                               .bounds_known = true,
-                                               .earliest_offset = fetched->earliest_offset,
-                                               .end_offset = fetched->end_offset,
-                                               .stable_offset = fetched->stable_offset,
-                                               .log_end_offset = fetched->log_end_offset,
-                                               .log_epoch = fetched->log_epoch,
-                                               .known_epoch_end = fetched->known_epoch_end,
-                                               .reason = ""});
+  if (!is_remote) read_ahead(pool, request);
+  finish_reader(request,
+                &(struct read_result){.status = awaited ? READ_PENDING : READ_OK,
+                                      .bounds_known = true,
+                                      .earliest_offset = fetched->earliest_offset,
+                                      .end_offset = fetched->end_offset,
+                                      .stable_offset = fetched->stable_offset,
+                                      .log_end_offset = fetched->log_end_offset,
+                                      .log_epoch = fetched->log_epoch,
+                                      .known_epoch_end = fetched->known_epoch_end,
+                                      .block = awaited,
+                                      .reason = awaited ? block_problem(awaited->state) : ""});
 }
 
 /* Exchanges a batch for its cached copy, if another query or an append has left one, so that all
@@ -464,13 +520,17 @@ static void send_to_standby(struct query *query) {
 /* True if the primary was asked only for the bounds, and they show that there are records. */
 static bool lacks_records(const struct query *query) {
   const struct fetch_rows *bounds = &query->fetched;
-  return query->is_bounds_only && query->key.offset >= bounds->earliest_offset &&
+  return query->is_bounds_only && query->key.offset >= bounds->local_start_offset &&
          query->key.offset < (query->key.committed ? bounds->stable_offset : bounds->end_offset);
 }
 
 static void query_committed(struct query *query) {
   struct read_pool *pool = query->pool;
-  if (query->fetched.malformed) {
+  const struct fetch_rows *fetched = &query->fetched;
+  bool is_offloaded = query->key.offset >= fetched->earliest_offset &&
+                      query->key.offset < fetched->local_start_offset;
+  if (fetched->malformed ||
+      (is_offloaded && fetched->remote_blocks.length <= DB_ARRAY_HEADER_SIZE)) {
     fail_query(query, READ_FAILED, "the stored records cannot be read");
     return;
   }
@@ -480,7 +540,7 @@ static void query_committed(struct query *query) {
     return;
   }
   tail_cache_trim(pool->options.cache, query->key.log_id, (int32_t)query->key.partition,
-                  query->fetched.earliest_offset);
+                  query->fetched.local_start_offset);
   cache_batches(query);
   tail_cache_raise_stable(pool->options.cache, query->key.log_id, (int32_t)query->key.partition,
                           query->fetched.stable_offset);

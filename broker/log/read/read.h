@@ -6,7 +6,10 @@
  *
  * With standbys, a catch-up read takes its records from one of them (log/read/standby_read.h). The
  * result is then like a cache hit. If the reader needs the bounds, the primary is first queried for
- * these alone. */
+ * these alone.
+ *
+ * Below the local log start offset, the query returns the locations of blocks, and the records come
+ * from the block cache. A read never waits for remote storage; see READ_PENDING. */
 #ifndef PGCURSUS_LOG_READ_READ_H
 #define PGCURSUS_LOG_READ_READ_H
 
@@ -16,6 +19,8 @@
 
 #include "log/batch.h"
 
+struct block;
+struct block_cache;
 struct database;
 struct memory_budget;
 struct read_pool;
@@ -26,6 +31,7 @@ struct worker_pool;
 
 enum read_status {
   READ_OK,
+  READ_PENDING,     /* the first record is in `block`, which is not loaded; the bounds are known */
   READ_STALE,       /* the log no longer belongs to the topic */
   READ_UNAVAILABLE, /* PostgreSQL is unavailable; retriable */
   READ_TIMED_OUT,   /* the deadline passed before the query was sent */
@@ -46,7 +52,8 @@ struct read_result {
   int64_t known_epoch_end;    /* where the request's known_epoch ended; INT64_MAX: it has not */
   struct log_batch **batches; /* in order; the first may start below the requested offset */
   unsigned batch_count;
-  const char *reason; /* never NULL */
+  struct block *block; /* for block_cache_wait() */
+  const char *reason;  /* never NULL */
 };
 
 /* The caller fills the public members and keeps the struct valid until `on_done`, which is called
@@ -100,6 +107,7 @@ struct read_options {
   const struct database *database;
   const struct memory_budget *budget;
   struct tail_cache *cache;
+  struct block_cache *blocks;
   struct wake *wake;
   struct worker_pool *workers;
   struct standbys *standbys; /* may be NULL; stop them before closing the pool */

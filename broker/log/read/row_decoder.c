@@ -71,6 +71,8 @@ enum fetch_column {
   FETCH_PACKED_TIMESTAMP,
   FETCH_PACKED_SKIP,
   FETCH_MAX_TIMESTAMP,
+  FETCH_LOCAL_START_OFFSET,
+  FETCH_REMOTE_BLOCKS,
   FETCH_EPOCH_BEGAN_AT, /* from here: STATEMENT_FETCH_VERSIONED only */
   FETCH_REVISION,
   FETCH_IS_COMPACTED,
@@ -148,6 +150,8 @@ void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition
   if (rows == 0) return;
   fetched->log_is_current = db_get_bool(result, 0, FETCH_LOG_IS_CURRENT);
   fetched->earliest_offset = db_get_int8(result, 0, FETCH_EARLIEST_OFFSET);
+  fetched->local_start_offset = db_get_int8(result, 0, FETCH_LOCAL_START_OFFSET);
+  buffer_append_slice(&fetched->remote_blocks, db_get_bytes(result, 0, FETCH_REMOTE_BLOCKS));
   fetched->end_offset = db_get_int8(result, 0, FETCH_END_OFFSET);
   fetched->stable_offset = db_get_int8(result, 0, FETCH_STABLE_OFFSET);
   fetched->log_end_offset = db_get_int8(result, 0, FETCH_LOG_END_OFFSET);
@@ -182,6 +186,7 @@ void fetch_read_rows(const PGresult *result, int first, int end, int64_t log_id,
 void fetch_rows_release(struct fetch_rows *fetched) {
   for (unsigned i = 0; i < fetched->batch_count; i++) log_batch_release(fetched->batches[i]);
   free(fetched->batches);
+  buffer_release(&fetched->remote_blocks);
   fetched->batches = NULL;
   fetched->batch_count = 0;
 }

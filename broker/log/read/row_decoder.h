@@ -42,18 +42,19 @@ void fetch_encode_arguments(const struct fetch_arguments *arguments, union db_sc
   "event_types, schema_versions, aggregate_versions, metadata, event_ids, payload_digests, " \
   "headers, batch_epoch, log_end_offset, log_epoch, "                                        \
   "coalesce(known_epoch_end, 9223372036854775807), compression, packed, packed_timestamp, "  \
-  "packed_skip, max_timestamp"
+  "packed_skip, max_timestamp, local_start_offset, remote_blocks"
 
 struct fetch_rows {
   bool log_is_current;
-  int64_t earliest_offset;
+  int64_t earliest_offset, local_start_offset;
   int64_t end_offset;
   int64_t stable_offset;
   int64_t log_end_offset, known_epoch_end; /* as in struct read_result */
   int32_t log_epoch;
   struct log_batch **batches; /* owned: release each, then free the array */
   unsigned batch_count;
-  bool malformed; /* a row could not be decoded */
+  struct buffer remote_blocks; /* owned: a binary array of block locations, or empty */
+  bool malformed;              /* a row could not be decoded */
   /* STATEMENT_FETCH_VERSIONED only; see log_version.sql. NULL is 0. */
   int64_t epoch_began_at, revision, database_oid;
   bool is_compacted, is_standby;

@@ -340,7 +340,7 @@ static struct kafka_fetcher *cached_fetcher_create(struct kafka_call *call,
   fetcher->base.sources = fetcher->partitions;
   fetcher->base.source_count = count;
   fetcher->base.below_stable = below_stable;
-  fetcher->base.accepts_packed = fetcher->base.needs_bounds = true;
+  fetcher->base.accepts_packed = fetcher->base.needs_bounds = fetcher->base.reports_sources = true;
   fetcher->base.max_records = INT64_MAX;
   fetcher->base.max_bytes = MAX_BYTES;
   fetcher->base.on_ready = fetch_on_ready;

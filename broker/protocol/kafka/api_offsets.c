@@ -1,5 +1,5 @@
-/* ListOffsets (timestamp lookup: KIP-79; MAX_TIMESTAMP: KIP-734) and OffsetForLeaderEpoch (KIP-101,
- * KIP-320). */
+/* ListOffsets (timestamp lookup: KIP-79; MAX_TIMESTAMP: KIP-734; the offsets of tiered storage:
+ * KIP-405, KIP-1005, KIP-1023) and OffsetForLeaderEpoch (KIP-101, KIP-320). */
 #include "admin/partition_logs.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
@@ -101,8 +101,12 @@ static void list_offsets_fill(const struct kafka_call *call, struct log_offsets 
                                                                   : KAFKA_LEADER_NOT_AVAILABLE;
   } else if (wanted == WANTED_LATEST) {
     out->offset = end;
-  } else if (wanted == WANTED_EARLIEST || wanted == WANTED_EARLIEST_LOCAL) {
+  } else if (wanted == WANTED_EARLIEST) {
     out->offset = log.log_start_offset;
+  } else if (wanted <= WANTED_EARLIEST_LOCAL) {
+    if (log.has_match) out->offset = log.match_offset;
+  } else if (log.is_unavailable) {
+    out->error_code = (int16_t)offsets_unavailable_error(call);
   } else if (log.has_match && log.match_offset < end &&
              (wanted == WANTED_GREATEST_TIME || log.match_timestamp >= wanted)) {
     out->offset = log.match_offset;
@@ -165,10 +169,11 @@ static void list_offsets_on_topics(struct request *base) {
       }
       row->partition_index = wanted->partition_index;
       row->error_code = (int16_t)error;
-      if (error || wanted->timestamp <= WANTED_LATEST_TIERED) continue; /* no tiered storage */
+      if (error) continue;
       if (topic->topic == &kafka_offsets_topic) {
         /* Tools list the offsets of all topics, and fail as a whole if one has an error. */
-        if (wanted->timestamp < 0 && wanted->timestamp != WANTED_GREATEST_TIME) row->offset = 0;
+        bool is_bound = wanted->timestamp < 0 && wanted->timestamp > WANTED_LATEST_TIERED;
+        if (is_bound && wanted->timestamp != WANTED_GREATEST_TIME) row->offset = 0;
         continue;
       }
       /* INT64_MAX asks the query for the record with the maximum timestamp. If the client itself
@@ -177,7 +182,8 @@ static void list_offsets_on_topics(struct request *base) {
       int64_t time = wanted->timestamp == WANTED_GREATEST_TIME ? INT64_MAX : wanted->timestamp;
       row->timestamp = wanted->timestamp;
       row->leader_epoch = wanted->current_leader_epoch;
-      offsets_add(offsets, topic->topic, wanted->partition_index, time >= 0 ? time : NO_NUMBER,
+      bool needs_search = time != WANTED_LATEST && time != WANTED_EARLIEST;
+      offsets_add(offsets, topic->topic, wanted->partition_index, needs_search ? time : NO_NUMBER,
                   row);
     }
   }

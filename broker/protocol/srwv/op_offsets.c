@@ -110,6 +110,11 @@ static void list_offsets_on_bounds(struct request *base, const struct control_re
     srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic was deleted");
     return;
   }
+  if (log.is_unavailable) {
+    srwv_fail_with(call, &(struct control_result){.status = CONTROL_UNAVAILABLE,
+                                                  .code = "remote storage is unavailable"});
+    return;
+  }
   response->offset = log.last_stable_offset;
   if (request->timestamp == WANTED_EARLIEST) {
     response->offset = log.log_start_offset;

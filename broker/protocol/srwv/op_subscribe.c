@@ -243,7 +243,8 @@ static void redelivery_write(struct srwv_redelivery *redelivery, const struct re
 static void redelivery_on_read(struct read_request *read, const struct read_result *result) {
   struct srwv_redelivery *redelivery = container_of(read, struct srwv_redelivery, read);
   redelivery->is_reading = false;
-  if (redelivery->subscription && result->status == READ_NO_MEMORY) {
+  bool retries = result->status == READ_NO_MEMORY || result->status == READ_PENDING;
+  if (redelivery->subscription && retries) {
     ev_timer_set(&redelivery->timer, 1., 0.);
     ev_timer_start(redelivery->front_end->services.loop, &redelivery->timer);
     return;

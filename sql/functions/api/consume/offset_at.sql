@@ -8,6 +8,7 @@
 -- Tables:    topic_definitions, partition_states, record_batches (read).
 --
 -- It uses the append time, not the record timestamp, so a producer with a wrong clock cannot affect the result.
+-- For a record that is only in remote storage, the result may be earlier, by up to 2 MiB of records.
 CREATE OR REPLACE FUNCTION pgcursus.offset_at(topic text, partition int, since timestamptz)
 RETURNS bigint
 LANGUAGE plpgsql STABLE

@@ -10,7 +10,7 @@
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
 --            invalid_parameter_value for an unknown partition, an offset that was removed or is beyond the log
 --            end, or another invalid argument; feature_not_supported on reaching a packed batch that is compressed
---            with gzip, snappy or zstd.
+--            with gzip, snappy or zstd, and for an offset that is only in remote storage.
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_states,
 --            transaction_partitions (read).
 --

@@ -12,7 +12,7 @@
 -- Errors:    undefined_object for an unknown topic or group; object_in_use if the group has members;
 --            invalid_parameter_value for an unknown partition, a topic that the group does not consume, or an offset
 --            out of range; invalid_datetime_format for an unrecognized target; object_not_in_prerequisite_state above
---            READ COMMITTED.
+--            READ COMMITTED; feature_not_supported for a work queue and an offset that is only in remote storage.
 -- Tables:    group_definitions, group_members, offset_commits, queue_positions, queue_deliveries (written),
 --            topic_definitions, partition_states, record_batches (read).
 --
@@ -80,7 +80,8 @@ BEGIN
     SELECT p.partition,
            CASE _group.selector WHEN 'queue' THEN queue_start(_group.group_id, p.log_id, p.partition)
                                 ELSE committed_offset(_group.group_id, p.log_id, p.partition) END,
-           NULL::bigint, p.earliest_offset, high_watermark(p.log_id, p.partition), NULL::bigint, NULL::bigint
+           NULL::bigint, CASE _group.selector WHEN 'queue' THEN p.earliest_offset ELSE p.log_start_offset END,
+           high_watermark(p.log_id, p.partition), NULL::bigint, NULL::bigint
       FROM partition_states p
      WHERE p.log_id = _topic.log_id
        AND p.partition = coalesce(reset_offset.partition, p.partition)
@@ -92,6 +93,13 @@ BEGIN
       WHEN _time IS NOT NULL THEN offset_appended_at(_topic.log_id, _reset.partition,
                                                      _reset.earliest_offset, _reset.end_offset, _time)
       ELSE _offset END;
+    IF _group.selector = 'queue' AND (_offset IS NOT NULL OR _time IS NOT NULL) THEN
+      PERFORM fail_offloaded(p.log_id, p.partition, w.wanted, 'A work queue can start only at a local offset.')
+         FROM partition_states p,
+              coalesce(_offset, offset_appended_at(p.log_id, p.partition, p.log_start_offset, _reset.end_offset, _time)) w (wanted)
+        WHERE p.log_id = _topic.log_id AND p.partition = _reset.partition
+          AND w.wanted >= p.log_start_offset AND w.wanted < p.earliest_offset;
+    END IF;
     IF _reset.next_offset NOT BETWEEN _reset.earliest_offset AND _reset.end_offset THEN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
         MESSAGE = format('offset %s is out of range for partition %s of topic "%s" (%s to %s)', _offset,

@@ -20,7 +20,7 @@ AS $$
          array_to_string(t.read_acl, ','), t.retention_ms, t.retention_bytes
     FROM topic_definitions t
    CROSS JOIN LATERAL (
-      SELECT sum(p.end_offset - p.earliest_offset)::bigint AS records,
+      SELECT sum(p.end_offset - p.log_start_offset)::bigint AS records,
              sum(coalesce(u.closed_bytes + u.active_bytes, 0)
                  + greatest(p.end_offset - coalesce(u.measured_offset, p.earliest_offset), 0)
                    * coalesce(p.record_bytes, 0))::bigint AS bytes,

@@ -13,7 +13,7 @@ SET jit = off
 AS $$
 BEGIN
   RETURN QUERY
-  SELECT n.name, g.group_id, p.log_id, p.partition, done.next_offset, done.committed_at, p.earliest_offset
+  SELECT n.name, g.group_id, p.log_id, p.partition, done.next_offset, done.committed_at, p.log_start_offset
     FROM unnest(_topics) n (name)
     LEFT JOIN topic_definitions t ON t.name = n.name
     LEFT JOIN partition_states p ON p.log_id = t.log_id

@@ -22,7 +22,7 @@ BEGIN
   END IF;
 
   log_id := _found.log_id;
-  SELECT array_agg(p.earliest_offset ORDER BY p.partition),
+  SELECT array_agg(p.log_start_offset ORDER BY p.partition),
          array_agg(coalesce((SELECT x.first_offset FROM first_unstable_offset(p.log_id, p.partition) x),
                             partition_end(p.log_id, p.partition)) ORDER BY p.partition)
     INTO earliest, stable

@@ -13,7 +13,7 @@ DECLARE
 BEGIN
   RETURN QUERY SELECT r.* FROM reset_offset(_group, _topic, _partition, _target, _force, _preview) r;
 EXCEPTION
-  WHEN undefined_object OR object_in_use OR invalid_parameter_value OR data_exception THEN
+  WHEN undefined_object OR object_in_use OR invalid_parameter_value OR data_exception OR feature_not_supported THEN
     GET STACKED DIAGNOSTICS _hint = PG_EXCEPTION_HINT;
     PERFORM raise_error('offsets_rejected', jsonb_build_object('reason', concat_ws('. ', SQLERRM, nullif(_hint, ''))));
 END

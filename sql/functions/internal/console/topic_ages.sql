@@ -7,11 +7,13 @@ LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
-  SELECT t.name, min(ends.oldest_at), max(ends.newest_at)
+  SELECT t.name, min(coalesce(ends.offloaded_at, ends.oldest_at)), max(ends.newest_at)
     FROM topic_definitions t
     JOIN partition_states p USING (log_id)
    CROSS JOIN LATERAL (
-      SELECT (SELECT append_time(b.appended_at, b.append_delays[1])
+      SELECT (SELECT a.appended_at FROM append_time_at(p.log_id, p.partition, p.remote_start_offset) a
+               WHERE p.remote_start_offset IS NOT NULL) AS offloaded_at,
+             (SELECT append_time(b.appended_at, b.append_delays[1])
                 FROM record_batches b
                WHERE b.log_id = p.log_id AND b.partition = p.partition AND b.last_offset >= p.earliest_offset
                  AND b.base_offset >= coalesce((SELECT f.base_offset

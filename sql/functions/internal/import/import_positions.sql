@@ -15,7 +15,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT i.partition, t.log_id, t.is_importing, t.cleanup_policy LIKE '%compact', l.earliest_offset,
+  SELECT i.partition, t.log_id, t.is_importing, t.cleanup_policy LIKE '%compact', l.log_start_offset,
          coalesce(i.cut_over_offset, l.end_offset), i.source_start,
          CASE WHEN i.last_offset < l.end_offset THEN i.last_offset ELSE -1 END,  -- the topic may have been truncated
          i.last_digest, coalesce(u.cleaned_offset, 0),

@@ -19,10 +19,10 @@ DECLARE
   _cleaner cleaner_states;
 BEGIN
   PERFORM pg_advisory_xact_lock(partition_lock_key(_log_id, _partition));
-  SELECT t.earliest_offset, t.end_offset, t.appended_at INTO _tail FROM partition_tail(_log_id, _partition) t;
+  SELECT t.log_start_offset, t.earliest_offset, t.end_offset, t.appended_at INTO _tail FROM partition_tail(_log_id, _partition) t;
   IF _offset <= _tail.end_offset THEN
     RETURN;
-  ELSIF _is_log_start AND _tail.earliest_offset = _tail.end_offset THEN
+  ELSIF _is_log_start AND _tail.log_start_offset = _tail.end_offset THEN
     PERFORM prepare_append(_log_id, _partition, _tail.end_offset, _tail.earliest_offset, _tail.appended_at);
     PERFORM FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition FOR NO KEY UPDATE;
     _cleaner := (lock_cleaner_state(_log_id, _partition)).cleaner;

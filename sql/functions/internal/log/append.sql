@@ -76,6 +76,7 @@ DECLARE
   _peak_timestamp   bigint;
   _last_at          timestamptz;
   _earliest_offset  bigint;
+  _log_start_offset bigint;
   _is_stamped       boolean;
   _is_importing     boolean;
   _first_epoch      int;
@@ -102,9 +103,10 @@ BEGIN
 
   SELECT t.revision, t.partition_count, t.replication_factor,
          minimum_replicas(t.min_in_sync_replicas, t.has_strict_minimum, t.replication_factor, _min_insync),
-         t.stamps_on_append, t.is_importing, l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch
+         t.stamps_on_append, t.is_importing, l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset,
+         l.log_start_offset, l.first_epoch
     INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped, _is_importing, _base_offset, _peak_timestamp,
-         _last_at, _earliest_offset, _first_epoch
+         _last_at, _earliest_offset, _log_start_offset, _first_epoch
     FROM topic_definitions t
     LEFT JOIN partition_tail(_log_id, _partition) l ON true
    WHERE t.log_id = _log_id AND (_packed IS NULL OR t.is_packed);
@@ -259,7 +261,7 @@ BEGIN
     _aggregate_versions, _metadata, _event_ids, _payload_digests, _transaction_id, _headers,
     _max_timestamp, greatest(_peak_timestamp, _max_timestamp), _compression::smallint, _packed, _packed_timestamp,
     _packed_skip, _timestamp_starts);
-  RETURN ROW('appended', _base_offset, _last_offset, _record_count, _appended_at, NULL, NULL, _earliest_offset,
+  RETURN ROW('appended', _base_offset, _last_offset, _record_count, _appended_at, NULL, NULL, _log_start_offset,
              greatest(nullif(current_setting('pgcursus.log_epoch', true), '')::int, _first_epoch), _is_above)::append_result;
 END
 $$;

@@ -67,7 +67,8 @@ BEGIN
       FROM unnest(_requests) WITH ORDINALITY r
       LEFT JOIN LATERAL (
         SELECT t.revision AS topic_revision, t.is_packed AS accepts_packed, t.replication_factor, t.min_in_sync_replicas,
-               t.has_strict_minimum, l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch
+               t.has_strict_minimum, l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch,
+               l.log_start_offset
           FROM topic_definitions t, partition_tail(r.log_id, r.partition) l
          WHERE _are_first[r.ordinality::int] AND t.log_id = r.log_id AND NOT t.is_importing
         OFFSET 0) p ON true
@@ -119,7 +120,7 @@ BEGIN
     _end_offset := _end_offset + _row.record_count;
     _peak := next_peak(_base_offsets[_n], _end_offset - 1, _peaks[_n]);
     _results[_n] := ROW('appended', _base_offsets[_n], _end_offset - 1, _row.record_count, _now, NULL, NULL,
-                        _target.earliest_offset, greatest(_log_epoch, _target.first_epoch), _is_above)::append_result;
+                        _target.log_start_offset, greatest(_log_epoch, _target.first_epoch), _is_above)::append_result;
     _left_count := _left_count - 1;
   END LOOP;
 

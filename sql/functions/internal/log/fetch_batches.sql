@@ -7,7 +7,10 @@
 --            _committed     return only batches below the last stable offset;
 --            _known_epoch   the leader epoch in which the caller reached _from_offset; negative: unknown.
 -- Returns:   the batches in order, from the one that contains or follows _from_offset; none if _from_offset is below
---              the log start offset. Without batches, one row whose batch columns are NULL.
+--              local_start_offset. Without batches, one row whose batch columns are NULL.
+--            earliest_offset    the log start offset;
+--            remote_blocks      if _from_offset is only in remote storage, the block_location() of its block and of the
+--              next few; otherwise NULL;
 --            log_is_current     false if no topic has this log. The bounds are NULL then, or if there is no such
 --              partition;
 --            end_offset         the high watermark, which no returned batch reaches; log_end_offset may be greater;
@@ -20,7 +23,7 @@
 --            producer_epoch     the epoch of the batch's transaction if it has one, otherwise the batch's own.
 -- Errors:    as check_storage_snapshot().
 -- Tables:    topic_definitions, partition_states, newest_batches, record_batches, transaction_states,
---            transaction_partitions (read).
+--            transaction_partitions, remote_objects (read).
 --
 -- The index of unresolved transactions keeps dead entries while an old snapshot exists. The last stable offset never
 -- decreases, so _known_stable lets the search skip them.
@@ -40,7 +43,8 @@ RETURNS TABLE (
   event_types text[], schema_versions bigint[], aggregate_versions bigint[], event_ids text[],
   payload_digests text[], metadata text[], transactional_id text, headers bytea[], append_delays bigint[],
   batch_epoch int, log_end_offset bigint, log_epoch int, known_epoch_end bigint, compression smallint,
-  packed bytea, packed_timestamp bigint, packed_skip int, max_timestamp bigint)
+  packed bytea, packed_timestamp bigint, packed_skip int, max_timestamp bigint, local_start_offset bigint,
+  remote_blocks bytea[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 8
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
@@ -64,7 +68,7 @@ BEGIN
   IF pg_is_in_recovery() OR current_setting('transaction_isolation') <> 'read committed' THEN
     PERFORM FROM batch_storage_guard;
   END IF;
-  SELECT true, p.earliest_offset, p.end_offset,
+  SELECT true, p.log_start_offset, p.earliest_offset, p.end_offset,
          greatest((SELECT max(e.epoch) FROM log_epochs e), p.first_epoch), p.first_epoch,
          (SELECT x.first_offset
             FROM transaction_partitions x
@@ -72,7 +76,7 @@ BEGIN
              AND x.first_offset >= _known_stable
            ORDER BY x.first_offset
            LIMIT 1)
-    INTO log_is_current, earliest_offset, log_end_offset, log_epoch, _first_epoch, stable_offset
+    INTO log_is_current, earliest_offset, local_start_offset, log_end_offset, log_epoch, _first_epoch, stable_offset
     FROM topic_definitions t
     LEFT JOIN partition_tail(_log_id, _partition) p ON true
    WHERE t.log_id = _log_id;
@@ -88,13 +92,14 @@ BEGIN
   stable_offset := least(stable_offset, _committed_limit);
   _limit := CASE WHEN _committed THEN stable_offset ELSE end_offset END;
 
-  IF log_is_current AND _max_records > 0 AND _from_offset >= earliest_offset
-     AND _from_offset < _limit THEN
+  IF _from_offset >= earliest_offset AND _from_offset < local_start_offset THEN
+    remote_blocks := ARRAY(SELECT r.location FROM remote_blocks(_log_id, _partition, _from_offset, local_start_offset, 9) r);
+  ELSIF _max_records > 0 AND _from_offset >= local_start_offset AND _from_offset < _limit THEN
     -- A consumer at the tail usually lacks only this row, and needs no loop.
     SELECT b.base_offset, CASE WHEN b.last_offset + 1 >= _limit THEN b.base_offset END INTO _first_base, _last_base
       FROM newest_batches b
      WHERE b.log_id = _log_id AND b.partition = _partition
-       AND b.base_offset BETWEEN earliest_offset AND _from_offset
+       AND b.base_offset BETWEEN local_start_offset AND _from_offset
      ORDER BY b.base_offset DESC
      LIMIT 1;
     _is_newest := FOUND;
@@ -115,7 +120,7 @@ BEGIN
          AND b.base_offset >= coalesce((SELECT f.base_offset
                                           FROM record_batches f
                                          WHERE f.log_id = _log_id AND f.partition = _partition
-                                           AND f.base_offset BETWEEN earliest_offset AND _from_offset
+                                           AND f.base_offset BETWEEN local_start_offset AND _from_offset
                                          ORDER BY f.base_offset DESC
                                          LIMIT 1), _from_offset)
        ORDER BY b.base_offset;
@@ -159,7 +164,7 @@ BEGIN
            CASE WHEN log_epoch = _first_epoch THEN _first_epoch
                 ELSE greatest(epoch_of_offset(_log_id, _partition, b.last_offset), _first_epoch) END,
            log_end_offset, log_epoch, known_epoch_end, b.compression, b.packed, b.packed_timestamp, b.packed_skip,
-           b.max_timestamp
+           b.max_timestamp, local_start_offset, remote_blocks
       FROM newest_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      WHERE b.log_id = _log_id AND b.partition = _partition
@@ -180,7 +185,7 @@ BEGIN
            CASE WHEN log_epoch = _first_epoch THEN _first_epoch
                 ELSE greatest(epoch_of_offset(_log_id, _partition, b.last_offset), _first_epoch) END,
            log_end_offset, log_epoch, known_epoch_end, b.compression, b.packed, b.packed_timestamp, b.packed_skip,
-           b.max_timestamp
+           b.max_timestamp, local_start_offset, remote_blocks
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      WHERE b.log_id = _log_id AND b.partition = _partition

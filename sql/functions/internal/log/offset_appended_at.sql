@@ -1,9 +1,9 @@
 -- offset_appended_at: the first offset appended at or after a time, found by binary search. Used by LIST_OFFSETS.
 --
 -- Arguments: _log_id, _partition; _earliest, _end  the range of offsets to search; _time  the append time to find.
--- Returns:   the offset; _end when nothing was appended since.
+-- Returns:   the offset; _end when nothing was appended since. In remote storage, it is the start of the record's block.
 -- Errors:    none.
--- Tables:    record_batches (read).
+-- Tables:    partition_states, record_batches (read), and as remote_offset_appended_at().
 CREATE OR REPLACE FUNCTION pgcursus_internal.offset_appended_at(
   _log_id bigint, _partition int, _earliest bigint, _end bigint, _time timestamptz)
 RETURNS bigint
@@ -11,7 +11,10 @@ LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _low    bigint := _earliest;
+  _local  CONSTANT bigint := least(_end, greatest(_earliest, (
+                               SELECT p.earliest_offset FROM partition_states p
+                                WHERE p.log_id = _log_id AND p.partition = _partition)));
+  _low    bigint := _local;
   _high   bigint := _end;
   _middle bigint;
   _batch  record;
@@ -26,13 +29,17 @@ BEGIN
     IF _batch.appended_at >= _time THEN
       _high := greatest(_batch.base_offset, _low);
     ELSIF append_time(_batch.appended_at, _batch.append_delays[_batch.record_count]) >= _time THEN
-      RETURN (SELECT least(greatest(_batch.base_offset + min(coalesce(r.offset_delta, r.n - 1)), _low), _high)
-                FROM unnest(_batch.append_delays, _batch.offset_deltas) WITH ORDINALITY AS r (delay, offset_delta, n)
-               WHERE append_time(_batch.appended_at, r.delay) >= _time);
+      _low := (SELECT least(greatest(_batch.base_offset + min(coalesce(r.offset_delta, r.n - 1)), _low), _high)
+                 FROM unnest(_batch.append_delays, _batch.offset_deltas) WITH ORDINALITY AS r (delay, offset_delta, n)
+                WHERE append_time(_batch.appended_at, r.delay) >= _time);
+      EXIT;
     ELSE
       _low := least(greatest(_batch.last_offset, _middle) + 1, _high);
     END IF;
   END LOOP;
+  IF _low = _local AND _earliest < _local THEN
+    RETURN remote_offset_appended_at(_log_id, _partition, _earliest, _local, _time);
+  END IF;
   RETURN _low;
 END
 $$;

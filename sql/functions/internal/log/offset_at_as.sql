@@ -12,7 +12,7 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'since must not be null';
   END IF;
   RETURN offset_appended_at(_log_id, offset_at_as.partition,
-                            (SELECT p.earliest_offset FROM partition_states p
+                            (SELECT p.log_start_offset FROM partition_states p
                               WHERE p.log_id = _log_id AND p.partition = offset_at_as.partition),
                             partition_end(_log_id, offset_at_as.partition), offset_at_as.since);
 END

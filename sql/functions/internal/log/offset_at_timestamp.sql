@@ -1,4 +1,4 @@
--- offset_at_timestamp: the offset of a partition's first record with a timestamp at or after the given one.
+-- offset_at_timestamp: the offset of a partition's first local record with a timestamp at or after the given one.
 --
 -- Arguments: _log_id, _partition; _unix_ms  may have a fraction, or be infinite.
 -- Returns:   the offset; NULL if there is no such record or partition. A record without a timestamp has its append

@@ -1,4 +1,4 @@
--- offset_of_max_timestamp: the offset of a partition's first record with the maximum timestamp (KIP-734).
+-- offset_of_max_timestamp: the offset of a partition's first local record with the maximum timestamp (KIP-734).
 --
 -- Arguments: _log_id, _partition.
 -- Returns:   the offset; NULL if the partition is empty.

@@ -32,12 +32,12 @@ BEGIN
                       ORDER BY x.partition DESC, x.first_offset DESC LIMIT 1)) AS has_transactions
       FROM topic_definitions t
      WHERE t.log_id = ANY (_log_ids))
-  SELECT p.earliest_offset, greatest(p.earliest_offset, least(p.end_offset, p.high_watermark)),
+  SELECT p.log_start_offset, greatest(p.earliest_offset, least(p.end_offset, p.high_watermark)),
          least(p.first_unstable, greatest(p.earliest_offset, least(p.end_offset, p.high_watermark, p.stable_offset))),
          greatest((SELECT max(e.epoch) FROM log_epochs e), p.first_epoch), p.leader_epoch, p.first_epoch
     FROM unnest(_log_ids, _partitions, _last_offsets) WITH ORDINALITY AS w (log_id, partition, last_offset, ordinal)
     LEFT JOIN LATERAL (
-           SELECT s.earliest_offset, s.leader_epoch, s.first_epoch, h.high_watermark, h.stable_offset,
+           SELECT s.log_start_offset, s.earliest_offset, s.leader_epoch, s.first_epoch, h.high_watermark, h.stable_offset,
                   greatest(s.end_offset, w.last_offset + 1) AS end_offset,
                   CASE WHEN w.log_id IN (SELECT l.log_id FROM logs l WHERE l.has_transactions)
                        THEN (SELECT u.first_offset FROM first_unstable_offset(w.log_id, w.partition) u) END AS first_unstable

@@ -3,7 +3,7 @@
 --
 -- Arguments: _log_id, _partition.
 -- Returns:   one row, or none when the partition does not exist:
---            earliest_offset  the log start offset;
+--            earliest_offset  the local log start offset; log_start_offset  that of both tiers;
 --            end_offset       the offset of the next record. It never decreases;
 --            peak_timestamp   the greatest timestamp so far among the 65536 offsets that contain end_offset
 --                             (record_batches.peak_timestamp); NULL when the next row is the first of them;
@@ -25,7 +25,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.partition_tail(_log_id bigint, _partition int)
 RETURNS TABLE (
   earliest_offset bigint, end_offset bigint, peak_timestamp bigint, appended_at timestamptz, record_bytes float8,
-  high_watermark bigint, committed_limit bigint, first_epoch int)
+  high_watermark bigint, committed_limit bigint, first_epoch int, log_start_offset bigint)
 LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT p.earliest_offset, e.end_offset,
@@ -37,7 +37,7 @@ AS $$
                   least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus_internal.replication_limit(_log_id, _partition, false) END)),
          greatest(p.earliest_offset,
                   least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus_internal.replication_limit(_log_id, _partition, true) END)),
-         p.first_epoch
+         p.first_epoch, p.log_start_offset
     FROM pgcursus_internal.partition_states p
     LEFT JOIN (
          SELECT b.base_offset, b.last_offset, b.byte_count, b.peak_timestamp, b.appended_at

@@ -14,6 +14,7 @@ AS $$
 #variable_conflict use_column
 DECLARE
   _log_id     bigint;
+  _start      bigint;
   _earliest   bigint;
   _end        bigint;
   _from       bigint;
@@ -34,21 +35,23 @@ BEGIN
   END IF;
   _log_id := (readable_topic(verified_caller(_ticket), 'fetch', read_as.topic, read_as.partition)).log_id;
 
-  SELECT greatest(read_as.from_offset, p.earliest_offset), p.earliest_offset, p.end_offset,
+  SELECT greatest(read_as.from_offset, p.log_start_offset), p.log_start_offset, p.earliest_offset, p.end_offset,
          CASE WHEN _committed THEN least(p.committed_limit,
                                          (SELECT x.first_offset FROM first_unstable_offset(_log_id, read_as.partition) x))
               ELSE p.high_watermark END
-    INTO _from, _earliest, _end, _stable
+    INTO _from, _start, _earliest, _end, _stable
     FROM partition_tail(_log_id, read_as.partition) p;
   IF read_as.from_offset > _end THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('offset %s is beyond the end of partition %s of topic "%s" (log end offset %s)',
                        read_as.from_offset, read_as.partition, read_as.topic, _end);
-  ELSIF read_as.from_offset BETWEEN 1 AND _earliest - 1 THEN
+  ELSIF read_as.from_offset BETWEEN 1 AND _start - 1 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('offset %s has been removed from partition %s of topic "%s" (log start offset %s)',
-                       read_as.from_offset, read_as.partition, read_as.topic, _earliest),
+                       read_as.from_offset, read_as.partition, read_as.topic, _start),
       HINT = 'With from_offset 0, reading starts at the first record that is left.';
+  ELSIF _from < _earliest THEN
+    PERFORM fail_offloaded(_log_id, read_as.partition, _from, 'Start at the local start offset.');
   END IF;
   -- The batch that contains the first offset starts at or before it.
   SELECT b.base_offset INTO _first_base

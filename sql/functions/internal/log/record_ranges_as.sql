@@ -20,24 +20,31 @@ DECLARE
   _missing int;     -- of the last records
   _first   bigint;  -- the first of those that have been found
   _batches bigint[];
+  _local   bigint;  -- the local log start offset
+  _remote  bigint;  -- the first wanted offset, if it is below that
 BEGIN
   IF _max_records < 0 OR _last < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'max_records and last must not be negative';
   END IF;
   FOR _n IN coalesce(_partition, 0) .. coalesce(_partition, _found.partition_count - 1) LOOP
-    SELECT _n, greatest(_from_offset, p.earliest_offset), p.high_watermark INTO partition, start_offset, end_offset
+    SELECT _n, greatest(_from_offset, p.log_start_offset), p.earliest_offset, p.high_watermark
+      INTO partition, start_offset, _local, end_offset
       FROM partition_tail(_found.log_id, _n) p;
     IF _since IS NOT NULL THEN
       start_offset := offset_appended_at(_found.log_id, _n, start_offset, end_offset, _since);
-    END IF;
-    IF _until IS NOT NULL THEN
-      end_offset := offset_appended_at(_found.log_id, _n, start_offset, end_offset, _until);
     END IF;
     -- A record without a valid timestamp shows its append time, which offset_at_timestamp() does not always consider.
     IF _timestamp_since IS NOT NULL THEN
       start_offset := greatest(start_offset, least(
         offset_at_timestamp(_found.log_id, _n, extract(epoch FROM _timestamp_since) * 1000),
-        offset_appended_at(_found.log_id, _n, start_offset, end_offset, _timestamp_since)));
+        offset_appended_at(_found.log_id, _n, start_offset, end_offset, _timestamp_since),
+        (SELECT min(b.base_offset)
+           FROM remote_blocks_at_timestamp(_found.log_id, _n, extract(epoch FROM _timestamp_since) * 1000, false) b)));
+    END IF;
+    _remote := CASE WHEN start_offset < _local THEN start_offset END;
+    start_offset := greatest(start_offset, _local);
+    IF _until IS NOT NULL THEN
+      end_offset := offset_appended_at(_found.log_id, _n, start_offset, end_offset, _until);
     END IF;
 
     IF _last IS NOT NULL THEN
@@ -59,6 +66,9 @@ BEGIN
                  LIMIT _missing) l;
       END LOOP;
       start_offset := greatest(start_offset, _first);
+    END IF;
+    IF _remote IS NOT NULL AND _missing IS DISTINCT FROM 0 THEN
+      PERFORM fail_offloaded(_found.log_id, _n, _remote, 'Pass a later from_offset or since, or query the view pgcursus.records.');
     END IF;
     IF start_offset < end_offset THEN
       RETURN NEXT;

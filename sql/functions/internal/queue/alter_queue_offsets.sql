@@ -29,6 +29,7 @@ BEGIN
   END IF;
   FOR _request IN
     SELECT a.ordinal, a.topic, a.partition, a.next_offset, t.log_id, t.partition_count, p.earliest_offset,
+           a.next_offset < p.earliest_offset AND p.remote_start_offset IS NOT NULL AS is_offloaded,
            partition_end(t.log_id, a.partition) AS end_offset
       FROM unnest(_topics, _partitions, _offsets) WITH ORDINALITY AS a (topic, partition, next_offset, ordinal)
       LEFT JOIN topic_definitions t ON t.name = a.topic AND (a.partition IS NOT NULL OR t.name = ANY (_g.topics))
@@ -39,7 +40,8 @@ BEGIN
     error_code := CASE WHEN _request.log_id IS NULL THEN 'topic_not_found'
                     WHEN _request.partition IS NULL THEN NULL
                     WHEN _request.earliest_offset IS NULL THEN 'partition_not_found'
-                    WHEN _request.next_offset NOT BETWEEN 0 AND _request.end_offset THEN 'offset_out_of_range' END;
+                    WHEN _request.next_offset NOT BETWEEN 0 AND _request.end_offset OR _request.is_offloaded
+                    THEN 'offset_out_of_range' END;
     IF error_code IS NOT NULL THEN
       RETURN NEXT;
     ELSIF _request.partition IS NOT NULL THEN

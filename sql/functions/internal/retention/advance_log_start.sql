@@ -1,22 +1,21 @@
--- advance_log_start: advances a partition's log start offset.
+-- advance_log_start: advances a partition's local log start offset.
 --
 -- Arguments: _cleaner  from lock_cleaner_state(), with the segments below _earliest already removed;
---            _earliest  the new log start offset, which must not be inside a row.
+--            _earliest  the new offset, which must not be inside a row;
+--            _offloads  the records below it remain in remote storage. Otherwise it is the log start offset too.
 -- Returns:   the new state, for store_cleaner_state().
 -- Errors:    none.
--- Tables:    partition_states, job_state_cleanups (written), record_ids, job_outcomes (read).
+-- Tables:    job_state_cleanups (written), record_ids, job_outcomes (read), and as set_log_start().
 --
--- The rows below _earliest are no longer read and are deleted later. end_offset is raised too, so that the log end
--- offset survives their deletion.
-CREATE OR REPLACE FUNCTION pgcursus_internal.advance_log_start(_cleaner pgcursus_internal.cleaner_states, _earliest bigint)
+-- The rows below _earliest are no longer read and are deleted later.
+CREATE OR REPLACE FUNCTION pgcursus_internal.advance_log_start(
+  _cleaner pgcursus_internal.cleaner_states, _earliest bigint, _offloads boolean DEFAULT false)
 RETURNS pgcursus_internal.cleaner_states
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  UPDATE partition_states p
-     SET earliest_offset = _earliest, end_offset = greatest(p.end_offset, _earliest)
-   WHERE p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition;
+  PERFORM set_log_start(_cleaner.log_id, _cleaner.partition, CASE WHEN NOT _offloads THEN _earliest END, _earliest);
   INSERT INTO job_state_cleanups
   SELECT _cleaner.log_id, _cleaner.partition
    WHERE EXISTS (SELECT FROM record_ids i
@@ -34,7 +33,6 @@ BEGIN
   ELSIF _cleaner.pass_offset < _earliest THEN
     _cleaner.pass_offset := _earliest;
   END IF;
-  PERFORM notify_trimmed(_cleaner.log_id, _cleaner.partition, _earliest);
   RETURN _cleaner;
 END
 $$;

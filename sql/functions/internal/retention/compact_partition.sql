@@ -62,8 +62,7 @@ BEGIN
   is_finished := _step.is_complete;
   _cleaner.indexed_offset := coalesce(_cleaner.indexed_offset, _earliest);
   IF _cleaner.pass_end IS NULL THEN
-    _stable := least((SELECT x.first_offset FROM first_unstable_offset(_log_id, _partition) x),
-                     (SELECT t.committed_limit FROM partition_tail(_log_id, _partition) t), _cleaner.active_base);
+    _stable := least(cleanable_end(_log_id, _partition), _cleaner.active_base);
     IF (CASE WHEN _cleaner.indexed_offset < _stable THEN is_cleanable(_topic, _partition, _cleaner.indexed_offset) END) THEN
       _cleaner := index_latest(_cleaner, _stable);
       _cleaner.deleted_since := least(_cleaner.deleted_since, _cleaner.last_deleted_at);

@@ -61,7 +61,7 @@ BEGIN
          SELECT coalesce(u.active_base, p.earliest_offset) AS base, coalesce(u.active_bytes, 0) + n.bytes AS bytes,
                 coalesce(u.active_since, n.first_appended_at) AS since,
                 greatest(o.last_appended_at, n.last_appended_at) AS last_appended_at) s
-   WHERE s.bytes <= coalesce((t.topic).segment_bytes, _segment_bytes)
+   WHERE s.bytes <= roll_bytes(t.topic, _segment_bytes)
      AND n.last_appended_at < roll_time(t.topic, p.partition, s.base, s.since, _roll_ms)
       ON CONFLICT (log_id, partition) DO UPDATE
      SET (measured_offset, active_bytes, active_since, last_appended_at, timestamp_lead_ms) =

@@ -2,7 +2,7 @@
 --
 -- Arguments: _log_id, _partition.
 -- Returns:   cleaner  the state, created if necessary; NULL if the partition is locked or does not exist;
---            earliest  the log start offset.
+--            earliest  the local log start offset.
 -- Errors:    none.
 -- Tables:    partition_states (locked), cleaner_states (read, written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.lock_cleaner_state(

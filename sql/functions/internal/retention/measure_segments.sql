@@ -32,7 +32,7 @@ BEGIN
      LIMIT _limit
   LOOP
     _scanned := _scanned + 1;
-    IF cleaner.active_bytes + _batch.byte_count > coalesce(_topic.segment_bytes, _segment_bytes)
+    IF cleaner.active_bytes + _batch.byte_count > roll_bytes(_topic, _segment_bytes)
        OR _batch.appended_at >= _roll_at THEN
       cleaner := close_segment(cleaner);
     END IF;

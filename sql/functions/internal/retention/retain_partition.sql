@@ -14,9 +14,10 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _cleaner  cleaner_states;
-  _earliest bigint;
-  _step     record;
+  _cleaner     cleaner_states;
+  _earliest    bigint;
+  _is_measured boolean;
+  _step        record;
 BEGIN
   is_finished := true;
   done := 0;
@@ -32,10 +33,21 @@ BEGIN
   _step := measure_segments(_topic, _cleaner, _segment_bytes, _roll_ms);
   _cleaner := _step.cleaner;
   is_finished := _step.is_complete;
-  _step := retire_segments(_topic, _cleaner, _earliest, _hours, _bytes, _step.is_complete);
-  _cleaner := _step.cleaner;
-  _earliest := _step.earliest;
-  is_finished := is_finished AND NOT _step.more;
+  _is_measured := _step.is_complete;
+  IF retire_objects(_topic, _cleaner, _hours, _bytes) THEN
+    _step := retire_segments(_topic, _cleaner, _earliest, _hours, _bytes, _is_measured);
+    _cleaner := _step.cleaner;
+    _earliest := _step.earliest;
+    is_finished := is_finished AND NOT _step.more;
+  ELSE
+    PERFORM end_queue_holds(_topic.log_id, _partition, 'retention');
+  END IF;
+  IF _topic.is_tiered THEN
+    _step := offload_segments(_topic, _cleaner, _earliest, _is_measured);
+    _cleaner := _step.cleaner;
+    _earliest := _step.earliest;
+    is_finished := is_finished AND NOT _step.more;
+  END IF;
   IF _cleaner.removed_offset < _earliest THEN
     _step := remove_retired_batches(_cleaner, _earliest);
     _cleaner := _step.cleaner;

@@ -7,7 +7,7 @@
 --            planned      the partition's times in retention_schedule.
 -- Errors:    none.
 -- Tables:    partition_states, topic_definitions, record_batches, cleaner_states, log_segments, retention_schedule,
---            queue_holds (read).
+--            queue_holds (read), and as remote_retention_due().
 --
 -- Starting a query costs far more than checking a partition, so this function has no SET clause and PostgreSQL inlines
 -- it.
@@ -16,7 +16,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.retention_due(
 RETURNS TABLE (work_at timestamptz, appended_at timestamptz, planned timestamptz[])
 LANGUAGE sql STABLE ROWS 1
 AS $$
-  SELECT min(CASE WHEN u.log_id IS NULL
+  SELECT least(
+         min(CASE WHEN l.base_offset IS NULL THEN NULL
+                  WHEN u.log_id IS NULL
                     OR l.last_offset >= u.measured_offset
                     OR (u.removed_offset < p.earliest_offset AND (l.base_offset > u.removed_offset OR l.record_count > 0))
                     OR (u.active_since IS NOT NULL AND u.last_appended_at > _now)
@@ -29,6 +31,8 @@ AS $$
                              pgcursus_internal.active_expiry(u, r.period, r.size_limit),
                              pgcursus_internal.segment_time(oldest.segment, _now) + r.period)
              END),
+         min(CASE WHEN t.is_tiered OR p.remote_end_offset IS NOT NULL
+                  THEN pgcursus_internal.remote_retention_due(t, p, u, r.period, r.size_limit, _now) END)),
          max(l.appended_at),
          ARRAY(SELECT a.due_at
                  FROM pgcursus_internal.retention_schedule a
@@ -36,12 +40,12 @@ AS $$
                 ORDER BY a.due_at)
     FROM pgcursus_internal.partition_states p
     JOIN pgcursus_internal.topic_definitions t USING (log_id)
-   CROSS JOIN (
+    LEFT JOIN (
          SELECT b.base_offset, b.last_offset, b.record_count, b.appended_at
            FROM pgcursus_internal.record_batches b
           WHERE b.log_id = _log_id AND b.partition = _partition
           ORDER BY b.base_offset DESC
-          LIMIT 1) l
+          LIMIT 1) l ON true
     LEFT JOIN pgcursus_internal.cleaner_states u ON u.log_id = _log_id AND u.partition = _partition
     LEFT JOIN LATERAL pgcursus_internal.retention_rules(t, _hours, _bytes) r ON true
     LEFT JOIN LATERAL (

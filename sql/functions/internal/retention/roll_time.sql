@@ -6,8 +6,8 @@
 -- Errors:    none.
 -- Tables:    none.
 --
--- In a compacted topic max.compaction.lag.ms also limits the age (KIP-354). The jitter is a hash of the segment's
--- position, so every caller computes the same time.
+-- In a compacted topic max.compaction.lag.ms also limits the age (KIP-354), and in a tiered topic local.retention.ms,
+-- down to a minute. The jitter is a hash of the segment's position, so every caller computes the same time.
 CREATE OR REPLACE FUNCTION pgcursus_internal.roll_time(
   _topic pgcursus_internal.topic_definitions, _partition int, _active_base bigint, _active_since timestamptz, _roll_ms bigint)
 RETURNS timestamptz
@@ -19,5 +19,7 @@ AS $$
                   THEN abs(hashint8extended(_active_base, pgcursus_internal.partition_lock_key(_topic.log_id, _partition))
                            % least(_topic.segment_jitter_ms, coalesce(_topic.segment_ms, _roll_ms)))
                   ELSE 0 END,
-           CASE WHEN _topic.cleanup_policy LIKE '%compact' THEN _topic.max_compaction_lag_ms END))
+           CASE WHEN _topic.cleanup_policy LIKE '%compact' THEN _topic.max_compaction_lag_ms
+                WHEN _topic.is_tiered AND (_topic.configs ->> 'local.retention.ms')::bigint >= 0
+                THEN greatest((_topic.configs ->> 'local.retention.ms')::bigint, 60000) END))
 $$;

@@ -59,6 +59,8 @@ BEGIN
     PERFORM reject_topic_setting('configs', 'configs must have names of 1 to 249 bytes and a total size of at most 64 KiB');
   END IF;
 
+  PERFORM check_tiering(_current, _wanted);
+
   -- check_declared_queue() rejects only queues that subscribe later.
   IF declared_queues(_configs) IS DISTINCT FROM declared_queues(_current.configs) THEN
     PERFORM reject_topic_setting(

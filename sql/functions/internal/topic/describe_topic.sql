@@ -17,7 +17,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT t.*, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.earliest_offset, e.end_offset, p.preferred_broker,
+  SELECT t.*, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.log_start_offset, e.end_offset, p.preferred_broker,
          e.high_watermark
     FROM topic_definition(describe_topic._topic) t
     LEFT JOIN partition_states p

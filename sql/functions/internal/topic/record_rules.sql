@@ -3,7 +3,7 @@
 -- Arguments: _log_id  the topic's log.
 -- Returns:   max_batch_bytes (-1 if unset), max_ahead_ms, stamps_on_append (1 or 0), max_behind_ms, max_record_bytes,
 --            the codec of compression.type as in record_batches.compression (-1: producer), its level (0 if unset),
---            is_packed (1 or 0).
+--            is_packed and is_tiered (1 or 0).
 -- Errors:    none.
 -- Tables:    topic_definitions (read).
 --
@@ -19,7 +19,7 @@ AS $$
                coalesce((t.configs ->> 'max.decompressed.message.bytes')::int, 2147483639),
                coalesce(array_position(ARRAY['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'], c.codec) - 1, -1),
                coalesce((t.configs ->> ('compression.' || substring(c.codec FROM '^(gzip|lz4|zstd)$') || '.level'))::int, 0),
-               t.is_packed::int]
+               t.is_packed::int, t.is_tiered::int]
     FROM topic_definitions t, LATERAL (VALUES (t.configs ->> 'compression.type')) AS c (codec)
    WHERE t.log_id = _log_id
 $$;

@@ -38,14 +38,21 @@ AS $$
     ('message.timestamp.after.max.ms', 'long', '3600000', 0, NULL, NULL, 'log.message.timestamp.after.max.ms'),
     ('message.timestamp.before.max.ms', 'long', '9223372036854775807', 0, NULL, NULL,
      'log.message.timestamp.before.max.ms'),
+    -- Tiered storage (KIP-405, KIP-950, KIP-1241). As in Kafka, the others apply only with the first.
+    ('remote.storage.enable', 'boolean', 'false', NULL, NULL, NULL, NULL),
+    ('local.retention.ms', 'long', '-2', -2, NULL, NULL, 'log.local.retention.ms'),
+    ('local.retention.bytes', 'long', '-2', -2, NULL, NULL, 'log.local.retention.bytes'),
+    ('remote.copy.lag.ms', 'long', '0', -1, NULL, NULL, 'log.remote.copy.lag.ms'),
+    ('remote.copy.lag.bytes', 'long', '-1', -1, NULL, NULL, 'log.remote.copy.lag.bytes'),
+    ('remote.log.copy.disable', 'boolean', 'false', NULL, NULL, NULL, NULL),
+    ('remote.log.delete.on.disable', 'boolean', 'false', NULL, NULL, NULL, NULL),
     ('pgcursus.declared.queues', 'list', NULL, NULL, NULL, NULL, NULL),
     ('pgcursus.storage.format', 'string', NULL, NULL, NULL, 'arrays,packed', NULL),
     ('pgcursus.min.insync.strict', 'boolean', NULL, NULL, NULL, NULL, NULL)
   ) c
   UNION ALL
   SELECT 'default_only', * FROM (VALUES
-    ('remote.storage.enable', 'boolean', 'false', 0, NULL::int, 'false', 'tiered storage is not supported'),
-    ('errors.deadletterqueue.group.enable', 'boolean', 'false', 0, NULL, 'false',
+    ('errors.deadletterqueue.group.enable', 'boolean', 'false', 0, NULL::int, 'false',
      'share groups always write dead letters to TOPIC.dlq'),
     ('message.timestamp.difference.max.ms', 'long', NULL, 0, NULL, '9223372036854775807',
      'use message.timestamp.before.max.ms and message.timestamp.after.max.ms')
@@ -65,13 +72,6 @@ AS $$
     -- PostgreSQL handles replication and failover.
     ('unclean.leader.election.enable', 'boolean', 'false', NULL, NULL, NULL, 'unclean.leader.election.enable'),
     ('leader.replication.throttled.replicas', 'list', '', NULL, NULL, NULL, NULL),
-    ('follower.replication.throttled.replicas', 'list', '', NULL, NULL, NULL, NULL),
-    -- Kafka, too, ignores these without remote.storage.enable (KIP-405).
-    ('local.retention.ms', 'long', '-2', -2, NULL, NULL, 'log.local.retention.ms'),
-    ('local.retention.bytes', 'long', '-2', -2, NULL, NULL, 'log.local.retention.bytes'),
-    ('remote.copy.lag.ms', 'long', '0', -1, NULL, NULL, 'log.remote.copy.lag.ms'),
-    ('remote.copy.lag.bytes', 'long', '-1', -1, NULL, NULL, 'log.remote.copy.lag.bytes'),
-    ('remote.log.copy.disable', 'boolean', 'false', NULL, NULL, NULL, NULL),
-    ('remote.log.delete.on.disable', 'boolean', 'false', NULL, NULL, NULL, NULL)
+    ('follower.replication.throttled.replicas', 'list', '', NULL, NULL, NULL, NULL)
   ) c
 $$;

@@ -17,6 +17,7 @@ DECLARE
   _setting_name text;  -- name of the transaction-local setting that holds the caller's partition
   _partition    int;
   _has_started  boolean;  -- the result of start_partitions()
+  _start        bigint;
   _earliest     bigint;
   _from         bigint;
   _end          bigint;
@@ -85,10 +86,15 @@ BEGIN
       RETURN NEXT _record;
     END LOOP;
     -- Checked after reading, so that a concurrent removal is noticed too.
-    SELECT p.earliest_offset INTO _earliest FROM partition_states p WHERE p.log_id = _fence.log_id AND p.partition = _partition;
-    IF _from < _earliest THEN
+    SELECT p.log_start_offset, p.earliest_offset INTO _start, _earliest
+      FROM partition_states p
+     WHERE p.log_id = _fence.log_id AND p.partition = _partition;
+    IF _from < _start THEN
       PERFORM fail_lost_position(consume_as."group", _topic.name, _partition, format(
-        'offsets %s to %s were removed before it consumed them', _from, _earliest - 1));
+        'offsets %s to %s were removed before it consumed them', _from, _start - 1));
+    ELSIF _from < _earliest THEN
+      PERFORM fail_offloaded(_fence.log_id, _partition, _from, format(
+        'Choose where group "%s" continues, with commit_offset() or reset_offset().', consume_as."group"));
     END IF;
 
     -- The offset also advances over control records and aborted records.

@@ -24,7 +24,7 @@ BEGIN
                'partition', o.partition, 'requested', o.next_offset,
                'earliest', o.earliest_offset, 'latest', o.end_offset))
            END
-      FROM (SELECT c.partition, c.next_offset, c.ordinal, p.earliest_offset,
+      FROM (SELECT c.partition, c.next_offset, c.ordinal, p.log_start_offset AS earliest_offset,
                    committed_offset((_fence).group_id, p.log_id, p.partition) AS current,
                    partition_end(p.log_id, p.partition) AS end_offset
               FROM unnest(_partitions, _offsets) WITH ORDINALITY AS c (partition, next_offset, ordinal)

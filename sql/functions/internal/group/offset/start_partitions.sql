@@ -20,7 +20,7 @@ BEGIN
   SELECT l.* INTO _lost
     FROM lost_offsets l
     JOIN partition_states p USING (log_id, partition)
-   WHERE l.group_name = _group AND l.log_id = _topic.log_id AND l.next_offset <> p.earliest_offset
+   WHERE l.group_name = _group AND l.log_id = _topic.log_id AND l.next_offset <> p.log_start_offset
      AND committed_offset(_group_id, l.log_id, l.partition) IS NULL
    ORDER BY l.partition
    LIMIT 1;
@@ -28,7 +28,7 @@ BEGIN
     PERFORM fail_lost_position(_group, _topic.name, _lost.partition, format(
       'its committed offset %s expired or was deleted at %s', _lost.next_offset, date_trunc('second', _lost.lost_at)));
   END IF;
-  PERFORM store_offsets(_group_id, array_agg(p.log_id), array_agg(p.partition), array_agg(p.earliest_offset))
+  PERFORM store_offsets(_group_id, array_agg(p.log_id), array_agg(p.partition), array_agg(p.log_start_offset))
      FROM (SELECT s.* FROM partition_states s WHERE s.log_id = _topic.log_id ORDER BY s.partition) p
     WHERE committed_offset(_group_id, p.log_id, p.partition) IS NULL;
   RETURN true;

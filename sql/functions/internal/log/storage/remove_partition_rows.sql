@@ -1,12 +1,12 @@
 -- remove_partition_rows: deletes the next chunk of metadata rows of a removed log's partition.
 --
 -- Arguments: _log_id, _partition.
--- Returns:   rows deleted, up to about 500 per table; 0 when finished.
+-- Returns:   rows deleted and objects retired, up to about 500 per table; 0 when finished.
 -- Errors:    none.
 -- Tables:    producer_states, latest_keys, latest_producers, log_segments, cleaner_states, queue_positions,
 --            queue_deliveries, nack_retries, stable_offset_floors, retention_schedule, log_epoch_ends, high_watermarks,
---            queue_holds, redriven_records, redrive_progress, lost_offsets, record_ids, job_outcomes, dropped_records
---            (written).
+--            queue_holds, redriven_records, redrive_progress, lost_offsets, record_ids, job_outcomes, dropped_records,
+--            remote_objects (written).
 --
 -- A chunk is a range of keys. With IN, stale statistics could make a plan rescan the subquery for each row.
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_partition_rows(_log_id bigint, _partition int)
@@ -112,6 +112,11 @@ AS $$
     DELETE FROM dropped_records d
      WHERE d.ctid = ANY (ARRAY(SELECT s.ctid FROM dropped_records s WHERE s.log_id = _log_id AND _partition = 0 LIMIT 500))
     RETURNING 1
+  ), objects AS (
+    UPDATE remote_objects o SET (state, retired_at, blocks) = ('retired', clock_timestamp(), NULL)
+     WHERE o.ctid = ANY (ARRAY(SELECT s.ctid FROM remote_objects s
+                                WHERE s.log_id = _log_id AND s.partition = _partition AND s.state = 'stored' LIMIT 500))
+    RETURNING 1
   ), holds AS (
     DELETE FROM queue_holds h
      WHERE h.log_id = _log_id AND h.partition = _partition
@@ -153,5 +158,5 @@ AS $$
          + (SELECT count(*) FROM schedule) + (SELECT count(*) FROM epoch_ends) + (SELECT count(*) FROM watermarks)
          + (SELECT count(*) FROM holds) + (SELECT count(*) FROM redriven) + (SELECT count(*) FROM redrives)
          + (SELECT count(*) FROM lost) + (SELECT count(*) FROM ids) + (SELECT count(*) FROM outcomes)
-         + (SELECT count(*) FROM dropped)
+         + (SELECT count(*) FROM dropped) + (SELECT count(*) FROM objects)
 $$;

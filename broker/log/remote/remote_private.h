@@ -1,0 +1,52 @@
+/* The parts of remote_storage.h. Each runs one chain of SQL calls and requests at a time. */
+#ifndef PGCURSUS_LOG_REMOTE_REMOTE_PRIVATE_H
+#define PGCURSUS_LOG_REMOTE_REMOTE_PRIVATE_H
+
+#include <ev.h>
+
+#include "db/control.h"
+#include "log/remote/remote_storage.h"
+
+struct remote_storage {
+  struct ev_loop *loop;
+  struct control *control;
+  const char *broker_id;
+  struct s3 *s3; /* NULL: no store, or stopped. A chain then ends at its next step. */
+  char *url;
+  struct worker_pool *workers; /* its own, so that no producer waits for a replay or an upload */
+  struct block_cache *blocks;
+  int64_t timeout_ms, check_interval_ms, delete_delay_ms;
+  struct owner_check *owner_check;
+  struct uploader *uploader;
+  struct deleter *deleter;
+  ev_timer poll_timer;
+  struct control_call poll;
+};
+
+/* Runs a statement whose values stay valid until `on_done`. */
+void remote_call(struct remote_storage *remote, struct control_call *call,
+                 const struct control_statement *statement, const struct db_value *values,
+                 void (*on_done)(struct control_call *call, const struct control_result *result));
+
+/* A request to the store ends within the first half, and the SQL calls around it get the rest. */
+static inline int64_t remote_lease_ms(const struct remote_storage *remote) {
+  return 2 * remote->timeout_ms;
+}
+
+/* owner_check.c */
+struct owner_check *owner_check_start(struct remote_storage *remote);
+/* Whether this broker has recently found the database's token in its store. */
+bool owner_check_is_confirmed(const struct owner_check *check);
+void owner_check_free(struct owner_check *check);
+
+/* uploader.c and deleter.c. Waking does nothing while they are busy, or pause after a failure. They
+ * continue until no work is due. */
+struct uploader *uploader_create(struct remote_storage *remote);
+void uploader_wake(struct uploader *uploader);
+void uploader_free(struct uploader *uploader);
+
+struct deleter *deleter_create(struct remote_storage *remote);
+void deleter_wake(struct deleter *deleter);
+void deleter_free(struct deleter *deleter);
+
+#endif

@@ -1,0 +1,13 @@
+-- finish_deletions: forgets objects that a broker has deleted from the store.
+--
+-- Arguments: _keys  from begin_deletions().
+-- Returns:   nothing.
+-- Errors:    none.
+-- Tables:    remote_objects (written).
+CREATE OR REPLACE FUNCTION pgcursus_internal.finish_deletions(_keys text[])
+RETURNS void
+LANGUAGE sql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+  DELETE FROM remote_objects o WHERE o.key = ANY (_keys) AND o.deleting_until IS NOT NULL
+$$;

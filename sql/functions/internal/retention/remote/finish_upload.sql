@@ -1,0 +1,62 @@
+-- finish_upload: makes an uploaded object part of its log, or retires it. It is idempotent.
+--
+-- Arguments: _key  from begin_upload(); _size  of the object; _blocks  NULL if the upload has failed.
+-- Returns:   whether the object is stored. It is not if the range is no longer the next one, or if a failover may have
+--            replaced the records that the broker read.
+-- Errors:    internal_error if the blocks do not cover a prefix of the range.
+-- Tables:    remote_objects, partition_states, cleaner_states (written), topic_definitions, log_segments (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.finish_upload(_key text, _size bigint, _blocks pgcursus_internal.remote_block[])
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+  _end       CONSTANT bigint := (_blocks[cardinality(_blocks)]).end_offset;
+  _state     partition_states;
+  _object    remote_objects;
+  _segment   log_segments;
+  _is_stored boolean;
+BEGIN
+  SELECT p.* INTO _state
+    FROM remote_objects o
+    JOIN partition_states p USING (log_id, partition)
+   WHERE o.key = _key
+     FOR NO KEY UPDATE OF p;
+  SELECT o.* INTO _object FROM remote_objects o WHERE o.key = _key FOR UPDATE;
+  IF _object.state = 'stored' THEN
+    RETURN true;
+  END IF;
+  _is_stored := (_object.state = 'uploading' AND _blocks IS NOT NULL AND _object.log_epoch = log_epoch()
+                 AND _object.base_offset = greatest(_state.remote_end_offset, _state.earliest_offset)
+                 AND EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = _object.log_id AND t.is_tiered)) IS TRUE;
+  IF NOT _is_stored THEN
+    -- A deletion that has begun may have come before the object, so it must be repeated.
+    INSERT INTO remote_objects AS o (key, state, retired_at) VALUES (_key, 'retired', clock_timestamp())
+        ON CONFLICT (key) DO UPDATE
+       SET (state, retired_at, deleting_until) = ('retired', greatest(o.retired_at, excluded.retired_at), NULL);
+  ELSIF _end > _object.end_offset
+        OR (SELECT bool_and(b.base_offset < b.end_offset
+                            AND b.base_offset = coalesce((_blocks[b.ordinality - 1]).end_offset, _object.base_offset))
+              FROM unnest(_blocks) WITH ORDINALITY b) IS NOT TRUE THEN
+    RAISE EXCEPTION USING ERRCODE = 'internal_error', MESSAGE = format(
+      'the blocks of object "%s" do not fit the offsets %s to %s', _key, _object.base_offset, _object.end_offset - 1);
+  ELSE
+    _segment := segment_at(_object.log_id, _object.partition, _object.base_offset);
+    UPDATE remote_objects o
+       SET (state, retired_at, end_offset, size, blocks) = ('stored', NULL, _end, _size, _blocks),
+           byte_count = _segment.byte_count::numeric * (_end - o.base_offset) / (_segment.end_offset - _segment.base_offset),
+           segment_time = least(_segment.last_appended_at, clock_timestamp()) + bounded_interval(_segment.timestamp_lead_ms),
+           (max_timestamp, last_appended_at) = (SELECT max(b.max_timestamp), max(b.last_appended_at) FROM unnest(_blocks) b)
+     WHERE o.key = _key;
+    UPDATE partition_states p SET (remote_end_offset, remote_bytes) = (_end, p.remote_bytes + _size)
+     WHERE p.log_id = _object.log_id AND p.partition = _object.partition;
+    PERFORM schedule_retention(_object.log_id, _object.partition);
+  END IF;
+  UPDATE cleaner_states u SET upload_at = clock_timestamp() + CASE WHEN _is_stored THEN interval '0' ELSE interval '1 second' END
+   WHERE u.log_id = _state.log_id AND u.partition = _state.partition;
+  RETURN _is_stored;
+END
+$$;

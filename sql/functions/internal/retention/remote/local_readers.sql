@@ -1,0 +1,22 @@
+-- local_readers: the groups that still need local records of a partition, because they cannot read remote storage.
+--
+-- Arguments: _log_id, _partition; _earliest  the local log start offset; _end  consider the records below this offset.
+-- Returns:   the work queues, and the groups of consume() and of sink connectors, each with the first offset that it needs.
+-- Errors:    none.
+-- Tables:    topic_definitions, group_definitions (read), and as unsettled_queues() and committed_offset().
+CREATE OR REPLACE FUNCTION pgcursus_internal.local_readers(_log_id bigint, _partition int, _earliest bigint, _end bigint)
+RETURNS TABLE (name text, first_offset bigint)
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN QUERY
+  SELECT q.name, q.first_offset FROM unsettled_queues(_log_id, _partition, _end) q
+   UNION ALL
+  SELECT g.name::text, c.next_offset
+    FROM topic_definitions t
+    JOIN group_definitions g
+      ON g.registered AND g.selector <> 'queue' AND g.kept_until = 'infinity' AND t.name = ANY (g.topics)
+   CROSS JOIN committed_offset(g.group_id, _log_id, _partition) AS c (next_offset)
+   WHERE t.log_id = _log_id AND c.next_offset >= _earliest AND c.next_offset < _end;
+END
+$$;
