@@ -71,8 +71,9 @@ static size_t memory_of(const struct log_batch *source) {
   return size;
 }
 
-static struct log_batch *copy_unchecked(const struct log_batch *source) {
-  size_t size = memory_of(source);
+struct log_batch *log_batch_copy_with_room(const struct log_batch *source, size_t extra,
+                                           uint8_t **room) {
+  size_t size = memory_of(source) + extra;
   struct log_batch *batch = memory_allocate(size);
   *batch = *source;
   batch->references = 1;
@@ -86,7 +87,13 @@ static struct log_batch *copy_unchecked(const struct log_batch *source) {
   batch->offsets = move_in(&out, source->offsets);
   batch->packed.bytes = move_in(&out, source->packed.bytes);
   for (int i = 0; i < COLUMN_COUNT; i++) batch->columns[i] = move_in(&out, source->columns[i]);
+  *room = out;
   return batch;
+}
+
+static struct log_batch *copy_unchecked(const struct log_batch *source) {
+  uint8_t *room;
+  return log_batch_copy_with_room(source, 0, &room);
 }
 
 struct log_batch *log_batch_copy(const struct log_batch *source) {

@@ -78,6 +78,12 @@ bool log_batch_is_valid(const struct log_batch *batch);
 struct log_batch *log_batch_copy(const struct log_batch *source)
     __attribute__((warn_unused_result));
 
+/* Like log_batch_copy() without the validation, and with `extra` uninitialised bytes at `*room`.
+ * The caller builds further columns there, and then checks log_batch_is_valid(). */
+struct log_batch *log_batch_copy_with_room(const struct log_batch *source, size_t extra,
+                                           uint8_t **room)
+    __attribute__((returns_nonnull, warn_unused_result));
+
 /* Splits a merged row into the originally appended batches, so that merging is invisible elsewhere
  * and cached batches never overlap with ones read later. `delays` is the row's append_delays.
  * `batches` needs one slot per record. Returns the number of batches, each with one reference, or 0

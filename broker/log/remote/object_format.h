@@ -19,7 +19,9 @@ struct block_extent {
   uint64_t position;
   uint32_t length;
   uint32_t checksum; /* CRC32C of those bytes */
-  uint32_t memory;   /* sum of log_batch.memory after decoding; limits the work of decoding */
+  /* The bytes of the batches' arrays and IDs, plus 512 for each batch. It is the same in every
+   * build, approximates the sum of log_batch.memory, and limits the work of decoding. */
+  uint32_t memory;
 };
 
 struct object_writer;
