@@ -251,10 +251,10 @@ bool batch_iterator_next(struct batch_iterator *iterator, struct log_record *rec
   db_array_read_bytes(&columns[COLUMN_EVENT_IDS], &record->event_id);
   db_array_read_bytes(&columns[COLUMN_PAYLOAD_DIGESTS], &record->payload_digest);
   db_array_read_bytes(&columns[COLUMN_HEADERS], &record->headers);
-  record->offset = batch->base_offset + iterator->index;
-  if (batch->offset_deltas.length) {
-    record->offset = batch->base_offset + db_array_next_int4(&iterator->offset_deltas);
-  }
+  int64_t delta = iterator->index;
+  if (batch->offset_deltas.length) delta = db_array_next_int4(&iterator->offset_deltas);
+  /* Unsigned, because the base offset of a batch with `offsets` is not validated. */
+  record->offset = (int64_t)((uint64_t)batch->base_offset + (uint64_t)delta);
   db_array_read_int8(&iterator->offsets, &record->offset);
   iterator->index++;
   return true;
