@@ -204,6 +204,16 @@ OAUTH_TARGETS = {
 }
 
 
+def block_seeds(vectors):
+    """Prefixes the block and its sections with the flags and the expected memory that fuzz_block.c expects."""
+    memory = vectors["memory"].to_bytes(4, "big")
+    *pages, directory = map(bytes.fromhex, vectors["sections"])
+    sections = b"".join(len(page).to_bytes(4, "big") + page for page in pages) + directory
+    yield "block", b"\0" + memory + bytes.fromhex(vectors["block"])
+    yield "sections", b"\1" + memory + sections
+    yield "sections-fixed", b"\3" + memory + sections
+
+
 def main(arguments):
     if len(arguments) != 1:
         sys.exit(__doc__)
@@ -213,6 +223,7 @@ def main(arguments):
         "srwv.json": SRWV_TARGETS,
         "schemas.json": SCHEMA_TARGETS,
         "oauth.json": OAUTH_TARGETS,
+        "block.json": {"fuzz_block": block_seeds},
     }
     every = [
         (*item, json.loads((ROOT / "tests/vectors" / name).read_text(encoding="utf-8")))

@@ -17,6 +17,8 @@ HEADERS := $(PROTOCOLS:%=$(OUT)/gen/%_messages.h)
 SOURCES := $(filter-out %/version.c,$(wildcard broker/base/*.c broker/protocol/*/wire/*.c)) $(HEADERS:.h=.c)
 SOURCES += $(wildcard broker/registry/format/*.c broker/registry/format/*/*.c)
 SOURCES += $(addprefix broker/log/,batch.c columns.c headers.c packed.c record_headers.c)
+SOURCES += $(addprefix broker/log/remote/,batch_rows.c block_layout.c block_reader.c object_writer.c \
+  parquet_metadata.c parquet_page.c thrift.c)
 SOURCES += broker/net/proxy_header.c
 SOURCES += broker/auth/sasl_plain.c broker/auth/scram.c
 SOURCES += broker/http/credentials.c broker/http/json_body.c broker/http/rest/record_json.c
