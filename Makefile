@@ -242,6 +242,10 @@ $(BUILD)/kafka-load: $(call object,bench/kafka_load.c) $(BUILD)/libbroker.a
 $(BUILD)/pgcursus-floor: $(call object,bench/floor.c) $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -o $@
 
+# For the tests in which query engines read objects of tiered storage.
+$(BUILD)/write-object: $(call object,tests/support/write_object.c) $(BUILD)/libbroker.a
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -o $@
+
 $(BUILD)/list-%: $(BUILD)/obj/tools/list_%.o $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -o $@
 
@@ -300,6 +304,11 @@ deps-examples: deps deps-test
 	@tools/install-packages $(EXAMPLE_PACKAGES)
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import python_frameworks; python_frameworks.download()'
 
+# Debian has neither pyarrow nor DuckDB.
+.PHONY: deps-query-engines
+deps-query-engines: deps deps-test
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import query_engines; query_engines.download()'
+
 .PHONY: deps-cluster
 deps-cluster:
 	@tools/install-packages $(CLUSTER_PACKAGES)
@@ -335,7 +344,7 @@ cluster: deps deps-cluster ## three PostgreSQL servers under Patroni, three brok
 	@tools/cluster
 
 .PHONY: unit
-unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursusd-toy $(BUILD)/pgcursusd-failing $(BUILD)/pgcursus-bench $(BUILD)/list-operations ## build the unit tests and the programs that only tests run
+unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursusd-toy $(BUILD)/pgcursusd-failing $(BUILD)/pgcursus-bench $(BUILD)/list-operations $(BUILD)/write-object ## build the unit tests and the programs that only tests run
 
 # tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
 CHECK_SUITES := unit sql smoke
@@ -359,7 +368,7 @@ test: deps-clients ## unit, SQL and end-to-end tests, and a short run of the fau
 	$(call run-tests,$(TEST_SUITES))
 
 .PHONY: test-full
-test-full: deps-clients deps-cluster deps-console deps-java deps-examples ## the long suites that `make test` leaves out
+test-full: deps-clients deps-cluster deps-console deps-java deps-examples deps-query-engines ## the long suites that `make test` leaves out
 	$(call run-tests,$(FULL_SUITES))
 
 .PHONY: test-containers
