@@ -7,7 +7,7 @@ FROM debian:12-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends \
       build-essential pkg-config libev-dev libpq-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev \
       libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev esbuild \
-      libcjose-dev libcurl4-openssl-dev librdkafka-dev \
+      libcjose-dev libcurl4-openssl-dev libexpat1-dev librdkafka-dev \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY Makefile ./
@@ -24,7 +24,7 @@ RUN make -j"$(nproc)" CFLAGS="$CFLAGS" build && strip build/pgcursusd build/pgcu
 FROM debian:12-slim AS broker
 RUN apt-get update && apt-get install -y --no-install-recommends \
       libev4 libpq5 libssl3 zlib1g liblz4-1 libsnappy1v5 libzstd1 libjson-c5 libpcre2-8-0 libyaml-0-2 libmicrohttpd12 libisal2 \
-      libcjose0 libcurl4 librdkafka1 ca-certificates \
+      libcjose0 libcurl4 libexpat1 librdkafka1 ca-certificates \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --no-create-home --shell /usr/sbin/nologin pgcursus
 COPY --from=build /src/build/pgcursusd /src/build/pgcursus /usr/local/bin/

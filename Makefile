@@ -14,7 +14,7 @@ endif
 # Everything the project needs on Debian 12. Only targets that depend on `deps` or `deps-*` install packages.
 BUILD_PACKAGES := build-essential pkg-config libev-dev libpq-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev \
                   libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev esbuild \
-                  libcjose-dev libcurl4-openssl-dev librdkafka-dev
+                  libcjose-dev libcurl4-openssl-dev libexpat1-dev librdkafka-dev
 PACKAGES := $(BUILD_PACKAGES) libcmocka-dev \
             postgresql-15 postgresql-client-15 postgresql-15-pgtap postgresql-15-plpgsql-check libtap-parser-sourcehandler-pgtap-perl \
             python3 python3-pytest util-linux procps git curl
@@ -78,7 +78,7 @@ ALL_CFLAGS  = -std=c17 $(OPTIMIZE) $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDE
 ALL_LDFLAGS = $(OPTIMIZE) -pthread -Wl,-z,relro,-z,now,-z,noexecstack $(OWN_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 OWN_LDFLAGS := -pie
 CODEC_LIBS  := -lz -llz4 -lsnappy -lzstd -lisal
-BROKER_LIBS := $(CODEC_LIBS) -lev -lpq -ljson-c -lpcre2-8 -lyaml -lmicrohttpd -lcjose -lcurl -lssl -lcrypto -lm
+BROKER_LIBS := $(CODEC_LIBS) -lev -lpq -ljson-c -lpcre2-8 -lyaml -lmicrohttpd -lcjose -lcurl -lexpat -lssl -lcrypto -lm
 CLIENT_LIBS := $(CODEC_LIBS) -lssl -lcrypto -lm
 
 # One short line a file; `make V=1` shows the commands, and V=quiet only warnings and errors.
@@ -228,6 +228,10 @@ $(BUILD)/pgcursusd-failing: private OWN_LDFLAGS += -Wl,--wrap=arena_try_allocate
 $(BUILD)/pgcursusd-failing: $(call object,tests/fuzz/failing_arena.c) $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -o $@
 
+# The S3 client alone, controlled through standard input.
+$(BUILD)/s3-driver: $(call object,tests/support/s3_driver.c) $(BUILD)/libbroker.a
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -o $@
+
 # libbroker.a supplies the buffers and codecs that the client library does not export.
 $(BUILD)/pgcursus: $(CLI_OBJECTS) $(BUILD)/libpgcursus.a $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -lev -lpq -ljson-c -lpcre2-8 -lrdkafka -lcurl -o $@
@@ -285,6 +289,11 @@ TEST_PYTHON = $(shell python3 -c 'import psycopg, pytest' 2>/dev/null && echo py
 .PHONY: deps-clients
 deps-clients: deps deps-test
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import kafka_clients; kafka_clients.download()'
+
+# Debian has no small S3 server. The tests that need one are skipped if it cannot be installed.
+.PHONY: deps-s3
+deps-s3:
+	@tools/private-s3 install >/dev/null || true
 
 .PHONY: deps-demo
 deps-demo:
@@ -344,7 +353,7 @@ cluster: deps deps-cluster ## three PostgreSQL servers under Patroni, three brok
 	@tools/cluster
 
 .PHONY: unit
-unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursusd-toy $(BUILD)/pgcursusd-failing $(BUILD)/pgcursus-bench $(BUILD)/list-operations $(BUILD)/write-object ## build the unit tests and the programs that only tests run
+unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursusd-toy $(BUILD)/pgcursusd-failing $(BUILD)/pgcursus-bench $(BUILD)/list-operations $(BUILD)/write-object $(BUILD)/s3-driver ## build the unit tests and the programs that only tests run
 
 # tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
 CHECK_SUITES := unit sql smoke
@@ -364,11 +373,11 @@ check: deps deps-test ## unit tests, SQL tests and one smoke test per protocol
 	$(call run-tests,$(CHECK_SUITES))
 
 .PHONY: test
-test: deps-clients ## unit, SQL and end-to-end tests, and a short run of the fault checker
+test: deps-clients deps-s3 ## unit, SQL and end-to-end tests, and a short run of the fault checker
 	$(call run-tests,$(TEST_SUITES))
 
 .PHONY: test-full
-test-full: deps-clients deps-cluster deps-console deps-java deps-examples deps-query-engines ## the long suites that `make test` leaves out
+test-full: deps-clients deps-cluster deps-console deps-java deps-examples deps-query-engines deps-s3 ## the long suites that `make test` leaves out
 	$(call run-tests,$(FULL_SUITES))
 
 .PHONY: test-containers

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "config/config_private.h"
+#include "s3/s3.h"
 
 void config_derive(struct config *config) {
   int64_t half = config->consumer_session_timeout_ms / 2;
@@ -190,9 +191,26 @@ static bool check_oauth(const struct config *config, char **error) {
                     config->sasl_oauthbearer_jwks_endpoint_ca_path, false, error);
 }
 
+static bool check_remote_storage(const struct config *config, char **error) {
+  if (!*config->remote_storage_url) return true;
+  const char *name = "remote_storage_url";
+  struct s3_options options = {.url = config->remote_storage_url, .endpoint = ""};
+  char *problem = s3_check_options(&options);
+  if (!problem) {
+    name = "remote_storage_endpoint";
+    options.endpoint = config->remote_storage_endpoint;
+    problem = s3_check_options(&options);
+  }
+  if (!problem) return true;
+  *error = memory_format("%s: %s: %s", config_origin_of(config, name), name, problem);
+  free(problem);
+  return false;
+}
+
 bool config_check(struct config *config, char **error) {
   return check_database(config, "database", config->database, error) &&
          check_database(config, "standby_database", config->standby_database, error) &&
          check_tls(config, error) && check_crl(config, error) && check_users(config, error) &&
-         check_oauth(config, error) && check_console(config, error) && check_http(config, error);
+         check_oauth(config, error) && check_console(config, error) && check_http(config, error) &&
+         check_remote_storage(config, error);
 }

@@ -1,0 +1,42 @@
+/* The keys that sign requests. The first of these sources that is configured is used:
+ *
+ * 1. AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, with an optional AWS_SESSION_TOKEN.
+ * 2. A web identity. STS exchanges the token in AWS_WEB_IDENTITY_TOKEN_FILE for temporary keys of
+ *    the role AWS_ROLE_ARN. AWS_ROLE_SESSION_NAME and AWS_ENDPOINT_URL_STS are optional.
+ * 3. The profile AWS_PROFILE, or "default", in AWS_SHARED_CREDENTIALS_FILE or ~/.aws/credentials.
+ *    A change of the file applies to the next request. */
+#ifndef PGCURSUS_S3_CREDENTIALS_H
+#define PGCURSUS_S3_CREDENTIALS_H
+
+#include <stdint.h>
+
+struct s3_credentials;
+struct s3_http;
+
+struct s3_keys {
+  char *id, *secret;
+  char *session_token; /* may be NULL */
+};
+
+struct s3_credentials_options {
+  struct s3_http *http;
+  const char *region;
+  int64_t timeout_ms;              /* for a request to STS */
+  void (*on_fetched)(void *owner); /* a request to STS has succeeded or failed */
+  void *owner;
+};
+
+/* Makes no request. Returns NULL and sets `error`, which the caller frees, if no source is
+ * usable. */
+struct s3_credentials *s3_credentials_open(const struct s3_credentials_options *options,
+                                           char **error) __attribute__((warn_unused_result));
+
+/* Returns the keys, and starts to renew temporary ones after half of their lifetime. Without usable
+ * keys it returns NULL, and sets `failure` to the reason, or to NULL if the caller should wait for
+ * `on_fetched`. Both results are valid until the next call or iteration of the event loop. */
+const struct s3_keys *s3_credentials_get(struct s3_credentials *credentials, const char **failure);
+
+/* Call s3_http_close() first, which ends a request to STS. */
+void s3_credentials_close(struct s3_credentials *credentials);
+
+#endif

@@ -1,0 +1,163 @@
+/* Validates the location of the store, and builds the URLs of requests. */
+#include "s3/location.h"
+
+#include <stdlib.h>
+
+#include "base/memory.h"
+#include "base/text.h"
+
+#define ALPHANUMERIC "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
+#define UNRESERVED ALPHANUMERIC "-._~"
+#define SCHEME "s3://"
+#define MAX_REGION_LENGTH 63
+#define MAX_PREFIX_LENGTH 512 /* of the 1,024 bytes that S3 allows for a key */
+
+static const char endpoint_form[] = "expected http://HOST[:PORT] or https://HOST[:PORT]";
+
+const char *s3_environment(const char *name) {
+  const char *value = getenv(name);
+  return value && *value ? value : NULL;
+}
+
+void s3_append_encoded(struct buffer *out, const char *text, const char *kept) {
+  for (; *text; text++) {
+    if (strchr(UNRESERVED, *text) || strchr(kept, *text)) {
+      buffer_append_u8(out, (uint8_t)*text);
+    } else {
+      buffer_append_format(out, "%%%02X", (uint8_t)*text);
+    }
+  }
+}
+
+static struct slice without_trailing_slashes(const char *text) {
+  struct slice rest = slice_text(text);
+  while (rest.length && rest.data[rest.length - 1] == '/') rest.length--;
+  return rest;
+}
+
+/* A path may follow the host, but no user name, query or fragment. */
+static bool is_valid_endpoint(const char *url) {
+  if (strncmp(url, "http://", 7) != 0 && strncmp(url, "https://", 8) != 0) return false;
+  const char *host = strstr(url, "://") + 3;
+  return !strchr(":/", *host) && !host[strspn(host, UNRESERVED ":[]/")];
+}
+
+static bool split_url(const char *url, struct slice *bucket, struct slice *prefix) {
+  if (strncmp(url, SCHEME, strlen(SCHEME)) != 0) return false;
+  const char *name = url + strlen(SCHEME), *end = name + strspn(name, ALPHANUMERIC "-._");
+  *bucket = slice_of(name, (size_t)(end - name));
+  *prefix = without_trailing_slashes(*end ? end + 1 : end);
+  return bucket->length && strchr(ALPHANUMERIC, *name) && (*end == '/' || !*end);
+}
+
+/* Stores and proxies differ in how they treat empty segments, "." and "..". A listing cannot
+ * contain control characters or invalid UTF-8. */
+static bool is_valid_prefix(struct slice prefix) {
+  if (prefix.length > MAX_PREFIX_LENGTH || !text_is_utf8(prefix)) return false;
+  for (size_t i = 0; i < prefix.length; i++) {
+    if (prefix.data[i] < ' ') return false;
+  }
+  for (struct slice segment; text_take_item(&prefix, '/', &segment);) {
+    if (segment.length <= 2 && memcmp(segment.data, "..", segment.length) == 0) return false;
+  }
+  return true;
+}
+
+char *s3_check_options(const struct s3_options *options) {
+  struct slice bucket, prefix;
+  /* These two messages omit the value, which may contain a password. */
+  if (!split_url(options->url, &bucket, &prefix)) {
+    return memory_copy_text("invalid URL: expected s3://BUCKET or s3://BUCKET/PREFIX");
+  }
+  if (*options->endpoint && !is_valid_endpoint(options->endpoint)) {
+    return memory_format("invalid endpoint: %s", endpoint_form);
+  }
+  if (is_valid_prefix(prefix)) return NULL;
+  return memory_format(
+      "invalid prefix \"%.*s\": expected at most %d bytes of text, and no segment that is empty, "
+      "\".\" or \"..\"",
+      SLICE_PRINT(prefix), MAX_PREFIX_LENGTH);
+}
+
+char *s3_service_endpoint(const char *service, const char *variable, const char *region,
+                          char **error) {
+  if (!s3_environment(variable)) variable = "AWS_ENDPOINT_URL";
+  const char *url = s3_environment(variable);
+  if (!url) {
+    return memory_format("https://%s.%s.amazonaws.com%s", service, region,
+                         strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
+  }
+  if (is_valid_endpoint(url)) return memory_copy_slice(without_trailing_slashes(url));
+  *error = memory_format("invalid value for %s: %s", variable, endpoint_form);
+  return NULL;
+}
+
+static char *bucket_url(const char *endpoint, struct slice bucket, enum s3_addressing addressing) {
+  const char *host = strstr(endpoint, "://") + 3;
+  if (addressing == S3_ADDRESSING_AUTO) {
+    /* Amazon's wildcard certificates do not match a bucket name with a dot. */
+    bool is_virtual = strstr(host, ".amazonaws.com") && !memchr(bucket.data, '.', bucket.length);
+    addressing = is_virtual ? S3_ADDRESSING_VIRTUAL : S3_ADDRESSING_PATH;
+  }
+  if (addressing == S3_ADDRESSING_PATH) {
+    return memory_format("%s/%.*s", endpoint, SLICE_PRINT(bucket));
+  }
+  return memory_format("%.*s%.*s.%s", (int)(host - endpoint), endpoint, SLICE_PRINT(bucket), host);
+}
+
+char *s3_location_init(struct s3_location *location, const struct s3_options *options) {
+  *location = (struct s3_location){0};
+  struct slice bucket, prefix;
+  if (!split_url(options->url, &bucket, &prefix)) return s3_check_options(options);
+  const char *variable = s3_environment("AWS_REGION") ? "AWS_REGION" : "AWS_DEFAULT_REGION";
+  const char *region = s3_environment(variable) ? s3_environment(variable) : "us-east-1";
+  if (region[strspn(region, ALPHANUMERIC "-_")] || strlen(region) > MAX_REGION_LENGTH) {
+    return memory_format("invalid value \"%s\" for %s: expected a name such as us-east-1", region,
+                         variable);
+  }
+  char *error = NULL;
+  char *endpoint = *options->endpoint
+                       ? memory_copy_slice(without_trailing_slashes(options->endpoint))
+                       : s3_service_endpoint("s3", "AWS_ENDPOINT_URL_S3", region, &error);
+  if (!endpoint) return error;
+  location->url = memory_copy_slice(without_trailing_slashes(options->url));
+  location->prefix = memory_format("%.*s%s", SLICE_PRINT(prefix), prefix.length ? "/" : "");
+  location->bucket_url = bucket_url(endpoint, bucket, options->addressing);
+  location->region = memory_copy_text(region);
+  free(endpoint);
+  return NULL;
+}
+
+void s3_location_release(struct s3_location *location) {
+  free(location->url);
+  free(location->prefix);
+  free(location->bucket_url);
+  free(location->region);
+}
+
+static void append_key(struct buffer *url, const struct s3_location *location, const char *key,
+                       const char *kept) {
+  s3_append_encoded(url, location->prefix, kept);
+  s3_append_encoded(url, key, kept);
+}
+
+/* libcurl 7.88 signs the path and the query as they are, and later versions normalize them. Both
+ * are therefore built in the canonical form of Signature Version 4: fully encoded, and with the
+ * parameters sorted by name. */
+char *s3_location_request_url(const struct s3_location *location,
+                              const struct s3_request *request) {
+  struct buffer url = {0};
+  buffer_append_format(&url, "%s/", location->bucket_url);
+  if (request->method == S3_LIST) {
+    buffer_append_text(&url, "?list-type=2&prefix=");
+    append_key(&url, location, request->key, "");
+    if (request->after && *request->after) {
+      buffer_append_text(&url, "&start-after=");
+      append_key(&url, location, request->after, "");
+    }
+  } else {
+    append_key(&url, location, request->key, "/");
+  }
+  buffer_append_u8(&url, '\0');
+  return (char *)url.data;
+}

@@ -1,0 +1,37 @@
+/* The URLs of the store, from the options and the AWS_* environment variables. */
+#ifndef PGCURSUS_S3_LOCATION_H
+#define PGCURSUS_S3_LOCATION_H
+
+#include "s3/s3.h"
+
+struct s3_location {
+  char *url;        /* s3://BUCKET or s3://BUCKET/PREFIX */
+  char *prefix;     /* empty, or ending in "/"; not encoded */
+  char *bucket_url; /* HTTP or HTTPS, without a trailing slash */
+  char *region;
+};
+
+/* Returns NULL, or a message about the environment, which the caller frees. The options must be
+ * valid. The location must be released in both cases. */
+char *s3_location_init(struct s3_location *location, const struct s3_options *options)
+    __attribute__((warn_unused_result));
+void s3_location_release(struct s3_location *location);
+
+/* The URL of a request, which the caller frees. */
+char *s3_location_request_url(const struct s3_location *location, const struct s3_request *request)
+    __attribute__((warn_unused_result));
+
+/* The endpoint of an AWS service, without a trailing slash: the value of `variable` or of
+ * AWS_ENDPOINT_URL, or else Amazon's. The caller frees it. Returns NULL and sets `error` if the
+ * value is invalid. */
+char *s3_service_endpoint(const char *service, const char *variable, const char *region,
+                          char **error) __attribute__((warn_unused_result));
+
+/* The value of an environment variable, or NULL if it is unset or empty. */
+const char *s3_environment(const char *name);
+
+/* Appends `text` with every byte percent-encoded, except the unreserved characters of RFC 3986 and
+ * those in `kept`. */
+void s3_append_encoded(struct buffer *out, const char *text, const char *kept);
+
+#endif
