@@ -21,7 +21,7 @@ import harness
 import srwv_wire
 from fleet import Fleet
 
-pytest_plugins = ["balanced_brokers", "cli_fixture", "cli_process"]
+pytest_plugins = ["balanced_brokers", "cli_fixture", "cli_process", "object_store"]
 
 
 def pytest_configure():

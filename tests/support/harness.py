@@ -265,11 +265,11 @@ class BrokerFault(AssertionError):
 class Broker:
     """One broker process. Settings are keyword arguments, such as client_request_timeout_ms=500.
 
-    A setting that is None keeps the broker's default. `descriptors` limits the number of open files, and
-    `movable_clock` enables advance_clock().
+    A setting that is None keeps the broker's default. `descriptors` limits the number of open files,
+    `movable_clock` enables advance_clock(), and `environment` has further environment variables.
     """
 
-    def __init__(self, dsn, log_path, wait=True, descriptors=None, movable_clock=False, **settings):
+    def __init__(self, dsn, log_path, wait=True, descriptors=None, movable_clock=False, environment=None, **settings):
         self.dsn, self.log_path = dsn, pathlib.Path(log_path)
         command = [BROKER, "--database", dsn]
         defaults = {"http": "127.0.0.1:0", "log_format": "json"}
@@ -283,7 +283,8 @@ class Broker:
                     "--" + name.replace("_", "-"),
                     str(value).lower() if isinstance(value, bool) else str(value),
                 ]
-        environment = os.environ | {"UBSAN_OPTIONS": "print_stacktrace=1", "ASAN_OPTIONS": "detect_leaks=1"}
+        sanitizers = {"UBSAN_OPTIONS": "print_stacktrace=1", "ASAN_OPTIONS": "detect_leaks=1"}
+        environment = os.environ | sanitizers | (environment or {})
         if movable_clock:
             environment |= self._use_movable_clock()
 
