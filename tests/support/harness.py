@@ -262,6 +262,30 @@ class BrokerFault(AssertionError):
     """The broker process crashed, leaked memory or produced a sanitizer report."""
 
 
+class MovableClock:
+    """In a process with `environment`, libfaketime adds the offset in a file to all clocks."""
+
+    def __init__(self, path):
+        self.path, self.offset = path, 0
+        self.advance(0)
+        library = next(pathlib.Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
+        assert library, "libfaketime is missing: run `make deps-test`"
+        self.environment = {
+            "LD_PRELOAD": str(library),
+            "FAKETIME_TIMESTAMP_FILE": str(path),
+            "FAKETIME_NO_CACHE": "1",
+            "FAKETIME_DISABLE_SHM": "1",
+            "NO_FAKE_STAT": "1",
+            "ASAN_OPTIONS": "detect_leaks=1:verify_asan_link_order=0",
+        }
+
+    def advance(self, seconds):
+        self.offset += seconds
+        unfinished = self.path.with_suffix(".next")
+        unfinished.write_text(f"+{self.offset}\n")
+        unfinished.rename(self.path)
+
+
 class Broker:
     """One broker process. Settings are keyword arguments, such as client_request_timeout_ms=500.
 
@@ -286,7 +310,8 @@ class Broker:
         sanitizers = {"UBSAN_OPTIONS": "print_stacktrace=1", "ASAN_OPTIONS": "detect_leaks=1"}
         environment = os.environ | sanitizers | (environment or {})
         if movable_clock:
-            environment |= self._use_movable_clock()
+            self.clock = MovableClock(self.log_path.with_suffix(".clock"))
+            environment |= self.clock.environment
 
         def prepare():
             die_with_parent()
@@ -311,30 +336,12 @@ class Broker:
     def pid(self):
         return self.process.pid
 
-    def _use_movable_clock(self):
-        """Returns the environment in which libfaketime adds the offset in a file to all clocks of the process."""
-        self.clock_file, self.clock_offset = self.log_path.with_suffix(".clock"), 0
-        self.advance_clock(0)
-        library = next(pathlib.Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
-        assert library, "libfaketime is missing: run `make deps-test`"
-        return {
-            "LD_PRELOAD": str(library),
-            "FAKETIME_TIMESTAMP_FILE": str(self.clock_file),
-            "FAKETIME_NO_CACHE": "1",
-            "FAKETIME_DISABLE_SHM": "1",
-            "NO_FAKE_STAT": "1",
-            "ASAN_OPTIONS": "detect_leaks=1:verify_asan_link_order=0",
-        }
-
     def advance_clock(self, seconds):
         """Moves the broker's wall and monotonic clocks forward, but not PostgreSQL's.
 
         The timers that become due fire when its event loop next wakes, which takes less than a second.
         """
-        self.clock_offset += seconds
-        unfinished = self.clock_file.with_suffix(".next")
-        unfinished.write_text(f"+{self.clock_offset}\n")
-        unfinished.rename(self.clock_file)
+        self.clock.advance(seconds)
 
     def log_text(self):
         return self.log_path.read_text(errors="replace")
