@@ -1,0 +1,528 @@
+"""The S3 client (broker/s3/), through tests/support/s3_driver.c, against a server that verifies signatures."""
+
+import datetime
+import http.server
+import itertools
+import json
+import os
+import random
+import socket
+import ssl
+import subprocess
+import threading
+import urllib.parse
+
+import pytest
+
+import harness
+from certificates import CertificateAuthority
+from fleet import HOUR_MS
+
+MIB = 1 << 20
+NO_KEYS = dict(AWS_ACCESS_KEY_ID="", AWS_SECRET_ACCESS_KEY="")
+ROLE = "arn:aws:iam::123456789012:role/broker"
+
+
+class Driver:
+    """One client. `greeting` is its canonical URL, or the reason for which it did not start."""
+
+    def __init__(self, directory, arguments, environment):
+        self.files = (directory / f"{id(self)}-{number}" for number in itertools.count())
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
+        self.process = subprocess.Popen(
+            [harness.BUILD / "s3-driver", *map(str, arguments)],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            env=inherited | {"HOME": str(directory), "no_proxy": "*"} | environment,
+            preexec_fn=harness.die_with_parent,
+        )
+        self.greeting = self.process.stdout.readline().strip()
+
+    def submit(self, method, key, body=b"", **members):
+        file = next(self.files)
+        file.write_bytes(body)
+        print(json.dumps(dict(members, method=method, key=key, file=str(file))), file=self.process.stdin, flush=True)
+
+    def result(self):
+        result = json.loads(self.process.stdout.readline())
+        with open(result["file"], "rb") as file:
+            return result | {"body": file.read()}
+
+    def call(self, *arguments, **members):
+        self.submit(*arguments, **members)
+        return self.result()
+
+    def status(self, *arguments, **members):
+        return self.call(*arguments, **members)["status"]
+
+    def failure(self, *arguments, **members):
+        result = self.call(*arguments, **members)
+        assert result["status"] == "failed"
+        return result["reason"]
+
+    def close(self):
+        """Returns the remaining output."""
+        self.process.stdin.close()
+        output = self.process.stdout.read()
+        assert self.process.wait() == 0
+        return output
+
+
+@pytest.fixture
+def connect(bucket, tmp_path):
+    """Starts a client of `bucket`. Further keyword arguments are environment variables."""
+    drivers = []
+
+    def start(url=bucket.url, endpoint=bucket.endpoint, addressing="auto", timeout_ms=HOUR_MS, **variables):
+        environment = bucket.store.environment | {name: str(value) for name, value in variables.items()}
+        drivers.append(Driver(tmp_path, [url, endpoint, addressing, timeout_ms], environment))
+        return drivers[-1]
+
+    yield start
+    for driver in drivers:
+        driver.close()
+
+
+@pytest.fixture
+def s3(connect):
+    return connect()
+
+
+def random_bytes(count):
+    return random.Random(harness.SEED).randbytes(count)
+
+
+def respond_with(bucket, status, body=b"", header="Server: test"):
+    head = f"HTTP/1.1 {status} Status\r\n{header}\r\nConnection: close\r\nContent-Length: {len(body)}\r\n\r\n"
+    bucket.fault = lambda *_: head.encode() + body
+
+
+# ---- Requests ------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("size", [0, 65536])
+def test_an_object_is_stored_read_and_deleted(s3, bucket, size):
+    data = random_bytes(size)
+    assert s3.status("PUT", "a", data) == "ok"
+    assert bucket.get("a") == data
+    result = s3.call("GET", "a")
+    assert (result["status"], result["body"]) == ("ok", data)
+    assert [s3.status(method, "a") for method in ("DELETE", "DELETE", "GET")] == ["ok", "ok", "not_found"]
+    assert bucket.keys() == {}
+    assert len(bucket.proxy.connections) == 1
+
+
+def test_the_store_verifies_the_hash_that_the_caller_passes(s3, bucket):
+    assert s3.status("PUT", "right", b"text", sha256="text") == "ok"
+    assert s3.failure("PUT", "wrong", b"text", sha256="other").startswith("HTTP status 400")
+    assert bucket.keys() == {"right": 4}
+
+
+def test_a_range_is_returned_exactly_or_is_not_found(s3, bucket):
+    bucket.put("a", b"0123456789")
+    for position, length in [(0, 10), (3, 4), (9, 1)]:
+        assert s3.call("GET", "a", position=position, length=length)["body"] == b"0123456789"[position:][:length]
+    for position, length in [(9, 2), (10, 1), (1 << 40, 1)]:
+        assert s3.status("GET", "a", position=position, length=length) == "not_found"
+    assert s3.status("GET", "missing", length=1) == "not_found"
+
+
+def test_keys_with_special_characters_are_signed_and_listed(s3, bucket):
+    keys = ["a=b/c==", "a b+c", "100%2F", "?x&y#z", "<é>\"'", "~!$()*,;:@[]", "a//b", "a/../b"]
+    for key in keys:
+        assert s3.status("PUT", key, key.encode()) == "ok"
+        assert s3.call("GET", key)["body"] == key.encode()
+        assert list(s3.call("LIST", key)["objects"]) == [key]
+    assert bucket.keys() == {key: len(key.encode()) for key in keys}
+    keys.sort()
+    for index, key in enumerate(keys):
+        assert list(s3.call("LIST", "", after=key)["objects"]) == keys[index + 1 :]
+
+
+def test_a_listing_is_limited_to_the_prefix(connect, bucket):
+    for key in ["p=1", "p=1/a", "p=10/b"]:
+        bucket.put(key, b"xy")
+    s3 = connect(url=bucket.url + "/p=1/")
+    assert s3.greeting == bucket.url + "/p=1"
+    result = s3.call("LIST", "")
+    assert (result["objects"], result["is_valid"], result["is_truncated"]) == ({"a": 2}, True, False)
+    assert connect(url="s3://pgcursus").call("LIST", bucket.prefix + "p=10")["objects"] == {bucket.prefix + "p=10/b": 2}
+
+
+@pytest.mark.slow
+def test_a_long_listing_continues_after_a_key(s3, bucket):
+    keys = [f"{number:04}" for number in range(1001)]
+    assert {s3.status("PUT", key) for key in keys} == {"ok"}
+    first, second = s3.call("LIST", ""), s3.call("LIST", "", after=keys[999])
+    assert (list(first["objects"]), first["is_truncated"]) == (keys[:1000], True)
+    assert (list(second["objects"]), second["is_truncated"]) == (keys[1000:], False)
+    assert list(bucket.keys()) == keys
+
+
+@pytest.mark.slow
+def test_large_transfers_run_concurrently_and_reuse_their_connections(s3, bucket):
+    data = random_bytes(70 * MIB)
+    assert s3.status("PUT", "a", data) == "ok"
+    for total in (41, 81):
+        bucket.fault = lambda *_: "stall" if len(bucket.requests) < total else None
+        for number in range(40):
+            s3.submit("GET", "a", position=number * MIB + total, length=MIB)
+        for result in [s3.result() for _ in range(40)]:
+            assert result["body"] == data[result["position"] : result["position"] + MIB]
+    assert len(bucket.proxy.connections) == 40
+
+
+def test_requests_are_counted(s3):
+    s3.call("PUT", "a", b"12345")
+    s3.call("GET", "a", length=3)
+    s3.call("DELETE", "a")
+    assert {
+        'pgcursus_remote_requests_total{method="put",outcome="ok"} 1',
+        'pgcursus_remote_request_seconds_count{method="delete"} 1',
+        'pgcursus_remote_bytes_total{direction="sent"} 5',
+        'pgcursus_remote_bytes_total{direction="received"} 3',
+    } <= set(s3.close().splitlines())
+
+
+# ---- Endpoints -----------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("addressing, host", [("auto", ""), ("path", ""), ("virtual", "pgcursus.")])
+def test_the_bucket_is_named_in_the_path_or_the_host(connect, bucket, addressing, host):
+    s3 = connect(endpoint=f"http://localhost:{bucket.proxy.port}/", addressing=addressing)
+    assert s3.status("PUT", "a", b"x") == "ok"
+    assert s3.call("LIST", "")["objects"] == bucket.keys() == {"a": 1}
+    assert bucket.proxy.last_headers["Host"] == f"{host}localhost:{bucket.proxy.port}"
+
+
+@pytest.mark.parametrize(
+    "name, variables, host",
+    [
+        ("logs", {}, "logs.s3.us-east-1.amazonaws.com"),
+        ("my.logs", dict(AWS_DEFAULT_REGION="eu-west-1"), "s3.eu-west-1.amazonaws.com"),
+        ("logs", dict(AWS_REGION="cn-north-1", AWS_DEFAULT_REGION="eu-west-1"), "logs.s3.cn-north-1.amazonaws.com.cn"),
+        ("logs", dict(AWS_ENDPOINT_URL="https://all.test"), "all.test"),
+        ("logs", dict(AWS_ENDPOINT_URL="https://all.test", AWS_ENDPOINT_URL_S3="https://s3.test"), "s3.test"),
+    ],
+)
+def test_the_endpoint_comes_from_the_environment_or_is_amazon_s3(connect, bucket, name, variables, host):
+    respond_with(bucket, 403)
+    variables = dict(AWS_REGION="", https_proxy=bucket.endpoint, no_proxy="") | variables
+    connect(url=f"s3://{name}", endpoint="", **variables).failure("GET", "a")
+    assert bucket.requests == [("CONNECT", f"{host}:443", None)]
+
+
+def test_tls_verifies_the_certificate_and_the_host_name(connect, object_store, tmp_path):
+    authority, other = CertificateAuthority(tmp_path), CertificateAuthority(tmp_path, "other")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(*authority.issue("store", alternative="IP:127.0.0.1"))
+    bucket = object_store.new_bucket(tls=context)
+    location = dict(url=bucket.url, endpoint=bucket.endpoint)
+    assert "certificate" in connect(**location).failure("GET", "a")
+    assert "certificate" in connect(**location, AWS_CA_BUNDLE=other.certificate).failure("GET", "a")
+    by_name = connect(endpoint=f"https://localhost:{bucket.proxy.port}", AWS_CA_BUNDLE=authority.certificate)
+    assert "host name" in by_name.failure("GET", "a")
+    assert bucket.requests == []
+
+    s3, data = connect(**location, AWS_CA_BUNDLE=authority.certificate), random_bytes(MIB)
+    assert s3.status("PUT", "a", data) == "ok"
+    # A new connection does not load the bundle again.
+    authority.certificate.unlink()
+    bucket.fault = lambda *_: "drop" if len(bucket.requests) == 2 else None
+    assert s3.call("GET", "a", length=MIB)["body"] == data
+    assert len(bucket.requests) == 3
+
+
+@pytest.mark.parametrize(
+    "options, message",
+    [
+        (dict(url="https://bucket"), "invalid URL"),
+        (dict(url="s3://"), "invalid URL"),
+        (dict(url="s3://id:secret@bucket"), "invalid URL"),
+        (dict(url="s3://bucket/a/../b"), 'invalid prefix "a/../b"'),
+        (dict(url="s3://bucket//a"), 'invalid prefix "/a"'),
+        (dict(endpoint="localhost:9000"), "invalid endpoint"),
+        (dict(endpoint="http://"), "invalid endpoint"),
+        (dict(endpoint="", AWS_ENDPOINT_URL="http://id:secret@host"), "invalid value for AWS_ENDPOINT_URL"),
+        (dict(AWS_REGION="a:b"), 'invalid value "a:b" for AWS_REGION'),
+        (dict(AWS_CA_BUNDLE="/nonexistent"), "could not read AWS_CA_BUNDLE"),
+        (dict(AWS_SECRET_ACCESS_KEY=""), "must both be set"),
+        (dict(AWS_SESSION_TOKEN="secret\r\nRange: 1"), "without line breaks"),
+        (NO_KEYS, "no credentials"),
+        (dict(NO_KEYS, AWS_WEB_IDENTITY_TOKEN_FILE="/nonexistent"), "needs AWS_ROLE_ARN"),
+        (dict(NO_KEYS, AWS_WEB_IDENTITY_TOKEN_FILE="/nonexistent", AWS_ROLE_ARN=ROLE), 'could not read "/nonexistent"'),
+    ],
+)
+def test_an_invalid_configuration_is_rejected(connect, options, message):
+    greeting = connect(**options).greeting
+    assert message in greeting and "secret" not in greeting
+
+
+@pytest.mark.parametrize("name", ["remote_storage_url", "remote_storage_endpoint"])
+def test_the_broker_names_an_invalid_setting(name):
+    environment = {"PGCURSUS_REMOTE_STORAGE_URL": "s3://bucket", f"PGCURSUS_{name.upper()}": "ftp://host"}
+    result = subprocess.run(
+        [harness.BROKER, "--database", "host=/nonexistent"],
+        env=os.environ | environment,
+        capture_output=True,
+        text=True,
+        timeout=10 * harness.SLOWNESS,
+    )
+    assert result.returncode != 0 and f"{name}: invalid" in result.stderr
+
+
+# ---- Failures ------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("method", ["GET", "PUT", "DELETE", "LIST"])
+def test_a_missing_bucket_or_another_server_is_a_failure(connect, bucket, method):
+    assert connect(url="s3://missing").failure(method, "a") == "HTTP status 404: NoSuchBucket"
+    respond_with(bucket, 404, b"<html><Code>NoSuchKey</Code></html>")
+    assert connect().failure(method, "a") == "HTTP status 404"
+
+
+def test_a_put_that_is_accepted_without_an_etag_is_a_failure(s3, bucket):
+    respond_with(bucket, 200)
+    assert "no ETag" in s3.failure("PUT", "a", b"x")
+
+
+@pytest.mark.parametrize(
+    "status, body, header",
+    [
+        (200, b"2345", "Content-Range: bytes 2-5/10"),
+        (206, b"2345", "Server: test"),
+        (206, b"0123", "Content-Range: bytes 0-3/10"),
+        (206, b"23", "Content-Range: bytes 2-3/10"),
+        (206, b"23", "Content-Range: bytes 2-5/10"),
+        (206, b"23456", "Content-Range: bytes 2-6/7"),
+        (416, b"", "Server: test"),
+    ],
+)
+def test_another_range_than_the_requested_one_is_a_failure(s3, bucket, status, body, header):
+    respond_with(bucket, status, body, header)
+    assert s3.status("GET", "a", position=2, length=4) == "failed"
+
+
+@pytest.mark.parametrize("method, size", [("GET", 65537), ("DELETE", 65537), ("LIST", 8 * MIB + 1)])
+def test_the_size_of_a_response_is_limited(s3, bucket, method, size):
+    respond_with(bucket, 200, bytes(size))
+    assert "too large" in s3.failure(method, "a")
+
+
+@pytest.mark.parametrize(
+    "old, new",
+    [
+        ("</ListBucketResult>", ""),
+        ("ListBucketResult", "html"),
+        ("<ListBucketResult>", "<!DOCTYPE a><ListBucketResult>"),
+        ("false", "no"),
+        ("<Size>1</Size>", ""),
+        ("<Size>1", "<Size>1x"),
+        ("<Key>", "<Key>elsewhere/"),
+    ],
+)
+def test_a_malformed_listing_is_rejected(s3, bucket, old, new):
+    item = f"<Contents><Key>{bucket.prefix}a</Key><Size>1</Size></Contents>"
+    listing = f"<ListBucketResult>{item}<IsTruncated>false</IsTruncated></ListBucketResult>"
+    for text in (listing, listing.replace(old, new)):
+        respond_with(bucket, 200, text.encode())
+        assert s3.call("LIST", "")["is_valid"] == (text == listing)
+
+
+@pytest.mark.parametrize(
+    "fault, is_stored", [("error", False), ("drop", False), ("lose_response", True), ("truncate", True)]
+)
+def test_a_fault_fails_only_its_request(s3, bucket, fault, is_stored):
+    bucket.put("old", b"0123456789")
+    bucket.fault = lambda *_: fault
+    reasons = {s3.failure("GET", "old"), s3.failure("GET", "old", length=10), s3.failure("PUT", "new", b"x")}
+    assert fault != "error" or reasons == {"HTTP status 503: SlowDown"}
+    assert bucket.requests == [("GET", "old", None), ("GET", "old", (0, 9)), ("PUT", "new", None)]
+    assert ("new" in bucket.keys()) == is_stored
+    bucket.fault = lambda *_: 0.01
+    assert s3.call("GET", "old")["body"] == b"0123456789"
+
+
+def test_detecting_a_corrupt_body_is_left_to_the_caller(s3, bucket):
+    bucket.put("a", bytes(3))
+    bucket.fault = lambda *_: "corrupt"
+    assert s3.call("GET", "a", length=3)["body"] == b"\0\xff\0"
+
+
+def test_a_put_is_repeated_if_its_reused_connection_was_closed(s3, bucket):
+    s3.call("GET", "a")
+    bucket.fault = lambda *_: "drop" if len(bucket.requests) == 2 else None
+    assert s3.status("PUT", "a", random_bytes(MIB)) == "ok"
+    assert (len(bucket.requests), bucket.get("a")) == (3, random_bytes(MIB))
+
+
+def test_a_stalled_request_does_not_delay_others(s3, bucket):
+    bucket.fault = lambda _, key: "stall" if key == "slow" else None
+    s3.submit("PUT", "slow")
+    assert s3.call("PUT", "fast")["key"] == "fast"
+    bucket.fault = None
+    assert s3.result()["status"] == "ok"
+
+
+@pytest.mark.parametrize("timeout_ms", [100, pytest.param(HOUR_MS, marks=pytest.mark.slow)])
+def test_a_stalled_request_ends(connect, bucket, timeout_ms):
+    bucket.fault = lambda *_: "stall"
+    assert connect(timeout_ms=timeout_ms).status("GET", "a") == "failed"
+
+
+def test_closing_fails_the_requests_in_flight_and_those_that_their_callbacks_submit(s3, bucket):
+    bucket.fault = lambda *_: "stall"
+    for method in ("GET", "PUT", "DELETE", "LIST"):
+        s3.submit(method, "a", b"x", repeat=True)
+    harness.wait_until(lambda: len(bucket.requests) == 4)
+    assert s3.close().count("the client is closing") == 8
+
+
+# ---- Credentials ---------------------------------------------------------------------------------
+
+
+def test_a_wrong_secret_is_a_failure(connect):
+    assert connect(AWS_SECRET_ACCESS_KEY="wrong").failure("GET", "a") == "HTTP status 403: AccessDenied"
+
+
+def test_the_session_token_is_sent_and_signed(connect, bucket):
+    assert connect(AWS_SESSION_TOKEN="a/b+c=").status("PUT", "a") == "ok"
+    assert bucket.proxy.last_headers["x-amz-security-token"] == "a/b+c="
+    assert "x-amz-security-token" in bucket.proxy.last_headers["Authorization"]
+
+
+@pytest.mark.parametrize("profile", ["default", "broker"])
+def test_a_changed_credentials_file_applies_to_the_next_request(connect, bucket, tmp_path, profile):
+    key_id, secret = (bucket.store.environment[name] for name in NO_KEYS)
+    path = tmp_path / (".aws/credentials" if profile == "default" else "keys")
+    path.parent.mkdir(exist_ok=True)
+    text = (
+        f"[before]\naws_session_token = other\n\n[{profile}]\r\naws_access_key_id={key_id}\r\n"
+        f"aws_secret_access_key = {secret} \n# aws_secret_access_key = old\n[after]\naws_access_key_id = other\n"
+    )
+    path.write_text(text.replace(secret, "expired"))
+    s3 = connect(
+        **NO_KEYS, **({} if profile == "default" else dict(AWS_PROFILE=profile, AWS_SHARED_CREDENTIALS_FILE=path))
+    )
+    assert "403" in s3.failure("PUT", "a")
+    assert "x-amz-security-token" not in bucket.proxy.last_headers
+    path.write_text(text.replace("# ", "aws_session_token = new==\n# "))
+    assert s3.status("PUT", "a") == "ok"
+    assert bucket.proxy.last_headers["x-amz-security-token"] == "new=="
+    path.write_text("")  # as during a replacement that is not atomic
+    assert s3.status("PUT", "a") == "ok"
+
+
+class TokenService(http.server.ThreadingHTTPServer):
+    """Stands in for STS. It issues the store's keys for an hour, with the web identity token as the session token."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            form = dict(urllib.parse.parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
+            self.server.forms.append(form)
+            self.server.is_responding.wait()
+            status, body = self.server.response_to(form["WebIdentityToken"])
+            self.wfile.write(f"HTTP/1.0 {status} Status\r\n\r\n{body}".encode())
+
+    def __init__(self, keys, token_file):
+        super().__init__(("127.0.0.1", 0), self.Handler)
+        self.keys, self.token_file, self.forms, self.is_responding = keys, token_file, [], threading.Event()
+        self.is_responding.set()
+        self.clock = harness.MovableClock(token_file.with_suffix(".clock"))
+        token_file.write_text("first+/=\n")
+        self.environment = dict(
+            NO_KEYS | self.clock.environment,
+            AWS_WEB_IDENTITY_TOKEN_FILE=token_file,
+            AWS_ROLE_ARN=ROLE,
+            AWS_ENDPOINT_URL_STS=f"http://127.0.0.1:{self.server_port}",
+        )
+
+    def response_to(self, token):
+        if token == "invalid":
+            return 400, "<ErrorResponse><Error><Code>InvalidIdentityToken</Code></Error></ErrorResponse>"
+        seconds = self.clock.offset + (-60 if token == "expired" else 3600)
+        expiration = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=seconds)
+        return (
+            200,
+            f"""<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">
+              <AssumeRoleWithWebIdentityResult><Credentials>
+                <SessionToken>{token}</SessionToken>
+                <SecretAccessKey>{self.keys["AWS_SECRET_ACCESS_KEY"]}</SecretAccessKey>
+                <Expiration>{expiration:%Y-%m-%dT%H:%M:%SZ}</Expiration>
+                <AccessKeyId>{self.keys["AWS_ACCESS_KEY_ID"]}</AccessKeyId>
+              </Credentials></AssumeRoleWithWebIdentityResult>
+            </AssumeRoleWithWebIdentityResponse>""",
+        )
+
+
+@pytest.fixture
+def sts(object_store, tmp_path):
+    with TokenService(object_store.environment, tmp_path / "token") as service:
+        threading.Thread(target=service.serve_forever, args=[0.02], daemon=True).start()
+        yield service
+        service.is_responding.set()
+        service.shutdown()
+
+
+def session_token(s3, bucket):
+    assert s3.status("GET", "missing") == "not_found"
+    return bucket.proxy.last_headers["x-amz-security-token"]
+
+
+def test_requests_wait_for_one_exchange_of_the_web_identity_token(connect, bucket, sts):
+    s3 = connect(**sts.environment, AWS_ROLE_SESSION_NAME="broker@1")
+    for key in "abc":
+        s3.submit("PUT", key)
+    assert [s3.result()["status"] for _ in "abc"] == ["ok"] * 3
+    assert session_token(s3, bucket) == "first+/="
+    assert sts.forms == [
+        dict(
+            Action="AssumeRoleWithWebIdentity",
+            Version="2011-06-15",
+            RoleArn=ROLE,
+            RoleSessionName="broker@1",
+            WebIdentityToken="first+/=",
+        )
+    ]
+
+
+def test_temporary_keys_are_renewed_while_requests_continue(connect, bucket, sts):
+    s3 = connect(**sts.environment)
+    assert session_token(s3, bucket) == "first+/="
+    sts.token_file.write_text("second")
+    sts.is_responding.clear()
+    sts.clock.advance(1900)
+    assert session_token(s3, bucket) == "first+/="
+    harness.wait_until(lambda: len(sts.forms) == 2)
+    assert session_token(s3, bucket) == "first+/="
+    sts.is_responding.set()
+    harness.wait_until(lambda: session_token(s3, bucket) == "second")
+    assert len(sts.forms) == 2
+
+
+@pytest.mark.parametrize("token, reason", [("invalid", "400: InvalidIdentityToken"), ("expired", "expiration time")])
+def test_temporary_keys_outlast_failed_renewals_until_they_expire(connect, bucket, sts, token, reason):
+    s3 = connect(**sts.environment)
+    assert session_token(s3, bucket) == "first+/="
+    sts.token_file.write_text(token)
+    sts.clock.advance(1900)
+    while len(sts.forms) < 3:
+        sts.clock.advance(1)
+        assert session_token(s3, bucket) == "first+/="
+    sts.clock.advance(1700)
+    # A renewal that is in flight while the clock moves fails with a timeout.
+    harness.wait_until(lambda: sts.clock.advance(2) or reason in s3.failure("GET", "a"))
+    sts.token_file.write_text("third")
+    sts.clock.advance(2)
+    assert session_token(s3, bucket) == "third"
+
+
+def test_requests_that_wait_for_keys_end_at_their_timeout_and_on_closing(connect, sts):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        environment = sts.environment | dict(AWS_ENDPOINT_URL_STS=f"http://127.0.0.1:{silent.getsockname()[1]}")
+        s3 = connect(**environment)
+        s3.submit("GET", "a", repeat=True)
+        with silent.accept()[0]:
+            assert s3.close().count("the client is closing") == 2
+        assert "could not assume role" in connect(**environment, timeout_ms=100).failure("GET", "a")
