@@ -18,6 +18,7 @@ import crs2client
 import crs2compress
 import kafka_wire
 import srwv_wire
+import tiering
 from api_client import Api
 from harness import SEED, SLOWNESS, sql, wait_until
 from kafka_wire import sized, varint
@@ -458,12 +459,16 @@ def offsets_in(broker, topic):
     ]
 
 
-def delete_records(broker, log):
-    """Trims the log in the middle of a stored row and returns the remaining records."""
-    [[offset]] = sql(
-        broker.dsn,
-        f"""SELECT min(b.base_offset) + 1 FROM pgcursus_internal.record_batches b
+def delete_records(broker, log, offset=None):
+    """Trims the log, by default in the middle of a stored row, and returns the remaining records."""
+    [[offset]] = (
+        [[offset]]
+        if offset
+        else sql(
+            broker.dsn,
+            f"""SELECT min(b.base_offset) + 1 FROM pgcursus_internal.record_batches b
                                        JOIN pgcursus_internal.topic_definition('{log.topic}') USING (log_id) WHERE b.record_count > 2""",
+        )
     )
     with contextlib.closing(kafka_wire.Client(broker.listen)) as kafka:
         response = kafka.call(
@@ -537,6 +542,18 @@ def test_records_round_trip_after_rows_are_moved_merged_and_trimmed(database, st
     )
     check(broker, log.topic, log.records, storage_format == "packed")
     check(broker, log.topic, delete_records(broker, log), storage_format == "packed")
+
+
+@pytest.mark.parametrize("storage_format", ["arrays", pytest.param("packed", marks=pytest.mark.slow)])
+def test_records_round_trip_through_remote_storage(database, start_broker, bucket, storage_format):
+    broker = start_broker(database, **bucket.settings, **tiering.PROMPT)
+    log = Log(broker, "history", storage_format=storage_format).fill(rounds=4)
+    # Timestamps in the future would count as young.
+    tiering.configure(database, log.topic, tiering.OFFLOAD_ALL | {"local.retention.bytes": 0})
+    tiering.wait_offloaded(database, log.topic)
+    check(broker, log.topic, log.records, is_packed=True)
+    inside = next(offset for offset in log.records if offset > 20 and {offset - 1, offset + 1} <= set(log.records))
+    check(broker, log.topic, delete_records(broker, log, inside), is_packed=True)
 
 
 @pytest.mark.slow
