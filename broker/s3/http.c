@@ -145,7 +145,6 @@ void s3_exchange_init(struct s3_exchange *exchange, const char *url, size_t max_
   require(curl);
   exchange->max_response_bytes = max_response_bytes;
   curl_easy_setopt(curl, CURLOPT_URL, url);
-  curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L); /* ".." in a key must not leave the prefix */
   /* HTTP/2 would put all transfers on one connection, and stores limit the rate of each. */
   curl_easy_setopt(curl, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
   curl_easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);

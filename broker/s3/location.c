@@ -50,14 +50,14 @@ static bool split_url(const char *url, struct slice *bucket, struct slice *prefi
   return bucket->length && strchr(ALPHANUMERIC, *name) && (*end == '/' || !*end);
 }
 
-/* Stores and proxies differ in how they treat empty segments, "." and "..". A listing cannot
+/* libcurl resolves the segments "." and "..", and some stores reject empty ones. A listing cannot
  * contain control characters or invalid UTF-8. */
-static bool is_valid_prefix(struct slice prefix) {
-  if (prefix.length > MAX_PREFIX_LENGTH || !text_is_utf8(prefix)) return false;
-  for (size_t i = 0; i < prefix.length; i++) {
-    if (prefix.data[i] < ' ') return false;
+bool s3_is_valid_key(struct slice key) {
+  if (key.length == 0 || !text_is_utf8(key)) return false;
+  for (size_t i = 0; i < key.length; i++) {
+    if (key.data[i] < ' ') return false;
   }
-  for (struct slice segment; text_take_item(&prefix, '/', &segment);) {
+  for (struct slice segment; text_take_item(&key, '/', &segment);) {
     if (segment.length <= 2 && memcmp(segment.data, "..", segment.length) == 0) return false;
   }
   return true;
@@ -72,7 +72,8 @@ char *s3_check_options(const struct s3_options *options) {
   if (*options->endpoint && !is_valid_endpoint(options->endpoint)) {
     return memory_format("invalid endpoint: %s", endpoint_form);
   }
-  if (is_valid_prefix(prefix)) return NULL;
+  if (!prefix.length || (prefix.length <= MAX_PREFIX_LENGTH && s3_is_valid_key(prefix)))
+    return NULL;
   return memory_format(
       "invalid prefix \"%.*s\": expected at most %d bytes of text, and no segment that is empty, "
       "\".\" or \"..\"",

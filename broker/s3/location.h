@@ -17,6 +17,9 @@ char *s3_location_init(struct s3_location *location, const struct s3_options *op
     __attribute__((warn_unused_result));
 void s3_location_release(struct s3_location *location);
 
+/* Whether all stores treat the key alike, and its URL stays below the prefix. */
+bool s3_is_valid_key(struct slice key);
+
 /* The URL of a request, which the caller frees. */
 char *s3_location_request_url(const struct s3_location *location, const struct s3_request *request)
     __attribute__((warn_unused_result));

@@ -203,6 +203,10 @@ static void start(struct s3_transfer *transfer, const struct s3_keys *keys) {
     complete(transfer, S3_FAILED, "the request timed out before it was sent");
     return;
   }
+  if (request->method != S3_LIST && !s3_is_valid_key(slice_text(request->key))) {
+    complete(transfer, S3_FAILED, "invalid key");
+    return;
+  }
   size_t max_bytes = request->method == S3_LIST ? MAX_LISTING_BYTES : MAX_SMALL_RESPONSE_BYTES;
   if (request->method == S3_GET) max_bytes = MAX(max_bytes, request->length);
   char *url = s3_location_request_url(&s3->location, request);

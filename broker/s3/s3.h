@@ -46,7 +46,8 @@ struct s3_result {
  * which is called exactly once and never from within s3_submit(). */
 struct s3_request {
   enum s3_method method;
-  /* Relative to the prefix, and not encoded. S3_LIST: the beginning of the keys to list. */
+  /* Relative to the prefix, and not encoded. S3_LIST: the beginning of the keys to list.
+   * Other requests fail if it has a control character, or a segment that is empty, "." or "..". */
   const char *key;
   /* S3_GET: exactly `length` bytes from `position`. If `length` is 0, the whole object, which must
    * not exceed 64 KiB. */

@@ -129,7 +129,7 @@ def test_a_range_is_returned_exactly_or_is_not_found(s3, bucket):
 
 
 def test_keys_with_special_characters_are_signed_and_listed(s3, bucket):
-    keys = ["a=b/c==", "a b+c", "100%2F", "?x&y#z", "<é>\"'", "~!$()*,;:@[]", "a//b", "a/../b"]
+    keys = ["a=b/c==", "a b+c", "100%2F", "?x&y#z", "<é>\"'", "~!$()*,;:@[]", "a/.../.b"]
     for key in keys:
         assert s3.status("PUT", key, key.encode()) == "ok"
         assert s3.call("GET", key)["body"] == key.encode()
@@ -138,6 +138,12 @@ def test_keys_with_special_characters_are_signed_and_listed(s3, bucket):
     keys.sort()
     for index, key in enumerate(keys):
         assert list(s3.call("LIST", "", after=key)["objects"]) == keys[index + 1 :]
+
+
+def test_a_key_that_could_name_something_else_is_rejected(s3, bucket):
+    for key in ["", "../a", "a/./b", "a/..", "a//b", "/a", "a\n"]:
+        assert s3.failure("DELETE", key) == "invalid key"
+    assert bucket.requests == []
 
 
 def test_a_listing_is_limited_to_the_prefix(connect, bucket):
