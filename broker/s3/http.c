@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <utlist.h>
 
+#include "base/clock.h"
 #include "base/container_of.h"
 #include "base/memory.h"
 #include "base/report.h"
@@ -16,6 +17,8 @@
 #define MAX_IDLE_CONNECTIONS 64L
 /* The most that one transfer copies, encrypts or decrypts at a time. */
 #define CHUNK_BYTES (256L * 1024)
+/* The time in one iteration of the event loop after which no further socket is served. */
+#define ITERATION_BUDGET_US 2000
 #define MAX_CODE_LENGTH 64
 
 struct s3_http {
@@ -24,6 +27,8 @@ struct s3_http {
   ev_timer timer;
   char *ca_path; /* NULL: the system's */
   struct s3_exchange *in_flight;
+  unsigned iteration;    /* of the event loop, when a socket was last ready */
+  int64_t budget_end_us; /* in that iteration */
 };
 
 /* With valid arguments, the calls that are checked here fail only for lack of memory. That ends the
@@ -58,9 +63,16 @@ static void advance(struct s3_http *http, curl_socket_t socket, int events) {
   }
 }
 
+/* Dozens of sockets can each have a megabyte to decrypt. A skipped one is reported again. */
 static void on_ready(struct ev_loop *loop, ev_io *watcher, int events) {
-  (void)loop;
-  advance(watcher->data, watcher->fd,
+  struct s3_http *http = watcher->data;
+  int64_t now_us = clock_monotonic_us();
+  if (http->iteration != ev_iteration(loop)) {
+    http->iteration = ev_iteration(loop);
+    http->budget_end_us = now_us + ITERATION_BUDGET_US;
+  }
+  if (now_us > http->budget_end_us) return;
+  advance(http, watcher->fd,
           (events & EV_READ ? CURL_CSELECT_IN : 0) | (events & EV_WRITE ? CURL_CSELECT_OUT : 0));
 }
 
