@@ -228,7 +228,7 @@ def test_tls_verifies_the_certificate_and_the_host_name(connect, object_store, t
     assert "certificate" in connect(**location).failure("GET", "a")
     assert "certificate" in connect(**location, AWS_CA_BUNDLE=other.certificate).failure("GET", "a")
     by_name = connect(endpoint=f"https://localhost:{bucket.proxy.port}", AWS_CA_BUNDLE=authority.certificate)
-    assert "host name" in by_name.failure("GET", "a")
+    assert "subject name" in by_name.failure("GET", "a")
     assert bucket.requests == []
 
     s3, data = connect(**location, AWS_CA_BUNDLE=authority.certificate), random_bytes(MIB)
