@@ -41,3 +41,18 @@ def object_keys(dsn, *states):
 
 def store_state(dsn):
     return next((state for [state] in sql(dsn, "SELECT state FROM pgcursus_internal.remote_store")), None)
+
+
+def create_topic(dsn, topic, partitions=1, configs=OFFLOAD_ALL):
+    sql(dsn, f"SELECT pgcursus.create_topic('{topic}', {partitions}, '{json.dumps(configs)}')")
+
+
+def fill(dsn, topic, count, partition=0, size=10):
+    """Appends `count` records in one batch per 100. A value is the record's offset, padded to `size` bytes."""
+    first = offsets_of(dsn, topic, partition).end
+    sql(
+        dsn,
+        f"""SELECT count(pgcursus.publish_batch_now('{topic}', NULL::bytea[], payloads, partition => {partition}))
+              FROM (SELECT array_agg(lpad(n::text, {size}, '0')::bytea ORDER BY n) AS payloads
+                      FROM generate_series({first}, {first + count - 1}) n GROUP BY n / 100 ORDER BY n / 100) b""",
+    )
