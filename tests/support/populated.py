@@ -138,6 +138,11 @@ def populate(broker):
             """SELECT pgcursus.schedule('leap', 'plain', '0 0 29 feb *', 'Europe/Berlin', 'v', 'k', '{"trace": "4f1"}');
                UPDATE pgcursus_internal.schedule_definitions SET next_run_at = '3000-01-01', due_at = '3000-01-01'""",
         )
+        sql(
+            broker.dsn,
+            """SELECT pgcursus_internal.check_remote_store('s3://bucket/prefix', NULL, 0, 10000);
+               SELECT pgcursus_internal.finish_upload('abandoned.parquet', 0, NULL)""",
+        )
         for number in range(1, 10):
             client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)
             client.publish("latest", PAYLOAD, key=f"k{number % 2}")

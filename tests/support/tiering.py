@@ -52,7 +52,8 @@ def fill(dsn, topic, count, partition=0, size=10):
     first = offsets_of(dsn, topic, partition).end
     sql(
         dsn,
-        f"""SELECT count(pgcursus.publish_batch_now('{topic}', NULL::bytea[], payloads, partition => {partition}))
+        f"""SELECT count(*)
               FROM (SELECT array_agg(lpad(n::text, {size}, '0')::bytea ORDER BY n) AS payloads
-                      FROM generate_series({first}, {first + count - 1}) n GROUP BY n / 100 ORDER BY n / 100) b""",
+                      FROM generate_series({first}, {first + count - 1}) n GROUP BY n / 100 ORDER BY n / 100) b,
+                   pgcursus.publish_batch_now('{topic}', NULL::bytea[], b.payloads, partition => {partition})""",
     )

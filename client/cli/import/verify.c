@@ -100,6 +100,11 @@ static int fetch_target(struct import *import, struct comparison *comparison) {
   unpack_rows(rows);
   comparison->next_batch = 0;
   partition->earliest_offset = rows->earliest_offset;
+  if (rows->remote_blocks.length) {
+    return cli_error("cannot verify topic \"%s\": offset %" PRId64
+                     " of partition %d is only in remote storage",
+                     partition->topic->name, comparison->next_offset, partition->number);
+  }
   if (rows->malformed) differ(comparison, "a row is corrupt at offset", comparison->next_offset);
   if (rows->batch_count == 0) {
     bool is_below = comparison->next_offset < rows->earliest_offset;

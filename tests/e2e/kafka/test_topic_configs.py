@@ -98,6 +98,7 @@ def test_every_kafka_topic_config_is_classified_and_documented(broker):
 def test_each_config_is_either_rejected_or_described_as_set(kafka, new_name):
     topic = new_name()
     accepted = {name: value for name, value in KAFKA_CONFIGS.items() if documented_classes()[name] != "default only"}
+    accepted["remote.storage.enable"] = "false"  # the broker has no store
     assert kafka.create(topic, accepted)[0] == 0
     assert kafka.describe(topic, SET_ON_TOPIC) == accepted
     assert KAFKA_CONFIGS.keys() - kafka.describe(topic).keys() == {"message.timestamp.difference.max.ms"}

@@ -33,8 +33,9 @@ SELECT alike(pg_temp.rejection(name, value), 'invalid value %' || name || '%', f
 SELECT is(pg_temp.rejection('segment.ms', '0'),
           'invalid value "0" for topic config "segment.ms": expected an integer between 1 and 9223372036854775807',
           'an_error_names_the_config_and_the_value');
-SELECT is(pg_temp.rejection('remote.storage.enable', 'true'),
-          'unsupported value "true" for topic config "remote.storage.enable": tiered storage is not supported',
+SELECT is(pg_temp.rejection('errors.deadletterqueue.group.enable', 'true'),
+          'unsupported value "true" for topic config "errors.deadletterqueue.group.enable": '
+          'share groups always write dead letters to TOPIC.dlq',
           'an_unsupported_value_has_a_reason');
 
 -- Changes.

@@ -10,7 +10,7 @@ static void the_table_has_every_kind_of_row(void **state) {
   assert_int_equal(type->type, TOPIC_CONFIG_STRING);
   assert_string_equal(type->initial, "CreateTime");
   assert_string_equal(type->remark, "log.message.timestamp.type");
-  assert_int_equal(topic_config_find(slice_text("remote.storage.enable"))->effect,
+  assert_int_equal(topic_config_find(slice_text("errors.deadletterqueue.group.enable"))->effect,
                    TOPIC_CONFIG_DEFAULT_ONLY);
   assert_int_equal(topic_configs[topic_config_count - 1].effect, TOPIC_CONFIG_STORAGE_ONLY);
   assert_null(topic_config_find(slice_text("no.such.config")));
