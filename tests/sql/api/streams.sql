@@ -71,7 +71,7 @@ SELECT is((SELECT array_agg(s.topic ORDER BY s.topic COLLATE "C") FROM streams s
 
 SELECT pg_temp.append_events('t', ARRAY['n' || n], '{1}') FROM generate_series(1, 500) n \g /dev/null
 ANALYZE stream_versions, record_batches, topic_definitions;
-SELECT ok(pg_temp.buffers($$SELECT * FROM read_stream('t', 'n7')$$) < 100, 'read_stream_uses_the_index');
+SELECT cmp_ok(pg_temp.buffers($$SELECT * FROM read_stream('t', 'n7')$$), '<', 100, 'read_stream_uses_the_index');
 
 SELECT append_stream('t', 7, 1, NULL, '{"path": "C:\\temp"}'),
        append_stream('t', 7, 2, NULL, '{"path": "C:\\temp"}'::jsonb),

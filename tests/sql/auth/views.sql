@@ -11,6 +11,8 @@ SELECT publish_now('closed', 'secret', 'secret', NULL, 'secret', 'secret'),
        append_stream('closed-events', 'secret', 1, 'secret', 'secret'), kv_put('closed', 'secret', 'secret'),
        object_put('closed', 'closed', 'secret') \g /dev/null
 SELECT schedule('closed', 'closed', '@daily', 'UTC', 'secret', 'secret', '{"secret": 1}', 'secret') \g /dev/null
+INSERT INTO remote_objects (key, state, log_id, partition, base_offset, end_offset, blocks)
+SELECT 'secret', 'stored', log_id, 0, 0, 1, '{}' FROM topic_definition('closed');
 SELECT register_group('closed', 'topic', 'closed'), pg_temp.join_group('closed', 'closed', 'closed') \g /dev/null
 SELECT begin_transaction('closed', p.producer_id, p.producer_epoch, 60000) FROM init_producer_id('closed', 10, 10) p \g /dev/null
 SELECT register_schema('closed', c.revision, 'AVRO', 'secret', 'secret', '{}', '{}', '{}')

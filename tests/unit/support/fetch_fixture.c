@@ -4,7 +4,7 @@
 #include "db_fixture.h"
 #include "log_fixture.h"
 
-enum { FETCH_COLUMNS = 35 };
+enum { FETCH_COLUMNS = 42 };
 
 PGresult *fetch_rows(void) {
   return db_fixture_result(FETCH_COLUMNS);
@@ -13,6 +13,7 @@ PGresult *fetch_rows(void) {
 void fetch_set_bounds(PGresult *rows, int row, int64_t earliest, int64_t stable, int64_t end) {
   db_fixture_set_bool(rows, row, 0, true);
   db_fixture_set_int8(rows, row, 1, earliest);
+  db_fixture_set_int8(rows, row, 40, earliest); /* the local log start offset */
   db_fixture_set_int8(rows, row, 2, end);
   db_fixture_set_int8(rows, row, 3, stable);
   db_fixture_set_int8(rows, row, 32, end);

@@ -26,9 +26,9 @@ BEGIN
          AND o.end_offset > _state.log_start_offset
          AND o.end_offset <= CASE WHEN _retires_all THEN _state.remote_end_offset ELSE _start END
       RETURNING o.size, o.byte_count)
-    SELECT _state.remote_bytes - coalesce(sum(r.size), 0),
-           _state.offloaded_bytes - coalesce(sum(r.byte_count), 0)
-           + (SELECT coalesce(sum(o.byte_count), 0)
+    SELECT _state.remote_bytes - coalesce(sum(r.size), 0)::bigint,
+           _state.offloaded_bytes - coalesce(sum(r.byte_count), 0)::bigint
+           + (SELECT coalesce(sum(o.byte_count), 0)::bigint
                 FROM remote_objects o
                WHERE o.log_id = _log_id AND o.partition = _partition AND o.state = 'stored'
                  AND o.end_offset > _state.earliest_offset AND o.end_offset <= _local_start)

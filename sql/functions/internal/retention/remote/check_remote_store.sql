@@ -68,9 +68,9 @@ BEGIN
       DELETE FROM remote_owner_tokens;  -- a copy knows them too
       INSERT INTO remote_owner_tokens (number) VALUES (1) RETURNING * INTO _newest;
     END IF;
-    token := _newest.token;
+    token := _newest.token::text;
   ELSIF state = 'owner' AND _newest.created_at NOT BETWEEN _now - _interval / 2 AND _now THEN
-    token := _newest.token;
+    token := _newest.token::text;
     INSERT INTO remote_owner_tokens (number) VALUES (_newest.number + 1);
     DELETE FROM remote_owner_tokens t WHERE t.number < _seen - 1000;
   END IF;

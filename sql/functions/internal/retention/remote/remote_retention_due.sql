@@ -16,7 +16,7 @@ DECLARE
 BEGIN
   IF NOT _topic.is_tiered
      OR (_upload_at IS NOT NULL AND coalesce(_cleaner.upload_at, 'infinity') > greatest(_upload_at, _now)) THEN
-    RETURN '-infinity';
+    RETURN timestamptz '-infinity';
   END IF;
   RETURN least(
     (SELECT CASE WHEN _state.offloaded_bytes + _local_bytes - o.byte_count >= _size_limit THEN '-infinity'
