@@ -21,5 +21,10 @@ SELECT v.log_id,
        b.event_ids[i.i] AS event_id,
        b.payload_digests[i.i] AS payload_digest
   FROM pgcursus_internal.stream_versions v
-  JOIN pgcursus_internal.record_batches b USING (log_id, partition, base_offset)
+ -- Not flattened. With statistics of a small log, a join could scan all of its batches for each event.
+ CROSS JOIN LATERAL (
+       SELECT r.*
+         FROM pgcursus_internal.record_batches r
+        WHERE r.log_id = v.log_id AND r.partition = v.partition AND r.base_offset = v.base_offset
+       OFFSET 0) b
  CROSS JOIN LATERAL (SELECT (v.record_offset - v.base_offset)::int + 1) AS i (i);
