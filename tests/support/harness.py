@@ -227,6 +227,16 @@ class Cluster:
         children = (pathlib.Path("/proc") / parent / "task" / parent / "children").read_text().split()
         return [int(pid) for pid in [parent, *children]]
 
+    def cpu_seconds(self):
+        """Of the running processes, in nanosecond resolution, and of those that the postmaster has reaped."""
+        postmaster, *_ = pids = self.processes()
+        fields = pathlib.Path(f"/proc/{postmaster}/stat").read_text().rpartition(")")[2].split()
+        total = (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
+        for pid in pids:
+            with contextlib.suppress(OSError):  # the process has exited
+                total += int(pathlib.Path(f"/proc/{pid}/schedstat").read_text().split()[0]) / 1e9
+        return total
+
     def freeze(self):
         """Suspends all processes. The kernel still accepts connections, but they get no response."""
         while self.frozen != self.processes():  # a backend may have been starting
