@@ -41,6 +41,19 @@ tls:
   # A Secret of type kubernetes.io/tls, for all client listeners and the HTTP port. Empty: no TLS.
   existingSecret: ""
 
+tieredStorage:
+  # s3://BUCKET/PREFIX, for the history of tiered topics. Empty: tiered storage is off.
+  url: ""
+  # The http:// or https:// URL of an S3-compatible store. Empty: Amazon S3.
+  endpoint: ""
+  # Empty: us-east-1, unless the platform sets AWS_REGION.
+  region: ""
+  # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  existingSecret: ""
+  # For a web identity instead of keys: the chart creates a ServiceAccount for the brokers with these annotations,
+  # such as eks.amazonaws.com/role-arn.
+  serviceAccountAnnotations: {}
+
 # Any setting by its name; see docs/reference/settings.md. This becomes a ConfigMap. Settings that contain passwords,
 # or that the chart derives from other values, are rejected.
 config:
@@ -84,7 +97,8 @@ networkPolicy:
     - podSelector: {}
   # Required with external.enabled.
   externalFrom: []
-  # Egress rules, for PostgreSQL and an OAuth issuer. DNS is added. Empty: egress is not restricted.
+  # Egress rules, for PostgreSQL, an OAuth issuer, the object store and STS. DNS is added.
+  # Empty: egress is not restricted.
   egress: []
 
 serviceMonitor:

@@ -11,6 +11,7 @@ import subprocess
 import urllib.request
 
 import pytest
+import tiering
 import yaml
 from certificates import CertificateAuthority
 from deployment import Process
@@ -23,6 +24,8 @@ EXTERNAL = {
     "external": {"enabled": True, "advertise": "events.example.com:9000", "allowPlaintext": True},
     "networkPolicy": {"externalFrom": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]},
 }
+ROLE = {"eks.amazonaws.com/role-arn": "arn:aws:iam::123456789012:role/pgcursus"}
+WEB_IDENTITY = {"url": "s3://events/history", "serviceAccountAnnotations": ROLE}
 EXTRAS = {
     "extraEnv": [{"name": "PGPASSFILE", "value": "/extra/pgpass"}],
     "extraEnvFrom": [{"secretRef": {"name": "more"}}],
@@ -200,6 +203,34 @@ def test_the_job_migrates_for_unprivileged_brokers_with_their_own_addresses(serv
         ]
 
 
+def test_a_broker_offloads_with_the_keys_of_a_secret(server, bucket, tmp_path):
+    keys = bucket.store.environment
+    store = {"url": bucket.url, "endpoint": bucket.endpoint, "region": keys["AWS_REGION"], "existingSecret": "s3"}
+    objects = render({"tieredStorage": store, "config": tiering.PROMPT, "migration": {"enabled": True}})
+    dsn = server.create_database()
+    secrets = {"pgcursus-database": {"dsn": dsn}}
+    assert Pod(template_of(objects, "Job"), secrets, tmp_path / "job").run().returncode == 0
+    pod = Pod(template_of(objects), data_of(objects) | secrets | {"s3": keys}, tmp_path / "broker")
+    assert pod.environment["AWS_REGION"] == keys["AWS_REGION"]
+    with pod.serving():
+        as_admin(pod, 9000, "topic", "create", "t", *map("=".join, tiering.OFFLOAD_ALL.items()))
+        as_admin(pod, 9000, "produce", "t", data="one\n")
+        tiering.wait_offloaded(dsn, "t")
+        assert as_admin(pod, 9000, "consume", "t", "-e") == "one\n"
+
+
+def test_only_the_brokers_get_the_service_account_of_a_web_identity():
+    assert not of_kind(render({"tieredStorage": {"url": WEB_IDENTITY["url"]}}), "ServiceAccount")
+    objects = render({"tieredStorage": WEB_IDENTITY, "migration": {"enabled": True}})
+    [account], brokers = of_kind(objects, "ServiceAccount"), template_of(objects)
+    assert account["metadata"]["annotations"] == ROLE
+    assert brokers["spec"]["serviceAccountName"] == account["metadata"]["name"]
+    assert brokers["spec"]["automountServiceAccountToken"] is False
+    assert "serviceAccountName" not in template_of(objects, "Job")["spec"], "the Job runs before the account exists"
+    other_role = WEB_IDENTITY | {"serviceAccountAnnotations": dict.fromkeys(ROLE, "other")}
+    assert template_of(render({"tieredStorage": other_role}))["metadata"] != brokers["metadata"], "no restart"
+
+
 @pytest.mark.parametrize(
     "values",
     [{}, EXTERNAL, example("cloudnativepg"), example("managed")],
@@ -284,6 +315,10 @@ def test_an_existing_secret_replaces_the_generated_user():
         ({"config": {"advertise": "a:1"}}, "use external.advertise"),
         ({"database": {"ca": {"existingSecret": "a", "existingConfigMap": "b"}}}, "cannot be combined"),
         ({"migration": {"existingSecret": "owner"}}, "requires migration.enabled"),
+        ({"config": {"remote_storage_url": "s3://a/b"}}, "use tieredStorage.url"),
+        ({"tieredStorage": {"existingSecret": "s3"}}, "require tieredStorage.url"),
+        ({"tieredStorage": WEB_IDENTITY | {"existingSecret": "s3"}}, "existingSecret cannot be combined"),
+        ({"tieredStorage": WEB_IDENTITY, "serviceAccountName": "events"}, "annotate that ServiceAccount"),
         ({"external": {"enabled": True}}, "requires external.advertise"),
         ({"external": EXTERNAL["external"]}, "requires networkPolicy.externalFrom"),
         (EXTERNAL | {"perBrokerAddresses": True}, "must contain {index}"),

@@ -49,3 +49,23 @@ app.kubernetes.io/component: migration
 {{- end }}
 {{- toJson $listeners }}
 {{- end }}
+
+{{- /* The argument is the value tieredStorage. */}}
+{{- define "pgcursus.tieredStorageEnv" -}}
+{{- $variables := dict "PGCURSUS_REMOTE_STORAGE_URL" .url "PGCURSUS_REMOTE_STORAGE_ENDPOINT" .endpoint "AWS_REGION" .region }}
+{{- range $name, $value := $variables }}
+{{- if $value }}
+- name: {{ $name }}
+  value: {{ $value | quote }}
+{{- end }}
+{{- end }}
+{{- if .existingSecret }}
+{{- range $name := list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+- name: {{ $name }}
+  valueFrom:
+    secretKeyRef:
+      name: {{ $.existingSecret | quote }}
+      key: {{ $name }}
+{{- end }}
+{{- end }}
+{{- end }}

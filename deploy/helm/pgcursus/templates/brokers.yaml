@@ -29,11 +29,18 @@ spec:
         {{- end }}
       annotations:
         checksum/config: {{ toYaml .Values.config | sha256sum }}
+        {{- with .Values.tieredStorage.serviceAccountAnnotations }}
+        # A pod keeps the role with which it was created.
+        checksum/service-account: {{ toYaml . | sha256sum }}
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
       {{- include "pgcursus.podFields" . | nindent 6 }}
+      {{- if .Values.tieredStorage.serviceAccountAnnotations }}
+      serviceAccountName: {{ include "pgcursus.name" . }}
+      {{- end }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       topologySpreadConstraints:
         {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
@@ -87,6 +94,7 @@ spec:
             - name: PGCURSUS_TLS_KEY_PATH
               value: /etc/pgcursus-tls/tls.key
             {{- end }}
+            {{- include "pgcursus.tieredStorageEnv" .Values.tieredStorage | trim | nindent 12 }}
             {{- include "pgcursus.env" . | trim | nindent 12 }}
           ports:
             - name: clients

@@ -6,6 +6,8 @@
   "use_tls" "tls.existingSecret"
   "http_use_tls" "tls.existingSecret"
   "no_migrate" "migration.enabled"
+  "remote_storage_url" "tieredStorage.url"
+  "remote_storage_endpoint" "tieredStorage.endpoint"
   "broker_id" "perBrokerAddresses"
   "listen" "service.port"
   "http" "networkPolicy.httpFrom"
@@ -25,6 +27,18 @@
 {{- end }}
 {{- if and .Values.migration.existingSecret (not .Values.migration.enabled) }}
 {{- fail "migration.existingSecret requires migration.enabled" }}
+{{- end }}
+
+{{- with .Values.tieredStorage }}
+{{- if and (not .url) (or .endpoint .region .existingSecret .serviceAccountAnnotations) }}
+{{- fail "the values under tieredStorage require tieredStorage.url" }}
+{{- end }}
+{{- if and .serviceAccountAnnotations .existingSecret }}
+{{- fail "tieredStorage.serviceAccountAnnotations and tieredStorage.existingSecret cannot be combined" }}
+{{- end }}
+{{- if and .serviceAccountAnnotations $.Values.serviceAccountName }}
+{{- fail "tieredStorage.serviceAccountAnnotations and serviceAccountName cannot be combined: annotate that ServiceAccount instead" }}
+{{- end }}
 {{- end }}
 
 {{- if .Values.external.enabled }}
