@@ -343,6 +343,11 @@ run: deps-run ## a private PostgreSQL under .run/ and one broker on 127.0.0.1:90
 	@$(MAKE) --no-print-directory build
 	@exec setpriv --pdeathsig TERM tools/run
 
+.PHONY: run-tiered
+run-tiered: deps-run ## like `make run`, with a private S3 server for tiered storage; needs garage or micromamba
+	@$(MAKE) --no-print-directory build
+	@exec setpriv --pdeathsig TERM tools/run --tiered
+
 .PHONY: demo
 demo: deps-demo ## the traffic of a small web shop, for the broker of `make run`; Ctrl-C stops it
 	@tools/demo

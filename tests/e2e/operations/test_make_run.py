@@ -1,11 +1,15 @@
-"""The first commands of a new user: `make` and `make run`."""
+"""The first commands of a new user: `make`, `make run` and `make run-tiered`."""
 
+import contextlib
 import os
+import re
 import signal
 import subprocess
 
 import harness
+import object_store
 import pytest
+import tiering
 from api_client import Api
 from harness import BUILD, ROOT
 
@@ -29,11 +33,10 @@ def test_make_names_a_missing_library_before_it_compiles(tmp_path):
     assert not list(tmp_path.rglob("*.o")) and "fatal error" not in done.stderr
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("moment", ["starting a private PostgreSQL", "Ctrl-C stops it"])
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGHUP, signal.SIGKILL], ids=lambda number: number.name)
-def test_no_server_outlives_make_run(scratch, number, moment):
-    directory, log = scratch / "run", scratch / "run.log"
+@contextlib.contextmanager
+def make_run(directory, moment, number, *options):
+    """Yields the output once it contains `moment`. Then sends the signal, and checks that all servers stop."""
+    log = directory.with_suffix(".log")
     environment = os.environ | {
         "RUN_DIRECTORY": str(directory),
         "PGCURSUS_LISTEN": f"127.0.0.1:{harness.free_port()}",
@@ -41,13 +44,44 @@ def test_no_server_outlives_make_run(scratch, number, moment):
     }
     with open(log, "w") as output:
         # A test run in the background, or under nohup, would pass on ignored signals, which a shell cannot trap.
-        command = ["env", "--default-signal", ROOT / "tools" / "run"]
+        command = ["env", "--default-signal", ROOT / "tools" / "run", *options]
         run = subprocess.Popen(command, env=environment, stderr=output, start_new_session=True)
     try:
         harness.wait_until(lambda: moment in log.read_text() or run.poll() is not None, what=repr(moment))
         assert run.poll() is None, log.read_text()
+        yield log.read_text()
     finally:
         os.killpg(run.pid, number)
         run.wait(30 * harness.SLOWNESS)
     harness.wait_until(lambda: not harness.processes_with(f"RUN_DIRECTORY={directory}"), what="the servers' exit")
-    assert not (directory / "postgres" / "data" / "postmaster.pid").exists()
+    assert not list(directory.rglob("postmaster.pid"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("moment", ["starting a private PostgreSQL", "Ctrl-C stops it"])
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGHUP, signal.SIGKILL], ids=lambda number: number.name)
+def test_no_server_outlives_make_run(scratch, number, moment):
+    with make_run(scratch / "run", moment, number):
+        pass
+
+
+def run_printed_commands(output, pattern):
+    """Runs the commands in the output of `make run` that match the pattern, and returns what they print."""
+    commands = re.findall(rf"^    (export .*|.*(?:{pattern}).*)$", output, re.MULTILINE)
+    script = "\n".join(commands).replace("build/", f"{BUILD}/")
+    return subprocess.check_output(["sh", "-ec", script], text=True, timeout=60 * harness.SLOWNESS)
+
+
+@pytest.mark.slow
+def test_the_commands_of_make_run_tiered_offload_records_that_survive_a_restart(scratch):
+    if not object_store.is_available():
+        pytest.skip("no S3 server: see tools/private-s3")
+    directory = scratch / "run-tiered"
+    with make_run(directory, "starting a private S3 server", signal.SIGKILL, "--tiered"):
+        pass
+    for expected in "1\n2\n3\n", "1\n2\n3\n" * 2:
+        with make_run(directory, "Ctrl-C stops it", signal.SIGINT, "--tiered") as output:
+            run_printed_commands(output, "topic create|produce")
+            tiering.wait_offloaded(re.search("psql '(.*?)'", output)[1], "hello")
+            assert ".parquet" in run_printed_commands(output, "psql")
+            assert run_printed_commands(output, "consume") == expected
