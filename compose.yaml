@@ -4,6 +4,7 @@
 #   docker compose up --build
 #   docker compose up --build --scale broker=4        more brokers: HAProxy finds them by name
 #   docker compose --profile monitoring up --build    Prometheus on 9090, Grafana with the dashboard on 3000
+#   docker compose -f compose.yaml -f deploy/garage/compose.yaml up --build    an S3 server for tiered storage
 #
 #   psql postgresql://pgcursus:pgcursus@localhost:15432/pgcursus
 

@@ -11,6 +11,7 @@ import sys
 import urllib.request
 
 import pytest
+import tiering
 from harness import BUILD, CLI, ROOT, SLOWNESS, free_port, sql, wait_until
 
 TIMEOUT = 60 * SLOWNESS  # seconds
@@ -130,11 +131,13 @@ def test_the_testcontainers_example_passes():
 
 
 @contextlib.contextmanager
-def project(file):
+def project(*files):
     """Yields a function that runs `docker compose`. The project's name keeps it apart from a user's volumes."""
 
+    options = [f"--project-name=test-{os.getpid()}", *(f"--file={ROOT / file}" for file in files)]
+
     def compose(*arguments):
-        return run("docker", "compose", f"--file={ROOT / file}", f"--project-name=test-{os.getpid()}", *arguments)
+        return run("docker", "compose", *options, *arguments)
 
     try:
         compose("up", "--no-build", "--wait")
@@ -162,6 +165,19 @@ def test_compose_serves_the_host_and_other_containers():
         wait_until_ready(9080)
         assert kcat("localhost:9000", "-C", "-e") == "one\n"
         assert_unprivileged_brokers(dsn)
+
+
+def test_compose_with_garage_offloads_records_and_keeps_them():
+    dsn = "postgresql://pgcursus:pgcursus@127.0.0.1:15432/pgcursus"
+    with project("compose.yaml", "deploy/garage/compose.yaml") as compose:
+        run(CLI, "--broker=localhost:9000", "topic", "create", "hello", *map("=".join, tiering.OFFLOAD_ALL.items()))
+        kcat("localhost:9000", "-P", data="one\n")
+        tiering.wait_offloaded(dsn, "hello")
+
+        compose("down")
+        compose("up", "--no-build", "--wait")
+        wait_until_ready(9080)
+        assert kcat("localhost:9000", "-C", "-e") == "one\n"
 
 
 def wait_for_leader_with_two_standbys(compose):

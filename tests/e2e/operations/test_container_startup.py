@@ -6,8 +6,10 @@ import re
 import shutil
 import subprocess
 
+import object_store
 import populated
 import pytest
+import tiering
 import yaml
 from deployment import Process
 from harness import BROKER, CLI, ROOT, SLOWNESS, dsn_with, free_port, sql, wait_until
@@ -97,6 +99,37 @@ def test_the_brokers_of_compose_have_only_the_broker_role(make_cluster, tmp_path
     del environment["PGCURSUS_LISTENERS"]
     with Process([BROKER, "--listen", address, "--http", "off"], tmp_path / "log", env=environment) as broker:
         assert_serves_without_privileges(broker, address, owner)
+
+
+@pytest.mark.skipif(not object_store.is_available(), reason="no S3 server: see tools/private-s3")
+def test_the_brokers_of_compose_offload_to_its_garage(cluster, tmp_path):
+    """The tests' Garage is older than the image's, so commands replace --single-node and --default-bucket."""
+    file, port, rpc_port = ROOT / "deploy/garage/compose.yaml", free_port(), free_port()
+
+    def localize(text):
+        text = re.sub(r"(garage|0.0.0.0):3900", f"127.0.0.1:{port}", text).replace(":3901", f":{rpc_port}")
+        return text.replace("/var/lib/garage", str(tmp_path))
+
+    (tmp_path / "garage.toml").write_text(localize(file.with_name("garage.toml").read_text()))
+    garage = [run(object_store.TOOL, "install").strip(), "--config", tmp_path / "garage.toml"]
+    store, dsn, address = service(file, "garage"), cluster.create_database(), f"127.0.0.1:{free_port()}"
+    bucket, *key = (store["environment"][f"GARAGE_DEFAULT_{name}"] for name in ("BUCKET", "ACCESS_KEY", "SECRET_KEY"))
+    environment = {name: localize(value) for name, value in service(file, "broker")["environment"].items()}
+    with Process([*garage, "server"], tmp_path / "garage.log") as server:
+        wait_until(lambda: server.check() or subprocess.run([*garage, "status"], capture_output=True).returncode == 0)
+        run(*garage, "layout", "assign", "--zone=a", "--capacity=1G", run(*garage, "node", "id", "--quiet")[:16])
+        run(*garage, "layout", "apply", "--version=1")
+        run(*garage, "bucket", "create", bucket)
+        run(*garage, "key", "import", "--yes", *key)
+        run(*garage, "bucket", "allow", "--read", "--write", bucket, "--key", key[0])
+        run(*garage, *store["healthcheck"]["test"][2:])
+        command = [BROKER, "--database", dsn, "--listen", address, "--http", "off"]
+        with Process(command, tmp_path / "broker.log", env=environment) as broker:
+            wait_until(lambda: broker.check() or re.search("INFO +ready", broker.log_text()), 60 * SLOWNESS)
+            run(CLI, "-b", address, "topic", "create", "hello", *map("=".join, tiering.OFFLOAD_ALL.items()))
+            run(CLI, "-b", address, "produce", "hello", input="one\n")
+            tiering.wait_offloaded(dsn, "hello")
+            assert run(CLI, "-b", address, "consume", "hello", "-e") == "one\n"
 
 
 @pytest.mark.parametrize("is_upgrade", [False, True])

@@ -52,7 +52,7 @@ def test_flags_from_the_environment_and_the_command_line_are_added():
         assert {"-Wl,-O1", "-pie"} <= set(link)
 
 
-@pytest.mark.parametrize("file", ["compose.yaml", "deploy/patroni/compose.yaml"])
+@pytest.mark.parametrize("file", ["compose.yaml", "deploy/patroni/compose.yaml", "deploy/garage/compose.yaml"])
 def test_compose_publishes_ports_only_on_loopback(file):
     ports = re.findall(r'^ +- "?(.*\d\}?:\d+)"?$', (ROOT / file).read_text(), re.MULTILINE)
     assert ports and all(port.startswith("127.0.0.1:") for port in ports)
