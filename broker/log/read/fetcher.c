@@ -30,6 +30,9 @@
 #define SHORT_BLOCK_WAIT_US 500000
 #define SHARED_BLOCK_WAIT_US 2000000
 
+/* A replay from remote storage would otherwise cost PostgreSQL more for bounds than for records. */
+#define REMOTE_BOUNDS_US 1000000
+
 /* A probe costs about as much as one read. */
 #define MIN_PROBE_SOURCES 4
 
@@ -244,6 +247,7 @@ static bool fetcher_take_bounds(struct fetcher *fetcher, struct fetcher_source *
   source->earliest_offset = result->earliest_offset;
   source->end_offset = result->end_offset;
   source->stable_offset = result->stable_offset;
+  source->bounds_at_us = clock_monotonic_us();
   source->has_bounds = source->is_following = true;
   /* Trust the query unless a wake-up arrived meanwhile. An earlier notification may have been
    * wrong, or its records lost in a failover. */
@@ -340,6 +344,13 @@ static void fetcher_extend_bounds(struct fetcher_source *source, const struct re
       source->is_following && !source->is_behind && source->stable_offset == source->end_offset;
 }
 
+/* A change of the log start offset would have woken the source, and forced a query. */
+static bool fetcher_has_recent_bounds(const struct fetcher_source *source) {
+  return source->waiter.partition && source->bounds_at_us && !source->must_query &&
+         source->next_offset <= source->stable_offset &&
+         clock_monotonic_us() - source->bounds_at_us < REMOTE_BOUNDS_US;
+}
+
 static void fetcher_on_read(struct read_request *read, const struct read_result *result) {
   struct fetcher *fetcher = container_of(read, struct fetcher, read);
   struct fetcher_source *source = &fetcher->sources[fetcher->current];
@@ -369,7 +380,11 @@ static void fetcher_on_read(struct read_request *read, const struct read_result 
     } else {
       fetcher_take_batches(fetcher, source, result);
     }
-    if (!result->bounds_known) fetcher_extend_bounds(source, result);
+    if (result->is_remote) {
+      source->has_bounds = fetcher_has_recent_bounds(source);
+    } else if (!result->bounds_known) {
+      fetcher_extend_bounds(source, result);
+    }
   }
   fetcher_watch(source); /* for records after this read */
   /* Stay on a source until it yields a visible record, or the consumer would never get past a run
@@ -456,6 +471,7 @@ static bool fetcher_apply_bounds(struct fetcher_source *source,
   source->earliest_offset = bounds->earliest_offset;
   source->end_offset = bounds->end_offset;
   source->stable_offset = bounds->stable_offset;
+  source->bounds_at_us = clock_monotonic_us();
   source->has_bounds = source->is_following = true;
   /* An unread source gets no known end, with which the cache would accept any offset. */
   if (source->was_read && source->known_end < bounds->end_offset) {
@@ -714,6 +730,7 @@ static void fetcher_inherit(struct fetcher_source *source) {
   source->earliest_offset = old->earliest_offset;
   source->end_offset = old->end_offset;
   source->stable_offset = old->stable_offset;
+  source->bounds_at_us = old->bounds_at_us;
   source->known_end = old->known_end;
   source->was_read = old->was_read;
   source->was_inside = old->was_inside;

@@ -87,14 +87,15 @@ struct fetcher_source {
   struct fetcher *fetcher;
   struct wake_waiter waiter;
   struct block_waiter block_waiter;
-  int64_t known_end; /* lower bound of the end offset; 0: unknown */
-  bool is_resolved;  /* FETCHER_FROM_LATEST has been resolved */
-  bool was_inside;   /* a read found the offset in range */
-  bool is_behind;    /* the last read stopped before the end of the log */
-  bool was_woken;    /* woken since the last read */
-  bool has_bounds;   /* the bounds are current enough for this fetch */
-  bool is_following; /* it has kept up with the wake-ups since its bounds were queried */
-  bool must_query;   /* bypass the cache: the log itself may have changed */
+  int64_t bounds_at_us; /* when the bounds were queried */
+  int64_t known_end;    /* lower bound of the end offset; 0: unknown */
+  bool is_resolved;     /* FETCHER_FROM_LATEST has been resolved */
+  bool was_inside;      /* a read found the offset in range */
+  bool is_behind;       /* the last read stopped before the end of the log */
+  bool was_woken;       /* woken since the last read */
+  bool has_bounds;      /* the bounds are current enough for this fetch */
+  bool is_following;    /* it has kept up with the wake-ups since its bounds were queried */
+  bool must_query;      /* bypass the cache: the log itself may have changed */
   enum fetcher_probe {
     PROBE_NONE,
     PROBE_SENT,
@@ -116,7 +117,8 @@ struct fetcher {
   bool from_earliest;  /* raise an offset below the log start offset to it */
   bool waits_beyond;   /* wait for an offset beyond the end instead of failing */
   /* Report the bounds of every source. They are queried during the fetch, except for a source that
-   * follows the end of its log. That one's are as recent as the last wake-up or poll. */
+   * follows the end of its log. That one's are as recent as the last wake-up or poll. One that
+   * replays remote storage reuses its own for a second. */
   bool needs_bounds;
   /* The client gets an end offset and a retriable error for each source. One that waits for remote
    * storage may then have no records, and its failure does not affect the others. */

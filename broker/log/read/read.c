@@ -14,6 +14,7 @@
 #include "db/array.h"
 #include "db/database.h"
 #include "db/queue.h"
+#include "log/read/block_lists.h"
 #include "log/read/poll.h"
 #include "log/read/row_decoder.h"
 #include "log/read/standby_read.h"
@@ -34,9 +35,6 @@
 #define READ_AHEAD_MIN_BYTES ((size_t)1 << 20)
 #define READ_AHEAD_MAX_BYTES ((size_t)4 << 20)
 
-/* Blocks to prefetch for a reader that has gone on to a prefetched one. Others get one. */
-#define PREFETCH_BLOCKS 8
-
 struct query_key {
   int64_t log_id;
   int64_t partition;
@@ -56,6 +54,7 @@ struct query {
   bool is_ahead;
   bool is_bounds_only; /* the primary is asked for the bounds, and then a standby for the records */
   uint64_t generation; /* of the cache, when it was sent to the primary */
+  uint64_t removals;   /* of the block lists, likewise */
   struct standby_read standby;
   int64_t standby_since_us;
   struct read_request *readers;
@@ -77,6 +76,7 @@ struct read_pool {
   struct query *ahead;      /* by key: unfinished read-ahead queries */
   struct deferred deferred; /* reads of one loop iteration share queries */
   struct read_poll *poll;
+  struct block_lists block_lists;
   struct metric_series *queries_total, *bounds_queries_total;
   struct metric_series *cache_hits_total;
 };
@@ -141,6 +141,69 @@ static void fail_reader(struct read_request *request, enum read_status status, c
   for (unsigned i = 0; i < request->batch_count; i++) log_batch_release(request->batches[i]);
   request->batch_count = 0;
   finish_reader(request, &(struct read_result){.status = status, .reason = reason});
+}
+
+/* ------------------------------------------------------------------ remote storage */
+
+/* Returns true if the reader has reached the end of the block. An object keeps the records that
+ * were deleted from its beginning, which must not be delivered. */
+static bool take_block(struct read_request *request, const struct block *block,
+                       int64_t earliest_offset) {
+  for (unsigned i = 0; i < block->batches.count; i++) {
+    struct log_batch *batch = block->batches.items[i];
+    if (batch->last_offset < request->next_offset) continue;
+    if (!wants_more(request)) return false;
+    batch = batch->base_offset < earliest_offset ? log_batch_cut(batch, earliest_offset)
+                                                 : log_batch_retain(batch);
+    if (batch) take_batch(request, batch);
+    log_batch_release(batch);
+  }
+  request->next_offset = block->end_offset;
+  return true;
+}
+
+/* Takes batches from consecutive loaded blocks, and prefetches the following ones: many for a
+ * reader that has gone on to a prefetched block, and otherwise one. Returns the block that the
+ * reader has to wait for because it has no batch yet, or NULL. */
+static struct block *read_from_blocks(struct read_pool *pool, struct read_request *request,
+                                      const struct block_list *list) {
+  struct block_cache *cache = pool->options.blocks;
+  struct block_address address = {.log_id = request->log_id, .partition = request->partition};
+  struct block *block = NULL;
+  struct cursor locations;
+  unsigned ahead = 1;
+  db_array_open(&locations, list->locations);
+  while (db_array_read_bytes(&locations, &address.location)) {
+    if (block_location_end(address.location) <= request->next_offset) continue;
+    block = request->batch_count ? block_cache_prefetch(cache, &address)
+                                 : block_cache_get(cache, &address);
+    if (block && block->was_prefetched) ahead = BLOCK_LIST_MARGIN;
+    if (block == NULL || block->state != BLOCK_LOADED) break;
+    bool has_finished = take_block(request, block, list->earliest_offset);
+    block_cache_note_read(block, has_finished);
+    block = NULL;
+    if (!has_finished) break;
+  }
+  if (block && block->state != BLOCK_LOADING) ahead = 0;
+  while (ahead-- > 0 && db_array_read_bytes(&locations, &address.location)) {
+    if (block_cache_prefetch(cache, &address) == NULL) break;
+  }
+  return request->batch_count ? NULL : block;
+}
+
+/* Completes a reader without a query, if the locations of its blocks are known. */
+static bool serve_from_block_list(struct read_pool *pool, struct read_request *request) {
+  const struct block_list *list = block_lists_find(
+      &pool->block_lists, tail_cache_generation(pool->options.cache),
+      (struct log_position){request->log_id, request->partition, request->next_offset});
+  struct block *awaited = list ? read_from_blocks(pool, request, list) : NULL;
+  if (list == NULL || (awaited == NULL && request->batch_count == 0)) return false;
+  finish_reader(request,
+                &(struct read_result){.status = awaited ? READ_PENDING : READ_OK,
+                                      .is_remote = true,
+                                      .block = awaited,
+                                      .reason = awaited ? block_problem(awaited->state) : ""});
+  return true;
 }
 
 /* ------------------------------------------------------------------ queries */
@@ -298,6 +361,7 @@ static void read_serve_request(struct read_pool *pool, struct read_request *requ
     join_query(pool, request);
     return;
   }
+  if (serve_from_block_list(pool, request)) return;
   read_from_cache(pool, request);
   struct query *ahead = find_query_ahead(pool, request, request->next_offset);
   if (has_everything(request)) {
@@ -335,52 +399,6 @@ static void fail_query(struct query *query, enum read_status status, const char 
   free_query(query);
 }
 
-/* ------------------------------------------------------------------ remote storage */
-
-/* Returns true if the reader has reached the end of the block. An object keeps the records that
- * were deleted from its beginning, which must not be delivered. */
-static bool take_block(struct read_request *request, const struct block *block,
-                       int64_t earliest_offset) {
-  for (unsigned i = 0; i < block->batches.count; i++) {
-    struct log_batch *batch = block->batches.items[i];
-    if (batch->last_offset < request->next_offset) continue;
-    if (!wants_more(request)) return false;
-    batch = batch->base_offset < earliest_offset ? log_batch_cut(batch, earliest_offset)
-                                                 : log_batch_retain(batch);
-    if (batch) take_batch(request, batch);
-    log_batch_release(batch);
-  }
-  request->next_offset = block->end_offset;
-  return true;
-}
-
-/* Takes batches from consecutive loaded blocks, and prefetches the following ones. Returns the
- * block that the reader has to wait for because it has no batch yet, or NULL. */
-static struct block *read_from_blocks(struct read_pool *pool, struct read_request *request,
-                                      const struct fetch_rows *fetched) {
-  struct block_cache *cache = pool->options.blocks;
-  struct block_address address = {.log_id = request->log_id, .partition = request->partition};
-  struct block *block = NULL;
-  struct cursor locations;
-  unsigned ahead = 1;
-  db_array_open(&locations, buffer_slice(&fetched->remote_blocks));
-  while (db_array_read_bytes(&locations, &address.location)) {
-    block = request->batch_count ? block_cache_prefetch(cache, &address)
-                                 : block_cache_get(cache, &address);
-    if (block && block->was_prefetched) ahead = PREFETCH_BLOCKS;
-    if (block == NULL || block->state != BLOCK_LOADED) break;
-    bool has_finished = take_block(request, block, fetched->earliest_offset);
-    block_cache_note_read(block, has_finished);
-    block = NULL;
-    if (!has_finished) break;
-  }
-  if (block && block->state != BLOCK_LOADING) ahead = 0;
-  while (ahead-- > 0 && db_array_read_bytes(&locations, &address.location)) {
-    if (block_cache_prefetch(cache, &address) == NULL) break;
-  }
-  return request->batch_count ? NULL : block;
-}
-
 /* ------------------------------------------------------------------ results */
 
 static struct query *query_of_batch(struct db_batch *batch) {
@@ -398,7 +416,8 @@ static void complete_reader(struct read_pool *pool, struct read_request *request
   unsigned before = request->batch_count;
   for (unsigned i = 0; i < fetched->batch_count; i++) take_batch(request, fetched->batches[i]);
   bool is_remote = fetched->remote_blocks.length > 0;
-  struct block *awaited = is_remote ? read_from_blocks(pool, request, fetched) : NULL;
+  const struct block_list list = {buffer_slice(&fetched->remote_blocks), fetched->earliest_offset};
+  struct block *awaited = is_remote ? read_from_blocks(pool, request, &list) : NULL;
   int64_t limit = request->committed ? fetched->stable_offset : fetched->end_offset;
   /* Blocks without records are passed over, because an empty result means that the log has none. */
   bool continues = is_remote ? request->batch_count == 0 && awaited == NULL
@@ -542,6 +561,9 @@ static void query_committed(struct query *query) {
   tail_cache_trim(pool->options.cache, query->key.log_id, (int32_t)query->key.partition,
                   query->fetched.local_start_offset);
   cache_batches(query);
+  if (is_offloaded && query->removals == pool->block_lists.removals) {
+    block_lists_add(&pool->block_lists, query->generation, position_of(query->key), fetched);
+  }
   tail_cache_raise_stable(pool->options.cache, query->key.log_id, (int32_t)query->key.partition,
                           query->fetched.stable_offset);
   if (pool->options.standbys) {
@@ -664,6 +686,7 @@ static bool send_query(void *owner, struct db_connection *connection) {
   const struct query_key key = query->key;
   query->is_bounds_only = leaves_records_to_standby(pool, query);
   query->generation = tail_cache_generation(cache);
+  query->removals = pool->block_lists.removals;
   fetch_encode_arguments(
       &(struct fetch_arguments){
           .log_id = key.log_id,
@@ -714,6 +737,7 @@ void read_submit(struct read_pool *pool, struct read_request *request) {
 
 void read_pool_trim(struct read_pool *pool, int64_t log_id, int32_t partition, int64_t offset) {
   tail_cache_trim(pool->options.cache, log_id, partition, offset);
+  block_lists_forget(&pool->block_lists, log_id, partition);
   wake_signal(pool->options.wake, log_id, partition, INT64_MAX);
 }
 
@@ -799,5 +823,6 @@ void read_pool_close(struct read_pool *pool) {
   fail_readers(pool->arrived, READ_UNAVAILABLE, "the broker is shutting down");
   db_queue_close(pool->queue);
   read_poll_close(pool->poll);
+  block_lists_release(&pool->block_lists);
   free(pool);
 }

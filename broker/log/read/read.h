@@ -8,8 +8,9 @@
  * result is then like a cache hit. If the reader needs the bounds, the primary is first queried for
  * these alone.
  *
- * Below the local log start offset, the query returns the locations of blocks, and the records come
- * from the block cache. A read never waits for remote storage; see READ_PENDING. */
+ * Below the local log start offset, the query returns the locations of blocks (block_lists.h), and
+ * the records come from the block cache. A read never waits for remote storage; see READ_PENDING.
+ */
 #ifndef PGCURSUS_LOG_READ_READ_H
 #define PGCURSUS_LOG_READ_READ_H
 
@@ -31,7 +32,7 @@ struct worker_pool;
 
 enum read_status {
   READ_OK,
-  READ_PENDING,     /* the first record is in `block`, which is not loaded; the bounds are known */
+  READ_PENDING,     /* the first record is in `block`, which is not loaded */
   READ_STALE,       /* the log no longer belongs to the topic */
   READ_UNAVAILABLE, /* PostgreSQL is unavailable; retriable */
   READ_TIMED_OUT,   /* the deadline passed before the query was sent */
@@ -44,6 +45,7 @@ enum read_status {
 struct read_result {
   enum read_status status;
   bool bounds_known; /* false on a full cache hit, which implies that the offset is in range */
+  bool is_remote;    /* such a hit was in remote storage */
   int64_t earliest_offset;
   int64_t end_offset;         /* the high watermark */
   int64_t stable_offset;      /* the last stable offset */

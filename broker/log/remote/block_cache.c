@@ -129,6 +129,12 @@ static void fail_entry(struct entry *entry, enum block_state state, const char *
                "object", entry->get.key, "reason", reason, NULL);
 }
 
+int64_t block_location_end(struct slice location) {
+  struct cursor cursor = cursor_over(location);
+  cursor_take(&cursor, 8);
+  return (int64_t)cursor_u64(&cursor);
+}
+
 /* Returns an entry that is not in the cache yet. The location comes from our own SQL. */
 static struct entry *create_entry(struct block_cache *cache, const struct block_address *address) {
   struct entry *entry = memory_allocate_zeroed(1, sizeof *entry + address->location.length + 1);

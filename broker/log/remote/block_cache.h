@@ -27,6 +27,9 @@ struct block_address {
   struct slice location; /* from block_location.sql */
 };
 
+/* The offset after the block that a location describes. */
+int64_t block_location_end(struct slice location);
+
 enum block_state {
   BLOCK_LOADING,
   BLOCK_LOADED,

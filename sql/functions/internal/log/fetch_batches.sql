@@ -10,7 +10,7 @@
 --              local_start_offset. Without batches, one row whose batch columns are NULL.
 --            earliest_offset    the log start offset;
 --            remote_blocks      if _from_offset is only in remote storage, the block_location() of its block and of the
---              next few; otherwise NULL;
+--              next 39; otherwise NULL;
 --            log_is_current     false if no topic has this log. The bounds are NULL then, or if there is no such
 --              partition;
 --            end_offset         the high watermark, which no returned batch reaches; log_end_offset may be greater;
@@ -93,7 +93,7 @@ BEGIN
   _limit := CASE WHEN _committed THEN stable_offset ELSE end_offset END;
 
   IF _from_offset >= earliest_offset AND _from_offset < local_start_offset THEN
-    remote_blocks := ARRAY(SELECT r.location FROM remote_blocks(_log_id, _partition, _from_offset, local_start_offset, 9) r);
+    remote_blocks := ARRAY(SELECT r.location FROM remote_blocks(_log_id, _partition, _from_offset, local_start_offset, 40) r);
   ELSIF _max_records > 0 AND _from_offset >= local_start_offset AND _from_offset < _limit THEN
     -- A consumer at the tail usually lacks only this row, and needs no loop.
     SELECT b.base_offset, CASE WHEN b.last_offset + 1 >= _limit THEN b.base_offset END INTO _first_base, _last_base
