@@ -149,6 +149,10 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.check_remote_store, pgcursus_internal.remote_work_due, pgcursus_internal.begin_upload,
   pgcursus_internal.finish_upload, pgcursus_internal.begin_deletions, pgcursus_internal.finish_deletions
 '),
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.remote_storage_stats, pgcursus_internal.choose_probe_object, pgcursus_internal.compare_remote_objects,
+  pgcursus_internal.show_remote_files
+'),
 ('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.remote_files'),
 
 -- Limits.

@@ -4,7 +4,13 @@ import many_topics
 
 TOPICS = 10000
 LOOKUPS = "SELECT count((SELECT value FROM plain WHERE id = n)) FROM generate_series(1, 10000) n"
-STATISTICS = ("group_lag_stats(1000)", "topic_size_stats()", "postgresql_stats()", "group_stats(1000)")
+STATISTICS = (
+    "group_lag_stats(1000)",
+    "topic_size_stats()",
+    "postgresql_stats()",
+    "group_stats(1000)",
+    "remote_storage_stats(0)",
+)
 
 
 def collect_statistics(rig):

@@ -1,4 +1,4 @@
-/* Runs three queries in sequence and caches the results. These may be stale, so correctness must
+/* Runs its queries in sequence and caches the results. These may be stale, so correctness must
  * never depend on them. */
 #include "cluster/stats.h"
 
@@ -49,12 +49,14 @@ enum summary_column {
   SUMMARY_HAS_MORE_DEAD_LETTERS,
   SUMMARY_TOTAL,
 };
-static CONTROL_STATEMENT(stats_topics,
-                         .base.sql =
-                             "SELECT topic, partitions, records, bytes, appended, record_bytes,"
-                             " cleanup_policy, auth_policy, read_acl, retention_ms, retention_bytes"
-                             " FROM pgcursus_internal.topic_size_stats()",
-                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    stats_topics,
+    .base.sql =
+        "SELECT topic, partitions, records, bytes, appended, record_bytes,"
+        " cleanup_policy, auth_policy, read_acl, retention_ms, retention_bytes,"
+        " remote_bytes, upload_lag_bytes, upload_lag_seconds"
+        " FROM pgcursus_internal.topic_size_stats()",
+    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(
     stats_server,
     .base.sql =
@@ -62,19 +64,26 @@ static CONTROL_STATEMENT(
         " standby_delay_seconds, slot_bytes, " STORAGE_STATUS_COLUMNS
         " FROM pgcursus_internal.postgresql_stats(), pgcursus_internal.storage_status()",
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    stats_remote,
+    .base.sql =
+        "SELECT overdue_deletions, foreign_reason, broker_stores, holder, held_topic"
+        " FROM pgcursus_internal.remote_storage_stats($1)",
+    .base.types = {DB_INT8}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
-enum stats_query { GROUPS, TOPICS, SERVER, SUMMARIES, QUERY_COUNT };
+enum stats_query { GROUPS, TOPICS, SERVER, SUMMARIES, REMOTE, QUERY_COUNT };
 
 static const struct control_statement *const statements[QUERY_COUNT] = {
     [GROUPS] = &stats_groups,
     [TOPICS] = &stats_topics,
     [SERVER] = &stats_server,
-    [SUMMARIES] = &stats_summaries};
+    [SUMMARIES] = &stats_summaries,
+    [REMOTE] = &stats_remote};
 
 struct stats {
   struct control_call call;
   struct control *control;
-  int64_t limit;
+  int64_t limit, delete_delay_ms;
   bool is_collecting;
   enum stats_query current;
   int64_t began_us, pause_until_us;
@@ -154,7 +163,11 @@ static void read_topics(struct stats *stats, const PGresult *rows,
                                        .auth_policy = PQgetvalue(rows, row, 7),
                                        .read_acl = PQgetvalue(rows, row, 8),
                                        .retention_ms = limit_or_nan(rows, row, 9),
-                                       .retention_bytes = limit_or_nan(rows, row, 10)};
+                                       .retention_bytes = limit_or_nan(rows, row, 10),
+                                       .is_tiered = !db_is_null(rows, row, 11),
+                                       .upload_lag_bytes = db_get_int8(rows, row, 12),
+                                       .upload_lag_seconds = db_get_float8(rows, row, 13)};
+    if (topics[row].is_tiered) topics[row].remote_bytes = db_get_int8(rows, row, 11);
     int64_t appended = topics[row].appended - appended_before(before, &position, &topics[row]);
     topics[row].records_per_second = before->taken_us ? (double)appended / seconds : NAN;
   }
@@ -169,6 +182,18 @@ static void read_server(struct stats *stats, const PGresult *rows) {
                                                 .standby_delay_seconds = db_get_float8(rows, 0, 3),
                                                 .slot_bytes = db_get_int8(rows, 0, 4)};
   stats->results.storage = storage_status_read(rows, 5);
+}
+
+static const char *text_or_null(const PGresult *rows, int column) {
+  return db_is_null(rows, 0, column) ? NULL : PQgetvalue(rows, 0, column);
+}
+
+static void read_remote(struct stats *stats, const PGresult *rows) {
+  stats->results.remote = (struct stats_remote){.overdue_deletions = db_get_int8(rows, 0, 0),
+                                                .foreign_reason = text_or_null(rows, 1),
+                                                .broker_stores = text_or_null(rows, 2),
+                                                .holder = text_or_null(rows, 3),
+                                                .held_topic = text_or_null(rows, 4)};
 }
 
 static void clear_rows(PGresult *pending[static QUERY_COUNT]) {
@@ -191,6 +216,7 @@ static void publish_results(struct stats *stats) {
   read_topics(stats, stats->shown[TOPICS], &before);
   read_server(stats, stats->shown[SERVER]);
   read_dead_letters(stats, stats->shown[SUMMARIES]);
+  read_remote(stats, stats->shown[REMOTE]);
   stats->results.taken_us = clock_monotonic_us();
   clear_rows(shown);
   arena_release(&arena);
@@ -206,7 +232,8 @@ static void send_query(struct stats *stats, enum stats_query stats_query) {
                                       .deadline_us = clock_monotonic_us() + TIMEOUT_US,
                                       .on_done = stats_on_result,
                                       .keeps_rows = true};
-  control_submit(stats->control, &stats->call, DB_VALUES(db_number(stats->limit)));
+  int64_t argument = stats_query == REMOTE ? stats->delete_delay_ms : stats->limit;
+  control_submit(stats->control, &stats->call, DB_VALUES(db_number(argument)));
 }
 
 static void begin(struct stats *stats) {
@@ -356,7 +383,33 @@ static int compare_sizes(const void *a, const void *b) {
   return (size < other) - (size > other);
 }
 
-/* Writes the `limit` largest topics. */
+static void write_tiered_topics(const struct stats_topic **topics, size_t count,
+                                struct buffer *out) {
+  static const char remote[] = "pgcursus_topic_remote_bytes";
+  static const char lag_bytes[] = "pgcursus_remote_upload_lag_bytes";
+  static const char lag_seconds[] = "pgcursus_remote_upload_lag_seconds";
+  metrics_append_gauge(out, remote, "Size of a tiered topic's files in remote storage.");
+  for (size_t i = 0; i < count; i++) {
+    metrics_append_sample(out, remote, (double)topics[i]->remote_bytes, "topic", topics[i]->topic,
+                          NULL);
+  }
+  metrics_append_gauge(
+      out, lag_bytes,
+      "Payload and key bytes in a tiered topic's closed segments that are not uploaded.");
+  for (size_t i = 0; i < count; i++) {
+    metrics_append_sample(out, lag_bytes, (double)topics[i]->upload_lag_bytes, "topic",
+                          topics[i]->topic, NULL);
+  }
+  metrics_append_gauge(out, lag_seconds,
+                       "Age of a tiered topic's oldest closed segment that is due for upload, "
+                       "beyond remote.copy.lag.ms.");
+  for (size_t i = 0; i < count; i++) {
+    metrics_append_sample(out, lag_seconds, topics[i]->upload_lag_seconds, "topic",
+                          topics[i]->topic, NULL);
+  }
+}
+
+/* Writes the `limit` largest topics, and as many tiered ones. */
 static void write_topics(const struct stats_results *results, size_t limit, struct buffer *out) {
   static const char records[] = "pgcursus_topic_records", bytes[] = "pgcursus_topic_bytes";
   size_t count = results->topic_count;
@@ -369,10 +422,15 @@ static void write_topics(const struct stats_results *results, size_t limit, stru
     metrics_append_sample(out, records, (double)topics[i]->records, "topic", topics[i]->topic,
                           NULL);
   }
-  metrics_append_gauge(out, bytes, "Payload and key bytes stored in a topic (estimate).");
+  metrics_append_gauge(out, bytes, "Payload and key bytes of a topic in PostgreSQL (estimate).");
   for (size_t i = 0; i < count; i++) {
     metrics_append_sample(out, bytes, (double)topics[i]->bytes, "topic", topics[i]->topic, NULL);
   }
+  size_t tiered = 0;
+  for (size_t i = 0; i < results->topic_count && tiered < limit; i++) {
+    if (topics[i]->is_tiered) topics[tiered++] = topics[i];
+  }
+  write_tiered_topics(topics, tiered, out);
   free(topics);
 }
 
@@ -402,6 +460,8 @@ void stats_write_metrics(struct stats *stats, struct buffer *out) {
   size_t limit = (size_t)stats->limit;
   write_topics(results, limit, out);
   write_storage(&results->storage, out);
+  write_gauge(out, "pgcursus_remote_overdue_deletions", (double)results->remote.overdue_deletions,
+              "Retired objects that remain in remote storage after remote_delete_delay_ms.");
   size_t topics_omitted = results->topic_count > limit ? results->topic_count - limit : 0;
   write_gauge(
       out, "pgcursus_metrics_omitted_series",
@@ -423,10 +483,11 @@ void stats_write_metrics(struct stats *stats, struct buffer *out) {
 
 /* ------------------------------------------------------------------ lifecycle */
 
-struct stats *stats_open(struct control *control, int64_t limit) {
+struct stats *stats_open(struct control *control, int64_t limit, int64_t delete_delay_ms) {
   struct stats *stats = memory_allocate_zeroed(1, sizeof *stats);
   stats->control = control;
   stats->limit = limit;
+  stats->delete_delay_ms = delete_delay_ms;
   return stats;
 }
 

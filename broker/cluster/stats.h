@@ -42,6 +42,18 @@ struct stats_topic {
   double record_bytes;       /* average of recent records */
   const char *cleanup_policy, *auth_policy, *read_acl; /* as in struct topic */
   double retention_ms, retention_bytes; /* NAN: broker default; negative: unlimited */
+  bool is_tiered;
+  int64_t remote_bytes;
+  int64_t upload_lag_bytes;  /* of the closed segments that are not uploaded */
+  double upload_lag_seconds; /* how long the oldest of them has been due */
+};
+
+/* Tiered storage. A text is NULL unless there is such a problem; see remote_storage_stats(). */
+struct stats_remote {
+  int64_t overdue_deletions;
+  const char *foreign_reason;
+  const char *broker_stores;       /* each live broker's store, if they differ or lack one */
+  const char *holder, *held_topic; /* a group or queue that holds back offloading */
 };
 
 struct stats_server {
@@ -63,11 +75,12 @@ struct stats_results {
   size_t dead_letter_queue_count;
   struct stats_server server;
   struct storage_status storage;
+  struct stats_remote remote;
 };
 
 /* `limit` bounds the group partitions collected (highest lag first) and the topics that get metrics
- * (largest first). */
-struct stats *stats_open(struct control *control, int64_t limit)
+ * (largest first). `delete_delay_ms` is remote_delete_delay_ms. */
+struct stats *stats_open(struct control *control, int64_t limit, int64_t delete_delay_ms)
     __attribute__((returns_nonnull, warn_unused_result));
 
 /* The latest results, or NULL if there are none or they have expired. Starts a rate-limited refresh

@@ -97,4 +97,5 @@ CREATE TABLE pgcursus_internal.remote_owner_tokens (
 -- These get other arguments or another result.
 DROP FUNCTION IF EXISTS
   pgcursus_internal.advance_log_start, pgcursus_internal.choose_page_rows, pgcursus_internal.fetch_batches,
-  pgcursus_internal.find_offsets, pgcursus_internal.partition_tail, pgcursus_internal.register_broker;
+  pgcursus_internal.find_offsets, pgcursus_internal.partition_tail, pgcursus_internal.register_broker,
+  pgcursus_internal.show_topic, pgcursus_internal.topic_size_stats;

@@ -398,6 +398,8 @@ GET /groups/{group},GET /groups/{group}/history,DELETE /groups/{group}""".split(
 ):
     console(route)
 console("GET /checks")
+console("GET /storage/verification", ends_with=409)  # the broker has no store
+console("GET /topics/{topic}/files")
 console("POST /session", dict(principal="root", password=PASSWORD))
 console("GET /overview", operation="administer", also=["show_overview"], shows="lagging_groups")
 console("GET /topics", path="/topics?search={prefix}", shows=TOPIC)

@@ -1,5 +1,9 @@
 /* GET /checks, for `pgcursus doctor`: the findings of the SQL function check_installation(),
- * followed by the broker's warnings (warnings.h) on the basis of fresh statistics. */
+ * the result of a probe of remote storage, and the broker's warnings (warnings.h) on the basis of
+ * fresh statistics. */
+#include <stdlib.h>
+
+#include "base/memory.h"
 #include "base/text.h"
 #include "cluster/broker_registry.h"
 #include "cluster/stats.h"
@@ -8,6 +12,7 @@
 #include "http/console/routes.h"
 #include "http/console/warnings.h"
 #include "http/json.h"
+#include "log/remote/remote_storage.h"
 
 static CONTROL_STATEMENT(check_installation,
                          .base.sql = "SELECT * FROM pgcursus_internal.check_installation($1)",
@@ -16,6 +21,7 @@ static CONTROL_STATEMENT(check_installation,
 
 struct checks {
   struct stats_wait wait;
+  struct remote_probe_wait probe;
   struct api_call *call;
 };
 
@@ -28,27 +34,58 @@ static void respond(struct api_call *call) {
   api_respond(call);
 }
 
+/* Frees `message`. */
+static void append_finding(struct api_call *call, const char *check, const char *severity,
+                           char *message, const char *advice) {
+  struct buffer *body = &call->reply.body;
+  buffer_append_format(body, "{\"check\":\"%s\",\"severity\":\"%s\",\"message\":", check, severity);
+  text_append_json_string(body, slice_text(message));
+  buffer_append_format(body, ",\"advice\":\"%s\"},", advice);
+  free(message);
+}
+
 /* A failed check must not pass for a healthy installation. */
 static void append_failure(struct api_call *call, const char *reason) {
-  struct buffer *body = &call->reply.body, message = {0};
-  buffer_append_format(&message, "Some checks could not run: %s.", reason);
-  buffer_append_text(body, "{\"check\":\"incomplete\",\"severity\":\"error\",\"message\":");
-  text_append_json_string(body, buffer_slice(&message));
-  buffer_append_text(
-      body, ",\"advice\":\"Check the broker's log, and lock waits in pg_stat_activity.\"},");
-  buffer_release(&message);
+  append_finding(call, "incomplete", "error",
+                 memory_format("Some checks could not run: %s.", reason),
+                 "Check the broker's log, and lock waits in pg_stat_activity.");
+}
+
+static void on_probed(struct remote_probe_wait *wait, const char *problem, bool has_written) {
+  struct api_call *call = container_of(wait, struct checks, probe)->call;
+  const char *url = remote_storage_url(call->request.front_end->services.remote);
+  if (problem) {
+    append_finding(call, "remote_storage_access", "error",
+                   memory_format("Remote storage %s does not work: %s.", url, problem),
+                   "Check that the store is running, and this broker's remote_storage_endpoint, "
+                   "remote_storage_url and AWS_* variables. Status 403 means wrong credentials or "
+                   "a missing permission, and NoSuchBucket a wrong bucket name.");
+  } else if (!has_written) {
+    append_finding(
+        call, "remote_storage_read_only", "notice",
+        memory_format(
+            "Remote storage %s was only read, because this database is not its confirmed owner.",
+            url),
+        "After a restart or a failover of PostgreSQL, run the command again in a minute.");
+  }
+  respond(call);
 }
 
 static void on_stats(struct stats_wait *wait, const struct stats_results *results) {
-  struct api_call *call = container_of(wait, struct checks, wait)->call;
-  if (results == NULL) append_failure(call, "the statistics could not be collected");
-  respond(call);
+  struct checks *checks = container_of(wait, struct checks, wait);
+  struct remote_storage *remote = checks->call->request.front_end->services.remote;
+  if (results == NULL) append_failure(checks->call, "the statistics could not be collected");
+  if (results && remote_storage_s3(remote)) {
+    remote_storage_probe(remote, &checks->probe);
+  } else {
+    respond(checks->call);
+  }
 }
 
 static void wait_for_stats(struct api_call *call) {
   struct request *request = &call->request;
   struct checks *checks = arena_allocate(&request->arena, sizeof *checks);
-  *checks = (struct checks){.wait.on_done = on_stats, .call = call};
+  *checks = (struct checks){.wait.on_done = on_stats, .probe.on_done = on_probed, .call = call};
   stats_wait(request->front_end->services.stats, &checks->wait, request->started_us);
 }
 

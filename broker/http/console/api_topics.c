@@ -150,6 +150,9 @@ static void append_topic(struct buffer *out, const struct listed *row, const PGr
   text_append_json_string(out, slice_text(topic->topic));
   buffer_append_format(out, ",\"partitions\":%d,\"records\":%lld,\"bytes\":%lld,",
                        topic->partitions, (long long)topic->records, (long long)topic->bytes);
+  if (topic->is_tiered) {
+    buffer_append_format(out, "\"remote_bytes\":%lld,", (long long)topic->remote_bytes);
+  }
   buffer_append_text(out, "\"records_per_second\":");
   json_append_number(out, topic->records_per_second);
   buffer_append_format(out, ",\"groups\":%u,\"lag\":%lld", row->readers, (long long)row->lag);

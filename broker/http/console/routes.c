@@ -59,9 +59,11 @@ static const struct api_route api_routes[] = {
                .otherwise = 100, .has_default = true),
       OPTIONAL("skip", "Number of results to skip", .type = DB_INT8, .has_default = true)},
      .handle = api_list_topics,
-     .response = "`topics`; `defaults`, the retention of topics that set none; `total`, their "
-                 "number before paging; `age_seconds`, the age of sizes and "
-                 "rates; and `is_current`, which is false while PostgreSQL is unavailable."},
+     .response =
+         "`topics`; `defaults`, the retention of topics that set none; `total`, their "
+         "number before paging; `age_seconds`, the age of sizes and "
+         "rates; and `is_current`, which is false while PostgreSQL is unavailable. A topic's "
+         "`bytes` are those in PostgreSQL, and a tiered topic also has `remote_bytes`."},
     {"POST",
      "/topics",
      {OPERATION_CREATE_TOPIC, OPERATION_SET_TOPIC_POLICY},
@@ -77,7 +79,8 @@ static const struct api_route api_routes[] = {
      .handle = api_show_topic,
      .response =
          "The topic's definition, the broker's retention `defaults`, `partition_details`, and the "
-         "`groups` that the client may list. "
+         "`groups` that the client may list. `local_bytes` and `remote_bytes` are `null` unless "
+         "the topic is `tiered`. "
          "A restricted principal gets the configs and the policy only with DescribeConfigs."},
     {"PATCH",
      "/topics/{topic}",
@@ -161,9 +164,9 @@ static const struct api_route api_routes[] = {
 
 static const struct api_route *const tables[] = {
     api_routes, /* sessions, the overview and topics */
-    topic_detail_routes, group_routes,  queue_routes,  schedule_routes,
-    check_routes,        schema_routes, bucket_routes, connector_routes,
-    user_routes,         acl_routes,    quota_routes,  NULL,
+    topic_detail_routes, remote_routes, group_routes,  queue_routes,     schedule_routes,
+    check_routes,        schema_routes, bucket_routes, connector_routes, user_routes,
+    acl_routes,          quota_routes,  NULL,
 };
 
 const struct api console_api = {.path = API_PATH,

@@ -104,6 +104,37 @@ static bool group_is_behind(struct situation *at) {
   return true;
 }
 
+static bool remote_stores_differ(struct situation *at) {
+  if (at->stats == NULL || at->stats->remote.broker_stores == NULL) return false;
+  find(at, "%s", at->stats->remote.broker_stores);
+  return true;
+}
+
+static bool remote_store_is_foreign(struct situation *at) {
+  if (at->stats == NULL || at->stats->remote.foreign_reason == NULL) return false;
+  find(at, "%s", at->stats->remote.foreign_reason);
+  return true;
+}
+
+static bool uploads_lag(struct situation *at) {
+  const struct stats_topic *worst = NULL;
+  for (size_t i = 0; at->stats && i < at->stats->topic_count; i++) {
+    const struct stats_topic *topic = &at->stats->topics[i];
+    if (!worst || topic->upload_lag_seconds > worst->upload_lag_seconds) worst = topic;
+  }
+  if (!worst || worst->upload_lag_seconds < 600) return false;
+  find(at, "%s are %.0f minutes and %.1f MiB", worst->topic, worst->upload_lag_seconds / 60,
+       (double)worst->upload_lag_bytes / (1 << 20));
+  return true;
+}
+
+static bool offloading_is_held(struct situation *at) {
+  if (at->stats == NULL || at->stats->remote.holder == NULL) return false;
+  find(at, "%s holds back the offloading of topic %s", at->stats->remote.holder,
+       at->stats->remote.held_topic);
+  return true;
+}
+
 static bool connections_run_out(struct situation *at) {
   double open = listener_connection_count(*at->console->options.listener);
   double max = metrics_sum("pgcursus_connections_max");
@@ -220,12 +251,27 @@ static const struct {
      "A session may be holding the partition lock. See the Diagnostics page."},
     {"certificate_expired", certificate_has_expired, SEVERITY_ERROR,
      "The TLS certificate has expired.", "Replace the certificate and send SIGHUP to the brokers."},
+    {"remote_storage_differs", remote_stores_differ, SEVERITY_ERROR,
+     "The brokers need the same remote_storage_url, but {}.",
+     "A broker without the database's store cannot serve offloaded records. Set remote_storage_url "
+     "and restart it."},
     {"storage_near_limit", storage_is_near_limit, SEVERITY_WARNING, "Storage: {}.",
      "Publishes are rejected at the limit. Shorten retention, or raise max_storage_bytes."},
     {"storage_limits_differ", storage_limits_differ, SEVERITY_WARNING,
      "max_storage_bytes is {} applies to the cluster.",
      "The lowest value of the running brokers is chosen whenever a broker starts. Give all brokers "
      "the same value and restart them."},
+    {"remote_storage_foreign", remote_store_is_foreign, SEVERITY_WARNING,
+     "Remote storage is only read, because {}.",
+     "Nothing is uploaded or deleted, which is correct in a clone. Otherwise check "
+     "remote_storage_url. If this database replaces the store's owner, stop the other copy and "
+     "call pgcursus.claim_remote_storage()."},
+    {"upload_lag", uploads_lag, SEVERITY_WARNING, "The uploads of topic {} behind.",
+     "Its records stay in PostgreSQL until they are uploaded. Check the brokers' logs for errors "
+     "of the store, and pgcursus txn list for an open transaction."},
+    {"offloading_held", offloading_is_held, SEVERITY_WARNING, "Group {}.",
+     "Work queues, consume() and sink connectors read only from PostgreSQL, so their unprocessed "
+     "records stay there. Start or add workers, or delete the group if it is abandoned."},
     {"group_lag", group_is_behind, SEVERITY_WARNING, "{}.",
      "Check that its consumers are running. Add consumers, up to one per partition, or speed them "
      "up."},

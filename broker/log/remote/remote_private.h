@@ -19,6 +19,7 @@ struct remote_storage {
   struct owner_check *owner_check;
   struct uploader *uploader;
   struct deleter *deleter;
+  struct probe *probe; /* NULL: none is running */
   ev_timer poll_timer;
   struct control_call poll;
 };

@@ -33,6 +33,17 @@ const char *remote_storage_url(const struct remote_storage *remote);
 /* NULL without remote_storage_url, and once stopped. */
 struct s3 *remote_storage_s3(const struct remote_storage *remote);
 
+/* Embedded in the caller's struct. `problem` is NULL if the store works. `has_written` is false if
+ * the store was only read, because this database does not own it. */
+struct remote_probe_wait {
+  void (*on_done)(struct remote_probe_wait *wait, const char *problem, bool has_written);
+  struct remote_probe_wait *next; /* private */
+};
+
+/* Writes, reads and deletes a small object, and calls back within seconds, possibly before it
+ * returns. Concurrent callers share one probe. Requires remote_storage_s3(). */
+void remote_storage_probe(struct remote_storage *remote, struct remote_probe_wait *wait);
+
 /* Ends the requests to the store and the waits for blocks. Close `control` before freeing. Both
  * accept NULL. */
 void remote_storage_stop(struct remote_storage *remote);

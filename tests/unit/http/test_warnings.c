@@ -22,6 +22,7 @@ static struct world {
   struct db_health health;
   struct stats_results stats;
   struct stats_group group;
+  struct stats_topic topic;
   struct config config;
   struct memory_budget budget;
   struct endpoint endpoint;
@@ -88,12 +89,15 @@ static void reset(void) {
       .health = {.expected = 4, .ready = 4},
       .stats = {.groups = &world.group,
                 .group_count = 1,
+                .topics = &world.topic,
+                .topic_count = 1,
                 .server = {.connections = 90,
                            .connections_maximum = 100,
                            .standby_delay_seconds = 30,
                            .slot_bytes = 5LL << 30},
                 .storage = {.limit_bytes = 1000, .summary = "the summary"}},
       .group = {.group = "billing", .topic = "orders", .waits_seconds = 599},
+      .topic = {.topic = "orders", .upload_lag_bytes = 3 << 19, .upload_lag_seconds = 599},
       .config = {.max_storage_bytes = 1000},
       .endpoint = {.name = name, .advertised = remote_address, .tls = (struct tls_server *)&world},
       .other_broker = {.id = "second", .address = remote_address, .is_alive = true},
@@ -168,6 +172,7 @@ static void failures_are_errors(void **state) {
   EXPECT(world.waits_for_standby = true, "error waiting_for_standby");
   EXPECT(world.outbox_delay = 61, "error outbox_delayed");
   EXPECT(world.certificate_days = -1, "error certificate_expired");
+  EXPECT(world.stats.remote.broker_stores = "a has none", "error remote_storage_differs");
 }
 
 static void exceeded_thresholds_are_warnings(void **state) {
@@ -176,6 +181,11 @@ static void exceeded_thresholds_are_warnings(void **state) {
   EXPECT(world.config.max_storage_bytes = 2000, "warning storage_limits_differ");
   EXPECT(world.group.waits_seconds = 600,
          "warning group_lag: Group billing is lagging on topic orders by 10 minutes.");
+  EXPECT(world.stats.remote.foreign_reason = "it is a copy", "warning remote_storage_foreign");
+  EXPECT(world.topic.upload_lag_seconds++,
+         "warning upload_lag: The uploads of topic orders are 10 minutes and 1.5 MiB behind.");
+  EXPECT((world.stats.remote.holder = "billing", world.stats.remote.held_topic = "orders"),
+         "warning offloading_held");
   EXPECT(world.other_broker.is_alive = false, "warning broker_down: Broker second");
   EXPECT(world.client_connections++, "warning client_connections: This broker has 901 of 1000");
   EXPECT(world.stats.server.connections++, "warning postgresql_connections");

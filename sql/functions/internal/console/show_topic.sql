@@ -1,8 +1,9 @@
 -- show_topic: describes a topic for the console; no row if it does not exist.
 --
 -- Returns:   partition_details  a JSON array of partitions;
---            groups             a JSON array of consumer groups, highest lag first.
--- Tables:    topic_definitions, and as the views partitions and group_lag (read).
+--            groups             a JSON array of consumer groups, highest lag first;
+--            local_bytes, remote_bytes  as bytes and remote_bytes of topic_size_stats(); NULL unless the topic is tiered.
+-- Tables:    topic_definitions, cleaner_states, and as the views partitions and group_lag (read).
 --
 -- `pgcursus topic list --long` calls it for every topic, and planning the query costs more than running it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_topic(_topic text)
@@ -10,7 +11,7 @@ RETURNS TABLE (
   topic text, partitions int, replication_factor int, idempotent boolean, event_sourcing boolean,
   aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text, retention_ms bigint, retention_bytes bigint,
   partitioner text, auth_policy text, read_acl json, write_acl json, revision bigint, created_at timestamptz,
-  partition_details json, groups json)
+  partition_details json, groups json, tiered boolean, local_bytes bigint, remote_bytes bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
@@ -24,7 +25,8 @@ BEGIN
          t.partitioner, t.auth_policy, to_json(t.read_acl), to_json(t.write_acl), t.revision, t.created_at,
          (SELECT json_agg(json_build_object(
                    'partition', p.partition, 'earliest_offset', p.earliest_offset, 'end_offset', p.end_offset,
-                   'stable_offset', p.stable_offset, 'last_appended_at', p.last_appended_at) ORDER BY p.partition)
+                   'stable_offset', p.stable_offset, 'last_appended_at', p.last_appended_at,
+                   'local_start_offset', p.local_start_offset, 'remote_bytes', p.remote_bytes) ORDER BY p.partition)
             FROM every_partition p
            WHERE p.topic = t.name),
          (SELECT coalesce(json_agg(json_build_object(
@@ -36,8 +38,17 @@ BEGIN
                     FROM every_group_lag l
                    WHERE l.topic = t.name
                      AND l."group" = ANY (ARRAY(SELECT d.name FROM group_definitions d WHERE t.name = ANY (d.topics)))
-                   GROUP BY l."group") g)
+                   GROUP BY l."group") g),
+         t.is_tiered, s.local_bytes, s.remote_bytes
     FROM topic_definitions t
+   CROSS JOIN LATERAL (
+      SELECT sum(coalesce(u.closed_bytes + u.active_bytes, 0)
+                 + greatest(p.end_offset - coalesce(u.measured_offset, p.earliest_offset), 0)
+                   * coalesce(p.record_bytes, 0))::bigint AS local_bytes,
+             sum(p.remote_bytes)::bigint AS remote_bytes
+        FROM current_log_ends p
+        LEFT JOIN cleaner_states u USING (log_id, partition)
+       WHERE t.is_tiered AND p.log_id = t.log_id) s
    WHERE t.name = _topic;
 END
 $$;

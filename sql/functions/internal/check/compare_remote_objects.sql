@@ -1,0 +1,54 @@
+-- compare_remote_objects: compares a page of the store's listing with the table, for `pgcursus storage verify`.
+--
+-- Arguments: _url  the broker's store; _after  the listing has the keys after this one; NULL: from the first;
+--            _keys, _sizes  the listing, in order; _is_truncated  the store has further keys;
+--            _suspects, _until  NULL, or findings and next of an earlier call with the same _after.
+-- Returns:   findings  a JSON array of the differences; with _suspects, only those that both calls have found;
+--            objects, bytes  the number and size of the stored objects that were compared;
+--            next      the last key that was compared; NULL: there are no more;
+--            is_owner  if false, unknown objects are not reported, because they may be the owner's.
+-- Tables:    remote_objects (read), and as owns_remote_store().
+--
+-- The listing is older than the snapshot, so a single call mistakes a new object for a missing one, and a deleted object for
+-- an unknown one. A second call with a new listing finds neither: an object exists from before its row is stored until after
+-- it is retired, and its row exists for longer than the object.
+CREATE OR REPLACE FUNCTION pgcursus_internal.compare_remote_objects(
+  _url text, _after text, _keys text[], _sizes bigint[], _is_truncated boolean, _suspects text, _until text,
+  OUT findings json, OUT objects bigint, OUT bytes bigint, OUT next text, OUT is_owner boolean)
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET jit = off
+AS $$
+DECLARE
+  _prefix CONSTANT text COLLATE "C" := cluster_id() || '/';
+  _start  CONSTANT text COLLATE "C" := greatest(_after, _prefix);
+  _end    text COLLATE "C" := cluster_id() || '0';  -- the character after the slash
+BEGIN
+  is_owner := owns_remote_store(_url);
+  next := least((SELECT o.key FROM remote_objects o WHERE o.key > _start AND o.key < _end ORDER BY o.key OFFSET 999 LIMIT 1),
+                CASE WHEN _is_truncated THEN _keys[cardinality(_keys)] END COLLATE "C", _until);
+  _end := coalesce(next, _end);
+  WITH compared AS (
+    SELECT key, o.state, o.log_id, o.partition, o.base_offset, o.end_offset, o.size, l.found_size,
+           CASE WHEN o.state = 'stored' AND l.found_size IS NULL THEN 'missing'
+                WHEN o.state = 'stored' AND l.found_size <> o.size THEN 'wrong_size'
+                WHEN o.state IS NULL AND is_owner AND substr(key, length(_prefix)) !~ '^/(owner|probe-[-0-9a-f]{36})$'
+                THEN 'unknown' END AS problem
+      FROM (SELECT r.* FROM remote_objects r WHERE r.key > _start AND r.key <= _end) o
+      FULL JOIN (SELECT k.key COLLATE "C", k.size FROM unnest(_keys, _sizes) AS k (key, size) WHERE k.key <= _end)
+             AS l (key, found_size) USING (key)
+  )
+  SELECT (SELECT coalesce(json_agg(json_build_object(
+                   'problem', c.problem, 'key', c.key, 'url', _url || '/' || c.key, 'bytes', c.found_size,
+                   'expected_bytes', c.size, 'topic', t.name, 'partition', c.partition, 'start_offset', c.base_offset,
+                   'end_offset', c.end_offset) ORDER BY c.key), '[]')
+            FROM compared c
+            LEFT JOIN topic_definitions t USING (log_id)
+           WHERE c.problem IS NOT NULL
+             AND (_suspects IS NULL OR c.key = ANY (ARRAY(SELECT s ->> 'key' FROM json_array_elements(_suspects::json) s)))),
+         count(*), coalesce(sum(c.size), 0)::bigint
+    INTO findings, objects, bytes
+    FROM compared c
+   WHERE c.state = 'stored';
+END
+$$;
