@@ -102,8 +102,8 @@ int cmd_doctor(struct cli *cli, int argc, char **argv) {
       .description =
           "Checks the installation and says what to change: PostgreSQL's version and settings, "
           "connection headroom, standbys, storage, blocked retention, certificates, and whether "
-          "the advertised addresses work from this machine. It changes nothing. Requires the admin "
-          "permission.",
+          "the advertised addresses work from this machine. It changes nothing, except that it "
+          "writes and deletes a small object in remote storage. Requires the admin permission.",
       .examples = "  pgcursus doctor\n  pgcursus doctor --fail-on error --json\n",
       .options = options,
       .option_count = 1,

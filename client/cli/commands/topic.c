@@ -238,7 +238,10 @@ static int request_topic(struct cli *cli, const char *name, struct json_object *
   return EXIT_DONE;
 }
 
-static int print_properties(struct cli *cli, const char *name) {
+/* The last columns of each table below, which are omitted unless a topic is tiered. */
+enum { TIERED_COLUMNS = 2 };
+
+static int print_properties(struct cli *cli, struct json_object *topic) {
   static const struct api_column columns[] = {
       {"TOPIC", "topic", TABLE_TEXT},
       {"PARTITIONS", "partitions", TABLE_NUMBER},
@@ -254,23 +257,26 @@ static int print_properties(struct cli *cli, const char *name) {
       {"WRITE ACL", "write_acl", TABLE_LIST},
       {"REVISION", "revision", TABLE_NUMBER},
       {"REPLICATION FACTOR", "replication_factor", TABLE_NUMBER},
+      {"LOCAL BYTES", "local_bytes", TABLE_NUMBER},
+      {"REMOTE BYTES", "remote_bytes", TABLE_NUMBER},
   };
-  struct json_object *topic;
-  int status = request_topic(cli, name, &topic);
-  if (status == EXIT_DONE) status = api_print_object(cli, topic, API_COLUMNS(columns));
-  json_object_put(topic);
-  return status;
+  size_t omitted = api_flag(topic, "tiered") ? 0 : TIERED_COLUMNS;
+  return api_print_object(cli, topic, columns, sizeof columns / sizeof *columns - omitted);
 }
 
-static int print_partitions(struct cli *cli, const char *topic, const char *leaders) {
+static int print_partitions(struct cli *cli, struct json_object *topic, const char *leaders) {
   static const struct table_column columns[] = {
-      {"PARTITION", TABLE_NUMBER}, {"EARLIEST", TABLE_NUMBER}, {"END", TABLE_NUMBER},
-      {"RECORDS", TABLE_NUMBER},   {"LEADER", TABLE_TEXT},
+      {"PARTITION", TABLE_NUMBER},    {"EARLIEST", TABLE_NUMBER}, {"END", TABLE_NUMBER},
+      {"RECORDS", TABLE_NUMBER},      {"LEADER", TABLE_TEXT},     {"LOCAL START", TABLE_NUMBER},
+      {"REMOTE BYTES", TABLE_NUMBER},
   };
   struct table table = TABLE(columns);
+  bool is_tiered = api_flag(topic, "tiered");
+  if (!is_tiered) table.column_count -= TIERED_COLUMNS;
   size_t count;
   int status;
-  struct cli_offsets *offsets = cli_list_offsets(cli, topic, -1, 0, &count, &status);
+  struct cli_offsets *offsets =
+      cli_list_offsets(cli, api_string(topic, "topic"), -1, 0, &count, &status);
   struct slice rest = slice_text(leaders), leader;
   for (size_t i = 0; i < count; i++) {
     table_add_number(&table, offsets[i].partition);
@@ -279,6 +285,11 @@ static int print_partitions(struct cli *cli, const char *topic, const char *lead
     table_add_number(&table, (int64_t)(offsets[i].latest - offsets[i].earliest));
     if (!text_take_item(&rest, ',', &leader)) leader = slice_text("");
     table_add_bytes(&table, (struct pgcursus_bytes){leader.data, leader.length});
+    if (!is_tiered) continue;
+    struct json_object *details = json_object_array_get_idx(api_member(topic, "partition_details"),
+                                                            (size_t)offsets[i].partition);
+    table_add(&table, api_string(details, "local_start_offset"));
+    table_add(&table, api_string(details, "remote_bytes"));
   }
   free(offsets);
   return status == EXIT_DONE ? table_print(&table, cli) : status;
@@ -290,7 +301,9 @@ int cmd_topic_describe(struct cli *cli, int argc, char **argv) {
       .synopsis = "TOPIC",
       .description =
           "Shows the configuration of TOPIC, and the log start offset, end offset and leader of "
-          "each partition. With --json, prints the broker's DESCRIBE response.",
+          "each partition. For a tiered topic, it also shows the sizes in PostgreSQL and in remote "
+          "storage, and the first offset in PostgreSQL. With --json, prints the broker's DESCRIBE "
+          "response.",
       .examples = "  pgcursus topic describe orders\n",
   };
   int words, status;
@@ -302,9 +315,12 @@ int cmd_topic_describe(struct cli *cli, int argc, char **argv) {
   if (status != EXIT_DONE) return status;
   struct pgcursus_bytes field = pgcursus_ok_field(reply.payload, "leaders");
   char *leaders = memory_copy_slice(slice_of(field.data, field.length));
-  status = print_properties(cli, argv[0]);
+  struct json_object *topic;
+  status = request_topic(cli, argv[0], &topic);
+  if (status == EXIT_DONE) status = print_properties(cli, topic);
   putchar('\n');
-  if (status == EXIT_DONE) status = print_partitions(cli, argv[0], leaders);
+  if (status == EXIT_DONE) status = print_partitions(cli, topic, leaders);
+  json_object_put(topic);
   free(leaders);
   return status;
 }
@@ -345,7 +361,10 @@ static int print_topics(struct cli *cli, struct slice names) {
       {"RETENTION.MS", "retention_ms", TABLE_NUMBER},
       {"RETENTION.BYTES", "retention_bytes", TABLE_NUMBER},
       {"AUTH POLICY", "auth_policy", TABLE_TEXT},
+      {"LOCAL BYTES", "local_bytes", TABLE_NUMBER},
+      {"REMOTE BYTES", "remote_bytes", TABLE_NUMBER},
   };
+  size_t omitted = TIERED_COLUMNS;
   struct json_object *topics = json_object_new_array(), *topic;
   struct slice name;
   int status = EXIT_DONE;
@@ -354,8 +373,10 @@ static int print_topics(struct cli *cli, struct slice names) {
     status = request_topic(cli, text, &topic);
     free(text);
     if (status == EXIT_DONE) json_object_array_add(topics, topic);
+    if (api_flag(topic, "tiered")) omitted = 0;
   }
-  if (status == EXIT_DONE) status = api_print_list(cli, topics, API_COLUMNS(columns));
+  if (status == EXIT_DONE)
+    status = api_print_list(cli, topics, columns, sizeof columns / sizeof *columns - omitted);
   json_object_put(topics);
   return status;
 }
@@ -364,7 +385,8 @@ int cmd_topic_list(struct cli *cli, int argc, char **argv) {
   bool is_long = false;
   const struct option_spec options[] = {
       {'l', "long", NULL, OPTION_FLAG, &is_long, 0, 0,
-       "Show the partitions, records and policies of each topic."},
+       "Show the partitions, records and policies of each topic, and the local and remote sizes of "
+       "tiered topics."},
   };
   struct option_usage usage = {
       .command = "topic list",
