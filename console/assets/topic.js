@@ -4,7 +4,7 @@ import { part } from './api.js';
 import { h } from './dom.js';
 import { ago, bytes, number, plural, rate, retention, size } from './format.js';
 import { may } from './main.js';
-import { card, facts, head, muted, table, tabs, tiles } from './parts.js';
+import { card, facts, head, muted, pill, table, tabs, tiles } from './parts.js';
 import { plot } from './plot.js';
 import { publishRecord } from './publish.js';
 import { changeTopic, deleteTopic } from './topic_form.js';
@@ -18,7 +18,7 @@ const countRecords = (topic) => sum(topic, (row) => row.end_offset - row.earlies
 export function topicHead(topic, tab, refresh) {
   const path = `/console/topics/${part(topic.topic)}`;
   return [
-    head(topic.topic, [`${plural(topic.partitions, 'partition')}, created `, ago(topic.created_at)], [
+    head(topic.topic, [`${plural(topic.partitions, 'partition')}, created `, ago(topic.created_at), topic.tiered && [' ', pill('tiered')]], [
       h('a', { class: 'button main', href: recordsPath(topic) }, 'Browse records'),
       may('topic.write') && h('button', { onclick: () => publishRecord(topic.topic, topic.partitions, refresh) }, 'Publish a record'),
       may('admin') && h('button', { onclick: () => changeTopic(topic, refresh) }, 'Edit'),
@@ -34,7 +34,8 @@ function figures(topic, past) {
   const bytesIn = past.bytes_in.at(-1) ?? null;
   return tiles([
     ['Records', number(countRecords(topic)), topic.cleanup_policy?.includes('compact') && 'upper bound'],
-    ['Size', bytes(past.bytes.at(-1)), 'estimated'],
+    topic.tiered ? ['Local size', bytes(topic.local_bytes), 'estimated'] : ['Size', bytes(past.bytes.at(-1)), 'estimated'],
+    topic.tiered && ['Remote size', bytes(topic.remote_bytes), 'Parquet files'],
     ['Records in', rate(past.records_in.at(-1)), `per second${bytesIn === null ? '' : `, ${size(bytesIn)}/s`}`],
     ['Last append', newest ? ago(newest) : 'none yet'],
     ['Max consumer lag', topic.groups.length ? number(Math.max(...topic.groups.map((row) => row.lag))) : '–',
@@ -43,22 +44,24 @@ function figures(topic, past) {
   ]);
 }
 
-function charts(past) {
+function charts(topic, past) {
   const chart = (title, name, values, format) => card(title, null,
     h('div', { class: 'inside' }, plot(title, { times: past.times, format, lines: [{ name, values }] })), 'third');
   return h('div', { class: 'grid', key: 'plots' },
     chart('Records per second', 'in', past.records_in),
-    chart('Size', 'stored', past.bytes, size),
+    chart(topic.tiered ? 'Local size' : 'Size', 'stored', past.bytes, size),
     chart('Consumer lag', 'slowest group', past.lag));
 }
 
 function partitions(topic) {
+  const ifTiered = (item) => (topic.tiered ? [item] : []);
   return card('Partitions', null, table('Partitions',
-    [['Partition', 'name'], ['Start offset', 'number optional'], ['End offset', 'number'], ['Records', 'number'], ['Last append', 'number']],
+    [['Partition', 'name'], ['Start offset', 'number optional'], ...ifTiered(['Local start', 'number optional']),
+      ['End offset', 'number'], ['Records', 'number'], ['Last append', 'number']],
     topic.partition_details.map((row) => ({
       key: row.partition,
       cells: [h('a', { href: `${recordsPath(topic)}&partition=${row.partition}`, 'aria-label': `Records of partition ${row.partition}` }, row.partition),
-        number(row.earliest_offset), number(row.end_offset), number(row.end_offset - row.earliest_offset),
+        number(row.earliest_offset), ...ifTiered(number(row.local_start_offset)), number(row.end_offset), number(row.end_offset - row.earliest_offset),
         row.last_appended_at ? ago(row.last_appended_at) : muted('empty')],
     }))), 'half');
 }
@@ -86,7 +89,7 @@ export function open(view) {
   const path = `/topics/${part(view.topic)}`;
   const refresh = view.every(5, async () => {
     const [topic, past] = await Promise.all([view.get(path), view.get(`${path}/history`)]);
-    view.show(topic.topic, topicHead(topic, 'Summary', refresh), figures(topic, past), charts(past),
+    view.show(topic.topic, topicHead(topic, 'Summary', refresh), figures(topic, past), charts(topic, past),
       h('div', { class: 'grid', key: 'grid' }, partitions(topic), h('div', { class: 'half stack' }, groups(topic), settings(topic))));
   });
 }

@@ -4,16 +4,19 @@ import { ApiError } from './api.js';
 import { ago, bytes, clock, number, rate, retention } from './format.js';
 import { h } from './dom.js';
 import { may } from './main.js';
-import { empty, head, muted } from './parts.js';
+import { empty, head, muted, pill } from './parts.js';
 import { createTopic } from './topic_form.js';
 
-const columns = [['Topic', 'name'], ['Partitions', null, 'optional'], ['Records', 'records'], ['Size', 'bytes'], ['Records/s', 'rate', 'optional'],
+const columns = (hasTiered) => [['Topic', 'name'], ['Partitions', null, 'optional'], ['Records', 'records'],
+  ...(hasTiered ? [['Local size', 'bytes'], ['Remote size', null, 'optional']] : [['Size', 'bytes']]), ['Records/s', 'rate', 'optional'],
   ['Lag', 'lag', 'optional'], ['Oldest', null, 'optional'], ['Retention', null, 'optional']];
+const isTiered = (topic) => 'remote_bytes' in topic;
 const page = 100;
 
 export function open(view) {
   const state = { search: view.query.get('search') || '', sort: view.query.get('sort') || 'name', skip: 0 };
   let found = null;
+  const hasTiered = () => found.topics.some(isTiered);
 
   const change = (changes) => {
     Object.assign(state, { skip: 0 }, changes);
@@ -23,10 +26,12 @@ export function open(view) {
   };
 
   const row = (topic) => h('tr', { key: topic.topic },
-    h('td', { class: 'name' }, h('a', { href: `/console/topics/${encodeURIComponent(topic.topic)}` }, topic.topic)),
+    h('td', { class: 'name' }, h('a', { href: `/console/topics/${encodeURIComponent(topic.topic)}` }, topic.topic),
+      isTiered(topic) && [' ', pill('tiered')]),
     h('td', { class: 'number optional' }, topic.partitions),
     h('td', { class: 'number' }, number(topic.records)),
     h('td', { class: 'number' }, bytes(topic.bytes)),
+    hasTiered() && h('td', { class: 'number optional' }, isTiered(topic) ? bytes(topic.remote_bytes) : muted('none')),
     h('td', { class: 'number optional' }, rate(topic.records_per_second)),
     h('td', { class: 'number optional' }, topic.groups ? number(topic.lag) : muted('no consumers')),
     h('td', { class: 'number optional' }, topic.records ? ago(topic.oldest_at) : muted('empty')),
@@ -42,7 +47,7 @@ export function open(view) {
     const last = state.skip + found.topics.length;
     return h('div', { class: 'card', key: 'list' },
       h('div', { class: 'scroll', tabindex: 0 }, h('table', { 'aria-label': 'Topics' },
-        h('thead', null, h('tr', null, columns.map(([title, sort, kind]) => h('th', {
+        h('thead', null, h('tr', null, columns(hasTiered()).map(([title, sort, kind]) => h('th', {
           scope: 'col', class: `${title === 'Topic' ? '' : 'number'} ${kind || ''}`,
           'aria-sort': sort === state.sort ? (sort === 'name' ? 'ascending' : 'descending') : null,
         }, sort ? h('button', { type: 'button', onclick: () => change({ sort }) }, title) : title)))),

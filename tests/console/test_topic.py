@@ -2,6 +2,7 @@
 
 import subprocess
 
+import tiering
 from api_client import Api
 from harness import sql, wait_until
 
@@ -49,3 +50,26 @@ def test_configs_show_their_source_and_can_be_set_and_reset(browser, start_broke
     browser.click("Restore the default")
     browser.click("Save")
     browser.see("172800000 2 days\tbroker")
+
+
+def test_a_tiered_topic_shows_both_tiers_and_accepts_their_configs(browser, start_broker, database, bucket):
+    broker = start_broker(database, **bucket.settings, **tiering.PROMPT)
+    sql(database, "SELECT pgcursus.create_topic('history', 1), pgcursus.create_topic('plain', 1)")
+    sql(database, "SELECT pgcursus.publish_now('history', NULL, repeat('x', 1024)) FROM generate_series(1, 50)")
+    browser.open(broker, "topics/history/configs")
+    for name, value in ("remote.storage.enable", "true"), ("local.retention.ms", "0"):
+        browser.click(f"Set {name}")
+        browser.fill("Value", value + "\n")
+        browser.see(f"{name}\t{value}\ttopic")
+    tiering.wait_offloaded(database, "history")
+    tiering.configure(database, "history", {"local.retention.ms": "3600000"})
+    sql(database, "SELECT pgcursus.publish_now('history', NULL, repeat('x', 1024)) FROM generate_series(1, 3)")
+    [[size]] = sql(database, "SELECT round(remote_bytes / 1024.0, 1)::float8 FROM pgcursus.topics WHERE tiered")
+    Api(broker).request("PATCH", "/api/v1/topics/history", {})  # a change makes the list collect new statistics
+
+    browser.open(broker, "topics")
+    browser.see("Local size", "Remote size", f"history tiered\t1\t53\t3 KiB\t{size} KiB", "plain\t1\t0\t0 B\tnone")
+    browser.check_page("topics-tiered")
+    browser.click("history")
+    browser.see("tiered", "Local size\n3 KiB", f"Remote size\n{size} KiB", "Local start", "0\t0\t50\t53\t53")
+    browser.check_page("topic-tiered")
