@@ -145,6 +145,40 @@ groups:
         annotations:
           summary: "The disk of PostgreSQL is full"
 
+      - alert: PgcursusUploadLag
+        expr: max by (topic) (pgcursus_remote_upload_lag_seconds) > 900
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The uploads of {{ $labels.topic }} to remote storage are more than 15 minutes behind"
+
+      - alert: PgcursusUploadErrors
+        expr: sum by (instance) (increase(pgcursus_remote_uploads_total{outcome="failed"}[5m])) > 2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Uploads from {{ $labels.instance }} to remote storage keep failing"
+
+      - alert: PgcursusRemoteObjectDamaged
+        expr: sum(increase(pgcursus_remote_block_loads_total{outcome="damaged"}[15m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "An object in remote storage is missing or corrupt, and reads of its records fail"
+
+      - alert: PgcursusRemoteStoreForeign
+        expr: pgcursus_remote_store_foreign == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The remote storage of {{ $labels.instance }} does not belong to its database"
+
+      - alert: PgcursusRemoteDeletionsOverdue
+        expr: max(pgcursus_remote_overdue_deletions) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Retired objects have been overdue for deletion from remote storage for an hour"
+
       - alert: PgcursusReplicationSlot
         expr: max(pgcursus_replication_slot_bytes) > 10e9
         for: 10m

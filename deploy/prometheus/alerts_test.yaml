@@ -173,3 +173,51 @@ tests:
       - {eval_time: 55m, alertname: PgcursusStorageNearLimit, exp_alerts: []}
       - {eval_time: 55m, alertname: PgcursusStorageLimit, exp_alerts: []}
       - {eval_time: 55m, alertname: PgcursusDiskFull, exp_alerts: []}
+  - interval: 1m
+    input_series:
+      - {series: 'pgcursus_remote_upload_lag_seconds{instance="a", topic="orders"}', values: "0+60x70"}
+      # A segment that was closed long after its last append, and then uploaded.
+      - {series: 'pgcursus_remote_upload_lag_seconds{instance="a", topic="idle"}', values: "0x33 86400 0x35"}
+      - {series: 'pgcursus_remote_uploads_total{instance="a", outcome="failed"}', values: "0+2x70"}
+      - {series: 'pgcursus_remote_uploads_total{instance="b", outcome="failed"}', values: "0x5 9x64"}
+      - {series: 'pgcursus_remote_uploads_total{instance="b", outcome="stored"}', values: "0+9x70"}
+      - {series: 'pgcursus_remote_block_loads_total{instance="a", outcome="damaged"}', values: "0x10 1x59"}
+      - {series: 'pgcursus_remote_block_loads_total{instance="a", outcome="unavailable"}', values: "0+1x70"}
+      - {series: 'pgcursus_remote_store_foreign{instance="a"}', values: "0x10 1x59"}
+      - {series: 'pgcursus_remote_overdue_deletions{instance="a"}', values: "0x4 3x65"}
+    alert_rule_test:
+      - {eval_time: 25m, alertname: PgcursusUploadLag, exp_alerts: []}
+      - eval_time: 34m
+        alertname: PgcursusUploadLag
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: orders}
+            exp_annotations:
+              summary: "The uploads of orders to remote storage are more than 15 minutes behind"
+      - {eval_time: 8m, alertname: PgcursusUploadErrors, exp_alerts: []}
+      - eval_time: 17m
+        alertname: PgcursusUploadErrors
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "Uploads from a to remote storage keep failing"
+      - {eval_time: 10m, alertname: PgcursusRemoteObjectDamaged, exp_alerts: []}
+      - eval_time: 12m
+        alertname: PgcursusRemoteObjectDamaged
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "An object in remote storage is missing or corrupt, and reads of its records fail"
+      - {eval_time: 10m, alertname: PgcursusRemoteStoreForeign, exp_alerts: []}
+      - eval_time: 13m
+        alertname: PgcursusRemoteStoreForeign
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations:
+              summary: "The remote storage of a does not belong to its database"
+      - {eval_time: 60m, alertname: PgcursusRemoteDeletionsOverdue, exp_alerts: []}
+      - eval_time: 67m
+        alertname: PgcursusRemoteDeletionsOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "Retired objects have been overdue for deletion from remote storage for an hour"

@@ -131,7 +131,8 @@ def test_lag_size_and_all_dashboard_and_alert_metrics_are_exported(http_request,
     shown = {re.sub(r"_(bucket|sum|count)$", "", name) for name in wanted} - {
         "pgcursus_tls_certificate_expiry_timestamp_seconds"
     }
-    assert {name for name in shown if f"# TYPE {name} " not in page} == set()
+    missing = {name for name in shown if f"# TYPE {name} " not in page}
+    assert {name for name in missing if "_remote_" not in name} == set()  # those are in test_tiering_operations.py
 
 
 def test_malformed_http_does_not_affect_other_clients(broker, http_request):
