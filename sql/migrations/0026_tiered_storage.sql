@@ -75,13 +75,13 @@ CREATE INDEX remote_objects_retired ON pgcursus_internal.remote_objects (retired
 -- broker with a store has started.
 CREATE TABLE pgcursus_internal.remote_store (
   is_only_row       boolean     PRIMARY KEY DEFAULT true CHECK (is_only_row),  -- Allows one row.
-  url               text,                  -- remote_storage_url. NULL: the next broker to check the store sets it.
+  url               text,                  -- remote_storage_url. The first broker to check the store after a claim sets it.
   -- new: the store had no token, and brokers write the first; claiming: they write one whatever the store has;
   -- waiting: the store has a token of this database, which may still be a copy; owner: uploads and deletions are
   -- allowed; foreign: the store has no such token.
   state             text        NOT NULL CHECK (state IN ('new', 'claiming', 'waiting', 'owner', 'foreign')),
   changed_at        timestamptz NOT NULL,  -- When the state began.
-  checked_at        timestamptz NOT NULL,  -- When a broker last read the token.
+  checked_at        timestamptz NOT NULL,  -- When a broker last read the token; -infinity: not since the claim.
   reason            text,                  -- Why the state is foreign.
   database_identity text        NOT NULL,  -- This and the next are the values of server_identity() that the state is about.
   run_identity      text        NOT NULL   -- See above.

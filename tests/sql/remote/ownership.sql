@@ -58,6 +58,7 @@ UPDATE owner_object SET token = NULL;
 SELECT is(pg_temp.checks(1), 'foreign', 'a_missing_token_is_not_replaced_once_there_are_objects');
 
 SELECT claim_remote_storage() \g /dev/null
+SELECT is((SELECT url FROM remote_store), 's3://b/p', 'the_files_keep_their_urls_until_a_broker_completes_a_claim');
 SELECT is(pg_temp.checks(2), 'claiming owner', 'a_claim_takes_over');
 SELECT is((SELECT count(*) FROM begin_deletions('s3://b/p', 60000, 0, 10)), 0::bigint, 'and_restarts_the_deletion_delay');
 SELECT is((check_remote_store('s3://b/p', 'stale', 60000, 10000)).state, 'waiting', 'a_token_read_before_the_claim_is_ignored');

@@ -21,10 +21,10 @@ BEGIN
     PERFORM begin_log_epoch();
   END IF;
   INSERT INTO remote_store (state, changed_at, checked_at, database_identity, run_identity)
-  SELECT 'claiming', clock_timestamp(), clock_timestamp(), i.* FROM server_identity() i
+  SELECT 'claiming', clock_timestamp(), '-infinity', i.* FROM server_identity() i
       ON CONFLICT (is_only_row) DO UPDATE
-     SET (url, state, reason, changed_at, database_identity, run_identity) =
-         (NULL, excluded.state, NULL, excluded.changed_at, excluded.database_identity, excluded.run_identity);
+     SET (state, reason, changed_at, checked_at, database_identity, run_identity) =
+         (excluded.state, NULL, excluded.changed_at, excluded.checked_at, excluded.database_identity, excluded.run_identity);
   DELETE FROM remote_owner_tokens;
   UPDATE remote_objects o SET retired_at = greatest(o.retired_at, clock_timestamp()) WHERE o.retired_at IS NOT NULL;
   PERFORM audit('claim_remote_storage', 'cluster', NULL);

@@ -31,7 +31,8 @@ BEGIN
       ON CONFLICT DO NOTHING;
   SELECT s.* INTO _store FROM remote_store s FOR UPDATE;
   _is_empty := NOT EXISTS (SELECT FROM remote_objects);
-  IF _store.url <> _url AND (NOT _is_empty OR array_position(live_remote_storage_urls(), _store.url) IS NOT NULL) THEN
+  IF _store.url <> _url AND isfinite(_store.checked_at)
+     AND (NOT _is_empty OR array_position(live_remote_storage_urls(), _store.url) IS NOT NULL) THEN
     state := 'foreign';
     reason := format('the database uses the store %s', _store.url);
     RETURN;
