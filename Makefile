@@ -394,7 +394,7 @@ test-containers: deps deps-test ## build the images, and run them and the Compos
 SOAK_SECONDS ?= 1800
 
 .PHONY: soak
-soak: deps-clients deps-java ## all clients under all faults for SOAK_SECONDS (1800); SEED (random), FAULTS and SLOWDOWN are optional
+soak: deps-clients deps-java deps-s3 ## all clients under all faults for SOAK_SECONDS (1800); SEED (random), FAULTS and SLOWDOWN are optional
 	@$(MAKE) --no-print-directory build
 	@PGCURSUS_BUILD=$(BUILD) $(TEST_PYTHON) -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
 	  --streams-application --check-growth --seed $(or $(SEED),$$SRANDOM) $(if $(FAULTS),--faults $(FAULTS)) \

@@ -34,12 +34,15 @@ import combined_patroni
 import combined_resources as resources
 import combined_rules as rules
 import combined_shared
+import combined_store_faults
 import combined_streams
+import combined_tiering as tiering
 import combined_workloads as workloads
 import disposable
 import harness
 import kafka_clients
 import network
+import object_store
 import pytest
 import srwv_wire
 import streams_application
@@ -47,8 +50,9 @@ from combined_rules import INPUT, OUTPUT, QUEUE, Log
 from combined_workloads import BUCKET, KEYS, TOPICS, partitions_of, value_of
 from history import History, Operation
 
-FAULTS = combined_faults.FAULTS | combined_patroni.FAULTS
-KINDS = [*combined_faults.FAULTS, "restore"]
+FAULTS = combined_faults.FAULTS | combined_patroni.FAULTS | combined_store_faults.FAULTS
+KINDS = [*combined_faults.FAULTS, *combined_store_faults.FAULTS, "restore"]
+READERS = {"clone", "backup", "restore"}  # the faults in which a copy of the database reads the store
 FAULTS_PER_ROUND = 4
 ROUNDS_KEPT = 3  # older records are deleted, which bounds the size of the database and of an audit
 # A run that lacks one of these has not tested the storage.
@@ -84,12 +88,12 @@ def wait_for(what, find_blocker):
 
 
 def take_audit(cluster):
-    """An AUDIT operation: the state of the database in one snapshot."""
+    """An AUDIT operation: the state of the database in one snapshot, and the offloaded records from a broker."""
     with cluster.connect() as session:
         session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
         logs = {
             (topic, number): Log(start, end, {}, TOPICS[topic].retention, TOPICS[topic].is_compacted)
-            for topic, number, start, end in session.execute(workloads.BOUNDS)
+            for topic, number, start, end, _ in session.execute(workloads.BOUNDS)
             if topic in TOPICS
         }
         letters = session.execute('SELECT payload FROM pgcursus.dead_letters WHERE "group" = %s', [rules.PLAIN_QUEUE])
@@ -109,6 +113,9 @@ def take_audit(cluster):
         registers.update(session.execute("SELECT key, value_text FROM pgcursus.kv").fetchall())
         append_times = combined_delay.append_times(session)
         sink_rows = combined_connect.sink_rows(session)
+        session.execute("COMMIT")
+        if cluster.store:
+            tiering.add_offloaded_records(session, cluster.addresses[-1], logs)
     return Operation(
         "AUDIT",
         append_times=append_times,
@@ -117,6 +124,19 @@ def take_audit(cluster):
         registers=registers,
         dead_letters=dead_letters,
     )
+
+
+def last_committed_offset(cluster, session, partition, since):
+    """None if the partition has no committed record from that offset on."""
+    with session.transaction():
+        session.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+        query = "SELECT local_start_offset FROM pgcursus.partitions WHERE topic = %s AND partition = %s"
+        [[local_start]] = session.execute(query, partition)
+        query = 'SELECT max("offset") FROM pgcursus.read(%s, %s::int, %s::bigint, 1000000)'
+        [[last]] = session.execute(query, [*partition, max(since, local_start)])
+    if last is None:
+        return max(dict(tiering.read_range(cluster.addresses[-1], partition, since, local_start)), default=None)
+    return last
 
 
 class Round:
@@ -128,6 +148,8 @@ class Round:
         self.run, self.cluster, self.seed, self.coverage = run, run.cluster, run.options.seed, run.coverage
         self.number, self.baseline = run.rounds, run.audits[-1]
         self.bounds = {partition: (log.start, log.end) for partition, log in self.baseline.logs.items()}  # kept current
+        self.local_starts = {}  # likewise
+        self.timestamps = []  # (partition, offset, timestamp) of some replayed records
         growing = INPUT, OUTPUT, QUEUE, rules.DELAYED, rules.CONNECTED, rules.LEDGER
         self.obsolete = {p: run.audits[0].logs[p].end for p in partitions_of(*growing)}
         # Often inside a batch.
@@ -157,6 +179,8 @@ class Round:
 
     def play(self, faults):
         self.keep_groups()
+        if self.cluster.store:
+            tiering.hold_round(self)
         for thread in self.threads.values():
             thread.start()
         self.recover()
@@ -168,6 +192,8 @@ class Round:
             self.coverage[name] += 1
             self.recover()
         wait_for("every workload makes progress", lambda: self.find_idle(self.threads, since=0))
+        if self.cluster.store:
+            wait_for("tiering has caught up", lambda: tiering.find_backlog(self))
         self.stop(self.producers)
         wait_for("the backlog is empty", self.find_backlog)
         self.stop(self.consumers)
@@ -176,8 +202,14 @@ class Round:
         for register, value in audit.registers.items():
             if register in KEYS or register[0] in self.committing_groups:
                 self.history.end(Operation("GET", register=register, value=value, began=audit.began), "OK")
+        self.take_inventory()
         self.check(rules.ALWAYS + rules.AFTER_DRAIN)
         return audit
+
+    def take_inventory(self):
+        if self.cluster.store:
+            with self.cluster.connect() as session:
+                self.history.end(self.cluster.store.take_inventory(session), "OK")
 
     def recover(self):
         """Waits until the standby has caught up and every workload has succeeded again."""
@@ -216,10 +248,7 @@ class Round:
                 if rows := session.execute(query).fetchall():
                     return f"{what} {rows}"
             last = {
-                p: session.execute(
-                    'SELECT max("offset") FROM pgcursus.read(%s, %s::int, %s::bigint, 1000000)',
-                    [*p, self.baseline.logs[p].end],
-                ).fetchone()[0]
+                p: last_committed_offset(self.cluster, session, p, self.baseline.logs[p].end)
                 for p in partitions_of(INPUT, OUTPUT)
             }
             last.update(
@@ -257,13 +286,13 @@ class Round:
             raise Violation("\nnot ok - ".join(violations))
 
     def unfinished(self):
-        """The operations that the next round's history needs: requests that may still take effect, and the last epochs."""
+        """The operations that the next round's history needs: requests that may still take effect, and the last of some kinds."""
         unknown = [
             o
             for o in self.history.of("WRITE", "SET", "TRIM", outcome=None)
             if o.outcome is None and o not in self.run.carried
         ]
-        return unknown + self.history.of("EPOCHS")[-1:]
+        return unknown + [o for kind in ("EPOCHS", "TIERS", "CORRUPTION") for o in self.history.of(kind)[-1:]]
 
     def save(self, path):
         with open(path, "w") as file:
@@ -310,8 +339,18 @@ class Run:
         self.required_coverage.append("partition ownerships confirmed")
         logging.basicConfig(filename=self.folder / "kafka.log", format="%(asctime)s %(message)s")
 
+    def load_tiering(self):
+        self.cluster.has_store = not self.options.patroni and object_store.is_available()
+        if self.cluster.has_store:
+            self.modules.append(tiering)
+            self.required_coverage += tiering.REQUIRED_COVERAGE
+        elif not self.options.patroni:
+            print("SKIPPED tiered storage: there is no S3 server; see tools/private-s3")
+            self.options.faults = [kind for kind in self.options.faults if kind not in combined_store_faults.FAULTS]
+
     def execute(self):
         self.load_kafka_clients()
+        self.load_tiering()
         self.cluster.start()
         self.create_topics()
         self.audits = [take_audit(self.cluster)]
@@ -332,6 +371,8 @@ class Run:
             raise Violation(f"resource use is not flat: {'; '.join(growth)}")
         self.free_disk()
         self.delete_everything()
+        if self.cluster.store:
+            self.check_store()
 
     def has_had_enough_faults(self):
         has_failovers = self.coverage["failovers"] >= self.options.failovers
@@ -381,12 +422,19 @@ class Run:
             "SELECT pgcursus.kv_put(%s, key, 'initial') FROM unnest(%s::text[]) key", [BUCKET, list(KEYS)]
         )
         combined_access.create(self.cluster, [] if self.options.no_acls else combined_access.GUARDED)
+        if self.cluster.store:
+            tiering.enable(self.cluster)
 
     def play_round(self, kinds):
         """With "restore", the database is dumped before the round and restored after it, which undoes the whole round."""
+        if self.cluster.store and not self.rounds and READERS.intersection(kinds):
+            self.play_round([])  # so that there are offloaded records to read
         audits, carried = self.audits, self.carried
         if "restore" in kinds:
             self.cluster.dump()
+        if "backup" in kinds:
+            self.cluster.copy("backup")
+            kinds = sorted(kinds, key=lambda kind: kind == "backup")  # last, when the backup is oldest
         self.rounds += 1
         self.round = Round(self)
         audit = self.round.play([kind for kind in kinds if kind != "restore"])
@@ -404,6 +452,16 @@ class Run:
             self.audits = audits
             self.carried = [o for o in carried if o.outcome is None] + self.round.history.of("EPOCHS")[-1:]
             self.carried.append(History().end(operation, "OK"))
+            if self.cluster.store:
+                self.claim_store()
+
+    def claim_store(self):
+        """The restored database reads its history, which the next round judges, and then becomes the store's owner."""
+        with self.cluster.connect() as session:
+            for replay in tiering.replay_history("restore", session, self.cluster.addresses[-1]):
+                self.carried.append(History().end(replay, "OK"))
+                self.coverage["records read by a restore"] += len(replay.seen)
+            session.execute("SELECT pgcursus.claim_remote_storage()")
 
     def delete_audited_data(self):
         """Deletes the data outside TOPICS that later rounds do not need. A workload trims TOPICS during the faults."""
@@ -432,6 +490,7 @@ class Run:
         self.coverage["records acknowledged"] += len(history.of("WRITE"))
         self.coverage["delayed records cancelled"] += len(history.of("CANCEL"))
         combined_jobs.note_coverage(self.coverage, history)
+        tiering.note_coverage(self.coverage, history)
         for claim in history.of("OWN"):
             kind = "partition" if claim.member.startswith("kafka-incremental") else "task"
             self.coverage[f"{kind} ownerships confirmed"] += len(claim.tasks)
@@ -461,7 +520,29 @@ class Run:
         self.cluster.query("SELECT pgcursus.drop_connector(name) FROM pgcursus.connectors")
         self.cluster.query("SELECT pgcursus.drop_bucket(%s)", [BUCKET])
         wait_for("the topics are deleted", lambda: resources.drop_topics(self.cluster))
-        wait_for("housekeeping has emptied the tables", lambda: resources.find_leftovers(self.cluster))
+        wait_for("housekeeping has emptied the tables", self.find_leftovers)
+
+    def find_leftovers(self):
+        if self.cluster.store:
+            with self.cluster.connect() as session:
+                self.cluster.store.expire(session, kept=0)
+        return resources.find_leftovers(self.cluster)
+
+    def check_store(self):
+        """The table of objects is empty by now."""
+        store = self.cluster.store
+        counts = dict(
+            uploaded=store.counts["PUT"],
+            offloaded=self.coverage["objects seen offloaded"],
+            read=store.counts["GET"],
+            retired=len(store.due),
+            deleted=store.counts["DELETE"],
+        )
+        self.report(f"objects: {counts}; {len(store.discarded)} were discarded by a restore")
+        counts |= {kind: self.coverage[f"records read by a {kind}"] for kind in READERS if self.coverage[kind]}
+        self.round.history.end(Operation("TOTALS", counts=counts), "OK")
+        self.round.take_inventory()
+        self.round.check([rules.check_deletion_delay, rules.check_bucket, rules.check_tiering_happened])
 
 
 def parse_options():

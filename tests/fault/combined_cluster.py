@@ -1,12 +1,14 @@
 """The system under test of combined.py: a PostgreSQL primary, its synchronous standby, and brokers behind proxies.
 
-It owns these processes and offers the operations that faults are made of. It knows no workload and no invariant.
+It may also have remote storage. It owns these processes and offers the operations that faults are made of.
+It knows no workload and no invariant.
 """
 
 import os
 import shutil
 import signal
 import subprocess
+import time
 
 from world import Proxy, harness  # first: it makes the modules of tests/support importable
 
@@ -14,6 +16,7 @@ import deployment
 import disposable
 import psycopg
 from api_client import Api
+from combined_store import KEYS, Copy, Store
 
 DATABASE = "pgcursus"
 TIMEOUT = 15 * harness.SLOWNESS  # seconds for anything that must happen eventually
@@ -53,6 +56,7 @@ FEW_CONNECTIONS = dict(max_database_connections=8, database_idle_timeout_ms=500)
 class Cluster:
     slowdown = 1  # multiplies a workload's pause after a successful step
     spares_last_broker = False  # from the `kill` fault, so that a leak has time to show
+    has_store = False  # whether start() starts an S3 server
 
     def __init__(self, folder, broker_count):
         self.folder = folder
@@ -62,6 +66,7 @@ class Cluster:
         self.addresses = [f"127.0.0.1:{harness.free_port()}" for _ in self.brokers]
         self.proxies = []
         self.standby_reads = {}  # by broker process, as last counted
+        self.store, self.copies = None, {}
 
     @property
     def bootstrap_servers(self):
@@ -71,6 +76,7 @@ class Cluster:
         self.proxies = [Proxy(lambda address=address: address) for address in self.addresses]
         self.primary = disposable.Cluster(self.folder / "postgres-a")
         self.build_standby(self.folder / "postgres-b")
+        self.store = Store(self.folder / "s3") if self.has_store else None
         self.start_brokers()
 
     def close(self):
@@ -80,9 +86,15 @@ class Cluster:
             broker.kill()
         for server in filter(None, (self.standby, self.primary)):
             server.crash()
+        for copy in self.copies.values():
+            copy.stop()
+        if self.store:
+            self.store.server.stop()
 
     def observe(self, history):
-        """Adds the failovers that no fault has recorded to the history, now and from now on. Here there are none."""
+        """Adds the operations that no workload or fault has recorded to the history."""
+        if self.store:
+            self.store.observe(history)
 
     def summary(self):
         """Lines with measurements, for the end of the run."""
@@ -105,6 +117,7 @@ class Cluster:
             broker_id=f"broker-{index}",
             **self.broker_addresses(index),
             **SETTINGS,
+            **(self.store.settings if self.store else {}),
             **(FEW_CONNECTIONS if index == 0 else {}),
         )
 
@@ -178,7 +191,13 @@ class Cluster:
 
     # ---- dump and restore, as docs/operations/backup.md describes them
 
+    def copy(self, name):
+        self.copies[name] = Copy(self, name)
+        return self.copies[name]
+
     def dump(self):
+        if self.store:
+            self.store.backups["dump"] = time.time()
         shutil.rmtree(self.folder / "dump", ignore_errors=True)
         run("pg_dumpall", "--roles-only", "-f", self.folder / "roles.sql", "-d", self.primary.dsn)
         run("pg_dump", "-Fd", "-Z", "0", "--no-sync", "-f", self.folder / "dump", self.primary.dsn)
@@ -187,6 +206,7 @@ class Cluster:
         """Replaces both servers with a new PostgreSQL cluster that has the contents of the dump."""
         for index in range(len(self.brokers)):
             self.kill_broker(index)
+        keys = self.query(KEYS)
         self.standby.crash()
         self.primary.crash()
         self._discard_data(self.primary.directory)
@@ -195,6 +215,8 @@ class Cluster:
         run("pg_restore", "--single-transaction", "-d", self.primary.dsn, self.folder / "dump")
         run(harness.BROKER, "migrate", "--database", self.primary.dsn)
         self.query("SELECT pgcursus.after_restore()")
+        if self.store:
+            self.store.note_restore({key for [key] in set(keys) - set(self.query(KEYS))})
         self.build_standby(self.standby.directory)
         self.start_brokers()
 

@@ -11,7 +11,8 @@ import time
 import confluent_kafka as kafka
 import psycopg
 from combined_cluster import TIMEOUT
-from combined_rules import INPUT, OUTPUT, PACKED
+from combined_rules import COMMITTED, INPUT, OUTPUT, PACKED, UNCOMMITTED
+from combined_tiering import TIERED, Replayer
 from combined_workloads import Unavailable, Workload, partitions_of, value_of
 
 LOGGER = logging.getLogger("kafka")
@@ -244,6 +245,28 @@ class KafkaFollower(KafkaConsumer):
         pass
 
 
+class KafkaReplayer(Kafka, Replayer):
+    topics = TIERED
+
+    def connect(self):
+        self.attempts = 0
+        settings = {"group.id": self.name, "isolation.level": self.isolation, "auto.offset.reset": "error"}
+        small = {"queued.min.messages": 500, "queued.max.messages.kbytes": 500, "max.partition.fetch.bytes": 50000}
+        return kafka.Consumer(self.configuration(CONSUMER, settings, small))
+
+    def restart(self):
+        super().restart()
+        self.position = 0
+        self.connection.assign([kafka.TopicPartition(*self.partition, kafka.OFFSET_BEGINNING)])
+
+    def read(self, replay):
+        messages = self.connection.consume(200, 0.3)
+        for error in filter(None, (message.error() for message in messages)):
+            LOGGER.warning("%s: %s", self.name, error)
+            self.attempts = 0
+        return [(message.offset(), message.value()) for message in messages if not message.error()]
+
+
 class KafkaTransformer(KafkaConsumer):
     """Consume-transform-produce: a transaction writes one output for each input and commits the inputs' offsets."""
 
@@ -345,7 +368,9 @@ def producers(round):
 
 
 def consumers(round):
+    isolations = (COMMITTED, UNCOMMITTED) if round.cluster.store else ()
     return [
+        *(KafkaReplayer(round, f"kafka-replayer-{isolation}", isolation) for isolation in isolations),
         KafkaConsumer(round, "kafka-reader-1", "kafka-readers", INPUT),
         KafkaConsumer(round, "kafka-reader-2", "kafka-readers", INPUT),
         KafkaIncrementalConsumer(round, "kafka-incremental-1"),

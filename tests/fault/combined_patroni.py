@@ -69,6 +69,7 @@ class PatroniCluster(Cluster):
         super().wait_for_standby()
 
     def observe(self, history):
+        """Adds the failovers that no fault has recorded, now and from now on."""
         self.watcher.history = history
         self.watcher.poll()
 

@@ -66,7 +66,7 @@ ROW_COUNTS = """
            AND c.relname NOT IN ('storage_tables', 'housekeeping_progress', 'offset_trim_progress')
       FROM pg_class c
      WHERE c.relnamespace = 'pgcursus_internal'::regnamespace AND c.relkind = 'r'
-       AND c.relname NOT IN ('schema_files', 'limit_locks', 'log_epochs', 'audit_events')"""
+       AND c.relname NOT IN ('schema_files', 'limit_locks', 'log_epochs', 'audit_events', 'remote_owner_tokens')"""
 
 
 def drop_topics(cluster):

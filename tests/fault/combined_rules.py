@@ -1,4 +1,4 @@
-"""The invariants of combined.py (C1 to C31). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C41). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
@@ -33,6 +33,17 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     PROBE       a write through another broker while one is frozen
     ATTEMPT     text, is_denied: a request of an intruder
     RULES       ACL entries or a policy were replaced
+    REPLAY      client, partition, isolation, start, seen, times {offset: timestamp}: a read of a tiered topic's history.
+                One that must reach an `end` also has the log_start of its own database afterwards
+    LOOKUP      partition, timestamp, offset (-1: none); witness: the offset of a record that matches
+    RECYCLE     values: a read of a topic that was deleted or truncated, and has since been `written` those values
+    TIERS       tiers {partition: Tiers}
+    DELETE      object, due (when its deletion delay ends; None: not within the run): a request that the store received
+    COPY        state, writes [request]: a copy of the database has used the store
+    CORRUPTION  from its beginning to its end the store may have corrupted responses
+    DAMAGED     a client was told that an object is missing or corrupt
+    INVENTORY   bucket {key: size}; the keys `named` by the table, its stored {key: size}, and those `discarded` by a restore
+    TOTALS      counts {stage: objects, fault: the records that its copy of the database has read} of the whole run
     ERROR       a response that no fault explains
     BASELINE, AUDIT   the state before and after the round: logs {partition: Log}, registers {register: value},
                 dead_letters {value}, append_times {value: Unix ms} of delayed records,
@@ -61,6 +72,7 @@ EXACTLY_ONCE_GROUP = "sql-workers"
 PLAIN_QUEUE, RETRYING_QUEUE = "queue-workers", "retrying-workers"
 TASKS = "tasks"
 ORDERED_QUEUE, UNORDERED_QUEUE = JOB_QUEUES = "ordered-workers", "unordered-workers"
+COMMITTED, UNCOMMITTED = "read_committed", "read_uncommitted"
 
 
 class Log(typing.NamedTuple):
@@ -71,6 +83,17 @@ class Log(typing.NamedTuple):
     records: dict  # offset -> value
     retention: float = math.inf  # seconds
     is_compacted: bool = False
+
+
+class Tiers(typing.NamedTuple):
+    """A tiered partition as the primary has it. The offsets are S, L and U of docs/internals/tiered-storage.md."""
+
+    start: int
+    local_start: int
+    remote_end: int  # None: it has no objects
+    remote_bytes: int
+    offloaded_bytes: int
+    objects: list  # (base offset, end offset, size, byte count) of the stored ones, in order
 
 
 def baseline(history):
@@ -590,6 +613,141 @@ def check_job_states(history):
                     assert o.kind in causes.get(status.state, ()), f"{status}\nafter {o}"
 
 
+# ---- tiered storage, after the drain ----------------------------------------------------------------
+
+DAMAGE_REMEMBERED = 10  # seconds; a broker remembers it for one, after it has decoded the response
+
+
+def rollbacks(history):
+    """The operations that may take back a step of retention, which commits asynchronously."""
+    return history.of("FAILOVER", "RESTORE") + [fault for fault in history.of("FAULT") if fault.name == "crash"]
+
+
+def log_start_finder(history):
+    """A function that returns an upper bound on the log start offset of an operation's partition during it."""
+    views = sorted(by("source", history.of("BOUNDS"))["view"], key=lambda o: o.began)
+    beginnings, cuts, logs = [o.began for o in views], rollbacks(history), audit(history).logs
+
+    def find(o):
+        if o.log_start is not None:
+            return o.log_start
+        for view in views[bisect.bisect_right(beginnings, o.ended) :][:1]:
+            if not any(cut.began < view.ended and o.began < cut.ended for cut in cuts):
+                return view.bounds[o.partition][0]
+        return logs[o.partition].start
+
+    return find
+
+
+def check_replays(history):
+    """C32: a replay, a clone and a restored backup get exactly what was first read at those offsets, and never a gap"""
+    replays, log_start_during = history.of("REPLAY"), log_start_finder(history)
+    committed = collections.defaultdict(dict)
+    for partition, offset, value, _ in claims(history):
+        committed[partition].setdefault(offset, value)
+    for partition, own in by("partition", replays).items():
+        logs = audit(history).logs[partition], baseline(history).logs[partition]
+        values = logs[0].records | committed[partition]
+        visible = {COMMITTED: set(values)}
+        for replay in own:
+            for offset, value in replay.seen:
+                first = values.setdefault(offset, value)
+                assert value == first, f"offset {offset} was {first}, but is {value} in {replay}"
+                if replay.isolation == COMMITTED and offset not in visible[COMMITTED]:
+                    assert not any(
+                        log.start <= offset < log.end and offset not in log.records for log in logs
+                    ), f"{value} at offset {offset} is not committed, but is in {replay}"
+                    visible[COMMITTED].add(offset)
+        visible = {COMMITTED: sorted(visible[COMMITTED]), UNCOMMITTED: sorted(values)}
+        for replay in own:
+            seen, offsets = [offset for offset, _ in replay.seen], visible[replay.isolation]
+            assert seen == sorted(set(seen)) and min(seen, default=math.inf) >= replay.start, f"out of order: {replay}"
+            start, end = max(replay.start, log_start_during(replay)), seen[-1] if replay.end is None else replay.end
+            skipped = set(offsets[bisect.bisect_left(offsets, start) : bisect.bisect_left(offsets, end)]) - set(seen)
+            assert not skipped, f"offset {min(skipped)} was skipped by {replay}"
+
+
+def check_timestamp_lookups(history):
+    """C33: a lookup by timestamp finds the first record at or after that time, in whichever tier"""
+    times, log_start_during = collections.defaultdict(dict), log_start_finder(history)
+    for replay in history.of("REPLAY"):
+        times[replay.partition].update(replay.times)
+    for lookup in history.of("LOOKUP"):
+        start, known = log_start_during(lookup), times[lookup.partition]
+        if lookup.witness >= start:
+            first = min(offset for offset, at in known.items() if offset >= start and at >= lookup.timestamp)
+            assert 0 <= lookup.offset <= first, f"{lookup}\nhas missed offset {first} with the timestamp {known[first]}"
+            at = known.get(lookup.offset, math.inf)
+            assert at >= lookup.timestamp, f"{lookup}\nhas found a record with the timestamp {at}"
+
+
+def check_recycled_topics(history):
+    """C34: a tiered topic that was deleted or truncated has only the records written since"""
+    for read in history.of("RECYCLE"):
+        assert read.values == read.written, read
+
+
+def check_objects_cover_the_log(history):
+    """C35: the stored objects cover [S, U) exactly, and the partition's counters equal their sums"""
+    for observation in history.of("TIERS"):
+        for partition, tiers in observation.tiers.items():
+            where, objects = f"{partition} at {observation.began:.3f}: {tiers}", tiers.objects
+            assert tiers.start == tiers.local_start or (
+                tiers.start < tiers.local_start <= (tiers.remote_end or 0)
+            ), f"records are in neither tier in {where}"
+            assert tiers.remote_end == (objects[-1][1] if objects else None), f"U is not the objects' end in {where}"
+            assert not objects or objects[0][0] <= tiers.start < objects[0][1], f"the first object lacks S in {where}"
+            assert all(a[1] == b[0] for a, b in zip(objects, objects[1:])), f"a gap or an overlap in {where}"
+            assert tiers.remote_bytes == sum(size for _, _, size, _ in objects), f"remote_bytes is wrong in {where}"
+            offloaded = sum(count for _, end, _, count in objects if end <= tiers.local_start)
+            assert tiers.offloaded_bytes == offloaded, f"offloaded_bytes is not {offloaded} in {where}"
+
+
+def check_start_offsets(history):
+    """C36: the log start offset and the local one never fall, except in a crash, a failover or a restore"""
+    observations, cuts = history.of("TIERS"), rollbacks(history)
+    for before, after in zip(observations, observations[1:]):
+        if not any(cut.began < after.ended and before.began < cut.ended for cut in cuts):
+            for partition, old in before.tiers.items():
+                new = after.tiers[partition]
+                assert (
+                    new.start >= old.start and new.local_start >= old.local_start
+                ), f"S and L of {partition} went from {old[:2]} to {new[:2]} at {after.began:.3f}"
+
+
+def check_copies_write_nothing(history):
+    """C37: a copy of the database that runs beside the original never owns the store, and never writes to it"""
+    for copy in history.of("COPY"):
+        assert not copy.writes and copy.state != "owner", copy
+
+
+def check_deletion_delay(history):
+    """C38: an object is deleted only after it was retired and its delay has ended"""
+    for deletion in history.of("DELETE"):
+        assert deletion.due is not None and deletion.began >= deletion.due, deletion
+
+
+def check_bucket(history):
+    """C39: the bucket has every stored object, and none that the table lacks unless a restore has discarded it"""
+    for inventory in history.of("INVENTORY"):
+        for key, size in inventory.stored.items():
+            assert inventory.bucket.get(key) == size, f"{key} has {inventory.bucket.get(key)} bytes instead of {size}"
+        orphans = inventory.bucket.keys() - inventory.named - inventory.discarded
+        assert not orphans, f"the table lacks {len(orphans)} objects, such as {min(orphans)}"
+
+
+def check_damage_is_explained(history):
+    """C40: a client is told that an object is missing or corrupt only if the store has corrupted a response"""
+    for error in history.of("DAMAGED", outcome=None):
+        assert any(o.began < error.ended < o.ended + DAMAGE_REMEMBERED for o in history.of("CORRUPTION")), error
+
+
+def check_tiering_happened(history):
+    """C41: by the end of a run, objects have been uploaded, offloaded, read, retired and deleted, and copies have read some"""
+    for totals in history.of("TOTALS"):
+        assert all(totals.counts.values()), totals
+
+
 ALWAYS = [
     check_intruders_are_denied,
     check_no_unexpected_errors,
@@ -624,4 +782,14 @@ AFTER_DRAIN = [
     check_dead_letters,
     check_schedules,
     check_job_states,
+    check_replays,
+    check_timestamp_lookups,
+    check_recycled_topics,
+    check_objects_cover_the_log,
+    check_start_offsets,
+    check_copies_write_nothing,
+    check_deletion_delay,
+    check_bucket,
+    check_damage_is_explained,
+    check_tiering_happened,
 ]

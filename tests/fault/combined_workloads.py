@@ -19,6 +19,7 @@ import kafka_wire
 import psycopg
 import srwv_wire
 from combined_rules import (
+    COMMITTED,
     CONNECTED,
     DELAYED,
     EXACTLY_ONCE_GROUP,
@@ -39,25 +40,27 @@ class Topic(typing.NamedTuple):
     retention: float = math.inf  # seconds
     is_compacted: bool = False
     is_packed: bool = False
+    local_retention: float = None  # seconds; None: it is not tiered
 
 
 TOPICS = {
-    INPUT: Topic(3),  # written by every kind of producer, read by every kind of consumer
-    OUTPUT: Topic(4),  # written by transactions
-    QUEUE: Topic(2, retention=1),  # only the queues' holds keep its jobs
-    LEDGER: Topic(1),  # one key, written through every interface
-    DELAYED: Topic(2),
-    CONNECTED: Topic(1),
-    PACKED: Topic(2, is_packed=True),
+    INPUT: Topic(3, local_retention=0.5),  # written by every kind of producer, read by every kind of consumer
+    OUTPUT: Topic(4, local_retention=1),  # written by transactions
+    QUEUE: Topic(2, retention=1, local_retention=0),  # only the queues' holds keep its jobs
+    LEDGER: Topic(1, local_retention=1),  # one key, written through every interface
+    DELAYED: Topic(2, local_retention=1),
+    CONNECTED: Topic(1, local_retention=0.5),
+    PACKED: Topic(2, is_packed=True, local_retention=1),
     "state": Topic(1, is_compacted=True),
-    "brief": Topic(4, retention=1),
-    "lasting": Topic(1, retention=20, is_packed=True),
-    "trimmed": Topic(4),  # by DeleteRecords
+    "brief": Topic(4, retention=1, local_retention=0),
+    "lasting": Topic(1, retention=20, is_packed=True, local_retention=3),
+    "trimmed": Topic(4, local_retention=0),  # by DeleteRecords
 }
 BULK_TOPICS = "brief", "lasting", "trimmed"
 APPLICATION = "application"  # the role of the SQL workloads; see combined_access.py
 BUCKET, KEYS = "bucket", ("a", "b", "c")
 SOCKET_TIMEOUT = REQUEST_TIMEOUT + 8  # longer than a broker takes to give up a request
+DAMAGED = "missing or corrupt"  # in the error for an object in remote storage
 
 
 def partitions_of(*topics):
@@ -97,7 +100,9 @@ class Workload:
                     self.step()
                     slowdown = self.cluster.slowdown
                 except Exception as error:
-                    if not self.is_expected(error):
+                    if DAMAGED in str(error):
+                        self.record(self.begin("DAMAGED"), "failed", text=str(error))
+                    elif not self.is_expected(error):
                         raise
                     self.disconnect()
                     slowdown = 1
@@ -198,14 +203,14 @@ class Crs2(Workload):
             "last_offset"
         ]
 
-    def fetch(self, partition, offset):
+    def fetch(self, partition, offset, isolation=COMMITTED):
         try:
-            batch = self.connection.consume(*partition, offset, isolation="read_committed", batch=200)
+            batch = self.connection.consume(*partition, offset, isolation=isolation, batch=200)
         except crs2.BrokerError as error:
             if error.code != "OFFSET_OUT_OF_RANGE":
                 raise
             return []
-        return [(record.offset, record.payload) for record in batch.records]
+        return [(record.offset, record.payload) for record in batch.records if not record.transaction_marker]
 
 
 class Srwv(Workload):
@@ -263,7 +268,7 @@ class Sql(Workload):
             return self.execute(
                 'SELECT "offset", payload FROM pgcursus.read(%s, %s::int, %s::bigint, 20)', *partition, offset
             )
-        except psycopg.errors.InvalidParameterValue:  # beyond the end
+        except (psycopg.errors.InvalidParameterValue, psycopg.errors.FeatureNotSupported):  # removed or offloaded
             return []
 
 
@@ -445,9 +450,12 @@ class Browser(Workload):
 
     def step(self):
         partition = self.random.choice(partitions_of(*self.topics))
-        start, end = self.round.bounds[partition]
+        start, end = self.bounds(partition)
         read = self.begin("READ", partition=partition, start=self.random.randint(min(start, end), end))
         self.record_read(read, self.fetch(partition, read.start))
+
+    def bounds(self, partition):
+        return self.round.bounds[partition]
 
 
 class Crs2Browser(Crs2, Browser):
@@ -460,6 +468,10 @@ class SrwvBrowser(Srwv, Browser):
 
 class SqlBrowser(Sql, Browser):
     topics = [name for name, topic in TOPICS.items() if not topic.is_packed]
+
+    def bounds(self, partition):
+        start, end = self.round.bounds[partition]
+        return self.round.local_starts.get(partition, start), end
 
 
 class SqlConsumer(Sql):
@@ -600,7 +612,7 @@ class SqlKeyValueClient(Sql, KeyValueClient):
 # ---- observers --------------------------------------------------------------------------------------
 
 COMMITTED_OFFSETS = 'SELECT "group", topic, partition, committed FROM pgcursus.group_lag WHERE committed IS NOT NULL'
-BOUNDS = "SELECT topic, partition, earliest_offset, end_offset FROM pgcursus.partitions"
+BOUNDS = "SELECT topic, partition, earliest_offset, end_offset, local_start_offset FROM pgcursus.partitions"
 
 
 class SqlObserver(Sql):
@@ -610,7 +622,9 @@ class SqlObserver(Sql):
 
     def step(self):
         def bounds():
-            self.round.bounds = {(topic, number): (start, end) for topic, number, start, end in self.execute(BOUNDS)}
+            rows = self.execute(BOUNDS)
+            self.round.bounds = {(topic, number): (start, end) for topic, number, start, end, _ in rows}
+            self.round.local_starts = {(topic, number): local_start for topic, number, _, _, local_start in rows}
             return dict(bounds=self.round.bounds)
 
         self.perform(self.begin("BOUNDS", source="view"), bounds)
@@ -620,9 +634,11 @@ class SqlObserver(Sql):
                 self.record(self.begin("GET", register=(group, topic, number), value=offset, began=began))
         table_states = dict(self.execute("SELECT table_number, state FROM pgcursus_internal.storage_tables"))
         for number, before in self.table_states.items():
-            if before == "newest" != table_states.get(number):
+            after = table_states.get(number, "empty")
+            if before == "newest" != after:
                 self.round.coverage["storage tables rotated"] += 1
-            if before not in ("empty", "newest") and table_states.get(number, "empty") in ("empty", "newest"):
+            # Offloading can empty a table so soon after its rotation that no step sees it in between.
+            if before not in ("empty", after) and after in ("empty", "newest"):
                 self.round.coverage["storage tables truncated"] += 1
         self.table_states = table_states
 

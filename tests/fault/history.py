@@ -21,8 +21,8 @@ class Operation:
     group = member = generation = current = None
     id = epoch = result = state = text = None
     partition = offset = isolation = start = payload = None
-    change = may_repeat = queue = deliver_at = path = is_volatile = None
-    offsets = types.MappingProxyType({})
+    change = may_repeat = queue = deliver_at = path = is_volatile = log_start = end = None
+    offsets = times = types.MappingProxyType({})
     seen = ()
 
     def __init__(self, kind, **facts):

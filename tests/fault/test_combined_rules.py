@@ -4,7 +4,7 @@ import pytest
 
 import combined_rules as rules
 from combined_resources import Sample, find_growth
-from combined_rules import EXACTLY_ONCE_GROUP, INPUT, OUTPUT, QUEUE, Log
+from combined_rules import COMMITTED, EXACTLY_ONCE_GROUP, INPUT, OUTPUT, QUEUE, UNCOMMITTED, Log, Tiers
 from test_rules import Story
 
 IN, OUT, JOBS, STATE, BRIEF = (INPUT, 0), (OUTPUT, 0), (QUEUE, 0), ("state", 0), ("brief", 0)
@@ -55,6 +55,38 @@ def tell_jobs(story):
     for name, operation in story.named.items():
         if operation.kind == "TAKE":
             story.change(name, at=5000)
+
+
+def tell_tiering(story):
+    """Offset 0 of INPUT is deleted during these operations, and the first transaction of OUTPUT was aborted."""
+    tell = story.tell
+
+    def replay(name, partition, start, seen, isolation=COMMITTED, **facts):
+        tell("REPLAY", name, partition=partition, isolation=isolation, start=start, seen=seen, **facts)
+
+    replay("replay", IN, 0, [(0, "older"), (1, "old"), (2, "a")], times={0: 10, 1: 30, 2: 20})
+    replay("uncommitted replay", OUT, 0, [(0, "t1<a"), (2, "t2<a")], UNCOMMITTED)
+    replay("second uncommitted replay", OUT, 0, [(0, "t1<a")], UNCOMMITTED)
+    replay("committed replay", OUT, 0, [(2, "t2<a"), (3, "t3<published")])
+    tell("LOOKUP", "lookup", partition=IN, timestamp=20, witness=2, offset=1)
+    tell("TIERS", tiers={IN: Tiers(0, 2, 4, 30, 1, [[0, 2, 10, 1], [2, 4, 20, 2]])})
+    tell("BOUNDS", source="view", bounds=story.named["last"].bounds.copy())
+    replay("trimmed replay", IN, 0, [(1, "old")])
+    replay("backup", IN, 0, [(0, "older"), (1, "old")], end=2, log_start=0)
+    tell("LOOKUP", partition=IN, timestamp=10, witness=0, offset=1)
+    tell("TIERS", "tiers", tiers={IN: Tiers(1, 4, 5, 70, 3, [[0, 2, 10, 1], [2, 4, 20, 2], [4, 5, 40, 4]])})
+    tell("FAULT", "crash").name = "crash"
+    tell("TIERS", tiers={IN: Tiers(1, 2, 4, 30, 1, [[0, 2, 10, 1], [2, 4, 20, 2]])})
+    tell("TIERS", "last tiers", tiers={IN: Tiers(1, 2, 4, 30, 1, [[0, 2, 10, 1], [2, 4, 20, 2]])})
+    tell("RECYCLE", "recycle", written=["new"], values=["new"])
+    tell("COPY", "copy", state="foreign", writes=[])
+    tell("DELETE", "deletion", object="expired", due=story.now)
+    tell("CORRUPTION")
+    tell("DAMAGED", "damage", outcome="failed")
+    bucket = {"stored": 10, "retired": 20, "lost": 30}
+    named = {"stored", "retired", "uploading"}
+    tell("INVENTORY", "inventory", bucket=bucket, named=named, stored={"stored": 10}, discarded={"lost"})
+    tell("TOTALS", "totals", counts=dict(uploaded=3, deleted=1))
 
 
 def faultless_story():
@@ -159,6 +191,7 @@ def faultless_story():
     tell("STREAM", "removed stream", stream="a", version=1, versions=None, log_start=1)
     tell("TRIM", "trim", partition=IN, offset=1)
     tell_jobs(story)
+    tell_tiering(story)
     groups = {"readers": INPUT, EXACTLY_ONCE_GROUP: INPUT, "auditors": OUTPUT}
     tell(
         "AUDIT",
@@ -198,6 +231,10 @@ def store(partition, records):
         logs[partition] = logs[partition]._replace(records={offset: value for offset, value in merged.items() if value})
 
     return doctor
+
+
+def tier(name, **fields):
+    return lambda story: story.change(name, tiers={IN: story.named[name].tiers[IN]._replace(**fields)})
 
 
 def tell(kind, **facts):
@@ -373,6 +410,61 @@ DOCTORED = {
         "a cancelled job is waiting": change("is cancelled", state="waiting"),
         "a completed job is dead": change("completed", state="dead"),
     },
+    rules.check_replays: {
+        "another record": change("replay", seen=[(0, "older"), (1, "a")]),
+        "another aborted record": change("second uncommitted replay", seen=[(0, "t2<a")]),
+        "a gap": change("replay", seen=[(0, "older"), (2, "a")]),
+        "a gap at the log start offset": change("replay", seen=[(1, "old")]),
+        "a gap after the log start offset": change("trimmed replay", seen=[(2, "a")]),
+        "an aborted record is skipped": change("second uncommitted replay", seen=[(2, "t2<a")]),
+        "an aborted record is delivered": change("uncommitted replay", isolation=COMMITTED),
+        "a record is repeated": change("trimmed replay", seen=[(1, "old"), (1, "old")]),
+        "a backup lacks its oldest record": change("backup", seen=[(1, "old")]),
+        "a backup reads nothing": change("backup", seen=[]),
+    },
+    rules.check_timestamp_lookups: {
+        "a later match": change("lookup", offset=2),
+        "no match": change("lookup", offset=-1),
+        "an earlier timestamp": change("lookup", offset=0),
+    },
+    rules.check_recycled_topics: {
+        "a deleted record returns": change("recycle", values=["deleted", "new"]),
+        "a new record is missing": change("recycle", values=[]),
+    },
+    rules.check_objects_cover_the_log: {
+        "a gap": tier("tiers", objects=[[0, 2, 10, 1], [3, 4, 20, 2], [4, 5, 40, 4]]),
+        "an overlap": tier("tiers", objects=[[0, 2, 10, 1], [1, 4, 20, 2], [4, 5, 40, 4]]),
+        "the first object is missing": tier("tiers", objects=[[2, 4, 30, 3], [4, 5, 40, 4]]),
+        "an object below S is kept": tier("tiers", start=2),
+        "U is beyond the objects": tier("tiers", remote_end=6),
+        "L is beyond U": tier("tiers", local_start=6, offloaded_bytes=7),
+        "remote_bytes": tier("tiers", remote_bytes=30),
+        "offloaded_bytes": tier("tiers", offloaded_bytes=7),
+    },
+    rules.check_start_offsets: {
+        "S falls": tier("last tiers", start=0),
+        "L falls": tier("last tiers", local_start=1),
+        "L falls when a broker is killed": lambda story: setattr(story.named["crash"], "name", "kill"),
+    },
+    rules.check_copies_write_nothing: {
+        "a deletion": change("copy", writes=[("DELETE", "stored", None)]),
+        "it becomes the owner": change("copy", state="owner"),
+    },
+    rules.check_deletion_delay: {
+        "too early": change("deletion", due=1000),
+        "an object that is still needed": change("deletion", due=None),
+    },
+    rules.check_bucket: {
+        "a stored object is missing": change("inventory", bucket={}),
+        "an object has another size": change("inventory", stored={"stored": 11}),
+        "an object is forgotten": change("inventory", named={"stored"}),
+        "no restore explains an object": change("inventory", discarded=set()),
+    },
+    rules.check_damage_is_explained: {
+        "before the corruption": change("damage", began=1, ended=2),
+        "long after it": change("damage", began=1000, ended=1001),
+    },
+    rules.check_tiering_happened: {"nothing was deleted": change("totals", counts=dict(uploaded=3, deleted=0))},
 }
 
 
