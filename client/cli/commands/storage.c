@@ -21,7 +21,7 @@ static int load_files(struct cli *cli, const char *topic, struct json_object *fi
   }
 }
 
-static void print_quoted(struct slice text, char quote) {
+static void print_quoted(struct slice text, uint8_t quote) {
   putchar(quote);
   for (size_t i = 0; i < text.length; i++) {
     if (text.data[i] == quote) putchar(quote);
