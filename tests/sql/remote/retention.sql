@@ -107,6 +107,13 @@ SELECT is((SELECT count(*) FROM consume('sql', 'held')), 5::bigint, 'which_it_do
 SELECT pg_temp.tier() \g /dev/null
 SELECT is(pg_temp.tiers('held'), '0 10 10 10', 'and_then_they_are_offloaded');
 
+SELECT pg_temp.make_tiered('early', 2, '{"local.retention.bytes": 0, "pgcursus.declared.queues": "workers"}') \g /dev/null
+SELECT pg_temp.tier() \g /dev/null
+SELECT is((SELECT count(acknowledge(receipt)) FROM take('workers', 'early', 10)), 4::bigint,
+          'jobs_stay_local_for_a_declared_queue_whose_workers_have_not_started');
+SELECT pg_temp.tier() \g /dev/null
+SELECT is(pg_temp.tiers('early'), '0 4 4 4', 'until_it_has_settled_them');
+
 -- KIP-950.
 SELECT pg_temp.alter('held', '{"remote.log.copy.disable": true, "local.retention.bytes": -2}'), pg_temp.fill('held', 3) \g /dev/null
 SELECT is(pg_temp.tier(), 0, 'remote_log_copy_disable_stops_uploads');

@@ -3,7 +3,9 @@
 -- Arguments: _log_id, _partition; _earliest  the local log start offset; _end  consider the records below this offset.
 -- Returns:   the work queues, and the groups of consume() and of sink connectors, each with the first offset that it needs.
 -- Errors:    none.
--- Tables:    topic_definitions, group_definitions (read), and as unsettled_queues() and committed_offset().
+-- Tables:    topic_definitions, group_definitions (read), and as unsettled_queues(), queue_policy() and committed_offset().
+--
+-- A declared queue that has not subscribed yet needs every record, unless it is configured to start at the end.
 CREATE OR REPLACE FUNCTION pgcursus_internal.local_readers(_log_id bigint, _partition int, _earliest bigint, _end bigint)
 RETURNS TABLE (name text, first_offset bigint)
 LANGUAGE plpgsql STABLE
@@ -11,6 +13,11 @@ AS $$
 BEGIN
   RETURN QUERY
   SELECT q.name, q.first_offset FROM unsettled_queues(_log_id, _partition, _end) q
+   UNION ALL
+  SELECT d.name, _earliest
+    FROM topic_definitions t, unnest(declared_queues(t.configs)) AS d (name), queue_policy(d.name) s
+   WHERE t.log_id = _log_id AND s.from_end IS NOT TRUE
+     AND NOT EXISTS (SELECT FROM group_definitions g WHERE g.name = d.name AND g.registered AND t.name = ANY (g.topics))
    UNION ALL
   SELECT g.name::text, c.next_offset
     FROM topic_definitions t
