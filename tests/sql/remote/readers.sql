@@ -52,6 +52,9 @@ SELECT is((SELECT min("offset") FROM records WHERE topic = 't'), 6::bigint, 'the
 SELECT is(ARRAY(SELECT offset_at('t', 0, now() - n * interval '1 hour' - interval '30 minutes') FROM generate_series(6, 0, -1) n),
           '{0,0,2,4,6,8,10}', 'offset_at_finds_offsets_in_both_tiers');
 
+SELECT throws_ok($$SELECT nack_record(log_id, 0, 5, 3, '.DLQ', NULL, true) FROM topic_definition('t')$$, 'PC001', 'topic_rejected',
+                 'a_nack_of_an_offloaded_record_is_not_reported_as_out_of_range');
+
 SELECT commit_offset('g', 't', 0, 6) \g /dev/null
 SELECT is((SELECT count(*) FROM consume('g', 't')), 4::bigint, 'a_group_consumes_from_a_local_offset_that_it_has_chosen');
 SELECT is((SELECT next_offset FROM reset_offset('g', 't', 0, 'earliest')), 0::bigint, 'a_group_can_be_reset_into_the_history');

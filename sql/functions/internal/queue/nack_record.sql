@@ -6,8 +6,8 @@
 -- Returns:   is_routed    whether the record has been dead-lettered, now or earlier;
 --            retry_count  the number of failures so far; 0 once routed;
 --            needs_topic  the dead-letter topic, if the record is due but _may_write is false. Nothing has changed.
--- Errors:    PC001 offset_out_of_range {offset} if the record does not exist; topic_rejected {topic, reason} if it is due
---            but is itself a dead letter; as check_queue_topics() and copy_dead_letters().
+-- Errors:    PC001 offset_out_of_range {offset} if the record does not exist; topic_rejected {topic, reason} if it is only
+--            in remote storage, or is due but is itself a dead letter; as check_queue_topics() and copy_dead_letters().
 -- Tables:    nack_retries (written), partition_states, topic_definitions (read), and as copy_dead_letters().
 --
 -- The count resets after five minutes without a failure. A routed record is remembered for as long as it exists, so
@@ -24,6 +24,10 @@ DECLARE
   _target CONSTANT text := dead_letter_topic_name(_topic, _suffix);
 BEGIN
   PERFORM check_queue_topics(ARRAY[_topic]);
+  PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'reason', format(
+            'cannot retry or dead-letter offset %s of topic "%s": it is only in remote storage', _offset, _topic)))
+     FROM partition_states p
+    WHERE p.log_id = _log_id AND p.partition = _partition AND _offset >= p.log_start_offset AND _offset < p.earliest_offset;
   PERFORM
      FROM partition_states p
     WHERE p.log_id = _log_id AND p.partition = _partition
