@@ -94,7 +94,7 @@ BEGIN
         'offsets %s to %s were removed before it consumed them', _from, _start - 1));
     ELSIF _from < _earliest THEN
       PERFORM fail_offloaded(_fence.log_id, _partition, _from, format(
-        'Choose where group "%s" continues, with commit_offset() or reset_offset().', consume_as."group"));
+        'Choose where group "%s" continues in each partition, with commit_offset().', consume_as."group"));
     END IF;
 
     -- The offset also advances over control records and aborted records.
