@@ -59,7 +59,8 @@ static void on_probed(struct remote_probe_wait *wait, const char *problem, bool 
                    memory_format("Remote storage %s does not work: %s.", url, problem),
                    "Check that the store is running, and this broker's remote_storage_endpoint, "
                    "remote_storage_url and AWS_* variables. Status 403 means wrong credentials or "
-                   "a missing permission, and NoSuchBucket a wrong bucket name.");
+                   "a missing permission, NoSuchBucket a wrong bucket name, and status 301 or "
+                   "AuthorizationHeaderMalformed a wrong AWS_REGION.");
   } else if (!has_written) {
     append_finding(
         call, "remote_storage_read_only", "notice",
