@@ -13,6 +13,7 @@ import srwv_wire
 from combined_rules import LEDGER, PLAIN_QUEUE, QUEUE
 from combined_workloads import SOCKET_TIMEOUT, Crs2, Producer, Sql, Srwv, Unavailable, Workload, value_of
 from crs2_producer import Txn
+from world import LOST
 
 EVENT_TOPIC, AGGREGATES = "accounts", ("a", "b", "c", "d")
 
@@ -191,6 +192,18 @@ class PositionLost(Exception):
     pass
 
 
+@contextlib.contextmanager
+def leaving(leave):
+    """Calls `leave` at the end, unless the connection has failed: the response that timed out may still arrive."""
+    with contextlib.ExitStack() as stack:
+        stack.callback(leave)
+        try:
+            yield
+        except LOST:
+            stack.pop_all()
+            raise
+
+
 class SqlWorker(Sql, GroupClient):
     path = "sql"
 
@@ -264,13 +277,11 @@ class Crs2Member(Crs2, GroupClient):
         group = dict(topic=LEDGER, group=lifetime[0])
         joined = self.connection.call("JOIN_GROUP", member=self.name, **group).ok_fields
         member = dict(group, member=joined["member"], generation=joined["generation"])
-        try:
+        with leaving(lambda: self.connection.call("LEAVE_GROUP", **member)):
             offset = int(self.connection.call("FETCH_OFFSET", partition=0, **group).ok_fields["offset"])
             if records := self.fetch((LEDGER, 0), offset)[:5]:
                 commit = dict(member, partition=0, offset=records[-1][0] + 1)
                 self.commit(lifetime, records, lambda: self.connection.call("COMMIT_OFFSET", **commit) and None)
-        finally:
-            self.connection.call("LEAVE_GROUP", **member)
 
 
 class SrwvMember(Srwv, GroupClient):
@@ -282,7 +293,7 @@ class SrwvMember(Srwv, GroupClient):
         joined = self.call("join_group", group_id=lifetime[0], client_id=self.name, protocols=protocols, **timeouts)
         member = dict(group_id=lifetime[0], member_id=joined["member_id"])
         generation = dict(member, generation_id=joined["generation_id"])
-        try:
+        with leaving(lambda: self.call("leave_group", **member)):
             self.call("sync_group", assignments=[], **generation)
             offset = self.call("fetch_offset", group_id=lifetime[0], topic=LEDGER, partition=0)["offset"]
             if offset < 0:
@@ -290,8 +301,6 @@ class SrwvMember(Srwv, GroupClient):
             if records := self.fetch((LEDGER, 0), offset)[:5]:
                 commit = dict(generation, topic=LEDGER, partition=0, offset=records[-1][0] + 1)
                 self.commit(lifetime, records, lambda: self.call("commit_offset", **commit) and None)
-        finally:
-            self.call("leave_group", **member)
 
     def call(self, name, **fields):
         response = self.connection.call(name, **fields)
