@@ -197,6 +197,17 @@ def test_a_broker_without_the_store_reports_an_error(history, start_broker, data
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("call", ["take('q', 't')", "configure_queue('q', topic => 't')"])
+def test_a_new_queue_warns_that_it_skips_the_history(broker, database, call):
+    create_topic(database, "t")
+    fill(database, "t", 3)
+    wait_offloaded(database, "t")
+    command = ["psql", "-X", database, "-c", f"SELECT pgcursus.{call}"]
+    first, second = (subprocess.run(command, capture_output=True, text=True, check=True).stderr for _ in range(2))
+    assert 'queue "q" skips offsets 0 to 2 of partition 0 of topic "t", which are only in remote storage' in first
+    assert not second
+
+
 def test_records_that_are_deleted_during_a_read_are_not_delivered(history, broker, database, bucket, kafka):
     """Redpanda 15422."""
     fail_objects(bucket, "stall")

@@ -24,6 +24,7 @@ DECLARE
   _now            CONSTANT timestamptz := clock_timestamp();
   _old            queue_positions;
   _new            queue_positions;
+  _log_start      bigint;
   _earliest       bigint;
   _end            bigint;
   _seen           record;
@@ -32,8 +33,8 @@ DECLARE
   _withheld       bigint := 0::bigint;  -- the part of _max_count that exceeds the limit on leased records
 BEGIN
   SELECT q.* INTO _old FROM queue_position(_group_id, _log_id, _partition) q;
-  SELECT t.earliest_offset, CASE WHEN _policy.reads_uncommitted THEN t.high_watermark ELSE t.committed_limit END
-    INTO _earliest, _end
+  SELECT t.log_start_offset, t.earliest_offset, CASE WHEN _policy.reads_uncommitted THEN t.high_watermark ELSE t.committed_limit END
+    INTO _log_start, _earliest, _end
     FROM partition_tail(_log_id, _partition) t;
   IF NOT FOUND THEN
     RETURN;  -- the topic was deleted or truncated
@@ -46,6 +47,12 @@ BEGIN
         _log_id, _partition, (extract(epoch FROM _now) - extract(epoch FROM _policy.from_age)) * 1000));
     ELSIF coalesce(_policy.from_end, _from_end) THEN
       _new.next_offset := _end;
+    END IF;
+    IF _log_start < _earliest AND _new.next_offset <= _earliest AND NOT coalesce(_policy.from_end, _from_end) THEN
+      RAISE WARNING 'queue "%" skips offsets % to % of partition % of topic "%", which are only in remote storage',
+        (SELECT g.name FROM group_definitions g WHERE g.group_id = _group_id), _log_start, _earliest - 1, _partition,
+        topic_of_log(_log_id)
+        USING HINT = 'Jobs are kept in PostgreSQL for the queues in the topic config "pgcursus.declared.queues".';
     END IF;
   ELSIF _old.next_expiry <= _now THEN
     _new.next_expiry := expire_leases(_old, _policy.lease_ms);
