@@ -72,7 +72,7 @@ CALLS = {
     "reset_topics": "'t'",
     "drop_topic": "'new'",
     **dict.fromkeys(["list_users", "list_acl_entries", "waive_acls", "waive_authentication"], ""),
-    **dict.fromkeys(["after_restore", "version"], ""),
+    **dict.fromkeys(["after_restore", "claim_remote_storage", "version"], ""),
 }
 
 
