@@ -41,7 +41,7 @@ struct uploader {
   struct metric *uploads_total;
   /* The upload in progress. */
   char *key;
-  int64_t put_by_us; /* a later request could outlast the lease */
+  int64_t put_deadline_us; /* a PUT that starts later could end after the lease has expired */
   bool has_failed;
   struct control_call call, read;
   PGresult *rows;
@@ -114,7 +114,7 @@ static void on_encoded(struct worker_job *job) {
   if (uploader->remote->s3 == NULL) return;
   if (uploader->error) {
     finish(uploader, uploader->error);
-  } else if (clock_monotonic_us() > uploader->put_by_us) {
+  } else if (clock_monotonic_us() > uploader->put_deadline_us) {
     finish(uploader, "reading the records took longer than remote_storage_timeout_ms");
   } else if (uploader->builder.object.data == NULL) {
     read_rows(uploader);
@@ -174,7 +174,7 @@ void uploader_wake(struct uploader *uploader) {
   if (uploader->is_busy || now < uploader->paused_until_us) return;
   if (!owner_check_is_confirmed(remote->owner_check)) return;
   uploader->is_busy = true;
-  uploader->put_by_us = now + (remote_lease_ms(remote) - remote->timeout_ms) * 1000;
+  uploader->put_deadline_us = now + (remote_lease_ms(remote) - remote->timeout_ms) * 1000;
   remote_call(remote, &uploader->call, &begin_upload,
               DB_VALUES(db_text(slice_text(remote->broker_id)), db_text(slice_text(remote->url)),
                         db_number(remote_lease_ms(remote))),
