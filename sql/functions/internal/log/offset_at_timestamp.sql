@@ -42,8 +42,13 @@ BEGIN
        AND b.base_offset >= _from AND b.base_offset < _next
      ORDER BY b.base_offset DESC
      LIMIT 1;
+    IF NOT FOUND THEN  -- an import or compaction may have left a gap of any length
+      _next := (SELECT b.base_offset FROM record_batches b
+                 WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset >= _next
+                 ORDER BY b.base_offset
+                 LIMIT 1);
     -- Stored maxima are rounded down to the millisecond, hence the - 1.
-    IF FOUND AND ((_peak >= _ms - 1) IS NOT FALSE OR _first_max >= _ms - 1) THEN
+    ELSIF (_peak >= _ms - 1) IS NOT FALSE OR _first_max >= _ms - 1 THEN
       SELECT b.base_offset + coalesce(b.offset_deltas[r.n], b.timestamp_starts[r.n], r.n - 1) INTO _found
         FROM record_batches b
        CROSS JOIN LATERAL (

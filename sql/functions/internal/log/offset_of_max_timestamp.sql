@@ -39,7 +39,12 @@ BEGIN
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset >= _from AND b.base_offset < _end
      ORDER BY b.base_offset DESC
      LIMIT 1;
-    IF FOUND AND ((_peak >= _latest) IS NOT FALSE OR (_from = _earliest AND _first_max >= _latest)) THEN
+    IF NOT FOUND THEN  -- skip the gap
+      _from := (SELECT b.base_offset + 1 FROM record_batches b
+                 WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset < _from
+                 ORDER BY b.base_offset DESC
+                 LIMIT 1);
+    ELSIF (_peak >= _latest) IS NOT FALSE OR (_from = _earliest AND _first_max >= _latest) THEN
       SELECT r.unix_ms, b.base_offset + coalesce(b.offset_deltas[r.n], b.timestamp_starts[r.n], r.n - 1) INTO _time, _offset
         FROM record_batches b
        CROSS JOIN LATERAL (
