@@ -17,6 +17,8 @@ services:
       POSTGRES_DB: pgcursus
       POSTGRES_USER: pgcursus
       POSTGRES_PASSWORD: ${PGCURSUS_DB_PASSWORD:-pgcursus}
+      # The locale determines the encoding of a new database, which must be UTF8.
+      LANG: C.UTF-8
     # docs/operations/sizing.md explains these settings. bench/kafka reads them from here.
     command:
       - postgres
@@ -58,7 +60,7 @@ services:
 
   broker-login:
     image: postgres:15
-    command: [psql, --file=/broker-login.sql]
+    entrypoint: [psql, --file=/broker-login.sql]
     environment:
       PGHOST: postgres
       PGUSER: pgcursus
