@@ -55,12 +55,14 @@ static bool is_https(const char *url) {
   return strncmp(url, "https:", 6) == 0;
 }
 
-/* A page can set X-Forwarded-Host itself, so it counts only where a login is required as well. */
+/* A URL without TLS is that of a forwarded port, which has all loopback names. A page can set
+ * X-Forwarded-Host itself, so it counts only where a login is required as well. */
 static bool came_by_url(const struct exchange *exchange, const char *url) {
-  if (*url == '\0') return false;
+  const char *host = exchange_header(exchange, MHD_HTTP_HEADER_HOST);
+  if (!is_https(url)) return *url != '\0' && names_this_machine(host);
   struct slice authority = authority_of(url);
-  return is_authority(exchange_header(exchange, MHD_HTTP_HEADER_HOST), authority) ||
-         (is_https(url) && is_authority(exchange_header(exchange, "X-Forwarded-Host"), authority));
+  return is_authority(host, authority) ||
+         is_authority(exchange_header(exchange, "X-Forwarded-Host"), authority);
 }
 
 static bool has_suffix(const char *name, const char *suffix) {

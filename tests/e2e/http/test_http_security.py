@@ -128,6 +128,13 @@ def test_a_rebound_name_reaches_neither_console_nor_registry(start_broker, datab
         assert api.request("GET", "/subjects", Host=host)[0] == 200
 
 
+def test_a_forwarded_port_serves_the_console_under_every_loopback_name(start_broker, database):
+    api = Api(start_broker(database, console_url="http://localhost:9080"))
+    hosts = {"localhost:9080": 200, "127.0.0.1:9080": 200, "[::1]:9080": 200, "127.0.0.1.evil.example:9080": 403}
+    for host, status in hosts.items():
+        assert api.request("GET", "/api/v1/topics", Host=host, X_Forwarded_For="172.29.90.1")[0] == status, host
+
+
 def test_tls_and_protected_metrics(start_broker, database, tmp_path):
     authority, successor = CertificateAuthority(tmp_path), CertificateAuthority(tmp_path, "successor")
     certificate, key = authority.issue("broker")
