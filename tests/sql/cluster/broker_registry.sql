@@ -57,6 +57,11 @@ SELECT throws_ok($$SELECT pgcursus_internal.elect_leader('t', 1, 'b', 'b', 0)$$,
 SELECT ok((SELECT wal_position > 0 FROM pgcursus_internal.cluster_state()), 'the_wal_has_an_lsn');
 SELECT is((SELECT leader FROM pgcursus_internal.cluster_state()), NULL, 'there_is_no_housekeeping_leader');
 
+-- The brokers that were running during a backup have not crashed.
+SELECT pgcursus.after_restore() \g /dev/null
+SELECT results_eq('SELECT broker_id::text COLLATE "default" FROM pgcursus_internal.broker_registrations', $$VALUES ('b')$$,
+                  'a_restore_keeps_only_live_brokers');
+
 -- Unregistering.
 SELECT lives_ok($$SELECT pgcursus_internal.unregister_broker('b')$$, 'a_broker_leaves');
 SELECT is((SELECT count(*)::int FROM pgcursus_internal.registered_brokers() WHERE is_alive), 0, 'a_broker_that_has_left_is_gone');

@@ -3,14 +3,15 @@
 -- Arguments: none.
 -- Returns:   the number of partitions.
 -- Example:   SELECT pgcursus.after_restore();
--- Tables:    delegation_tokens, console_sessions, subject_settings (written), and as begin_log_epoch().
+-- Tables:    delegation_tokens, console_sessions, subject_settings, broker_registrations (written), and as begin_log_epoch().
 --
 -- For administrators. Run it once after the restore, before the brokers start.
 --
 -- Offsets beyond the restored log end will be reused, and the new epoch lets clients detect the truncation (KIP-320).
 -- Brokers detect most restores themselves, but not a copy of a cleanly stopped server. All delegation tokens and
 -- console sessions are revoked, because some may have been revoked since the backup. Schema IDs skip 10,000 numbers,
--- because serializers have cached the lost ones.
+-- because serializers have cached the lost ones. The brokers that were running during the backup are unregistered, so
+-- that they are not reported as crashed.
 CREATE OR REPLACE FUNCTION pgcursus.after_restore()
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -22,6 +23,7 @@ BEGIN
   UPDATE subject_settings s SET last_number = s.last_number + 10000 WHERE s.subject = '' AND s.last_number < 2000000000;
   DELETE FROM delegation_tokens;
   DELETE FROM console_sessions;
+  DELETE FROM broker_registrations n WHERE n.lock_key <> ALL (live_broker_keys());
   PERFORM audit('after_restore', 'cluster', NULL);
   RETURN (SELECT count(*) FROM partition_states);
 END
