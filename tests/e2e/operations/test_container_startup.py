@@ -87,7 +87,7 @@ def test_the_brokers_of_compose_have_only_the_broker_role(make_cluster, tmp_path
         found = service(ROOT / file, name)
         environment = {variable: localize(value) for variable, value in found["environment"].items()}
         local = {"PATH": os.environ["PATH"], "PGHOST": "127.0.0.1", "PGPORT": server["port"]}
-        return [*map(localize, found.get("command", []))], environment | local
+        return [*map(localize, found.get("entrypoint", []) + found.get("command", []))], environment | local
 
     for _ in range(2):
         arguments, environment = start_of("migrate")
