@@ -15,6 +15,7 @@ import tiering
 from harness import BUILD, CLI, ROOT, SLOWNESS, free_port, sql, wait_until
 
 TIMEOUT = 60 * SLOWNESS  # seconds
+PROJECT = f"test-{os.getpid()}"  # keeps the tests apart from a user's volumes
 
 
 def run(*command, data=""):
@@ -132,9 +133,9 @@ def test_the_testcontainers_example_passes():
 
 @contextlib.contextmanager
 def project(*files):
-    """Yields a function that runs `docker compose`. The project's name keeps it apart from a user's volumes."""
+    """Yields a function that runs `docker compose`."""
 
-    options = [f"--project-name=test-{os.getpid()}", *(f"--file={ROOT / file}" for file in files)]
+    options = [f"--project-name={PROJECT}", *(f"--file={ROOT / file}" for file in files)]
 
     def compose(*arguments):
         return run("docker", "compose", *options, *arguments)
@@ -158,13 +159,31 @@ def test_compose_serves_the_host_and_other_containers():
         assert sql(dsn, "SELECT count(*) FROM pgcursus.brokers WHERE alive") == [["2"]]
         assert_unprivileged_brokers(dsn)
         assert sql(dsn, "SHOW backend_flush_after") == [["2MB"]]
-        assert status_of("http://localhost:9080/console/") == 200
+        assert status_of("http://localhost:9080/console/") == status_of("http://127.0.0.1:9080/console/") == 200
 
         compose("down")
         compose("up", "--no-build", "--wait")
         wait_until_ready(9080)
         assert kcat("localhost:9000", "-C", "-e") == "one\n"
         assert_unprivileged_brokers(dsn)
+
+
+def test_the_documented_backup_restores_a_new_compose_stack_without_false_alarms(tmp_path):
+    guide = (ROOT / "docs/operations/backup.md").read_text().splitlines()
+    back_up, *restore = (line for line in guide if line.startswith("    docker compose "))
+    shell = ["env", f"--chdir={tmp_path}", f"COMPOSE_PROJECT_NAME={PROJECT}", f"COMPOSE_FILE={ROOT}/compose.yaml", "sh"]
+    with project("compose.yaml"):
+        kcat("localhost:9000", "-P", data="saved\n")
+        run(*shell, "-c", back_up)
+    with project("compose.yaml") as compose:
+        kcat("localhost:9000", "-P", data="replaced\n")
+        for command in restore:
+            run(*shell, "-c", command)
+        wait_until_ready(9080)
+        assert kcat("localhost:9000", "-C", "-e") == "saved\n"
+        brokers = "SELECT count(*), bool_and(alive) FROM pgcursus.brokers"
+        assert compose("exec", "postgres", "psql", "-Upgcursus", "-Atc", brokers) == "2|t\n"
+        compose("exec", "broker", "pgcursus", "cluster")
 
 
 def test_compose_with_garage_offloads_records_and_keeps_them():
