@@ -79,19 +79,21 @@ void client_disconnect(struct client *client, const char *reason) {
 
 /* ------------------------------------------------------------------ deadlines */
 
-/* The receive timeout starts with a request's first byte. */
-static void client_watch_input(struct client *client, bool is_receiving) {
+/* A deadline runs from the moment that it first applies, however often the client is processed. */
+static void client_set_deadline(struct client *client, enum client_deadline deadline) {
   const struct config *config = client->front_end->services.config;
-  int64_t idle_ms = client->pushes || client->requests ? 0 : config->client_idle_timeout_ms;
-  if (is_receiving && client->is_receiving) return;
-  client->is_receiving = is_receiving;
+  if (client->deadline == deadline) return;
+  client->deadline = deadline;
   connection_set_deadline(client->connection,
-                          is_receiving ? config->client_request_timeout_ms : idle_ms);
+                          deadline == DEADLINE_RECEIVE ? config->client_request_timeout_ms
+                          : deadline == DEADLINE_IDLE  ? config->client_idle_timeout_ms
+                                                       : 0);
 }
 
-static void client_stop_watching(struct client *client) {
-  client->is_receiving = false;
-  connection_set_deadline(client->connection, 0);
+/* The receive timeout starts with a request's first byte. */
+static void client_watch_input(struct client *client, bool is_receiving) {
+  enum client_deadline waiting = client->pushes || client->requests ? DEADLINE_NONE : DEADLINE_IDLE;
+  client_set_deadline(client, is_receiving ? DEADLINE_RECEIVE : waiting);
 }
 
 void client_handshake_done(struct client *client) {
@@ -104,7 +106,7 @@ static void client_on_deadline(struct connection *connection, void *owner) {
   (void)connection;
   if (client->state == CLIENT_HANDSHAKE) {
     client_disconnect(client, "handshake timed out");
-  } else if (client->is_receiving) {
+  } else if (client->deadline == DEADLINE_RECEIVE) {
     client_disconnect(client, "timed out receiving a request");
   } else {
     client_disconnect(client, "idle timeout");
@@ -218,7 +220,7 @@ static enum client_step client_step(struct client *client) {
   if (!connection_may_begin(connection, next->memory)) {
     return is_beside ? STEP_WAITS_FOR_RESPONSE : STEP_WAITS_FOR_MEMORY;
   }
-  if (client->state == CLIENT_OPEN) client_stop_watching(client);
+  if (client->state == CLIENT_OPEN) client_set_deadline(client, DEADLINE_NONE);
   protocol->begin(client);
   return STEP_BEGUN;
 }
@@ -376,7 +378,7 @@ void client_take_over(struct request *request, struct client_push *push, int64_t
   request_free(request);
   client_add_push(client, push);
   client->state = CLIENT_PUSHED;
-  client_stop_watching(client);
+  client_set_deadline(client, DEADLINE_NONE);
   connection_set_write_timeout(client->connection, write_timeout_ms);
   if (client->has_ended) {
     connection_close(client->connection, "end of input");

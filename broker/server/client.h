@@ -28,6 +28,9 @@ enum client_state {
   CLIENT_ENDING,    /* flushing output before closing */
 };
 
+/* What the connection's deadline is for. */
+enum client_deadline { DEADLINE_HANDSHAKE, DEADLINE_NONE, DEADLINE_IDLE, DEADLINE_RECEIVE };
+
 struct client {
   struct front_end *front_end;
   struct connection *connection; /* NULL: closed, or detached */
@@ -39,11 +42,11 @@ struct client {
   struct request *requests; /* in order; running, or finished behind a running one */
   unsigned request_count;
   struct client_push *pushes; /* one after a takeover, otherwise any number */
-  bool is_processing;         /* guards the processing loop against reentry */
-  bool has_ended;             /* the client has sent EOF */
-  bool is_receiving;          /* the current deadline is the receive timeout */
-  bool is_throttled;          /* throttled until the `release` timer fires */
-  bool owes_drained;          /* send PUSH_DRAINED when throttling ends */
+  enum client_deadline deadline;
+  bool is_processing; /* guards the processing loop against reentry */
+  bool has_ended;     /* the client has sent EOF */
+  bool is_throttled;  /* throttled until the `release` timer fires */
+  bool owes_drained;  /* send PUSH_DRAINED when throttling ends */
   ev_timer release;
   int64_t session_ends_us; /* monotonic; 0: the session has no limit */
   ev_timer expiry;

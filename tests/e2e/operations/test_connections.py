@@ -6,6 +6,7 @@ import resource
 import signal
 import socket
 import struct
+import subprocess
 import threading
 import time
 
@@ -15,7 +16,7 @@ import crs2client as crs2
 from crs2_timeouts import is_pending
 from crs2client import Client
 from fleet import Fleet
-from harness import COST, SANITIZED, SLOWNESS, Broker, SqlSession, sql, status_of, wait_until
+from harness import CLI, COST, SANITIZED, SLOWNESS, Broker, SqlSession, sql, status_of, wait_until
 
 HELLO = crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload())
 HELP = crs2.encode_frame(3, 13, 0, 7, crs2.encode_request())
@@ -205,6 +206,9 @@ def test_the_idle_timeout_closes_connections_with_and_without_a_handshake(start_
         assert client.is_open()
         let_pass(broker, 2 * TIMEOUT)
         assert is_pending(client) and is_pending(silent)
+        # The broker checks every client's permissions now, which is not an activity of the client.
+        subprocess.run([CLI, "-b", broker.listen, "user", "add", "alice"], check=True)
+        wait_until(lambda: "the database has users" in broker.log_text(), what="the new user")
         let_pass(broker, 2 * TIMEOUT + 1)
         assert client.is_closed() and silent.is_closed()
 
