@@ -52,7 +52,7 @@ enum summary_column {
 static CONTROL_STATEMENT(
     stats_topics,
     .base.sql =
-        "SELECT topic, partitions, records, bytes, appended, record_bytes,"
+        "SELECT topic, partitions, records, bytes, appended, appended_bytes,"
         " cleanup_policy, auth_policy, read_acl, retention_ms, retention_bytes,"
         " remote_bytes, upload_lag_bytes, upload_lag_seconds"
         " FROM pgcursus_internal.topic_size_stats()",
@@ -132,24 +132,26 @@ static double limit_or_nan(const PGresult *rows, int row, int column) {
   return db_is_null(rows, row, column) ? NAN : (double)db_get_int8(rows, row, column);
 }
 
-/* The topic's append count at the previous collection, or 0 if it is new or was truncated. Both
- * lists are sorted by name. */
-static int64_t appended_before(const struct stats_results *before, size_t *position,
-                               const struct stats_topic *topic) {
+/* The topic at the previous collection, or an empty one if it is new or was truncated. Both lists
+ * are sorted by name. */
+static const struct stats_topic *topic_before(const struct stats_results *before, size_t *position,
+                                              const struct stats_topic *topic) {
+  static const struct stats_topic empty;
   while (*position < before->topic_count &&
          strcmp(before->topics[*position].topic, topic->topic) < 0) {
     ++*position;
   }
-  if (*position == before->topic_count) return 0;
+  if (*position == before->topic_count) return &empty;
   const struct stats_topic *known = &before->topics[*position];
-  bool is_same = strcmp(known->topic, topic->topic) == 0 && known->appended <= topic->appended;
-  return is_same ? known->appended : 0;
+  bool is_same = strcmp(known->topic, topic->topic) == 0 && known->appended <= topic->appended &&
+                 known->appended_bytes <= topic->appended_bytes;
+  return is_same ? known : &empty;
 }
 
 static void read_topics(struct stats *stats, const PGresult *rows,
                         const struct stats_results *before) {
   int count = PQntuples(rows);
-  double seconds = (double)(clock_monotonic_us() - before->taken_us) / 1e6;
+  double seconds = before->taken_us ? (double)(clock_monotonic_us() - before->taken_us) / 1e6 : NAN;
   struct stats_topic *topics = arena_try_allocate(&stats->arena, (size_t)count * sizeof *topics);
   size_t position = 0;
   for (int row = 0; row < count; row++) {
@@ -158,7 +160,7 @@ static void read_topics(struct stats *stats, const PGresult *rows,
                                        .records = db_get_int8(rows, row, 2),
                                        .bytes = db_get_int8(rows, row, 3),
                                        .appended = db_get_int8(rows, row, 4),
-                                       .record_bytes = db_get_float8(rows, row, 5),
+                                       .appended_bytes = db_get_int8(rows, row, 5),
                                        .cleanup_policy = PQgetvalue(rows, row, 6),
                                        .auth_policy = PQgetvalue(rows, row, 7),
                                        .read_acl = PQgetvalue(rows, row, 8),
@@ -168,8 +170,10 @@ static void read_topics(struct stats *stats, const PGresult *rows,
                                        .upload_lag_bytes = db_get_int8(rows, row, 12),
                                        .upload_lag_seconds = db_get_float8(rows, row, 13)};
     if (topics[row].is_tiered) topics[row].remote_bytes = db_get_int8(rows, row, 11);
-    int64_t appended = topics[row].appended - appended_before(before, &position, &topics[row]);
-    topics[row].records_per_second = before->taken_us ? (double)appended / seconds : NAN;
+    const struct stats_topic *known = topic_before(before, &position, &topics[row]);
+    topics[row].records_per_second = (double)(topics[row].appended - known->appended) / seconds;
+    topics[row].bytes_per_second =
+        (double)(topics[row].appended_bytes - known->appended_bytes) / seconds;
   }
   stats->results.topics = topics;
   stats->results.topic_count = (size_t)count;
@@ -422,7 +426,7 @@ static void write_topics(const struct stats_results *results, size_t limit, stru
     metrics_append_sample(out, records, (double)topics[i]->records, "topic", topics[i]->topic,
                           NULL);
   }
-  metrics_append_gauge(out, bytes, "Payload and key bytes of a topic in PostgreSQL (estimate).");
+  metrics_append_gauge(out, bytes, "Payload and key bytes of a topic in PostgreSQL.");
   for (size_t i = 0; i < count; i++) {
     metrics_append_sample(out, bytes, (double)topics[i]->bytes, "topic", topics[i]->topic, NULL);
   }

@@ -35,11 +35,10 @@ struct stats_dead_letters {
 struct stats_topic {
   const char *topic;
   int64_t records; /* upper bound */
-  int64_t bytes;   /* payloads and keys, estimated */
+  int64_t bytes;   /* payloads and keys */
   int32_t partitions;
-  int64_t appended;          /* total for the current log */
-  double records_per_second; /* since the previous collection; NAN: unknown */
-  double record_bytes;       /* average of recent records */
+  int64_t appended, appended_bytes;            /* totals for the current log */
+  double records_per_second, bytes_per_second; /* since the previous collection; NAN: unknown */
   const char *cleanup_policy, *auth_policy, *read_acl; /* as in struct topic */
   double retention_ms, retention_bytes; /* NAN: broker default; negative: unlimited */
   bool is_tiered;

@@ -34,7 +34,7 @@ function figures(topic, past) {
   const bytesIn = past.bytes_in.at(-1) ?? null;
   return tiles([
     ['Records', number(countRecords(topic)), topic.cleanup_policy?.includes('compact') && 'upper bound'],
-    topic.tiered ? ['Local size', bytes(topic.local_bytes), 'estimated'] : ['Size', bytes(past.bytes.at(-1)), 'estimated'],
+    topic.tiered ? ['Local size', bytes(topic.local_bytes)] : ['Size', bytes(past.bytes.at(-1))],
     topic.tiered && ['Remote size', bytes(topic.remote_bytes), 'Parquet files'],
     ['Records in', rate(past.records_in.at(-1)), `per second${bytesIn === null ? '' : `, ${size(bytesIn)}/s`}`],
     ['Last append', newest ? ago(newest) : 'none yet'],

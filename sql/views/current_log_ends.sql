@@ -2,6 +2,9 @@
 --
 -- It computes the values of partition_tail() and first_unstable_offset() without a function call, and with the rights of
 -- its owner. It locks all storage tables, so a public view that uses it must also select from batch_storage_guard.
+--
+-- local_bytes is the partition's size in PostgreSQL: what retention has measured, plus the rows appended since. Their
+-- size is the difference of two positions. Only rows without a position are added up.
 CREATE OR REPLACE VIEW pgcursus_internal.current_log_ends AS
 SELECT p.log_id,
        p.partition,
@@ -27,15 +30,28 @@ SELECT p.log_id,
                   ORDER BY x.first_offset
                   LIMIT 1), e.end_offset) AS stable_offset,
        l.appended_at AS last_appended_at,
-       l.record_bytes,
+       greatest(p.end_position, l.end_position) AS end_position,
        p.log_start_offset,
        p.remote_end_offset,
-       p.remote_bytes
+       p.remote_bytes,
+       coalesce(u.closed_bytes + u.active_bytes, 0)
+       + CASE WHEN m.measured_offset >= e.end_offset THEN 0
+              ELSE coalesce((SELECT l.end_position - b.end_position + b.byte_count
+                               FROM pgcursus_internal.record_batches b
+                              WHERE b.log_id = p.log_id AND b.partition = p.partition AND b.base_offset >= m.measured_offset
+                              ORDER BY b.base_offset
+                              LIMIT 1),
+                            (SELECT sum(b.byte_count)
+                               FROM pgcursus_internal.record_batches b
+                              WHERE b.log_id = p.log_id AND b.partition = p.partition AND b.base_offset >= m.measured_offset),
+                            0) END AS local_bytes
   FROM pgcursus_internal.partition_states p
+  LEFT JOIN pgcursus_internal.cleaner_states u USING (log_id, partition)
+ CROSS JOIN LATERAL (SELECT coalesce(u.measured_offset, p.earliest_offset) AS measured_offset) m
   LEFT JOIN LATERAL (
     SELECT b.last_offset,
            b.appended_at + coalesce(b.append_delays[b.record_count], 0) * interval '1 microsecond' AS appended_at,
-           b.byte_count::float8 / (b.last_offset - b.base_offset + 1) AS record_bytes
+           b.end_position
       FROM pgcursus_internal.record_batches b
      WHERE b.log_id = p.log_id AND b.partition = p.partition
      ORDER BY b.base_offset DESC

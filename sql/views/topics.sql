@@ -1,7 +1,7 @@
 -- topics: all topics, with their configuration and size.
 --
 -- records_upper_bound includes transaction markers and offsets removed by compaction; it costs one index lookup per
--- partition. bytes is the size last measured by retention plus the batches appended since.
+-- partition, and bytes two.
 --
 -- Columns:
 --   topic                 topic name
@@ -51,14 +51,7 @@ SELECT t.name AS topic,
        (SELECT sum(p.end_offset - p.log_start_offset)::bigint
           FROM pgcursus_internal.current_log_ends p
          WHERE p.log_id = t.log_id) AS records_upper_bound,
-       (SELECT sum(coalesce(u.closed_bytes + u.active_bytes, 0) + coalesce(
-                 (SELECT sum(b.byte_count)
-                    FROM pgcursus_internal.record_batches b
-                   WHERE b.log_id = p.log_id AND b.partition = p.partition
-                     AND b.base_offset >= coalesce(u.measured_offset, p.earliest_offset)), 0))::bigint
-          FROM pgcursus_internal.partition_states p
-          LEFT JOIN pgcursus_internal.cleaner_states u USING (log_id, partition)
-         WHERE p.log_id = t.log_id) AS bytes,
+       (SELECT sum(p.local_bytes)::bigint FROM pgcursus_internal.current_log_ends p WHERE p.log_id = t.log_id) AS bytes,
        t.retention_ms,
        t.max_batch_bytes,
        CASE WHEN t.is_packed THEN 'packed' ELSE 'arrays' END AS storage_format,

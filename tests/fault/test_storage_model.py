@@ -107,6 +107,7 @@ class Log:
     def __init__(self, topic, partition, log_id, start=0):
         self.topic, self.partition, self.log_id = topic, partition, log_id
         self.earliest = self.end = start
+        self.position = 0  # the last end_position seen
         self.records = []
         self.producers = collections.defaultdict(Producer)
 
@@ -492,7 +493,19 @@ class Storage(stateful.RuleBasedStateMachine):
             self.check_fetches(log, chooser)
             self.check_times(log, chooser)
             self.check_producers(log, chooser)
+            self.check_size(log)
         self.changed = []
+
+    def check_size(self, log):
+        counted, stored, position = self.row(
+            "SELECT p.local_bytes, (SELECT coalesce(sum(b.byte_count), 0) FROM record_batches b"
+            " WHERE (b.log_id, b.partition) = (p.log_id, p.partition) AND b.base_offset >= p.earliest_offset),"
+            " p.end_position FROM current_log_ends p WHERE log_id = %s AND partition = %s",
+            log.log_id,
+            log.partition,
+        )
+        assert counted == stored and position >= max(stored, log.position), log
+        log.position = position
 
     def read(self, log, offset, isolation):
         return self.rows(

@@ -119,7 +119,7 @@ static void add_point(struct history *history, const struct stats_results *resul
   for (size_t i = 0; i < results->topic_count; i++) {
     const struct stats_topic *topic = &results->topics[i];
     records += topic->records_per_second;
-    bytes += topic->records_per_second * topic->record_bytes;
+    bytes += topic->bytes_per_second;
   }
   for (size_t i = 0; i < results->group_count; i++) lag += (double)results->groups[i].lag;
   history->values[RECORDS_IN][slot] = records;

@@ -63,7 +63,7 @@ static void add_topic(struct topic_history *history, const struct stats_topic *t
   track->end = history->count + 1;
   double *values = track->values[history->count % HISTORY_POINTS];
   values[RECORDS_IN] = topic->records_per_second;
-  values[BYTES_IN] = topic->records_per_second * topic->record_bytes;
+  values[BYTES_IN] = topic->bytes_per_second;
   values[BYTES] = (double)topic->bytes;
   values[LAG] = 0;
 }

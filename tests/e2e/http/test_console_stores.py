@@ -130,3 +130,20 @@ def test_a_requested_topic_gets_a_history_beyond_the_limit_of_sampled_topics(sta
         return api.get("/topics/t399/history")["bytes"]
 
     assert wait_until(size, what="a point")[-1] > 0
+
+
+def test_the_byte_rate_counts_records_of_mixed_sizes(api, broker, topic):
+    def points():
+        api.request("PATCH", f"/api/v1/topics/{topic}", {})
+        api.get("/topics")  # waits for new statistics
+        history = api.get(f"/topics/{topic}/history")
+        return list(zip(history["records_in"], history["bytes_in"], history["bytes"]))
+
+    wait_until(points, what="the first point")
+    sql(
+        broker.dsn,
+        f"""SELECT pgcursus.publish_now('{topic}', 'k', repeat('x', CASE n WHEN 100 THEN 99900 ELSE 0 END))
+              FROM generate_series(1, 100) n""",
+    )
+    [(records_in, bytes_in, size)] = wait_until(lambda: [point for point in points() if point[0]], what="a rate")
+    assert size == 100_000 and bytes_in / records_in == pytest.approx(1000, rel=0.02)

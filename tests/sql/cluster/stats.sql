@@ -20,13 +20,25 @@ SELECT results_eq('SELECT lag, round(waits_seconds / 3600) FROM pgcursus_interna
 SELECT results_eq('SELECT partition, total FROM pgcursus_internal.group_lag_stats(1)', 'VALUES (0, 2::bigint)',
                   'above_the_limit_the_groups_with_most_lag_are_shown');
 
-SELECT results_eq('SELECT topic, partitions, records, bytes, record_bytes FROM pgcursus_internal.topic_size_stats()',
-                  $$VALUES ('a', 2, 6::bigint, 60::bigint, 10::float8), ('b', 1, 1, 1, 1)$$,
-                  'unmeasured_bytes_are_estimated_from_the_last_batch');
+SELECT results_eq('SELECT topic, partitions, records, bytes, appended_bytes FROM pgcursus_internal.topic_size_stats()',
+                  $$VALUES ('a', 2, 6::bigint, 60::bigint, 60::bigint), ('b', 1, 1, 1, 1)$$,
+                  'unmeasured_bytes_are_counted');
 SELECT pg_temp.run_steps('retain_logs(168, -1, 1 << 30, 604800000)') \g /dev/null
+SELECT count(*) FROM pg_temp.append('a', array_fill('x'::text, ARRAY[100])) \g /dev/null
+SELECT count(*) FROM pg_temp.append('a', ARRAY[repeat('x', 5000)]) \g /dev/null
+PREPARE sizes AS SELECT records, bytes, appended_bytes FROM pgcursus_internal.topic_size_stats() WHERE topic = 'a';
+SELECT results_eq('sizes', 'VALUES (107::bigint, 5160::bigint, 5160::bigint)', 'batches_of_any_size_are_added_to_the_measured_bytes');
+SAVEPOINT positions;
+UPDATE pgcursus_internal.record_batches SET end_position = NULL;
 SELECT count(*) FROM pg_temp.append('a', ARRAY['01234']) \g /dev/null
-SELECT results_eq('SELECT records, bytes FROM pgcursus_internal.topic_size_stats() LIMIT 1', $$VALUES (7::bigint, 65::bigint)$$,
-                  'estimated_bytes_are_added_to_the_measured_bytes');
+SELECT records, bytes FROM pgcursus_internal.topic_size_stats() WHERE topic = 'a' \gset
+ROLLBACK TO positions;
+SELECT is(:bytes, 5165, 'rows_without_a_position_are_counted');
+SELECT count(*) FROM pgcursus_internal.trim_partitions(ARRAY(SELECT log_id FROM pgcursus.topics WHERE topic = 'a'), ARRAY[0], ARRAY[107::bigint]) \g /dev/null
+DELETE FROM pgcursus_internal.record_batches;
+SELECT results_eq('sizes', 'VALUES (0::bigint, 0::bigint, 5160::bigint)', 'the_appended_bytes_survive_the_deletion_of_all_rows');
+SELECT count(*) FROM pg_temp.append('a', ARRAY['01234']) \g /dev/null
+SELECT results_eq('sizes', 'VALUES (1::bigint, 5::bigint, 5165::bigint)', 'an_emptied_partition_continues_its_count');
 
 SELECT ok(connections >= 1 AND connections_maximum > connections AND database_bytes > 1000000
           AND standby_delay_seconds = 0 AND slot_bytes = 0, 'the_server_reports_its_resource_usage')

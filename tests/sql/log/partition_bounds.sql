@@ -40,9 +40,9 @@ SELECT results_eq(
 SELECT is((SELECT count(*) FROM partition_bounds(:'logs', :'partitions') WHERE stable_offset < end_offset), 1::bigint,
           'an_open_transaction_holds_back_only_its_partition');
 SELECT set_eq(
-  'SELECT log_id, partition, earliest_offset, end_offset, high_watermark, stable_offset, record_bytes FROM current_log_ends',
+  'SELECT log_id, partition, earliest_offset, end_offset, high_watermark, stable_offset, end_position FROM current_log_ends',
   'SELECT s.log_id, s.partition, t.earliest_offset, t.end_offset, t.high_watermark, coalesce(u.first_offset, t.end_offset),
-          t.record_bytes
+          t.end_position
      FROM partition_states s
     CROSS JOIN partition_tail(s.log_id, s.partition) t
      LEFT JOIN first_unstable_offset(s.log_id, s.partition) u ON true',

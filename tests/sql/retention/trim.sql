@@ -37,9 +37,9 @@ SELECT count(pg_temp.append('s', ARRAY[repeat('x', 49), repeat('x', 49)], _keys 
 SELECT pg_temp.compacted(1, 200) \g /dev/null
 SELECT is(pg_temp.segments('s'), '0-2:101 2-4:101 4-6:101 6-8:101 8-10:101 10+101', 'the_partition_has_six_segments_before_the_trim');
 SELECT pg_temp.trimmed('s', 5) \g /dev/null
-SELECT is(pg_temp.segments('s'), '5-6:50 6-8:101 8-10:101 10+101', 'a_segment_is_cut');
+SELECT is(pg_temp.segments('s'), '5-6:51 6-8:101 8-10:101 10+101', 'a_segment_is_cut');
 SELECT is((SELECT (u.closed_bytes, u.latest_bytes)::text FROM cleaner_states u
-            WHERE u.log_id = (SELECT log_id FROM topic_definition('s'))), '(252,305)', 'the_sums_go_with_it');
+            WHERE u.log_id = (SELECT log_id FROM topic_definition('s'))), '(253,305)', 'the_sums_go_with_it');
 SELECT pg_temp.trimmed('s', 11) \g /dev/null
 SELECT is(pg_temp.segments('s'), '-: 11+51', 'the_active_segment_can_be_trimmed');
 SELECT pg_temp.append('s', '{y}', _keys => '{z}') \g /dev/null

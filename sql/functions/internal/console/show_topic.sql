@@ -42,12 +42,8 @@ BEGIN
          t.is_tiered, s.local_bytes, s.remote_bytes
     FROM topic_definitions t
    CROSS JOIN LATERAL (
-      SELECT sum(coalesce(u.closed_bytes + u.active_bytes, 0)
-                 + greatest(p.end_offset - coalesce(u.measured_offset, p.earliest_offset), 0)
-                   * coalesce(p.record_bytes, 0))::bigint AS local_bytes,
-             sum(p.remote_bytes)::bigint AS remote_bytes
+      SELECT sum(p.local_bytes)::bigint AS local_bytes, sum(p.remote_bytes)::bigint AS remote_bytes
         FROM current_log_ends p
-        LEFT JOIN cleaner_states u USING (log_id, partition)
        WHERE t.is_tiered AND p.log_id = t.log_id) s
    WHERE t.name = _topic;
 END

@@ -74,6 +74,7 @@ DECLARE
   _known_sequence   bigint;
   _keep             boolean[];
   _peak_timestamp   bigint;
+  _position         bigint;
   _last_at          timestamptz;
   _earliest_offset  bigint;
   _log_start_offset bigint;
@@ -104,9 +105,9 @@ BEGIN
   SELECT t.revision, t.partition_count, t.replication_factor,
          minimum_replicas(t.min_in_sync_replicas, t.has_strict_minimum, t.replication_factor, _min_insync),
          t.stamps_on_append, t.is_importing, l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset,
-         l.log_start_offset, l.first_epoch
+         l.log_start_offset, l.first_epoch, l.end_position
     INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped, _is_importing, _base_offset, _peak_timestamp,
-         _last_at, _earliest_offset, _log_start_offset, _first_epoch
+         _last_at, _earliest_offset, _log_start_offset, _first_epoch, _position
     FROM topic_definitions t
     LEFT JOIN partition_tail(_log_id, _partition) l ON true
    WHERE t.log_id = _log_id AND (_packed IS NULL OR t.is_packed);
@@ -253,14 +254,14 @@ BEGIN
     idempotent, producer_epoch, first_sequence, last_sequence, producer_id, payloads, keys,
     timestamps, sequences, producer_ids, producer_epochs, event_types, schema_versions,
     aggregate_versions, metadata, event_ids, payload_digests, transaction_id, headers,
-    max_timestamp, peak_timestamp, compression, packed, packed_timestamp, packed_skip, timestamp_starts)
+    max_timestamp, peak_timestamp, compression, packed, packed_timestamp, packed_skip, timestamp_starts, end_position)
   VALUES (
     _log_id, _base_offset, _last_offset, _appended_at, _partition, _record_count, _byte_count, 0,
     _idempotent, _producer_epoch, _first_sequence, _last_sequence, _producer_id, _payloads, _keys,
     _timestamps, _sequences, _producer_ids, _producer_epochs, _event_types, _schema_versions,
     _aggregate_versions, _metadata, _event_ids, _payload_digests, _transaction_id, _headers,
     _max_timestamp, greatest(_peak_timestamp, _max_timestamp), _compression::smallint, _packed, _packed_timestamp,
-    _packed_skip, _timestamp_starts);
+    _packed_skip, _timestamp_starts, _position + _byte_count);
   RETURN ROW('appended', _base_offset, _last_offset, _record_count, _appended_at, NULL, NULL, _log_start_offset,
              greatest(nullif(current_setting('pgcursus.log_epoch', true), '')::int, _first_epoch), _is_above)::append_result;
 END

@@ -46,7 +46,7 @@ BEGIN
       MESSAGE = format('invalid offset deltas for %s records: expected one for each, increasing from 0', _count);
   END IF;
   PERFORM pg_advisory_xact_lock(partition_lock_key(_log_id, _partition));
-  SELECT t.end_offset, t.earliest_offset, t.peak_timestamp INTO _tail FROM partition_tail(_log_id, _partition) t;
+  SELECT t.end_offset, t.earliest_offset, t.peak_timestamp, t.end_position INTO _tail FROM partition_tail(_log_id, _partition) t;
   IF (_base_offset >= _tail.end_offset) IS NOT TRUE THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('cannot append at offset %s to partition %s of topic "%s": %s', _base_offset, _partition,
@@ -62,12 +62,13 @@ BEGIN
   INSERT INTO newest_batches (
     log_id, partition, base_offset, last_offset, offset_deltas, appended_at, record_count, byte_count, kind, idempotent,
     payloads, keys, timestamps, headers, event_types, schema_versions, aggregate_versions, metadata, max_timestamp,
-    peak_timestamp, timestamp_starts, packed, packed_timestamp, compression)
+    peak_timestamp, timestamp_starts, packed, packed_timestamp, compression, end_position)
   VALUES (
     _log_id, _partition, _base_offset, _base_offset + coalesce(_offset_deltas[_count], _count - 1), _offset_deltas,
     _appended_at, _count, _byte_count, _is_marker::int, false, _payloads, _keys, _timestamps,
     _headers, _event_types, _schema_versions, _aggregate_versions, _metadata, _max_timestamp,
-    greatest(_tail.peak_timestamp, _max_timestamp), _timestamp_starts, _packed, _packed_timestamp, _compression::smallint);
+    greatest(_tail.peak_timestamp, _max_timestamp), _timestamp_starts, _packed, _packed_timestamp, _compression::smallint,
+    _tail.end_position + _byte_count);
   RETURN _appended_at;
 END
 $$;

@@ -30,6 +30,7 @@ DECLARE
   _base_offsets   bigint[];   -- NULL: left to append()
   _max_timestamps bigint[];
   _peaks          bigint[];
+  _positions      bigint[];
   -- The current partition, and the producers that have appended to it in this call.
   _target         record;
   _is_plain       boolean;
@@ -56,8 +57,8 @@ BEGIN
   _log_epoch := nullif(current_setting('pgcursus.log_epoch', true), '')::int;
 
   FOR _row IN
-    SELECT r.ordinality::int AS n, r.log_id, r.partition, r.revision, r.record_count, r.idempotent, r.require_isr, r.min_insync,
-           r.producer_id, r.producer_epoch, r.first_sequence, r.last_sequence, r.packed IS NOT NULL AS is_packed,
+    SELECT r.ordinality::int AS n, r.log_id, r.partition, r.revision, r.record_count, r.byte_count, r.idempotent, r.require_isr,
+           r.min_insync, r.producer_id, r.producer_epoch, r.first_sequence, r.last_sequence, r.packed IS NOT NULL AS is_packed,
            r.is_kafka_batch AND NOT r.follows_failure AS may_start_anywhere,
            coalesce(r.max_timestamp, max_timestamp_of(r.timestamps, _now)) AS max_timestamp,
            r.deliver_times IS NULL AND (r.packed IS NOT NULL OR cardinality(r.payloads) = r.record_count) AND r.record_count > 0
@@ -68,7 +69,7 @@ BEGIN
       LEFT JOIN LATERAL (
         SELECT t.revision AS topic_revision, t.is_packed AS accepts_packed, t.replication_factor, t.min_in_sync_replicas,
                t.has_strict_minimum, l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch,
-               l.log_start_offset
+               l.log_start_offset, l.end_position
           FROM topic_definitions t, partition_tail(r.log_id, r.partition) l
          WHERE _are_first[r.ordinality::int] AND t.log_id = r.log_id AND NOT t.is_importing
         OFFSET 0) p ON true
@@ -115,6 +116,7 @@ BEGIN
       _is_above := prepare_append(_row.log_id, _row.partition, _end_offset, _row.earliest_offset, _row.appended_at);
     END IF;
     _base_offsets[_n] := _end_offset;
+    _positions[_n] := coalesce(_row.end_position, _positions[_n - 1]) + _row.byte_count;
     _max_timestamps[_n] := _row.max_timestamp;
     _peaks[_n] := greatest(_peak, _row.max_timestamp);
     _end_offset := _end_offset + _row.record_count;
@@ -129,13 +131,13 @@ BEGIN
     idempotent, producer_epoch, first_sequence, last_sequence, producer_id, payloads, keys,
     timestamps, sequences, producer_ids, producer_epochs, event_types, schema_versions,
     aggregate_versions, metadata, event_ids, payload_digests, transaction_id, headers,
-    max_timestamp, peak_timestamp, compression, packed, packed_timestamp, timestamp_starts)
+    max_timestamp, peak_timestamp, compression, packed, packed_timestamp, timestamp_starts, end_position)
   SELECT r.log_id, _base_offsets[r.ordinality::int], _base_offsets[r.ordinality::int] + r.record_count - 1, _now, r.partition,
          r.record_count, r.byte_count, 0, r.idempotent, r.producer_epoch, r.first_sequence, r.last_sequence, r.producer_id,
          r.payloads, r.keys, r.timestamps, r.sequences, r.producer_ids, r.producer_epochs, r.event_types, r.schema_versions,
          r.aggregate_versions, r.metadata, r.event_ids, r.payload_digests, r.transaction_id, r.headers,
          _max_timestamps[r.ordinality::int], _peaks[r.ordinality::int], r.compression::smallint, r.packed, r.packed_timestamp,
-         r.timestamp_starts
+         r.timestamp_starts, _positions[r.ordinality::int]
     FROM unnest(_requests) WITH ORDINALITY r
    WHERE _base_offsets[r.ordinality::int] IS NOT NULL;
 

@@ -38,7 +38,7 @@ BEGIN
            CASE WHEN t.log_id IS NOT NULL
                 THEN prepare_append(u.log_id, u.partition, l.end_offset, l.earliest_offset, l.appended_at,
                                     _uses_reserve => true) END,
-           l.peak_timestamp, clock_timestamp() AS appended_at
+           l.peak_timestamp, l.end_position, clock_timestamp() AS appended_at
       FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS u (log_id, partition, ordinal)
       LEFT JOIN LATERAL (SELECT d.log_id FROM topic_definitions d WHERE d.log_id = u.log_id LIMIT 1) t ON true
       LEFT JOIN LATERAL partition_tail(u.log_id, u.partition) l ON true),
@@ -46,11 +46,12 @@ BEGIN
     INSERT INTO newest_batches (
       log_id, base_offset, last_offset, appended_at, partition, record_count, byte_count, kind,
       idempotent, producer_epoch, first_sequence, last_sequence, transaction_id, producer_id, payloads,
-      headers, max_timestamp, peak_timestamp)
+      headers, max_timestamp, peak_timestamp, end_position)
     SELECT e.log_id, e.marker_offset, e.marker_offset, e.appended_at, e.partition, 1,
            octet_length(_payload), CASE WHEN _commit THEN 1 ELSE 2 END, false,
            _transaction.producer_epoch, 1, 1, _transaction.transaction_id, _producer_id,
-           ARRAY[_payload], NULL, m.max_timestamp, greatest(e.peak_timestamp, m.max_timestamp)
+           ARRAY[_payload], NULL, m.max_timestamp, greatest(e.peak_timestamp, m.max_timestamp),
+           e.end_position + octet_length(_payload)
       FROM ends e
      CROSS JOIN LATERAL max_timestamp_of(NULL, e.appended_at) AS m (max_timestamp)
      WHERE e.marker_offset >= 0),

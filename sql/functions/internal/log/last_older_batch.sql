@@ -2,7 +2,7 @@
 -- it.
 --
 -- Arguments: _log_id, _partition.
--- Returns:   end_offset, peak_timestamp, record_bytes  as partition_tail(); NULL without a row. The row need not be the
+-- Returns:   end_offset, peak_timestamp, end_position  as partition_tail(); NULL without a row. The row need not be the
 --            end of the partition: a later one may have been truncated with its table.
 -- Errors:    on a standby, as check_storage_snapshot().
 -- Tables:    record_batches (read).
@@ -24,8 +24,7 @@ BEGIN
   IF pg_is_in_recovery() THEN
     PERFORM FROM batch_storage_guard;
   END IF;
-  SELECT b.last_offset + 1, next_peak(b.base_offset, b.last_offset, b.peak_timestamp),
-         b.byte_count::float8 / (b.last_offset - b.base_offset + 1)
+  SELECT b.last_offset + 1, next_peak(b.base_offset, b.last_offset, b.peak_timestamp), b.end_position
     INTO _last
     FROM record_batches b
    WHERE b.log_id = _log_id AND b.partition = _partition

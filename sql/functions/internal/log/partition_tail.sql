@@ -9,7 +9,7 @@
 --                             (record_batches.peak_timestamp); NULL when the next row is the first of them;
 --            appended_at      the last row's append time, for is_partition_idle(); NULL unless the row is in
 --              newest_batches;
---            record_bytes     the average size of the records in the last row; NULL without a row;
+--            end_position     the number of bytes appended so far (record_batches.end_position). It never decreases;
 --            high_watermark   where consumers stop: end_offset, unless a synchronous standby may lack the last records;
 --            committed_limit  the same for read_committed consumers, which also stop at the first open transaction;
 --            first_epoch      the leader epoch in which the log began, if that was a truncation; else 0.
@@ -24,7 +24,7 @@
 -- searching the older storage tables once for each use of a column.
 CREATE OR REPLACE FUNCTION pgcursus_internal.partition_tail(_log_id bigint, _partition int)
 RETURNS TABLE (
-  earliest_offset bigint, end_offset bigint, peak_timestamp bigint, appended_at timestamptz, record_bytes float8,
+  earliest_offset bigint, end_offset bigint, peak_timestamp bigint, appended_at timestamptz, end_position bigint,
   high_watermark bigint, committed_limit bigint, first_epoch int, log_start_offset bigint)
 LANGUAGE sql STABLE ROWS 1
 AS $$
@@ -32,7 +32,7 @@ AS $$
          CASE WHEN l.last_offset IS NULL THEN (o.older).peak_timestamp
               ELSE pgcursus_internal.next_peak(l.base_offset, l.last_offset, l.peak_timestamp) END,
          l.appended_at,
-         coalesce(l.byte_count::float8 / (l.last_offset - l.base_offset + 1), (o.older).record_bytes),
+         greatest(p.end_position, l.end_position, (o.older).end_position),
          greatest(p.earliest_offset,
                   least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus_internal.replication_limit(_log_id, _partition, false) END)),
          greatest(p.earliest_offset,
@@ -40,7 +40,7 @@ AS $$
          p.first_epoch, p.log_start_offset
     FROM pgcursus_internal.partition_states p
     LEFT JOIN (
-         SELECT b.base_offset, b.last_offset, b.byte_count, b.peak_timestamp, b.appended_at
+         SELECT b.base_offset, b.last_offset, b.end_position, b.peak_timestamp, b.appended_at
            FROM pgcursus_internal.newest_batches b
           WHERE b.log_id = _log_id AND b.partition = _partition
           ORDER BY b.base_offset DESC

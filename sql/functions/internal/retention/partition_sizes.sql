@@ -9,15 +9,9 @@ RETURNS TABLE (topic text, partition int, byte_count bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT t.name, p.partition,
-         (coalesce(u.closed_bytes + u.active_bytes, 0)
-          + coalesce((SELECT sum(b.byte_count)
-                        FROM record_batches b
-                       WHERE b.log_id = p.log_id AND b.partition = p.partition
-                         AND b.base_offset >= coalesce(u.measured_offset, p.earliest_offset)), 0))::bigint
+  SELECT t.name, p.partition, p.local_bytes
     FROM topic_definitions t
-    JOIN partition_states p USING (log_id)
-    LEFT JOIN cleaner_states u USING (log_id, partition)
+    JOIN current_log_ends p USING (log_id)
    WHERE _topics IS NULL OR t.name = ANY (_topics)
    ORDER BY t.name, p.partition
 $$;

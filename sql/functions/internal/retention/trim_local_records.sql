@@ -6,7 +6,7 @@
 -- Errors:    disk_full.
 -- Tables:    log_segments, record_batches (written), and as advance_log_start() and the functions it calls.
 --
--- A split segment's size is prorated by offsets, which is accurate enough for scheduling retention and compaction.
+-- The keyed bytes of a split segment are prorated, which is accurate enough for scheduling compaction.
 CREATE OR REPLACE FUNCTION pgcursus_internal.trim_local_records(_log_id bigint, _partition int, _earliest bigint, _to bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
@@ -15,7 +15,7 @@ DECLARE
   _cleaner cleaner_states;
   _segment log_segments;
   _batch   record;
-  _share   numeric;
+  _bytes   bigint;
 BEGIN
   _cleaner := (lock_cleaner_state(_log_id, _partition)).cleaner;
   SELECT b.base_offset, b.last_offset INTO _batch
@@ -47,15 +47,17 @@ BEGIN
      WHERE s.log_id = _log_id AND s.partition = _partition
        AND s.base_offset >= _earliest AND s.base_offset < _to
   LOOP
-    _share := least(1, (_to - _segment.base_offset)::numeric / (_segment.end_offset - _segment.base_offset));
-    _cleaner.closed_bytes := _cleaner.closed_bytes - (_share * _segment.byte_count)::bigint;
-    _cleaner.keyed_bytes := _cleaner.keyed_bytes - (_share * _segment.keyed_bytes)::bigint;
+    _cleaner.closed_bytes := _cleaner.closed_bytes - _segment.byte_count;
+    _cleaner.keyed_bytes := _cleaner.keyed_bytes - _segment.keyed_bytes;
     DELETE FROM log_segments s
      WHERE s.log_id = _log_id AND s.partition = _partition AND s.base_offset = _segment.base_offset;
     IF _segment.end_offset > _to THEN
+      _bytes := bytes_between(_cleaner, _to, _segment.end_offset);
       _segment.base_offset := _to;
-      _segment.byte_count := _segment.byte_count - (_share * _segment.byte_count)::bigint;
-      _segment.keyed_bytes := _segment.keyed_bytes - (_share * _segment.keyed_bytes)::bigint;
+      _segment.keyed_bytes := (_segment.keyed_bytes::numeric * _bytes / greatest(_segment.byte_count, 1))::bigint;
+      _segment.byte_count := _bytes;
+      _cleaner.closed_bytes := _cleaner.closed_bytes + _segment.byte_count;
+      _cleaner.keyed_bytes := _cleaner.keyed_bytes + _segment.keyed_bytes;
       INSERT INTO log_segments VALUES (_segment.*);
     END IF;
   END LOOP;
@@ -65,8 +67,7 @@ BEGIN
     _cleaner.active_bytes := 0;
     _cleaner.active_since := NULL;
   ELSIF _cleaner.active_base < _to THEN
-    _cleaner.active_bytes := (_cleaner.active_bytes * (_cleaner.measured_offset - _to)::numeric
-                              / (_cleaner.measured_offset - _cleaner.active_base))::bigint;
+    _cleaner.active_bytes := bytes_between(_cleaner, _to, _cleaner.measured_offset);
     _cleaner.active_base := _to;
   END IF;
   PERFORM store_cleaner_state(advance_log_start(_cleaner, _to));

@@ -8,7 +8,7 @@
 -- Errors:    check_violation if records between the two offsets have not been uploaded.
 -- Tables:    partition_states, remote_objects (written).
 --
--- end_offset is raised too, so that the log end offset survives the deletion of the rows.
+-- end_offset and end_position are raised too, so that they survive the deletion of the rows.
 CREATE OR REPLACE FUNCTION pgcursus_internal.set_log_start(
   _log_id bigint, _partition int, _start bigint, _local_start bigint, _retires_all boolean DEFAULT false)
 RETURNS void
@@ -38,6 +38,7 @@ BEGIN
   UPDATE partition_states p
      SET earliest_offset = _local_start,
          end_offset = greatest(p.end_offset, _local_start),
+         end_position = (SELECT t.end_position FROM partition_tail(_log_id, _partition) t),
          remote_start_offset = nullif(_start, _local_start),
          remote_end_offset = CASE WHEN p.remote_end_offset > _start AND NOT _retires_all THEN p.remote_end_offset END,
          remote_bytes = _state.remote_bytes,

@@ -15,8 +15,8 @@ BEGIN
     RETURN _row;
   END IF;
   SELECT max(b.last_offset), sum(b.record_count)::int, sum(b.byte_count)::int, max(b.max_timestamp),
-         max(b.peak_timestamp)
-    INTO _row.last_offset, _row.record_count, _row.byte_count, _row.max_timestamp, _row.peak_timestamp
+         max(b.peak_timestamp), max(b.end_position)
+    INTO _row.last_offset, _row.record_count, _row.byte_count, _row.max_timestamp, _row.peak_timestamp, _row.end_position
     FROM unnest(_batches) b;
   SELECT array_agg(r.payload), array_agg(r.delay),
          CASE WHEN count(r.key) > 0 THEN array_agg(r.key) END,
