@@ -38,6 +38,8 @@ BENCH_PACKAGES := python3-matplotlib python3-psutil python3-psycopg python3-yaml
 # For `make cluster` and its fault checker.
 CLUSTER_PACKAGES := patroni etcd-server python3-etcd python3-yaml haproxy openssl iproute2 nftables
 LINT_PACKAGES := clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml
+# For `make site`, with npm to download Mermaid.
+SITE_PACKAGES = git python3 python3-venv $(NODE_PACKAGES)
 DIST_PACKAGES := debhelper lintian git python3 python3-build python3-setuptools python3-wheel
 FUZZ_PACKAGES := clang libclang-rt-14-dev
 
@@ -330,6 +332,12 @@ deps-bench:
 deps-lint:
 	@tools/install-packages $(LINT_PACKAGES)
 
+# Debian's MkDocs is too old to check anchors, and Debian has no Mermaid.
+.PHONY: deps-site
+deps-site:
+	@tools/install-packages $(SITE_PACKAGES)
+	@tools/site/install build/site-tools
+
 .PHONY: deps-dist
 deps-dist:
 	@tools/install-packages $(DIST_PACKAGES)
@@ -444,7 +452,8 @@ fmt: deps-lint ## format the C and Python sources
 	@clang-format -i $(C_FILES)
 	@black --quiet $(PYTHON_FILES)
 
-LISTERS := $(patsubst tools/list_%.c,$(BUILD)/list-%,$(wildcard tools/list_*.c))
+# The programs whose output tools/docs turns into pages.
+LISTERS := $(patsubst tools/list_%.c,$(BUILD)/list-%,$(wildcard tools/list_*.c)) $(BUILD)/pgcursus
 
 .PHONY: lint
 lint: deps deps-lint ## formatting, static analysis, terminology, and generated pages
@@ -459,6 +468,10 @@ analyze: deps deps-lint ## the static analyzer at full depth, on FILES or (for h
 .PHONY: docs
 docs: $(LISTERS) ## regenerate the reference pages in docs/reference
 	@tools/docs
+
+.PHONY: site
+site: deps-site ## the documentation as a web site in build/site; fails on a broken link
+	@build/site-tools/bin/python -B -m mkdocs build --config-file tools/site/mkdocs.yml
 
 # ---------------------------------------------------------------- installing
 PREFIX     ?= /usr/local

@@ -1,4 +1,4 @@
-"""Limits per principal (docs/operations/quotas.md), and the rights and limits of Nack."""
+"""docs/operations/limits.md#limits-per-principal, and the rights and limits of Nack."""
 
 import base64
 import concurrent.futures

@@ -56,17 +56,8 @@ def test_a_row_without_a_test_or_with_an_unknown_one_is_found():
     assert rows_without_tests(table, {"test_a"}) == [("b", [""]), ("c", ["`test_c`"])]
 
 
-def test_the_security_pages_have_valid_links_and_test_names(known_tests):
-    pages = [PAGE.with_stem(name) for name in ("security", "threat-model", "authentication", "authorization", "quotas")]
-    for page in pages:
-        assert set(re.findall(r"`(test_\w+)`", page.read_text())) <= known_tests, page
-    written = [path for path in ROOT.glob("docs/**/*.md") if path.parent.name != "reference"]
-    for page in *written, *ROOT.glob("*.md"):
-        for name, anchor in re.findall(r"\]\(([\w./-]*)#([\w-]+)\)", page.read_text()):
-            target = (page.parent / name).resolve() if name else page
-            if page in pages or target in pages:
-                headings = re.findall(r"(?m)^#+ (.*)", target.read_text().lower())
-                assert anchor in [re.sub(r"[^\w -]", "", text).replace(" ", "-") for text in headings], (page, name)
+def test_the_text_names_tests_that_exist(known_tests):
+    assert set(re.findall(r"`(test_\w+)`", PAGE.read_text())) <= known_tests
 
 
 # ---- known gaps ----------------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""max_storage_bytes. See docs/operations/storage-limit.md."""
+"""max_storage_bytes. See docs/operations/limits.md#storage-limit."""
 
 import contextlib
 import os
