@@ -471,7 +471,7 @@ docs: $(LISTERS) ## regenerate the reference pages in docs/reference
 
 .PHONY: site
 site: deps-site ## the documentation as a web site in build/site; fails on a broken link
-	@build/site-tools/bin/python -B -m mkdocs build --config-file tools/site/mkdocs.yml
+	@NO_MKDOCS_2_WARNING=1 build/site-tools/bin/python -B -m mkdocs build --config-file tools/site/mkdocs.yml
 
 # ---------------------------------------------------------------- installing
 PREFIX     ?= /usr/local

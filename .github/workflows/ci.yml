@@ -30,6 +30,9 @@ jobs:
         include:
           - name: Lint and generated documentation
             arguments: lint
+          - name: Documentation site
+            arguments: site
+            artifact: build/site
           - name: PostgreSQL 15
             arguments: test
           - name: PostgreSQL 16

@@ -1,0 +1,105 @@
+"""MkDocs hooks that build the site from Markdown that is written to be read in the repository.
+
+The navigation comes from docs/README.md. A file or folder outside docs/ that a page links to becomes a page below
+repository/, so the site needs no URL of the repository.
+"""
+
+import os
+import pathlib
+import re
+import subprocess
+import sys
+
+from mkdocs.structure.files import File, InclusionLevel
+from mkdocs.utils import get_relative_url
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+DOCS = ROOT / "docs"
+MERMAID = "assets/mermaid.min.js"
+# Code is matched too, so that text in it is not taken for a link.
+CODE_OR_LINK = re.compile(r"(?ms)^ *```.*?^ *```|`[^`\n]*`|\]\((?P<path>[\w.][\w./-]*)(?=[#)])")
+
+
+def site_path(path):
+    """The name under which MkDocs knows a file or folder of the repository."""
+    if path.is_relative_to(DOCS):
+        return str(path.relative_to(DOCS))
+    name = f"repository/{path.relative_to(ROOT)}"
+    return f"{name}/files.md" if path.is_dir() else name.removesuffix(".md") + ".md"
+
+
+def as_markdown(path):
+    """A page as it is, a list of the files in a folder, or any other file as a code block."""
+    if path.suffix == ".md":
+        return path.read_text()
+    heading = f"---\nsearch:\n  exclude: true\n---\n# {path.relative_to(ROOT)}\n\n"
+    if path.is_dir():
+        names = subprocess.run(["git", "ls-files"], cwd=path, check=True, capture_output=True, text=True).stdout
+        return heading + "".join(f"* [`{name}`](./{name})\n" for name in names.splitlines())
+    return f"{heading}```{path.suffix[1:]}\n{path.read_text()}\n```\n"
+
+
+def on_config(config):
+    config.nav = [{"Home": "README.md"}]
+    levels = [config.nav]
+    entry = r"(?m)^#(#+) (.*)|^[*|] \[(.*?)\]\((.*?)\)"
+    for depth, heading, title, link in re.findall(entry, (DOCS / "README.md").read_text()):
+        if heading:
+            levels[len(depth) :] = [[]]
+            levels[-2].append({heading: levels[-1]})
+        else:
+            levels[-1].append({title: site_path((DOCS / link).resolve())})
+
+
+def on_files(files, config):
+    """Adds the targets of links that leave docs/, and points the links at them. MkDocs reports missing targets."""
+    pages = [DOCS / file.src_uri for file in files.documentation_pages()]
+
+    def follow(page, match):
+        if not match["path"]:
+            return match[0]
+        target = ((page if page.is_dir() else page.parent) / match["path"]).resolve()
+        if not target.exists():
+            return match[0]
+        if not target.is_relative_to(DOCS) and target not in pages:
+            pages.append(target)
+        return "](" + os.path.relpath(DOCS / site_path(target), (DOCS / site_path(page)).parent)
+
+    for page in pages:  # follow() appends to the list
+        text = CODE_OR_LINK.sub(lambda match: follow(page, match), as_markdown(page))
+        if page.is_relative_to(DOCS):
+            files.get_file_from_path(site_path(page)).content_string = text
+        else:
+            files.append(File.generated(config, site_path(page), content=text, inclusion=InclusionLevel.NOT_IN_NAV))
+    files.append(File.generated(config, MERMAID, abs_src_path=f"{sys.prefix}/mermaid.min.js"))
+
+
+def on_page_markdown(markdown, **_):
+    """Converts CommonMark's lists, whose content is aligned with the item's text, to those of Python-Markdown.
+
+    It needs four spaces per level, and a blank line after an item that has several blocks.
+    """
+    lines, margins, is_fenced, has_blocks = [], [0], False, False
+    for line in markdown.splitlines():
+        indent = len(line) - len(line.lstrip(" "))
+        while line and indent < margins[-1]:
+            margins.pop()
+        text = line[margins[-1] :]
+        is_fenced ^= text.startswith("```")
+        marker = not is_fenced and re.match(r"(?:[*-]|\d+\.) ", text)
+        if marker and has_blocks:
+            lines.append("")
+        lines.append("    " * (len(margins) - 1) + text)
+        if marker:
+            margins.append(indent + marker.end())
+        has_blocks = len(margins) > 1 and not marker and (has_blocks or not line)
+    return "\n".join(lines)
+
+
+def on_page_content(html, page, **_):
+    # Python-Markdown keeps the backslash of an escaped pipe in a table's code spans.
+    html = re.sub(r"<td>.*</td>", lambda cell: cell[0].replace("\\|", "|"), html)
+    # Without this script, the theme would load Mermaid from another host.
+    if 'class="mermaid"' in html:
+        html += f'<script src="{get_relative_url(MERMAID, page.url)}"></script>'
+    return html
