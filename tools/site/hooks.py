@@ -72,6 +72,7 @@ def on_files(files, config):
         else:
             files.append(File.generated(config, site_path(page), content=text, inclusion=InclusionLevel.NOT_IN_NAV))
     files.append(File.generated(config, MERMAID, abs_src_path=f"{sys.prefix}/mermaid.min.js"))
+    files.append(File.generated(config, "assets/site.css", abs_src_path=f"{ROOT}/tools/site/site.css"))
 
 
 def on_page_markdown(markdown, **_):

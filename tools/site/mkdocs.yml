@@ -4,6 +4,7 @@ docs_dir: ../../docs
 site_dir: ../../build/site
 strict: true
 hooks: [hooks.py]
+extra_css: [assets/site.css]
 
 validation:
   absolute_links: warn
@@ -23,12 +24,14 @@ theme:
     - search.highlight
     - toc.follow
   palette:
+    - media: "(prefers-color-scheme)"
+      toggle: {icon: material/brightness-auto, name: Switch to light mode}
     - media: "(prefers-color-scheme: light)"
       scheme: default
-      toggle: {icon: material/weather-night, name: Switch to dark mode}
+      toggle: {icon: material/weather-sunny, name: Switch to dark mode}
     - media: "(prefers-color-scheme: dark)"
       scheme: slate
-      toggle: {icon: material/weather-sunny, name: Switch to light mode}
+      toggle: {icon: material/weather-night, name: Follow the system}
 
 markdown_extensions:
   - pymdownx.highlight
