@@ -127,7 +127,7 @@ export async function open(view) {
         onchange: (event) => event.target.value && change({ at: new Date(event.target.value).toISOString() }) })),
       field('Key', h('input', { type: 'search', placeholder: 'any', value: wanted.key, onchange: later('key') })),
       field('Payload contains', h('input', { type: 'search', placeholder: 'any text', value: wanted.contains, onchange: later('contains') }), null, 'wide'),
-      field('Field', h('input', { type: 'search', placeholder: 'user.id=7', value: wanted.field, onchange: later('field') })),
+      field('Field', h('input', { type: 'search', placeholder: 'id=7 or total>5', value: wanted.field, onchange: later('field') })),
       field('Header', h('input', { type: 'search', placeholder: 'name=value', value: wanted.header, onchange: later('header') })),
       h('button', { type: 'button', 'aria-pressed': String(state.isLive), disabled: isForward(), title: 'Shows new records as they arrive',
         onclick() {
@@ -148,7 +148,7 @@ export async function open(view) {
     const loadWhole = () => whole(record).then((found) => Object.assign(record, found)).then(render, (failure) => tell(failure.message));
     return [h('tr', { key, class: `row${isOpen ? ' open' : ''}${state.fresh.has(key) ? ' fresh' : ''}`, onclick: fold },
       h('td', null, h('button', { type: 'button', class: 'fold', 'aria-expanded': String(isOpen), 'aria-label': `Record ${record.offset} of partition ${record.partition}` })),
-      h('td', { class: 'number muted' }, moment(record.timestamp)),
+      h('td', { class: 'number muted optional' }, moment(record.timestamp)),
       h('td', { class: 'number optional' }, record.partition), h('td', { class: 'number optional' }, number(record.offset)),
       h('td', { class: 'key' }, record.key === null ? h('span', { class: 'muted' }, '–') : readable(record, 'key').slice(0, 300)),
       h('td', { class: 'payload' }, payloadCell(record, wanted.contains))),
@@ -167,7 +167,7 @@ export async function open(view) {
 
   function render() {
     const isEmpty = !state.records.length && !state.isBusy;
-    const sql = recordsSql({ topic, ...wanted, isDecoded: state.records.some((record) => record.payload_decoded?.json) });
+    const sql = recordsSql({ topic, ...wanted });
     view.show(`Records of ${topic}`,
       head(['Records of ', topic], 'Read committed: open and aborted transactions are hidden', [
         may('topic.write') && h('button', { type: 'button', onclick: () => publishRecord(topic, partitions, () => state.isLive ? follow() : search()) }, 'Publish a record'),
@@ -176,9 +176,9 @@ export async function open(view) {
       ], { href: `/console/topics/${part(topic)}`, text: `Topic ${topic}` }),
       tools(),
       isEmpty ? empty(hasFilter() ? 'No matching records' : 'No records yet',
-        hasFilter() ? `${plural(state.searched, 'record')} searched. Keys, fields and headers must match exactly, and the search is case-sensitive.` : 'Turn on live tail to see new records as they arrive.')
+        hasFilter() ? `${plural(state.searched, 'record')} searched. Keys and headers must match exactly, and the search is case-sensitive.` : 'Turn on live tail to see new records as they arrive.')
         : h('div', { class: 'card records', key: 'records' }, h('div', { class: 'scroll' }, h('table', { 'aria-label': `Records of ${topic}` },
-          h('thead', null, h('tr', null, h('th', null, h('span', { class: 'unheard' }, 'Open')), [`Time (${zone()})`, 'Partition', 'Offset'].map((name, i) => h('th', { class: `number${i ? ' optional' : ''}`, scope: 'col' }, name)),
+          h('thead', null, h('tr', null, h('th', null, h('span', { class: 'unheard' }, 'Open')), [`Time (${zone()})`, 'Partition', 'Offset'].map((name) => h('th', { class: 'number optional', scope: 'col' }, name)),
             ['Key', 'Payload'].map((name) => h('th', { scope: 'col' }, name)))),
           h('tbody', null, state.records.map(rows)))), foot()));
   }

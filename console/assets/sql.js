@@ -2,31 +2,53 @@
 
 const quote = (text) => `'${String(text).replaceAll("'", "''")}'`;
 
-// NAME or NAME=VALUE as an SQL/JSON path. `split` turns the name into members.
-function condition(text, split) {
+const members = (names) => `$${names.map((name) => `.${JSON.stringify(name)}`).join('')}`;
+const bytesOf = (text) => `convert_to(${text}, 'UTF8')`;
+
+// The page's JSON for an Avro or Protobuf value has no white space outside strings, unlike that of jsonb.
+const compact = (json) => String.raw`regexp_replace(${json}::text, '("(?:[^"\\]|\\.)*")| ', '\1', 'g')`;
+
+// A JSON Schema payload is shown as it was written after the five bytes of its prefix.
+const payloadText = `CASE WHEN decoded IS NULL THEN payload
+         WHEN decoded = pgcursus.json_of(substr(payload, 6)) THEN substr(payload, 6)
+         ELSE ${bytesOf(compact('decoded'))} END`;
+
+function headerCondition(text) {
   const [, name, value] = /^([^=]*)(?:=(.*))?$/s.exec(text);
-  const path = split(name).map((member) => `.${JSON.stringify(member)}`).join('');
-  const literal = /^(-?(0|[1-9]\d*)(\.\d+)?|true|false|null)$/.test(value) ? ` || @ == ${value}` : '';
-  return quote(value === undefined ? `$${path}` : `$${path} ? (@ == ${JSON.stringify(value)}${literal})`);
+  return `headers @? ${quote(members([name]) + (value === undefined ? '' : ` ? (@ == ${JSON.stringify(value)})`))}`;
+}
+
+// Follows broker/http/console/field_filter.c.
+function fieldCondition(text) {
+  const [, name, operator, value] = /^(.*?)(?:\s*(!=|==|<=|>=|=|<|>)\s*(.*))?$/s.exec(text);
+  const path = members(name ? name.split('.') : []);
+  const has = (test) => `coalesce(payload_json, decoded) @? ${quote(test ? `${path} ? (${test})` : path)}`;
+  if (!operator) return has();
+  const isNumber = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/.test(value);
+  if (/[<>]/.test(operator)) return has(`@ ${operator} ${isNumber ? value : JSON.stringify(value)}`);
+  const equals = has(`@ == ${JSON.stringify(value)}${isNumber || /^(true|false|null)$/.test(value) ? ` || @ == ${value}` : ''}`);
+  return operator === '!=' ? `${has()} AND NOT ${equals}` : equals;
 }
 
 // The records page as a query on the `records` view, or on read(), which uses the index, for a partition and offset.
-export function recordsSql({ topic, partition, at, key, contains, header, field, isDecoded }) {
-  const payload = isDecoded ? 'pgcursus.decode_payload(payload)' : 'payload_text';
+export function recordsSql({ topic, partition, at, key, contains, header, field }) {
   const isOffset = /^\d+$/.test(at);
-  if (partition !== '' && isOffset && !key && !contains && !header && !field && !isDecoded) {
-    return `SELECT "offset", "timestamp", pgcursus.text_of(key) AS key, pgcursus.text_of(payload) AS payload\n  FROM pgcursus.read(${quote(topic)}, ${partition}, from_offset => ${at}, max_records => 50);`;
-  }
+  const isSeek = partition !== '' && isOffset && !key && !contains && !header && !field;
   const isForward = at && at !== 'latest';
-  return [`SELECT partition, "offset", "timestamp", pgcursus.text_of(key) AS key, ${payload} AS payload`, '  FROM pgcursus.records',
-    ` WHERE topic = ${quote(topic)} AND NOT is_control`,
+  const start = ['SELECT partition, "offset", "timestamp", coalesce(decoded_key #>> \'{}\', pgcursus.text_of(key)) AS key,',
+    '       coalesce(decoded::text, pgcursus.text_of(payload)) AS payload',
+    `  FROM ${isSeek ? `pgcursus.read(${quote(topic)}, ${partition}, from_offset => ${at}, max_records => 50)` : 'pgcursus.records'},`,
+    '       LATERAL (SELECT pgcursus.decode_payload(key) AS decoded_key, pgcursus.decode_payload(payload) AS decoded) d'];
+  if (isSeek) return `${start.join('\n')};`;
+  return [/,\s*"/.test(contains) && '-- jsonb reorders the members of a decoded payload, so text that spans several may not match.', ...start,
+    ` WHERE topic = ${quote(topic)} AND NOT is_control AND coalesce(transaction_state, 'committed') = 'committed'`,
     partition !== '' && `   AND partition = ${partition}`,
     isOffset && `   AND "offset" >= ${at}`,
     isForward && !isOffset && at !== 'earliest' && `   AND appended_at >= ${quote(at)}`,
-    key && `   AND key = convert_to(${quote(key)}, 'UTF8')`,
-    contains && `   AND ${payload}${isDecoded ? '::text' : ''} LIKE ${quote(`%${contains.replace(/[\\%_]/g, '\\$&')}%`)}`,
-    header && `   AND headers @? ${condition(header, (name) => [name])}`,
-    field && `   AND ${isDecoded ? payload : 'payload_json'} @? ${condition(field, (name) => name.split('.'))}`,
+    key && `   AND (key = ${bytesOf(quote(key))} OR ${quote(key)} IN (decoded_key #>> '{}', ${compact('decoded_key')}))`,
+    contains && `   AND position(${bytesOf(quote(contains))} IN ${payloadText}) > 0`,
+    header && `   AND ${headerCondition(header)}`,
+    field && `   AND ${fieldCondition(field)}`,
     ` ORDER BY appended_at${isForward ? '' : ' DESC'}, "offset"${isForward ? '' : ' DESC'}`, ' LIMIT 50;'].filter(Boolean).join('\n');
 }
 

@@ -2,6 +2,7 @@
 
 import csv
 import json
+import urllib.parse
 
 import pytest
 
@@ -27,6 +28,50 @@ def download(browser, folder, name, form):
     return wait_until(lambda: (folder / name).exists() and (folder / name).read_text(), what=name).splitlines()
 
 
+def copied_offsets(browser, broker):
+    query = browser.run(
+        "return [...document.querySelectorAll('button')].find((b) => b.textContent === 'Copy as SQL').title"
+    )
+    return sorted(int(row[1]) for row in sql(broker.dsn, query))
+
+
+def test_the_copied_query_returns_the_records_of_the_page(browser, broker, topic):
+    avro, protobuf, json_schema = serialized_records.write(broker, topic)
+    copy = f"{topic}.copy"
+    sql(broker.dsn, f"SELECT pgcursus.create_topic('{copy}', 1)")
+    key = sql(broker.dsn, f"SELECT encode(key, 'hex') FROM pgcursus.read('{topic}', 0, max_records => 1)")[0][0]
+    plain = [b'{"id": 7, "total": 1.25e1, "tags": ["b c"], "ok": true}', b'{"id": "9", "total": -0.5}', b"\xff 5% it's"]
+    for number, value in enumerate([avro, protobuf, json_schema, *plain, json_schema[:5] + b'{"id": 1,  "a": 2}']):
+        record_key = key if number == 0 else b"k2".hex()
+        arguments = f"decode('{record_key}', 'hex'), decode('{value.hex()}', 'hex')"
+        sql(broker.dsn, f"SELECT pgcursus.publish_now('{copy}', {arguments})")
+    for filters, expected in [
+        ({"key": "k1", "contains": '"name":"Ada"'}, [0]),
+        ({"key": "k2", "contains": '"id": 7'}, [3]),
+        ({"contains": '"id": 1,  "a"'}, [6]),
+        ({"contains": "5% it's"}, [5]),
+        ({"field": f"id>{BIG - 1}"}, [0, 1, 2]),
+        ({"field": f"id > {BIG}"}, []),
+        ({"field": "id<=9"}, [3, 6]),
+        ({"field": "id==9"}, [4]),
+        ({"field": "total=12.5"}, [0, 3]),
+        ({"field": "total!=12.5"}, [4]),
+        ({"field": "total<-4e-1"}, [4]),
+        ({"field": "at>=2024-05"}, [0]),
+        ({"field": "tags=b c"}, [3]),
+        ({"field": "ok=true"}, [3]),
+        ({"field": "sizes>1"}, [1]),
+        ({"partition": 0, "at": 5}, [5, 6]),
+    ]:
+        browser.open(broker, "records?" + urllib.parse.urlencode({"topic": copy, **filters}))
+        browser.see(
+            ("No newer records" if "at" in filters else "No older records") if expected else "No matching records"
+        )
+        labels = browser.run("return [...document.querySelectorAll('button.fold')].map((b) => b.ariaLabel)")
+        assert sorted(int(label.split()[1]) for label in labels) == expected, filters
+        assert copied_offsets(browser, broker) == expected, filters
+
+
 def test_records_are_decoded_filtered_and_exported(browser, broker, orders, tmp_path):
     browser.driver.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Kolkata"})
     browser.open(broker, f"records?topic={orders}")
@@ -49,10 +94,7 @@ def test_records_are_decoded_filtered_and_exported(browser, broker, orders, tmp_
     assert [row["payload"] for row in csv.DictReader(download(browser, tmp_path, f"{orders}.csv", "CSV"))] == [AVRO]
     browser.fill("Header", " \n")
     browser.see("2 records, 7 records searched")
-    query = browser.run(
-        "return [...document.querySelectorAll('button')].find((b) => b.textContent === 'Copy as SQL').title"
-    )
-    assert [row[1] for row in sql(broker.dsn, query)] == ["0"]  # SQL does not find schemas in headers
+    assert copied_offsets(browser, broker) == [0]  # SQL does not find schemas in headers
     browser.click("Record 3")
     browser.click("schema ")
     browser.see(f"{orders}-value", '"name": "shop.Order"')

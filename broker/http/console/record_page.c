@@ -8,6 +8,7 @@
 #include "base/json_scan.h"
 #include "base/memory.h"
 #include "base/text.h"
+#include "http/console/field_filter.h"
 #include "http/json.h"
 #include "log/headers.h"
 #include "log/record_headers.h"
@@ -90,25 +91,9 @@ static bool json_equals(struct slice json, struct slice wanted) {
   return is_equal;
 }
 
-/* An array matches if one of its elements does. */
-/* NOLINTNEXTLINE(misc-no-recursion): bounded by JSON_SCAN_MAX_DEPTH */
-static bool json_has(struct slice json, struct slice path, struct slice wanted) {
-  struct slice name;
-  if (path.length == 0 && (wanted.data == NULL || json_equals(json, wanted))) return true;
-  if (json.data[0] != '[') {
-    return text_take_item(&path, '.', &name) && json_scan_find(json, name, &json) &&
-           json_has(json, path, wanted);
-  }
-  for (struct json_scan scan = json_scan_open(json); json_scan_next_element(&scan, &json);) {
-    if (json_has(json, path, wanted)) return true;
-  }
-  return false;
-}
-
 static bool has_field(struct slice text, struct slice condition) {
   size_t position;
-  struct slice path = take_name(&condition);
-  return json_scan_is_valid(text, &position) && json_has(text_trim(text), path, condition);
+  return json_scan_is_valid(text, &position) && field_filter_matches(condition, text_trim(text));
 }
 
 static bool has_header(const struct log_record *record, struct slice condition) {
