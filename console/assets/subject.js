@@ -17,6 +17,13 @@ function textOf(version) {
   return parsed === undefined ? version.schema.trimEnd() : indent(parsed);
 }
 
+// Colors JSON like a payload, and Protobuf's strings, numbers and keywords.
+function colored(text) {
+  const token = /("(?:[^"\\\n]|\\.)*":?|-?\b\d[\d.]*\b|\b(?:true|false|null)\b|^ *(?:syntax|package|import|option|message|enum|oneof|optional|required|repeated|reserved)\b)/m;
+  const kindOf = (word) => word.endsWith(':') || word.match(/^ *[a-z]+$/) && !/^(true|false|null)$/.test(word) ? 'member' : word[0] === '"' ? 'text' : 'other';
+  return text.split(token).map((word, i) => i % 2 ? h('span', { class: kindOf(word) }, word) : word);
+}
+
 function setLevel(path, subject, onDone) {
   dialog({
     title: `Compatibility of ${subject.subject}`,
@@ -78,7 +85,7 @@ export function open(view) {
           history.replaceState(null, '', `${schemaLink(view.subject, shown.version)}${compared && `&compare=${compared}`}`);
           load().catch(view.fail);
         } }, [['', 'nothing'], ...others], compared), null, 'small'), copyButton(shown.schema, 'Copy the schema')),
-        other ? diff(textOf(other), textOf(shown)) : h('pre', null, textOf(shown)))], 'two-thirds');
+        other ? diff(textOf(other), textOf(shown)) : h('pre', { class: 'schema' }, colored(textOf(shown))))], 'two-thirds');
   }
 
   async function load() {

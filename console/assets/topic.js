@@ -13,6 +13,7 @@ const policies = { open: 'open', deny_write: 'deny writes', deny_read: 'deny rea
 const recordsPath = (topic) => `/console/records?topic=${part(topic.topic)}`;
 const sum = (topic, of) => topic.partition_details.reduce((total, row) => total + of(row), 0);
 const countRecords = (topic) => sum(topic, (row) => row.end_offset - row.earliest_offset);
+const maxLag = (topic) => Math.max(...topic.groups.map((row) => row.lag));
 
 // The heading and the tabs, of which `tab` is the current one.
 export function topicHead(topic, tab, refresh) {
@@ -38,7 +39,7 @@ function figures(topic, past) {
     topic.tiered && ['Remote size', bytes(topic.remote_bytes), 'Parquet files'],
     ['Records in', rate(past.records_in.at(-1)), `per second${bytesIn === null ? '' : `, ${size(bytesIn)}/s`}`],
     ['Last append', newest ? ago(newest) : 'none yet'],
-    ['Max consumer lag', topic.groups.length ? number(Math.max(...topic.groups.map((row) => row.lag))) : '–',
+    ['Max consumer lag', topic.groups.length ? number(maxLag(topic)) : '–',
       topic.groups.length ? `across ${plural(topic.groups.length, 'group')}` : 'no consumer groups'],
     held > 0 && ['Not yet readable', number(held), 'past the last stable offset'],
   ]);
@@ -50,7 +51,8 @@ function charts(topic, past) {
   return h('div', { class: 'grid', key: 'plots' },
     chart('Records per second', 'in', past.records_in),
     chart(topic.tiered ? 'Local size' : 'Size', 'stored', past.bytes, size),
-    chart('Consumer lag', 'slowest group', past.lag));
+    // The last point is the current lag, as in the tile and the table.
+    chart('Consumer lag', 'slowest group', topic.groups.length ? [...past.lag.slice(0, -1), maxLag(topic)] : past.lag));
 }
 
 function partitions(topic) {
