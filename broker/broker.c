@@ -378,6 +378,7 @@ static void open_broker_registry(struct broker_process *broker) {
       .broker_id = broker->parts.broker_id,
       .endpoints = broker->parts.endpoints,
       .remote_storage_url = remote_storage_url(broker->parts.remote),
+      .listener = &broker->listener,
       .sessions = broker->parts.config->max_database_connections,
   };
   broker->parts.broker_registry = broker_registry_open(&options);

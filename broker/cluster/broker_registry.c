@@ -5,6 +5,7 @@
 
 #include <ev.h>
 #include <json-c/json.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,13 +13,16 @@
 #include "base/arena.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/metrics.h"
 #include "base/report.h"
+#include "base/version.h"
 #include "db/control.h"
 #include "db/database.h"
 #include "db/health.h"
 #include "net/endpoint.h"
+#include "net/listener.h"
 
-#define REFRESH_SECONDS 2.0
+#define REFRESH_SECONDS 2.0   /* also in broker_stats() */
 #define IDLE_REFRESH_TICKS 4u /* an idle broker uses only every fourth tick */
 #define RESPONSE_TIMEOUT_MS 5000
 #define TRUST_US 10000000 /* an older list is treated as unknown */
@@ -43,7 +47,9 @@ CONTROL_STATEMENT(
         " FROM pgcursus_internal.registered_brokers()",
     .base.types = {DB_TEXT}, .is_read_only = true);
 
-enum { STATEMENT_REGISTER, STATEMENT_LIST, STATEMENT_LEAVE, STATEMENT_TERMINATE };
+enum { STATEMENT_REGISTER, STATEMENT_LIST, STATEMENT_LEAVE, STATEMENT_TERMINATE, STATEMENT_REPORT };
+
+enum { ACTIVITY_COUNT = 4 }; /* the numbers that report_broker_activity() takes */
 
 static const struct db_statement statements[] = {
     [STATEMENT_REGISTER] = {"register_broker",
@@ -68,18 +74,25 @@ static const struct db_statement statements[] = {
                              "SELECT pid::text, application_name, error FROM "
                              "pgcursus_internal.terminate_stalled_sessions()",
                              {0}},
+    [STATEMENT_REPORT] =
+        {"report_broker_activity",
+         "SELECT pgcursus_internal.report_broker_activity($1, $2, $3::int, $4, $5, $6)",
+         {DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT8, DB_INT8}},
 };
 
 struct broker_registry {
   struct db_batch batch;
   struct broker_registry_options options;
   struct db_connection *connection;
-  struct db_parameter parameters[4];
+  struct db_parameter parameters[2 + ACTIVITY_COUNT];
+  int64_t activity[ACTIVITY_COUNT];        /* at the last tick */
+  union db_scalar scalars[ACTIVITY_COUNT]; /* of the parameters */
   char *listeners; /* this broker's advertised addresses by listener name, as a JSON object */
   struct db_call call;
   unsigned sent_statement; /* the statement in flight */
   bool is_dirty;           /* the list needs reloading */
   bool is_check_due;       /* for stalled sessions */
+  bool is_report_due;      /* `activity` is not stored yet */
   bool is_registered;
   bool leaving;
   bool has_failed;   /* a statement failed, for example on a full disk */
@@ -271,6 +284,21 @@ static void take_list(struct broker_registry *registry, const PGresult *rows) {
 
 /* ------------------------------------------------------------------ the connection */
 
+static int64_t counter_total(const char *name) {
+  double total = metrics_sum(name);
+  return isnan(total) ? 0 : (int64_t)total;
+}
+
+static void note_activity(struct broker_registry *registry) {
+  const struct listener *listener = *registry->options.listener;
+  const int64_t activity[ACTIVITY_COUNT] = {listener ? listener_connection_count(listener) : 0,
+                                            counter_total("pgcursus_records_appended_total"),
+                                            counter_total("pgcursus_records_delivered_total"),
+                                            counter_total("pgcursus_bytes_delivered_total")};
+  registry->is_report_due |= memcmp(activity, registry->activity, sizeof activity) != 0;
+  memcpy(registry->activity, activity, sizeof activity);
+}
+
 static void broker_registry_send_statement(struct broker_registry *registry, unsigned statement) {
   registry->sent_statement = statement;
   registry->parameters[0] = db_bytes(slice_text(registry->options.broker_id));
@@ -278,6 +306,11 @@ static void broker_registry_send_statement(struct broker_registry *registry, uns
   registry->parameters[2] = db_bytes(slice_text(registry->listeners));
   const char *store = registry->options.remote_storage_url;
   registry->parameters[3] = store ? db_bytes(slice_text(store)) : db_null();
+  if (statement == STATEMENT_REPORT) {
+    registry->parameters[1] = db_bytes(slice_text(version_text));
+    for (unsigned i = 0; i < ACTIVITY_COUNT; i++)
+      registry->parameters[2 + i] = db_int8(&registry->scalars[i], registry->activity[i]);
+  }
   registry->call = (struct db_call){.statement = statement, .parameters = registry->parameters};
   db_connection_send(registry->connection, &registry->batch, &registry->call, 1);
 }
@@ -294,11 +327,15 @@ static void broker_registry_proceed(struct broker_registry *registry) {
   } else if (registry->is_dirty) {
     registry->is_dirty = false;
     broker_registry_send_statement(registry, STATEMENT_LIST);
+  } else if (registry->is_report_due && registry->is_registered) {
+    registry->is_report_due = false;
+    broker_registry_send_statement(registry, STATEMENT_REPORT);
   }
 }
 
 static void note_registration(struct broker_registry *registry, bool registered) {
   registry->is_registered = registered;
+  registry->is_report_due = true;
   if (registered) registry->is_dirty = true; /* otherwise listing and registering would alternate */
   if (!registered && !registry->is_duplicate) {
     report_event(REPORT_ERROR, "broker id is already in use; set a unique --broker-id", "broker",
@@ -337,6 +374,7 @@ static void broker_registry_on_done(struct db_batch *batch, enum db_outcome outc
   if (registry->sent_statement == STATEMENT_LEAVE) registry->is_registered = false;
   if (outcome == DB_ROLLED_BACK) {
     registry->has_failed = true;
+    registry->is_report_due |= registry->sent_statement == STATEMENT_REPORT;
     report_event(REPORT_WARN, "could not access the broker registry", "sqlstate", failure->sqlstate,
                  "reason", failure->message, NULL);
     if (registry->sent_statement != STATEMENT_TERMINATE) return; /* the next tick tries again */
@@ -349,7 +387,8 @@ static void broker_registry_on_tick(struct ev_loop *loop, ev_timer *timer, int e
   (void)loop;
   (void)events;
   bool is_idle = registry->is_registered && db_health_is_idle(registry->options.database->health);
-  if (++registry->ticks % IDLE_REFRESH_TICKS != 0 && is_idle) return;
+  note_activity(registry);
+  if (++registry->ticks % IDLE_REFRESH_TICKS != 0 && is_idle && !registry->is_report_due) return;
   if (db_connection_in_flight(registry->connection) == 0)
     registry->sent_statement = STATEMENT_LIST; /* allows a failed registration to be retried */
   registry->is_dirty = true;

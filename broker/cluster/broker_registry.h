@@ -1,8 +1,9 @@
 /* The broker registry: this broker's registration and its view of the others.
  *
  * A broker is registered while a dedicated connection holds an advisory lock. A killed broker
- * therefore disappears immediately, and no heartbeat is written. The list is reloaded periodically
- * and whenever a broker notifies that it has joined or left. */
+ * therefore disappears immediately, and no heartbeat is needed. It writes its traffic counters only
+ * when they change. The list is reloaded periodically and whenever a broker notifies that it has
+ * joined or left. */
 #ifndef PGCURSUS_CLUSTER_BROKER_REGISTRY_H
 #define PGCURSUS_CLUSTER_BROKER_REGISTRY_H
 
@@ -17,6 +18,7 @@ struct arena;
 struct control_statement;
 struct database;
 struct endpoint;
+struct listener;
 struct broker_registry;
 
 struct broker_registry_options {
@@ -24,6 +26,7 @@ struct broker_registry_options {
   const char *broker_id;
   const struct endpoint *endpoints; /* a non-empty list that outlives the registry */
   const char *remote_storage_url;   /* likewise; NULL: none */
+  struct listener *const *listener; /* points to NULL until clients are accepted */
   unsigned sessions;                /* PostgreSQL connections per broker */
 };
 

@@ -26,7 +26,7 @@
 static CONTROL_STATEMENT(
     stats_groups,
     .base.sql =
-        "SELECT \"group\", topic, partition, lag, waits_seconds, total, held_seconds"
+        "SELECT \"group\", topic, partition, lag, waits_seconds, total, held_seconds, is_unattended"
         " FROM pgcursus_internal.group_lag_stats($1)",
     .base.types = {DB_INT4}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(stats_summaries,
@@ -70,15 +70,18 @@ static CONTROL_STATEMENT(
         "SELECT overdue_deletions, foreign_reason, broker_stores, holder, held_topic"
         " FROM pgcursus_internal.remote_storage_stats($1)",
     .base.types = {DB_INT8}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    stats_brokers,
+    .base.sql =
+        "SELECT broker_id, version, clients, valid_at, records_appended,"
+        " records_delivered, bytes_delivered FROM pgcursus_internal.broker_stats()",
+    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
-enum stats_query { GROUPS, TOPICS, SERVER, SUMMARIES, REMOTE, QUERY_COUNT };
+enum stats_query { GROUPS, TOPICS, SERVER, SUMMARIES, REMOTE, BROKERS, QUERY_COUNT };
 
 static const struct control_statement *const statements[QUERY_COUNT] = {
-    [GROUPS] = &stats_groups,
-    [TOPICS] = &stats_topics,
-    [SERVER] = &stats_server,
-    [SUMMARIES] = &stats_summaries,
-    [REMOTE] = &stats_remote};
+    [GROUPS] = &stats_groups,       [TOPICS] = &stats_topics, [SERVER] = &stats_server,
+    [SUMMARIES] = &stats_summaries, [REMOTE] = &stats_remote, [BROKERS] = &stats_brokers};
 
 struct stats {
   struct control_call call;
@@ -106,7 +109,8 @@ static void read_groups(struct stats *stats, const PGresult *rows) {
                                        .partition = db_get_int4(rows, row, 2),
                                        .lag = db_get_int8(rows, row, 3),
                                        .waits_seconds = db_get_float8(rows, row, 4),
-                                       .held_seconds = db_get_float8(rows, row, 6)};
+                                       .held_seconds = db_get_float8(rows, row, 6),
+                                       .is_unattended = db_get_bool(rows, row, 7)};
   }
   stats->results.groups = groups;
   stats->results.group_count = (size_t)count;
@@ -200,6 +204,41 @@ static void read_remote(struct stats *stats, const PGresult *rows) {
                                                 .held_topic = text_or_null(rows, 4)};
 }
 
+const struct stats_broker *stats_find_broker(const struct stats_results *results, const char *id) {
+  for (size_t i = 0; i < results->broker_count; i++) {
+    if (strcmp(results->brokers[i].id, id) == 0) return &results->brokers[i];
+  }
+  return NULL;
+}
+
+static double traffic_rate(const struct stats_broker *broker, const struct stats_broker *known,
+                           enum stats_traffic kind) {
+  if (known == NULL || broker->totals[kind] < known->totals[kind]) return NAN; /* restarted */
+  if (broker->valid_at <= known->valid_at) return known->per_second[kind];     /* the same report */
+  return (double)(broker->totals[kind] - known->totals[kind]) /
+         (broker->valid_at - known->valid_at);
+}
+
+static void read_brokers(struct stats *stats, const PGresult *rows,
+                         const struct stats_results *before) {
+  int count = PQntuples(rows);
+  struct stats_broker *brokers = arena_try_allocate(&stats->arena, (size_t)count * sizeof *brokers);
+  for (int row = 0; row < count; row++) {
+    struct stats_broker *broker = &brokers[row];
+    *broker = (struct stats_broker){.id = PQgetvalue(rows, row, 0),
+                                    .version = PQgetvalue(rows, row, 1),
+                                    .clients = db_get_int4(rows, row, 2),
+                                    .valid_at = db_get_float8(rows, row, 3)};
+    const struct stats_broker *known = stats_find_broker(before, broker->id);
+    for (enum stats_traffic kind = 0; kind < TRAFFIC_COUNT; kind++) {
+      broker->totals[kind] = db_get_int8(rows, row, 4 + (int)kind);
+      broker->per_second[kind] = traffic_rate(broker, known, kind);
+    }
+  }
+  stats->results.brokers = brokers;
+  stats->results.broker_count = (size_t)count;
+}
+
 static void clear_rows(PGresult *pending[static QUERY_COUNT]) {
   for (unsigned i = 0; i < QUERY_COUNT; i++) {
     PQclear(pending[i]);
@@ -221,6 +260,7 @@ static void publish_results(struct stats *stats) {
   read_server(stats, stats->shown[SERVER]);
   read_dead_letters(stats, stats->shown[SUMMARIES]);
   read_remote(stats, stats->shown[REMOTE]);
+  read_brokers(stats, stats->shown[BROKERS], &before);
   stats->results.taken_us = clock_monotonic_us();
   clear_rows(shown);
   arena_release(&arena);

@@ -23,6 +23,18 @@ struct stats_group {
   int64_t lag;          /* records, upper bound */
   double waits_seconds; /* age of the oldest unconsumed record; 0: none */
   double held_seconds;  /* how long a queue has held back retention or compaction; 0: it does not */
+  bool is_unattended;   /* the group has no active consumer; see group_lag_stats() */
+};
+
+enum stats_traffic { TRAFFIC_RECORDS_IN, TRAFFIC_RECORDS_OUT, TRAFFIC_BYTES_OUT, TRAFFIC_COUNT };
+
+/* A live broker, as it last reported itself. */
+struct stats_broker {
+  const char *id, *version;
+  int32_t clients;
+  double valid_at; /* of the totals, in Unix seconds */
+  int64_t totals[TRAFFIC_COUNT];
+  double per_second[TRAFFIC_COUNT]; /* since the previous collection; NAN: unknown */
 };
 
 /* A work queue that has dead letters. */
@@ -72,6 +84,8 @@ struct stats_results {
   size_t topic_count;
   const struct stats_dead_letters *dead_letters;
   size_t dead_letter_queue_count;
+  const struct stats_broker *brokers;
+  size_t broker_count;
   struct stats_server server;
   struct storage_status storage;
   struct stats_remote remote;
@@ -95,6 +109,9 @@ struct stats_wait {
   struct stats_wait *next;
 };
 void stats_wait(struct stats *stats, struct stats_wait *wait, int64_t since_us);
+
+/* NULL if the broker is down or has not reported yet. */
+const struct stats_broker *stats_find_broker(const struct stats_results *results, const char *id);
 
 /* Writes the latest results in the Prometheus text format. */
 void stats_write_metrics(struct stats *stats, struct buffer *out);

@@ -1,29 +1,41 @@
 // The brokers, the PostgreSQL primary and its standbys. The overview shows two of these cards too.
 
 import { h } from './dom.js';
-import { ago, bytes, duration, number, plural, unknown } from './format.js';
+import { ago, bytes, duration, number, plural, rate, unknown } from './format.js';
 import { card, facts, head, meter, muted, pill, table } from './parts.js';
 
-export function brokerList(brokers, aside, kind) {
-  return card('Brokers', aside, table('Brokers', [['Name', 'name'], ['Address', 'optional mono'], ['State'], ['Since', 'number']], brokers.map((broker) => ({
-    key: broker.id,
-    cells: [[broker.id, broker.is_self && muted(' · this broker')], broker.address,
-      broker.is_alive ? pill('up', 'good') : pill('down', 'bad'), ago(broker.is_alive ? broker.started_at : broker.last_seen)],
-  }))), kind);
+const brokerName = (broker) => [broker.id, broker.is_self && muted(' · this broker')];
+const brokerState = (broker) => broker.is_alive ? pill('up', 'good') : pill('down', 'bad');
+const brokerAge = (broker) => ago(broker.is_alive ? broker.started_at : broker.last_seen);
+
+export function brokerList(brokers, aside) {
+  return card('Brokers', aside, table('Brokers', [['Name', 'name'], ['Address', 'optional mono'], ['State'], ['Since', 'number']],
+    brokers.map((broker) => ({ key: broker.id, cells: [brokerName(broker), broker.address, brokerState(broker), brokerAge(broker)] }))), 'half');
+}
+
+function brokerDetails(brokers) {
+  return card('Brokers', null, table('Brokers',
+    [['Name', 'name'], ['Address', 'optional mono'], ['State'], ['Version', 'optional'], ['Clients', 'number'], ['Records in/s', 'number optional'],
+      ['Records out/s', 'number optional'], ['Bytes out/s', 'number optional'], ['Since', 'number optional']],
+    brokers.map((broker) => ({
+      key: broker.id,
+      cells: [brokerName(broker), broker.address, brokerState(broker), broker.version ?? unknown(), number(broker.clients),
+        rate(broker.records_in), rate(broker.records_out), bytes(broker.bytes_out), brokerAge(broker)],
+    }))));
 }
 
 const standbyState = (standby) => pill(standby.state, standby.state === 'streaming' ? 'good' : 'warn');
 const replayLag = ({ delay_seconds: seconds }) => seconds < 1 ? `${Math.round(seconds * 1000)} ms` : duration(seconds);
 
 // `more` are further rows of facts().
-export function database({ postgresql: { is_ready: isReady, state, server }, totals }, more) {
+export function database({ postgresql: { is_ready: isReady, state, server }, totals }, more, kind) {
   return card('PostgreSQL', isReady ? pill('up', 'good') : pill('unreachable', 'bad'), facts([
     !isReady && ['State', state],
     ['Primary', server ? [server.address || 'local socket', muted(` · version ${server.version.split(' ')[0]}`)] : unknown()],
     ...more,
     ['Size', totals ? [bytes(totals.database_bytes), muted(' excluding WAL')] : unknown()],
     ['Connections', totals ? [`${totals.connections} of ${totals.max_connections}`, meter(totals.connections / totals.max_connections)] : unknown()],
-  ]), 'half');
+  ]), kind);
 }
 
 export function standbySummary(server) {
@@ -78,7 +90,7 @@ function render(view, found) {
   view.show('Brokers',
     head('Brokers and standbys', `${alive} of ${plural(found.brokers.length, 'broker')} up${server?.standbys ? `, ${plural(server.standbys.length, 'standby')}` : ''}`),
     h('div', { class: 'grid', key: 'grid' },
-      brokerList(found.brokers, null, 'half'),
+      brokerDetails(found.brokers),
       database(found, server ? [
         ['Database', server.database],
         ['Started', ago(server.started_at)],

@@ -17,6 +17,7 @@ function remember(points) {
   if (old > 0) for (const name of Object.keys(past)) past[name] = past[name].slice(old);
 }
 
+// The broker's warning, with links.
 function deadLetterWarning({ queues, total_queues: total }) {
   const others = total - queues.length;
   return {
@@ -36,7 +37,7 @@ function warnings(found, deadLetters) {
       advice: h('a', { href: '/console/diagnostics' }, 'Open diagnostics'),
     }, ...found];
   }
-  if (deadLetters?.total_queues) found = [...found, deadLetterWarning(deadLetters)];
+  found = found.map((row) => row.check === 'dead_letters' ? deadLetterWarning(deadLetters) : row);
   if (!found.length) return h('p', { class: 'calm', key: 'warnings' }, 'No warnings.');
   return h('div', { class: 'notices', key: 'warnings' }, found.map((row) => h('div', { class: `notice${row.severity === 'error' ? ' urgent' : ''}` },
     h('div', null, h('p', null, h('strong', null, row.message)), h('p', null, row.advice)))));
@@ -76,7 +77,7 @@ function render(view, found) {
       may('admin') && h('a', { class: 'button main', href: '/console/topics?new' }, 'Create a topic')) : [
       tiles([
         ['Records in', rate(latest('records_in')), 'per second, all brokers'],
-        ['Records out', rate(latest('records_out')), 'per second, this broker'],
+        ['Records out', rate(latest('records_out')), 'per second, all brokers'],
         ['Consumer lag', totals ? rate(latest('lag')) : unknown(), totals && `across ${plural(totals.groups, 'group')}`],
         ['Records stored', totals ? short(totals.records) : unknown(), totals && `${size(totals.bytes)} in ${plural(totals.topics, 'topic')}`],
       ]),
@@ -90,8 +91,8 @@ function render(view, found) {
       found.largest && h('div', { class: 'grid', key: 'most' }, laggingGroups(found.lagging_groups), busiest(found.largest)),
     ],
     h('div', { class: 'grid', key: 'machines' },
-      brokerList(found.brokers, h('a', { href: '/console/brokers' }, 'Details'), 'half'),
-      database(found, [['Standbys', standbySummary(postgresql.server)]])));
+      brokerList(found.brokers, h('a', { href: '/console/brokers' }, 'Details')),
+      database(found, [['Standbys', standbySummary(postgresql.server)]], 'half')));
 }
 
 export function open(view) {

@@ -1,5 +1,6 @@
 """The page of brokers and standbys."""
 
+from api_client import Api
 from deployment import port_of_dsn
 from harness import metric_of, sql, wait_until
 
@@ -11,7 +12,21 @@ def test_brokers_and_a_synchronous_standby_are_listed(browser, pair, start_broke
     browser.open(first)
     browser.click("Brokers")
     browser.see("2 of 2 brokers up, 1 standby", "first · this broker", second.listen, "streaming\tsynchronous")
-    browser.check_page("brokers")
+    with second.client() as client:
+        client.call("CREATE", topic="traffic", partitions=1)
+
+        def shows_the_traffic_of_the_second_broker():
+            client.publish("traffic", "record", acks="all")
+            client.consume("traffic")
+            found = Api(first).get("/overview")
+            idle, busy = (
+                [row.get(name) for name in ("clients", "records_in", "records_out")] for row in found["brokers"]
+            )
+            return idle == [0, 0, 0] and all(busy) and found["history"]["records_out"][-1] == busy[2]
+
+        wait_until(shows_the_traffic_of_the_second_broker, every=0.2)
+        browser.see(f"{second.listen}\tup\t{Api(first).get('/session')['version']}\t1\t")
+        browser.check_page("brokers")
     second.kill()
     browser.see("1 of 2 brokers up", "down")
 

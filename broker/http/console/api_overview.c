@@ -29,7 +29,21 @@ static CONTROL_STATEMENT(
 
 /* ------------------------------------------------------------------ response sections */
 
-static void append_brokers(struct api_call *call, struct buffer *out) {
+static void append_activity(struct buffer *out, const struct stats_broker *broker) {
+  static const char *const names[TRAFFIC_COUNT] = {[TRAFFIC_RECORDS_IN] = "records_in",
+                                                   [TRAFFIC_RECORDS_OUT] = "records_out",
+                                                   [TRAFFIC_BYTES_OUT] = "bytes_out"};
+  if (broker == NULL) return;
+  buffer_append_format(out, ",\"clients\":%d,\"version\":", broker->clients);
+  text_append_json_string(out, slice_text(broker->version));
+  for (enum stats_traffic kind = 0; kind < TRAFFIC_COUNT; kind++) {
+    buffer_append_format(out, ",\"%s\":", names[kind]);
+    json_append_number(out, broker->per_second[kind]);
+  }
+}
+
+static void append_brokers(struct api_call *call, const struct stats_results *stats,
+                           struct buffer *out) {
   struct registration_list registrations = broker_registry_list(
       call->request.front_end->services.broker_registry, NULL, &call->request.arena);
   buffer_append_text(out, "\"brokers\":[");
@@ -39,6 +53,7 @@ static void append_brokers(struct api_call *call, struct buffer *out) {
     text_append_json_string(out, slice_text(registration->id));
     buffer_append_text(out, ",\"address\":");
     text_append_json_string(out, slice_text(registration->address));
+    if (stats) append_activity(out, stats_find_broker(stats, registration->id));
     buffer_append_format(
         out, ",\"started_at\":%lld,\"last_seen\":%lld,\"is_alive\":%s,\"is_self\":%s}",
         (long long)registration->started_at / 1000, (long long)registration->last_seen / 1000,
@@ -187,8 +202,6 @@ static void append_behind(struct buffer *out, const struct stats_results *stats)
   buffer_append_text(out, "],");
 }
 
-/* Dead letters are the application's failures, so they are not among the warnings, which also
- * decide the exit status of `pgcursus doctor`. */
 static void append_dead_letters(struct buffer *out, const struct stats_results *stats) {
   struct top top = {.count = 0};
   for (size_t i = 0; i < stats->dead_letter_queue_count; i++) {
@@ -211,11 +224,11 @@ static void respond_overview(struct api_call *call) {
   const struct console *console = console_of(call);
   struct buffer *body = &call->reply.body;
   buffer_append_u8(body, '{');
-  append_brokers(call, body);
   append_database(call, body);
   append_standby_reads(call->request.front_end->services.standbys, body);
   const struct stats_results *stats =
       stats_latest(call->request.front_end->services.stats, INT64_MAX);
+  append_brokers(call, stats, body);
   append_totals(body, stats);
   if (stats && api_sees_all(call)) {
     append_largest(body, stats);

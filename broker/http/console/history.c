@@ -52,7 +52,6 @@ struct history {
   uint64_t count;            /* total points added */
   int64_t times_ms[HISTORY_POINTS];
   double values[SERIES_COUNT][HISTORY_POINTS];
-  double delivered[2]; /* record and byte counters at the last point */
   struct track *tracks;
   struct topic_history *topics;
 };
@@ -110,11 +109,18 @@ static void add_lags(struct history *history, const struct stats_results *result
   }
 }
 
+/* Omits the brokers that have just started. NAN if there are no others. */
+static double sum_traffic(const struct stats_results *results, enum stats_traffic kind) {
+  double sum = NAN;
+  for (size_t i = 0; i < results->broker_count; i++) {
+    double rate = results->brokers[i].per_second[kind];
+    if (!isnan(rate)) sum = isnan(sum) ? rate : sum + rate;
+  }
+  return sum;
+}
+
 static void add_point(struct history *history, const struct stats_results *results) {
-  static const char *const counters[] = {"pgcursus_records_delivered_total",
-                                         "pgcursus_bytes_delivered_total"};
   uint64_t slot = history->count % HISTORY_POINTS;
-  double seconds = (double)(results->taken_us - history->taken_us) / 1e6;
   double records = 0, bytes = 0, lag = 0;
   for (size_t i = 0; i < results->topic_count; i++) {
     const struct stats_topic *topic = &results->topics[i];
@@ -125,13 +131,8 @@ static void add_point(struct history *history, const struct stats_results *resul
   history->values[RECORDS_IN][slot] = records;
   history->values[BYTES_IN][slot] = bytes;
   history->values[LAG][slot] = lag;
-  for (unsigned i = 0; i < 2; i++) {
-    double total = metrics_sum(counters[i]);
-    if (isnan(total)) total = 0; /* nothing delivered yet */
-    history->values[RECORDS_OUT + i][slot] =
-        history->count ? (total - history->delivered[i]) / seconds : NAN;
-    history->delivered[i] = total;
-  }
+  history->values[RECORDS_OUT][slot] = sum_traffic(results, TRAFFIC_RECORDS_OUT);
+  history->values[BYTES_OUT][slot] = sum_traffic(results, TRAFFIC_BYTES_OUT);
   history->times_ms[slot] = clock_wall_us() / 1000;
   add_lags(history, results);
   topic_history_add(history->topics, results);

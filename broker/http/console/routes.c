@@ -41,13 +41,14 @@ static const struct api_route api_routes[] = {
      {OPTIONAL("after", "Return only history points after this time, in Unix milliseconds",
                .type = DB_INT8, .has_default = true)},
      .handle = api_show_overview,
-     .response =
-         "`brokers`, `postgresql`, `standby_reads` (`null` unless `read_from_standbys` is set), "
-         "`totals`, and `history`, which has an array "
-         "`times` and one array per series (`null` where unknown). Administrators also get "
-         "`warnings`, the `largest` topics, `lagging_groups`, the groups with the "
-         "highest lag, and `dead_letters`, with the five `queues` that have the most and "
-         "`total_queues`, the number that have any."},
+     .response = "`brokers` (if known, with `version`, `clients`, and `records_in`, `records_out` "
+                 "and `bytes_out` per second), `postgresql`, `standby_reads` (`null` unless "
+                 "`read_from_standbys` is set), "
+                 "`totals`, and `history`, which has an array "
+                 "`times` and one array per series (`null` where unknown). Administrators also get "
+                 "`warnings`, the `largest` topics, `lagging_groups`, the groups with the "
+                 "highest lag, and `dead_letters`, with the five `queues` that have the most and "
+                 "`total_queues`, the number that have any."},
 
     {"GET",
      "/topics",
@@ -124,7 +125,8 @@ static const struct api_route api_routes[] = {
       OPTIONAL("contains", "Only records whose payload, decoded if possible, contains this text"),
       OPTIONAL("header", "Only records with this header: `NAME` or `NAME=VALUE`"),
       OPTIONAL("field",
-               "Only records whose JSON or decoded payload has this field: `a.b` or `a.b=VALUE`. "
+               "Only records whose JSON or decoded payload has this field: `a.b`, or `a.b=VALUE` "
+               "with `=`, `!=`, `<`, `<=`, `>` or `>=`. "
                "Any element of an array may match"),
       OPTIONAL("characters", "Truncate keys and payloads to this length, at most 16777216 / limit",
                .type = DB_INT4, .minimum = 1, .maximum = 1 << 24, .otherwise = 4096,

@@ -22,21 +22,40 @@
 #include "net/listener.h"
 
 #define DAY_SECONDS 86400.0
+#define MAX_DETAIL 400
+#define MAX_NAMED_OBJECTS 5u
 
 struct situation {
   const struct console *console;
   const struct services *parts;
   const struct stats_results *stats; /* NULL: not available */
-  char detail[400];                  /* replaces {} in the message */
+  struct buffer detail;              /* replaces {} in the message */
+  size_t object_count;               /* see find_another() */
 };
 
 static void find(struct situation *situation, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 static void find(struct situation *situation, const char *format, ...) {
+  char detail[MAX_DETAIL];
   va_list arguments;
   va_start(arguments, format);
-  vsnprintf(situation->detail, sizeof situation->detail, format, arguments);
+  vsnprintf(detail, sizeof detail, format, arguments);
   va_end(arguments);
+  buffer_append_text(&situation->detail, detail);
+}
+
+/* Adds an object to the list in the detail. Those beyond MAX_NAMED_OBJECTS are only counted. */
+static void find_another(struct situation *situation, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+static void find_another(struct situation *situation, const char *format, ...) {
+  if (situation->object_count++ >= MAX_NAMED_OBJECTS) return;
+  if (situation->detail.length) buffer_append_text(&situation->detail, ", ");
+  char object[MAX_DETAIL];
+  va_list arguments;
+  va_start(arguments, format);
+  vsnprintf(object, sizeof object, format, arguments);
+  va_end(arguments);
+  buffer_append_text(&situation->detail, object);
 }
 
 static bool database_is_unavailable(struct situation *at) {
@@ -77,13 +96,12 @@ static bool broker_is_down(struct situation *at) {
   struct arena arena = {0};
   struct registration_list registrations =
       broker_registry_list(at->parts->broker_registry, NULL, &arena);
-  bool is_lost = false;
-  for (size_t i = 0; i < registrations.count && !is_lost; i++) {
-    is_lost = !registrations.entries[i].is_alive;
-    if (is_lost) find(at, "%s (%s)", registrations.entries[i].id, registrations.entries[i].address);
+  for (size_t i = 0; i < registrations.count; i++) {
+    const struct broker_registration *broker = &registrations.entries[i];
+    if (!broker->is_alive) find_another(at, "%s (%s)", broker->id, broker->address);
   }
   arena_release(&arena);
-  return is_lost;
+  return at->object_count > 0;
 }
 
 static bool outbox_is_delayed(struct situation *at) {
@@ -92,16 +110,38 @@ static bool outbox_is_delayed(struct situation *at) {
   return seconds > 60;
 }
 
-static bool group_is_behind(struct situation *at) {
-  const struct stats_group *worst = NULL;
+/* Lists the groups and topics whose oldest unconsumed record is at least `seconds` old. */
+static bool find_waiting_groups(struct situation *at, double seconds, bool is_only_unattended) {
+  double longest = 0;
   for (size_t i = 0; at->stats && i < at->stats->group_count; i++) {
-    const struct stats_group *row = &at->stats->groups[i];
-    if (!worst || row->waits_seconds > worst->waits_seconds) worst = row;
+    const struct stats_group *row = &at->stats->groups[i], *next = row + 1;
+    if (row->is_unattended || !is_only_unattended) longest = fmax(longest, row->waits_seconds);
+    if (i + 1 < at->stats->group_count && strcmp(row->group, next->group) == 0 &&
+        strcmp(row->topic, next->topic) == 0) {
+      continue;
+    }
+    if (longest >= seconds)
+      find_another(at, "%s on topic %s (%.0f minutes)", row->group, row->topic, longest / 60);
+    longest = 0;
   }
-  if (!worst || worst->waits_seconds < 600) return false;
-  find(at, "Group %s is lagging on topic %s by %.0f minutes", worst->group, worst->topic,
-       worst->waits_seconds / 60);
-  return true;
+  return at->object_count > 0;
+}
+
+static bool group_is_behind(struct situation *at) {
+  return find_waiting_groups(at, 600, false);
+}
+
+static bool group_is_unattended(struct situation *at) {
+  return find_waiting_groups(at, 120, true);
+}
+
+static bool queue_has_dead_letters(struct situation *at) {
+  for (size_t i = 0; at->stats && i < at->stats->dead_letter_queue_count; i++) {
+    const struct stats_dead_letters *queue = &at->stats->dead_letters[i];
+    find_another(at, "%s (%lld%s)", queue->group, (long long)queue->count,
+                 queue->has_more ? "+" : "");
+  }
+  return at->object_count > 0;
 }
 
 static bool remote_stores_differ(struct situation *at) {
@@ -117,15 +157,13 @@ static bool remote_store_is_foreign(struct situation *at) {
 }
 
 static bool uploads_lag(struct situation *at) {
-  const struct stats_topic *worst = NULL;
   for (size_t i = 0; at->stats && i < at->stats->topic_count; i++) {
     const struct stats_topic *topic = &at->stats->topics[i];
-    if (!worst || topic->upload_lag_seconds > worst->upload_lag_seconds) worst = topic;
+    if (topic->upload_lag_seconds < 600) continue;
+    find_another(at, "%s (%.0f minutes, %.1f MiB)", topic->topic, topic->upload_lag_seconds / 60,
+                 (double)topic->upload_lag_bytes / (1 << 20));
   }
-  if (!worst || worst->upload_lag_seconds < 600) return false;
-  find(at, "%s are %.0f minutes and %.1f MiB", worst->topic, worst->upload_lag_seconds / 60,
-       (double)worst->upload_lag_bytes / (1 << 20));
-  return true;
+  return at->object_count > 0;
 }
 
 static bool offloading_is_held(struct situation *at) {
@@ -201,21 +239,21 @@ static bool authentication_is_off(struct situation *at) {
 static bool credentials_are_unencrypted(struct situation *at) {
   if (!users_must_log_in(at->parts->users)) return false;
   for (const struct endpoint *each = at->parts->endpoints; each; each = each->next) {
-    find(at, "%s", each->name);
-    if (!each->is_local && !each->tls && !each->allows_anonymous) return true;
+    if (!each->is_local && !each->tls && !each->allows_anonymous)
+      find_another(at, "%s", each->name);
   }
-  return false;
+  return at->object_count > 0;
 }
 
 static bool advertises_loopback(struct situation *at) {
   static const char *const prefixes[] = {"localhost:", "127.", "[::1]:"};
   for (const struct endpoint *each = at->parts->endpoints; each; each = each->next) {
-    find(at, "%s advertises %s", each->name, each->advertised);
     for (size_t i = 0; !each->is_local && i < sizeof prefixes / sizeof *prefixes; i++) {
-      if (strncmp(each->advertised, prefixes[i], strlen(prefixes[i])) == 0) return true;
+      if (strncmp(each->advertised, prefixes[i], strlen(prefixes[i])) == 0)
+        find_another(at, "%s (%s)", each->name, each->advertised);
     }
   }
-  return false;
+  return at->object_count > 0;
 }
 
 static bool storage_is_unlimited(struct situation *at) {
@@ -266,17 +304,25 @@ static const struct {
      "Nothing is uploaded or deleted, which is correct in a clone. Otherwise check "
      "remote_storage_url. If this database replaces the store's owner, stop the other copy and "
      "call pgcursus.claim_remote_storage()."},
-    {"upload_lag", uploads_lag, SEVERITY_WARNING, "The uploads of topic {} behind.",
-     "Its records stay in PostgreSQL until they are uploaded. Check the brokers' logs for errors "
+    {"upload_lag", uploads_lag, SEVERITY_WARNING, "Topics whose uploads are behind: {}.",
+     "Their records stay in PostgreSQL until they are uploaded. Check the brokers' logs for errors "
      "of the store, and pgcursus txn list for an open transaction."},
     {"offloading_held", offloading_is_held, SEVERITY_WARNING, "Group {}.",
      "Work queues, consume() and sink connectors read only from PostgreSQL, so their unprocessed "
      "records stay there. Start or add workers, or delete the group if it is abandoned."},
-    {"group_lag", group_is_behind, SEVERITY_WARNING, "{}.",
-     "Check that its consumers are running. Add consumers, up to one per partition, or speed them "
+    {"dead_letters", queue_has_dead_letters, SEVERITY_WARNING, "Queues with dead letters: {}.",
+     "Fix the cause and redrive them, or discard them."},
+    {"no_consumers", group_is_unattended, SEVERITY_WARNING,
+     "Groups with waiting records and no active consumer: {}.",
+     "Start the consumers or workers, resume a paused queue, or delete an abandoned group."},
+    {"group_lag", group_is_behind, SEVERITY_WARNING, "Lagging groups: {}.",
+     "Check that their consumers are running. Add consumers, up to one per partition, or speed "
+     "them "
      "up."},
-    {"broker_down", broker_is_down, SEVERITY_WARNING, "Broker {} stopped without a clean shutdown.",
-     "The other brokers continue to serve clients. Check its log. It is removed from the list "
+    {"broker_down", broker_is_down, SEVERITY_WARNING,
+     "Brokers that stopped without a clean shutdown: {}.",
+     "The other brokers continue to serve clients. Check the logs. A stopped broker is removed "
+     "from the list "
      "after an hour."},
     {"client_connections", connections_run_out, SEVERITY_WARNING,
      "This broker has {} client connections.",
@@ -310,11 +356,11 @@ static const struct {
      "Authentication is disabled, so every client is an administrator.",
      "This broker listens on a non-loopback address. Start it with enable_sasl."},
     {"unencrypted_credentials", credentials_are_unencrypted, SEVERITY_NOTICE,
-     "Listener {} accepts passwords and tokens from the network without TLS.",
+     "Listeners that accept passwords and tokens from the network without TLS: {}.",
      "Set use_tls, tls_cert_path and tls_key_path, unless a proxy encrypts the connections."},
     {"advertises_loopback", advertises_loopback, SEVERITY_NOTICE,
-     "Listener {}, which clients on other machines cannot reach.",
-     "If there are such clients, set advertise to an address that they can reach."},
+     "Listeners with an advertised address that other machines cannot reach: {}.",
+     "If clients run on other machines, set advertise to an address that they can reach."},
     {"no_storage_limit", storage_is_unlimited, SEVERITY_NOTICE,
      "max_storage_bytes is not set, so topics can fill the disk of PostgreSQL.",
      "Set it on all brokers to two thirds of the disk space that pgcursus may use."},
@@ -331,13 +377,19 @@ void warnings_append(const struct console *console, enum severity minimum, struc
       .console = console, .parts = parts, .stats = stats_latest(parts->stats, INT64_MAX)};
   const char *separator = "";
   for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-    at.detail[0] = '\0';
+    buffer_cut(&at.detail, 0);
+    at.object_count = 0;
     if (rows[i].severity < minimum || !rows[i].holds(&at)) continue;
     const char *gap = strstr(rows[i].message, "{}");
     struct buffer text = {0};
     buffer_append(&text, rows[i].message,
                   gap ? (size_t)(gap - rows[i].message) : strlen(rows[i].message));
-    if (gap) buffer_append_format(&text, "%s%s", at.detail, gap + 2);
+    if (at.object_count > MAX_NAMED_OBJECTS)
+      buffer_append_format(&at.detail, " and %zu more", at.object_count - MAX_NAMED_OBJECTS);
+    if (gap) {
+      buffer_append_slice(&text, buffer_slice(&at.detail));
+      buffer_append_text(&text, gap + 2);
+    }
     buffer_append_format(out, "%s{\"check\":\"%s\",\"severity\":\"%s\",\"message\":", separator,
                          rows[i].name, severities[rows[i].severity]);
     text_append_json_string(out, buffer_slice(&text));
@@ -347,4 +399,5 @@ void warnings_append(const struct console *console, enum severity minimum, struc
     buffer_release(&text);
     separator = ",";
   }
+  buffer_release(&at.detail);
 }

@@ -43,7 +43,7 @@ def test_a_job_shows_its_dead_letter_only_to_a_reader_of_that_topic(broker, topi
     assert (job["state"], job["payload"], job["timestamp"]) == ("dead", None, None)
 
 
-def test_dead_letters_are_on_the_overview_but_not_among_the_findings_of_the_doctor(start_broker, database):
+def test_dead_letters_are_on_the_overview_and_among_the_findings_of_the_doctor(start_broker, database):
     broker = start_broker(database)
     for number in range(1, 7):
         sql(database, f"SELECT pgcursus.create_topic('t{number}', 1)")
@@ -51,8 +51,22 @@ def test_dead_letters_are_on_the_overview_but_not_among_the_findings_of_the_doct
     queues = [{"group": f"q{n}", "dead_letters": n, "has_more_dead_letters": False} for n in (6, 5, 4, 3, 2)]
     expected = {"total_queues": 6, "queues": queues}
     wait_until(lambda: Api(broker).get("/overview").get("dead_letters") == expected, every=0.2, what="the overview")
-    status, out, _ = run(broker, "doctor")
-    assert "single_broker" in out and "dead letter" not in out
+    message = "Queues with dead letters: q1 (1), q2 (2), q3 (3), q4 (4), q5 (5) and 1 more."
+    assert message in [warning["message"] for warning in Api(broker).get("/overview")["warnings"]]
+    assert message in [finding["message"] for finding in Api(broker).get("/checks")["findings"]]
     sql(database, 'SELECT pgcursus.discard("group", topic, ARRAY[id]) FROM pgcursus.dead_letters')
     wait_until(lambda: Api(broker).get("/overview")["dead_letters"]["total_queues"] == 0, every=0.2)
-    assert run(broker, "doctor")[0] == status
+    assert "dead_letters" not in run(broker, "doctor")[1]
+
+
+def test_a_group_is_unattended_if_records_wait_and_it_has_made_no_progress(database):
+    unattended = 'SELECT "group" FROM pgcursus_internal.group_lag_stats(10) WHERE is_unattended'
+    sql(database, "SELECT pgcursus.create_topic('t', 1)")
+    sql(database, "SELECT pgcursus.publish_now('t', payload => 'job') FROM generate_series(1, 3)")
+    sql(database, "SELECT pgcursus.consume('reader', 't', max_records => 1)")
+    sql(database, "SELECT pgcursus.acknowledge(receipt) FROM pgcursus.take('stopped', 't', 1)")
+    sql(database, "SELECT pgcursus.take('working', 't', 1)")
+    assert sql(database, unattended) == []
+    sql(database, "UPDATE pgcursus_internal.offset_commits SET committed_at = now() - interval '3 minutes'")
+    sql(database, "UPDATE pgcursus_internal.queue_positions SET moved_at = now() - interval '3 minutes'")
+    assert sql(database, unattended) == [["reader"], ["stopped"]]

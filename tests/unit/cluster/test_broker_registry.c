@@ -50,6 +50,7 @@ static void a_warning_is_logged_when_brokers_near_max_connections(void **state) 
   db_fixture_set_bool(registered, 0, 0, true);
   commit(registered);
   commit(list(1));
+  commit(db_fixture_result(1)); /* report_broker_activity() */
   assert_string_equal(logged_with(registry, 2), "");
   assert_non_null(strstr(logged_with(registry, 3), "brokers=3 sessions=78 connections=97"));
   assert_string_equal(logged_with(registry, 3), ""); /* logged only once */

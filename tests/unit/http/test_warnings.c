@@ -26,7 +26,7 @@ static struct world {
   struct config config;
   struct memory_budget budget;
   struct endpoint endpoint;
-  struct broker_registration other_broker;
+  struct broker_registration brokers[7];
   bool waits_for_standby, must_log_in, lacks_headroom, has_others;
   unsigned client_connections;
   double outbox_delay, queue_usage, certificate_days;
@@ -65,7 +65,7 @@ unsigned __wrap_listener_connection_count(const struct listener *listener) {
 struct registration_list broker_registry_list(const struct broker_registry *registry,
                                               const struct endpoint *endpoint,
                                               struct arena *arena) {
-  return (struct registration_list){1, &world.other_broker};
+  return (struct registration_list){7, world.brokers};
 }
 
 bool broker_registry_has_others(const struct broker_registry *registry) {
@@ -100,13 +100,16 @@ static void reset(void) {
       .topic = {.topic = "orders", .upload_lag_bytes = 3 << 19, .upload_lag_seconds = 599},
       .config = {.max_storage_bytes = 1000},
       .endpoint = {.name = name, .advertised = remote_address, .tls = (struct tls_server *)&world},
-      .other_broker = {.id = "second", .address = remote_address, .is_alive = true},
       .must_log_in = true,
       .has_others = true,
       .client_connections = 900,
       .outbox_delay = 60,
       .queue_usage = 0.5,
       .certificate_days = 15};
+  for (size_t i = 0; i < 7; i++) {
+    world.brokers[i] =
+        (struct broker_registration){.id = &"gfedcba"[6 - i], .address = "h:1", .is_alive = true};
+  }
 }
 
 static void export_metrics(void) {
@@ -180,13 +183,15 @@ static void exceeded_thresholds_are_warnings(void **state) {
   EXPECT(world.stats.storage.state = STORAGE_NEAR_LIMIT, "warning storage_near_limit");
   EXPECT(world.config.max_storage_bytes = 2000, "warning storage_limits_differ");
   EXPECT(world.group.waits_seconds = 600,
-         "warning group_lag: Group billing is lagging on topic orders by 10 minutes.");
+         "warning group_lag: Lagging groups: billing on topic orders (10 minutes).");
   EXPECT(world.stats.remote.foreign_reason = "it is a copy", "warning remote_storage_foreign");
   EXPECT(world.topic.upload_lag_seconds++,
-         "warning upload_lag: The uploads of topic orders are 10 minutes and 1.5 MiB behind.");
+         "warning upload_lag: Topics whose uploads are behind: orders (10 minutes, 1.5 MiB).");
   EXPECT((world.stats.remote.holder = "billing", world.stats.remote.held_topic = "orders"),
          "warning offloading_held");
-  EXPECT(world.other_broker.is_alive = false, "warning broker_down: Broker second");
+  EXPECT(world.brokers[0].is_alive = false, "warning broker_down");
+  EXPECT(world.group.is_unattended = true, "warning no_consumers");
+  EXPECT((world.group.is_unattended = true, world.group.waits_seconds = 119), NULL);
   EXPECT(world.client_connections++, "warning client_connections: This broker has 901 of 1000");
   EXPECT(world.stats.server.connections++, "warning postgresql_connections");
   EXPECT(world.lacks_headroom = true, "warning connection_headroom");
@@ -199,9 +204,24 @@ static void exceeded_thresholds_are_warnings(void **state) {
   EXPECT(world.must_log_in = false, "warning authentication_disabled");
 }
 
+static void a_warning_names_five_objects_and_counts_the_others(void **state) {
+  reset();
+  for (size_t i = 0; i < 7; i++) world.brokers[i].is_alive = false;
+  expect_from(SEVERITY_NOTICE,
+              "warning broker_down: Brokers that stopped without a clean shutdown: "
+              "a (h:1), ba (h:1), cba (h:1), dcba (h:1), edcba (h:1) and 2 more.");
+  const struct stats_group groups[] = {{"a", "t", 0, .waits_seconds = 900},
+                                       {"a", "t", 1, .waits_seconds = 600},
+                                       {"b", "t", .waits_seconds = 599},
+                                       {"c", "t", .waits_seconds = 600}};
+  EXPECT(
+      (world.stats.groups = groups, world.stats.group_count = 4),
+      "warning group_lag: Lagging groups: a on topic t (15 minutes), c on topic t (10 minutes).");
+}
+
 static void recommendations_are_notices_which_the_overview_omits(void **state) {
   reset();
-  EXPECT(world.endpoint.tls = NULL, "notice unencrypted_credentials: Listener default");
+  EXPECT(world.endpoint.tls = NULL, "notice unencrypted_credentials");
   EXPECT(world.endpoint.advertised = local_address, "notice advertises_loopback");
   EXPECT(world.config.max_storage_bytes = world.stats.storage.limit_bytes = 0,
          "notice no_storage_limit");
@@ -215,6 +235,7 @@ int main(void) {
       cmocka_unit_test(a_healthy_broker_has_no_findings),
       cmocka_unit_test(failures_are_errors),
       cmocka_unit_test(exceeded_thresholds_are_warnings),
+      cmocka_unit_test(a_warning_names_five_objects_and_counts_the_others),
       cmocka_unit_test(recommendations_are_notices_which_the_overview_omits),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
