@@ -192,6 +192,9 @@ static void exceeded_thresholds_are_warnings(void **state) {
   EXPECT(world.brokers[0].is_alive = false, "warning broker_down");
   EXPECT(world.group.is_unattended = true, "warning no_consumers");
   EXPECT((world.group.is_unattended = true, world.group.waits_seconds = 119), NULL);
+  const struct stats_dead_letters queue = {.group = "mailers", .count = 1000, .has_more = true};
+  EXPECT((world.stats.dead_letters = &queue, world.stats.dead_letter_queue_count = 1),
+         "warning dead_letters: Queues with dead letters: mailers (1000+).");
   EXPECT(world.client_connections++, "warning client_connections: This broker has 901 of 1000");
   EXPECT(world.stats.server.connections++, "warning postgresql_connections");
   EXPECT(world.lacks_headroom = true, "warning connection_headroom");
