@@ -81,6 +81,7 @@ services:
       PGCURSUS_DATABASE: host=postgres dbname=pgcursus user=pgcursusd
       PGPASSWORD: *broker-password
       PGCURSUS_NO_MIGRATE: "true"
+      PGCURSUS_ENABLE_SASL: ${PGCURSUS_ENABLE_SASL:-false}
       # Clients on the host connect through HAProxy, which passes on their addresses. Other containers in this
       # network connect to broker:9001.
       PGCURSUS_LISTEN: ""

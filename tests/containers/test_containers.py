@@ -6,6 +6,7 @@ The Compose files publish fixed ports, which must be free.
 import contextlib
 import json
 import os
+import re
 import subprocess
 import sys
 import urllib.request
@@ -168,17 +169,49 @@ def test_compose_serves_the_host_and_other_containers():
         assert_unprivileged_brokers(dsn)
 
 
-def test_the_documented_backup_restores_a_new_compose_stack_without_false_alarms(tmp_path):
-    guide = (ROOT / "docs/operations/backup.md").read_text().splitlines()
-    back_up, *restore = (line for line in guide if line.startswith("    docker compose "))
-    shell = ["env", f"--chdir={tmp_path}", f"COMPOSE_PROJECT_NAME={PROJECT}", f"COMPOSE_FILE={ROOT}/compose.yaml", "sh"]
+def commands_of(page, pattern):
+    return [
+        line for line in (ROOT / page).read_text().splitlines() if line.startswith("    ") and re.search(pattern, line)
+    ]
+
+
+@pytest.fixture
+def shell(tmp_path):
+    """Runs a documented command on the test's Compose project."""
+    settings = f"--chdir={tmp_path}", f"COMPOSE_PROJECT_NAME={PROJECT}", f"COMPOSE_FILE={ROOT}/compose.yaml"
+    return lambda command: run("env", *settings, "sh", "-c", command)
+
+
+def test_the_readme_s_commands_produce_scale_query_and_back_up(shell, tmp_path):
+    _up, *commands = commands_of("README.md", "docker compose|kcat")
+    with project("compose.yaml") as compose:
+        assert "hello" in "".join(map(shell, commands))
+        assert len(compose("ps", "--quiet", "broker").split()) == 4
+    assert "record_batches" in run("pg_restore", "--list", tmp_path / "pgcursus.dump")
+
+
+def test_the_documented_commands_enable_authentication_in_compose(shell):
+    add_user, enable = commands_of("docs/operations/deployment.md", "docker compose.*user add|ENABLE_SASL.*docker compose")
+    with project("compose.yaml") as compose:
+        password = shell(add_user).strip()
+        shell(enable)
+        wait_until_ready(9080)
+        login = "security.protocol=SASL_PLAINTEXT", "sasl.mechanism=SCRAM-SHA-256", "sasl.username=admin"
+        kcat("localhost:9000", "-P", *(f"-X{each}" for each in login), f"-Xsasl.password={password}", data="one\n")
+        with pytest.raises(AssertionError, match="(?i)authenticat"):
+            run(CLI, "-b", "localhost:9000", "topic", "list")
+        compose("exec", "-e", f"PGCURSUS_PASSWORD={password}", "broker", "pgcursus", "--user", "admin", "doctor")
+
+
+def test_the_documented_backup_restores_a_new_compose_stack_without_false_alarms(shell):
+    back_up, *restore = commands_of("docs/operations/backup.md", "docker compose")
     with project("compose.yaml"):
         kcat("localhost:9000", "-P", data="saved\n")
-        run(*shell, "-c", back_up)
+        shell(back_up)
     with project("compose.yaml") as compose:
         kcat("localhost:9000", "-P", data="replaced\n")
         for command in restore:
-            run(*shell, "-c", command)
+            shell(command)
         wait_until_ready(9080)
         assert kcat("localhost:9000", "-C", "-e") == "saved\n"
         brokers = "SELECT count(*), bool_and(alive) FROM pgcursus.brokers"
