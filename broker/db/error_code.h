@@ -39,7 +39,7 @@ enum db_error_code {
   DB_ERROR_TOPIC_NOT_ASSIGNED_TO_GROUP,
   DB_ERROR_INSTANCE_FENCED, /* another member has the instance ID */
   DB_ERROR_MEMBER_NOT_FOUND,
-  DB_ERROR_NO_MEMBER_ID, /* wrong kind of group, or no free member ID */
+  DB_ERROR_NO_MEMBER_ID, /* members of another protocol, or no free member ID */
   DB_ERROR_WRONG_GENERATION,
   DB_ERROR_STALE_MEMBER_EPOCH,
   DB_ERROR_NOT_OWNER,

@@ -40,6 +40,7 @@ struct cli {
   struct pgcursus *client; /* shared connection; NULL: not connected yet */
   /* If set, cli_connect() writes its error here (CLI_PROBLEM bytes) instead of to stderr. */
   char *connect_problem;
+  bool connect_is_transient;           /* the last failure of cli_connect() may pass */
   const struct completion *completion; /* if set, commands only print completions */
 };
 
@@ -212,6 +213,7 @@ int cmd_topic_files(struct cli *cli, int argc, char **argv);
 int cmd_topic_list(struct cli *cli, int argc, char **argv);
 int cmd_topic_delete(struct cli *cli, int argc, char **argv);
 int cmd_topic_truncate(struct cli *cli, int argc, char **argv);
+int cmd_topic_trim(struct cli *cli, int argc, char **argv);
 int cmd_produce(struct cli *cli, int argc, char **argv);
 int cmd_consume(struct cli *cli, int argc, char **argv);
 int cmd_group_list(struct cli *cli, int argc, char **argv);

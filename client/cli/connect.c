@@ -167,6 +167,7 @@ static int authenticate(struct cli *cli, struct pgcursus *client) {
   struct pgcursus_reply reply;
   enum pgcursus_result result = cli_call(client, "AUTH", fields, 2, &reply);
   free(password);
+  cli->connect_is_transient = retry_can_succeed(client, result);
   if (result == PGCURSUS_OK || !cli->connect_problem) return cli_report(client, result);
   bool is_rejected = result == PGCURSUS_REJECTED;
   char *reason = is_rejected ? explain_error(pgcursus_last_error(client))
@@ -179,6 +180,7 @@ static int authenticate(struct cli *cli, struct pgcursus *client) {
 /* ---- connecting ------------------------------------------------------------------------------ */
 
 struct pgcursus *cli_connect(struct cli *cli, int *status) {
+  cli->connect_is_transient = false;
   *status = settings_complete(cli);
   if (*status != EXIT_DONE) return NULL;
   enum pgcursus_compression compressions[4];
@@ -198,6 +200,7 @@ struct pgcursus *cli_connect(struct cli *cli, int *status) {
       .compressions = compressions, .compression_count = (size_t)count, .tls = tls_of(cli)};
   split_address(address, &options.host, &options.port);
   struct pgcursus *client = open_client(cli, &options, status);
+  cli->connect_is_transient = client == NULL;
   if (client && cli->user && *cli->user) *status = authenticate(cli, client);
   if (*status == EXIT_DONE) return client;
   pgcursus_close(client);

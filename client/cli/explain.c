@@ -38,7 +38,6 @@ static const struct {
     {"producer_fenced",
      "producer fenced: another producer is using transactional ID {transactional_id}"},
     {"stale_producer_epoch", "producer fenced: another producer is using producer ID {producer}"},
-    {"invalid_topic_policy", "{field} {reason}"},
 };
 
 static struct pgcursus_bytes field_of(const struct pgcursus_error *error, const char *name,

@@ -36,12 +36,8 @@ int link_lose(struct link *link, const char *reason, int64_t now) {
 }
 
 int link_handle_error(struct link *link, enum pgcursus_result result, int64_t now) {
-  if (result == PGCURSUS_BROKEN || result == PGCURSUS_TIMEOUT) {
-    return link_lose(link, pgcursus_problem(link->client), now);
-  }
-  if (result != PGCURSUS_REJECTED || !pgcursus_last_error(link->client)->retryable) {
-    return cli_report(link->client, result);
-  }
+  if (!retry_can_succeed(link->client, result)) return cli_report(link->client, result);
+  if (result != PGCURSUS_REJECTED) return link_lose(link, pgcursus_problem(link->client), now);
   char *reason = explain_error(pgcursus_last_error(link->client));
   int status = pause_link(link, reason, EXIT_REJECTED, now);
   free(reason);
@@ -61,6 +57,10 @@ int link_connect(struct link *link, int64_t now) {
   link->client = cli_connect(cli, &status);
   cli->connect_problem = NULL;
   cli->timeout_ms = timeout_ms;
+  if (!link->client && !cli->connect_is_transient) {
+    if (*problem) (void)cli_error("%s", problem);
+    return status;
+  }
   if (!link->client) return pause_link(link, problem, status, clock_monotonic_us());
   pgcursus_set_timeout(link->client, (int)timeout_ms);
   return EXIT_DONE;

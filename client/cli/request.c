@@ -103,7 +103,7 @@ static int request_with_retries(struct cli *cli, const char *command,
     if (status != EXIT_DONE || !link.client) continue;
     enum pgcursus_result result =
         command ? cli_call(link.client, command, fields, count, reply) : PGCURSUS_OK;
-    if (result == PGCURSUS_REJECTED && !pgcursus_last_error(link.client)->retryable) {
+    if (result == PGCURSUS_REJECTED && !retry_can_succeed(link.client, result)) {
       *error = pgcursus_last_error(link.client);
     }
     has_response = result == PGCURSUS_OK || *error;

@@ -1,8 +1,14 @@
-/* Exponential backoff with jitter and an overall deadline. */
+/* Which failures are retried, and exponential backoff with jitter and an overall deadline. */
 #ifndef PGCURSUS_CLI_RETRY_H
 #define PGCURSUS_CLI_RETRY_H
 
 #include <stdint.h>
+
+#include "pgcursus.h"
+
+/* Whether a request that failed with `result` can succeed later: the connection has failed, or the
+ * broker has marked its error as retriable. Any other failure must end the command. */
+bool retry_can_succeed(const struct pgcursus *client, enum pgcursus_result result);
 
 /* Zero-initialized until the first failure. Times are monotonic microseconds. */
 struct retry {

@@ -4,7 +4,7 @@
 --            _topic   the topic to consume; may be NULL if the group is registered with a topic list or pattern;
 --            _session_timeout_ms  the default session timeout. Expired members are removed before the new one joins.
 -- Returns:   the new member's assignment, as assignment_of().
--- Errors:    PC001 topic_needed, topic_not_assigned_to_group, topic_not_found {topic},
+-- Errors:    PC001 topic_needed, topic_not_assigned_to_group, topic_not_found {topic}, group_differs {reason} for a queue,
 --            no_member_id {reason}, also as adopt_group(), store_group() and check_group_size(); serialization_failure.
 -- Tables:    group_definitions, group_members (written), topic_definitions (locked).
 CREATE OR REPLACE FUNCTION pgcursus_internal.join_group(
@@ -29,7 +29,7 @@ BEGIN
   IF _current.registered IS NOT TRUE THEN
     _current := store_group(_current, _group, 'topic', _topic, _topics);
   ELSIF _current.selector = 'queue' THEN
-    PERFORM raise_error('no_member_id', jsonb_build_object('reason', format('group %s is a work queue: choose another name', _group)));
+    PERFORM raise_error('group_differs', jsonb_build_object('reason', format('group "%s" is a work queue: choose another name', _group)));
   ELSIF _current.selector = 'members' THEN
     _current := adopt_group(_current, 'topic', _topic, _topics);
   END IF;
