@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #define READ_SIZE 65536u
+#define MAX_WHOLE_BYTES (64u << 20) /* a larger record would not fit into a frame */
 
 void lines_open(struct line_reader *reader, char **files, int file_count) {
   *reader = (struct line_reader){.files = files, .file_count = file_count, .fd = -1};
@@ -20,6 +21,7 @@ bool lines_next(struct line_reader *reader, struct slice *line) {
   const uint8_t *start = reader->bytes.data + reader->used;
   const uint8_t *from = reader->bytes.data + reader->searched;
   const uint8_t *end = memchr(from, '\n', have - reader->searched);
+  if (reader->is_whole) end = reader->fd < 0 ? reader->bytes.data + have - 1 : NULL;
   if (!end) {
     reader->searched = have;
     return false;
@@ -39,7 +41,8 @@ static void drop_used(struct line_reader *reader) {
 
 /* Terminates the last line of an input and advances to the next file. */
 static void finish_file(struct line_reader *reader) {
-  if (reader->bytes.length > reader->used) buffer_append_text(&reader->bytes, "\n");
+  if (reader->is_whole || reader->bytes.length > reader->used)
+    buffer_append_text(&reader->bytes, "\n");
   if (reader->fd > STDIN_FILENO) close(reader->fd);
   reader->fd = -1;
   reader->ended = reader->file_count == 0;
@@ -68,7 +71,8 @@ const char *lines_fill(struct line_reader *reader) {
   if (count < 0) return strerror(errno);
   if (count == 0) finish_file(reader);
   reader->bytes.length += (size_t)count;
-  return NULL;
+  bool is_too_large = reader->is_whole && reader->bytes.length > MAX_WHOLE_BYTES;
+  return is_too_large ? "a record must be smaller than 64 MiB" : NULL;
 }
 
 void lines_stop(struct line_reader *reader) {

@@ -14,6 +14,7 @@ struct line_reader {
   const char *name; /* current file; NULL: standard input */
   int fd;           /* -1 between files and at the end */
   bool ended;
+  bool is_whole; /* set after lines_open(): each file is one line, including its newlines */
   struct buffer bytes;
   size_t used, searched; /* bytes returned; bytes scanned for a newline */
   uint64_t line;         /* number of the last line returned, across files */

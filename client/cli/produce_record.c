@@ -4,9 +4,23 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "log/record_headers.h"
+#include "produce_json.h"
 
 int record_maker_check(struct record_maker *maker) {
+  maker->reads_json = strcmp(maker->format, "json") == 0;
+  maker->reads_files = strcmp(maker->format, "file") == 0;
+  maker->unit = maker->reads_files ? "file" : "line";
+  if (!maker->reads_json && !maker->reads_files && strcmp(maker->format, "lines") != 0) {
+    return cli_error("produce: invalid value \"%s\" for -f: expected lines, json or file",
+                     maker->format);
+  }
+  if (maker->reads_json && (maker->key || maker->separator || maker->makes_tombstones)) {
+    return cli_error(
+        "produce: -k, -K and -Z cannot be used with JSON input. "
+        "For plain lines, add -f lines");
+  }
   if (maker->key && maker->separator)
     return cli_error("produce: -k and -K cannot be used together");
   if (maker->separator && !*maker->separator) {
@@ -19,7 +33,7 @@ int record_maker_check(struct record_maker *maker) {
   if (maker->key_serializer.message && !maker->key_serializer.name) {
     return cli_error("produce: --key-message requires --key-schema");
   }
-  if (maker->key_serializer.name && !maker->key && !maker->separator) {
+  if (maker->key_serializer.name && !maker->key && !maker->separator && !maker->reads_json) {
     return cli_error("produce: --key-schema requires -k or -K");
   }
   return EXIT_DONE;
@@ -31,24 +45,18 @@ static int open_serializer(struct serializer *serializer, struct cli *cli) {
 }
 
 int record_maker_open(struct record_maker *maker, struct cli *cli) {
-  for (size_t i = 0; i < maker->header_options.count; i++) {
-    const char *text = maker->header_options.items[i];
-    size_t length = strcspn(text, "=");
-    record_header_add(&maker->headers, slice_of(text, length),
-                      slice_text(text[length] ? text + length + 1 : NULL));
-  }
   int status = open_serializer(&maker->key_serializer, cli);
   return status == EXIT_DONE ? open_serializer(&maker->payload_serializer, cli) : status;
 }
 
-static bool serialize(struct serializer *serializer, uint64_t number, const char *what,
-                      struct slice *value) {
+static bool serialize(struct serializer *serializer, const char *unit, uint64_t number,
+                      const char *what, struct slice *value) {
   struct cached_schema *schema = &serializer->schema;
   if (serializer->name == NULL || value->data == NULL) return true;
   buffer_cut(&serializer->bytes, 0);
   if (!payload_encode(schema->parsed, schema->id, slice_text(serializer->message), *value,
                       &serializer->bytes, schema->problem)) {
-    (void)cli_error("line %" PRIu64 ": the %s does not match schema %d: %s", number, what,
+    (void)cli_error("%s %" PRIu64 ": the %s does not match schema %d: %s", unit, number, what,
                     schema->id, schema->problem);
     return false;
   }
@@ -56,8 +64,8 @@ static bool serialize(struct serializer *serializer, uint64_t number, const char
   return true;
 }
 
-bool record_maker_make(struct record_maker *maker, uint64_t number, struct slice line,
-                       struct slice *key, struct slice *payload) {
+static void split_line(const struct record_maker *maker, struct slice line, struct slice *key,
+                       struct slice *payload) {
   struct slice separator = slice_text(maker->separator);
   const uint8_t *cut = separator.length && line.length
                            ? memmem(line.data, line.length, separator.data, separator.length)
@@ -68,10 +76,33 @@ bool record_maker_make(struct record_maker *maker, uint64_t number, struct slice
     *key = slice_of(line.data, (size_t)(cut - line.data));
     *payload = slice_of(cut + separator.length, line.length - key->length - separator.length);
   }
-  if (key->length == 0) key->data = NULL;
   if (payload->length == 0) *payload = slice_text(maker->makes_tombstones ? NULL : "");
-  return serialize(&maker->key_serializer, number, "key", key) &&
-         serialize(&maker->payload_serializer, number, "payload", payload);
+}
+
+bool record_maker_make(struct record_maker *maker, uint64_t number, struct slice line,
+                       struct input_record *record) {
+  *record = (struct input_record){.timestamp_ms = clock_wall_us() / 1000};
+  buffer_cut(&maker->headers, 0);
+  if (maker->reads_json) {
+    arena_release(&maker->arena);
+    const char *problem = produce_json_parse(line, &maker->arena, &maker->headers, record);
+    if (problem) {
+      (void)cli_error("line %" PRIu64 ": %s", number, problem);
+      return false;
+    }
+  } else {
+    split_line(maker, line, &record->key, &record->payload);
+  }
+  for (size_t i = 0; i < maker->header_options.count; i++) {
+    const char *text = maker->header_options.items[i];
+    size_t length = strcspn(text, "=");
+    record_header_add(&maker->headers, slice_of(text, length),
+                      slice_text(text[length] ? text + length + 1 : NULL));
+  }
+  record->headers = buffer_slice(&maker->headers);
+  if (record->key.length == 0) record->key.data = NULL;
+  return serialize(&maker->key_serializer, maker->unit, number, "key", &record->key) &&
+         serialize(&maker->payload_serializer, maker->unit, number, "payload", &record->payload);
 }
 
 static void close_serializer(struct serializer *serializer) {
@@ -83,4 +114,5 @@ void record_maker_close(struct record_maker *maker) {
   close_serializer(&maker->key_serializer);
   close_serializer(&maker->payload_serializer);
   buffer_release(&maker->headers);
+  arena_release(&maker->arena);
 }

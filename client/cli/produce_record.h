@@ -1,7 +1,8 @@
-/* `produce`: turns an input line into a key and a payload, serialized with schemas if requested. */
+/* `produce`: turns an input line into a record, serialized with schemas if requested. */
 #ifndef PGCURSUS_CLI_PRODUCE_RECORD_H
 #define PGCURSUS_CLI_PRODUCE_RECORD_H
 
+#include "base/arena.h"
 #include "schema_cache.h"
 
 struct serializer {
@@ -10,28 +11,37 @@ struct serializer {
   struct buffer bytes;
 };
 
+struct input_record {
+  struct slice key, payload; /* a tombstone's payload has NULL data */
+  struct slice headers;      /* as in struct pgcursus_record */
+  int64_t timestamp_ms;
+};
+
 /* The caller sets the options in a zeroed struct. */
 struct record_maker {
+  const char *format; /* lines, json or file */
   const char *key, *separator;
   bool makes_tombstones;
   struct option_list header_options; /* NAME=VALUE */
   struct serializer key_serializer, payload_serializer;
 
-  struct buffer headers; /* of every record, as in struct pgcursus_record */
+  bool reads_json, reads_files; /* set by record_maker_check() */
+  const char *unit;             /* likewise; of the input, in messages */
+  struct buffer headers;        /* this and `arena` hold the current record */
+  struct arena arena;
 };
 
 /* Rejects conflicting options, without a connection. Returns the exit status. */
 int record_maker_check(struct record_maker *maker) __attribute__((warn_unused_result));
 
-/* Builds the headers and fetches the schemas. Returns the exit status. */
+/* Fetches the schemas. Returns the exit status. */
 int record_maker_open(struct record_maker *maker, struct cli *cli)
     __attribute__((warn_unused_result));
 
-/* The results are valid until the next call, and a tombstone's payload has NULL data. Reports a
- * line that does not match its schema, and returns false. */
+/* The record is valid until the next call, and as long as `line`. Reports invalid input, and
+ * returns false. */
 bool record_maker_make(struct record_maker *maker, uint64_t number, struct slice line,
-                       struct slice *key, struct slice *payload)
-    __attribute__((warn_unused_result));
+                       struct input_record *record) __attribute__((warn_unused_result));
 
 void record_maker_close(struct record_maker *maker);
 

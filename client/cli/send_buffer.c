@@ -13,8 +13,7 @@
 
 /* ---- batches --------------------------------------------------------------------------------- */
 
-void send_batch_add(struct send_batch *batch, uint64_t line, struct slice key,
-                    struct slice payload) {
+void send_batch_add(struct send_batch *batch, uint64_t line, const struct input_record *input) {
   if (batch->count == batch->room) {
     batch->room = batch->room ? batch->room * 2 : 16;
     batch->records = memory_resize(batch->records, batch->room * sizeof *batch->records);
@@ -22,14 +21,17 @@ void send_batch_add(struct send_batch *batch, uint64_t line, struct slice key,
   if (batch->count == 0) batch->first_line = line;
   batch->last_line = line;
   struct send_batch_record *record = &batch->records[batch->count++];
-  record->timestamp_ms = clock_wall_us() / 1000;
-  record->is_tombstone = payload.data == NULL;
+  record->timestamp_ms = input->timestamp_ms;
+  record->is_tombstone = input->payload.data == NULL;
   record->key = batch->bytes.length;
-  record->key_length = key.length;
-  buffer_append_slice(&batch->bytes, key);
+  record->key_length = input->key.length;
+  buffer_append_slice(&batch->bytes, input->key);
   record->payload = batch->bytes.length;
-  record->payload_length = payload.length;
-  buffer_append_slice(&batch->bytes, payload);
+  record->payload_length = input->payload.length;
+  buffer_append_slice(&batch->bytes, input->payload);
+  record->headers = batch->bytes.length;
+  record->headers_length = input->headers.length;
+  buffer_append_slice(&batch->bytes, input->headers);
 }
 
 static void send_batch_empty(struct send_batch *batch) {
@@ -146,10 +148,11 @@ static void send_buffer_report(const struct send_buffer *sender, const char *the
   if (sender->failure.slot == sender->count) {
     (void)cli_error("%s%s", sender->failure.reason, then);
   } else if (batch->count <= 1) {
-    (void)cli_error("line %" PRIu64 ": %s%s", batch->first_line, sender->failure.reason, then);
+    (void)cli_error("%s %" PRIu64 ": %s%s", sender->unit, batch->first_line, sender->failure.reason,
+                    then);
   } else {
-    (void)cli_error("lines %" PRIu64 " to %" PRIu64 ": %s%s", batch->first_line, batch->last_line,
-                    sender->failure.reason, then);
+    (void)cli_error("%ss %" PRIu64 " to %" PRIu64 ": %s%s", sender->unit, batch->first_line,
+                    batch->last_line, sender->failure.reason, then);
   }
 }
 
@@ -187,7 +190,7 @@ static void fill_records(struct send_buffer *sender, const struct send_batch *ba
         .key = view(batch, from->key, from->key_length),
         .payload = view(batch, from->payload, from->payload_length),
         .is_tombstone = from->is_tombstone,
-        .headers = sender->headers,
+        .headers = view(batch, from->headers, from->headers_length),
         .timestamp_ms = from->timestamp_ms,
         .producer_id = pgcursus_text(sender->producer_id),
         .epoch = sender->epoch,
@@ -220,11 +223,13 @@ static enum pgcursus_result send_one_batch(struct send_buffer *sender,
 
 static void send_buffer_reconnect(struct send_buffer *sender) {
   int status;
-  char problem[CLI_PROBLEM] = "";
+  char problem[CLI_PROBLEM] = "cannot reconnect";
   sender->cli->connect_problem = problem;
   sender->client = cli_connect(sender->cli, &status);
   sender->cli->connect_problem = NULL;
-  if (!sender->client) send_buffer_note_failure(sender, sender->sent, true, status, problem);
+  if (sender->client) return;
+  send_buffer_note_failure(sender, sender->sent, sender->cli->connect_is_transient, status,
+                           problem);
 }
 
 static void send_buffer_send(struct send_buffer *sender, int64_t now) {
@@ -272,9 +277,9 @@ static void send_buffer_read_responses(struct send_buffer *sender, int64_t now) 
     if (result == PGCURSUS_OK) {
       note_stored(sender);
     } else if (result == PGCURSUS_REJECTED) {
-      const struct pgcursus_error *error = pgcursus_last_error(sender->client);
-      char *reason = explain_error(error);
-      send_buffer_note_failure(sender, sender->completed, error->retryable, EXIT_REJECTED, reason);
+      char *reason = explain_error(pgcursus_last_error(sender->client));
+      send_buffer_note_failure(sender, sender->completed, retry_can_succeed(sender->client, result),
+                               EXIT_REJECTED, reason);
       free(reason);
       sender->completed++;
     } else {

@@ -9,6 +9,7 @@
 
 #include "base/buffer.h"
 #include "cli.h"
+#include "produce_record.h"
 #include "produce_txn.h"
 #include "retry.h"
 
@@ -16,7 +17,7 @@
 
 /* A record, as offsets into its batch's bytes. */
 struct send_batch_record {
-  size_t key, key_length, payload, payload_length;
+  size_t key, key_length, payload, payload_length, headers, headers_length;
   int64_t timestamp_ms;
   bool is_tombstone;
 };
@@ -32,9 +33,8 @@ struct send_batch {
   bool is_stored;
 };
 
-/* A payload with NULL data makes a tombstone. */
-void send_batch_add(struct send_batch *batch, uint64_t line, struct slice key,
-                    struct slice payload);
+/* Copies the record's key, payload, headers and timestamp. */
+void send_batch_add(struct send_batch *batch, uint64_t line, const struct input_record *input);
 void send_batch_release(struct send_batch *batch);
 
 struct send_buffer {
@@ -42,7 +42,7 @@ struct send_buffer {
   struct pgcursus *client; /* NULL: reconnect before the next send */
   const char *topic, *acks, *producer_id;
   int64_t epoch;
-  struct pgcursus_bytes headers; /* of every record */
+  const char *unit; /* of the input, in messages: "line" or "file" */
   bool is_numbered;
   struct produce_txn txn;
 

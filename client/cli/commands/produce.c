@@ -79,17 +79,17 @@ static void close_batch(struct producer *producer, struct partition_state *state
 
 /* Batches the buffered lines while the send buffer has room. */
 static void take_lines(struct producer *producer) {
-  struct slice line, key, payload;
+  struct slice line;
+  struct input_record record;
   while (send_buffer_has_room(&producer->sender) && lines_next(&producer->input, &line)) {
-    if (!record_maker_make(&producer->options.records, producer->input.line, line, &key,
-                           &payload)) {
+    if (!record_maker_make(&producer->options.records, producer->input.line, line, &record)) {
       producer->has_invalid_line = true;
       producer->input.line--;
       lines_stop(&producer->input);
       return;
     }
-    struct partition_state *state = choose_partition(producer, key);
-    send_batch_add(&state->open, producer->input.line, key, payload);
+    struct partition_state *state = choose_partition(producer, record.key);
+    send_batch_add(&state->open, producer->input.line, &record);
     if (!producer->knows_partition || state->open.count == (size_t)producer->options.batch ||
         state->open.bytes.length >= BATCH_BYTES) {
       close_batch(producer, state);
@@ -245,7 +245,8 @@ static int prepare_numbering(struct producer *producer) {
 /* PUBLISH carries headers and tombstones only in batches, which name their partition. */
 static bool needs_batches(const struct produce_options *options) {
   if (options->transactional_id) return false;
-  return options->records.header_options.count > 0 || options->records.makes_tombstones;
+  return options->records.header_options.count > 0 || options->records.makes_tombstones ||
+         options->records.reads_json;
 }
 
 static int prepare(struct producer *producer) {
@@ -255,14 +256,13 @@ static int prepare(struct producer *producer) {
   producer->knows_partition = options->partition >= 0 && !options->transactional_id;
   if (!options->transactional_id) status = look_up_topic(producer);
   if (status == EXIT_DONE && !producer->knows_partition && needs_batches(options)) {
-    return cli_error("produce: -H and -Z require -p, because you may not describe the topic");
+    return cli_error(
+        "produce: -H, -Z and JSON input require -p, because you may not describe the topic");
   }
   if (status == EXIT_DONE) status = record_maker_open(&producer->options.records, producer->cli);
   if (status == EXIT_DONE) status = prepare_numbering(producer);
   if (status == EXIT_DONE) producer->sender.client = cli_take_client(producer->cli, &status);
   if (status != EXIT_DONE) return status;
-  const struct buffer *headers = &options->records.headers;
-  producer->sender.headers = (struct pgcursus_bytes){headers->data, headers->length};
   producer->partitions =
       memory_allocate_zeroed((size_t)producer->partition_count, sizeof *producer->partitions);
   for (int32_t i = 0; i < producer->partition_count; i++) producer->partitions[i].next_sequence = 1;
@@ -304,15 +304,15 @@ static void report_stop(const struct producer *producer) {
   uint64_t unanswered = send_buffer_in_flight(sender);
   char later[120] = "", unknown[120] = "";
   if (sender->stored > before) {
-    snprintf(later, sizeof later, ", and %" PRIu64 " later lines in other partitions or batches",
-             sender->stored - before);
+    snprintf(later, sizeof later, ", and %" PRIu64 " later %ss in other partitions or batches",
+             sender->stored - before, sender->unit);
   }
   if (unanswered > 0) {
     snprintf(unknown, sizeof unknown,
              "; %" PRIu64 " were not acknowledged and may or may not be stored", unanswered);
   }
-  (void)cli_error("stopped before line %" PRIu64 ": %" PRIu64 " lines before it are stored%s%s",
-                  before + 1, before, later, unknown);
+  (void)cli_error("stopped before %s %" PRIu64 ": %" PRIu64 " %ss before it are stored%s%s",
+                  sender->unit, before + 1, before, sender->unit, later, unknown);
 }
 
 /* Commits only if all input was published. A rejected record or an interrupt aborts the
@@ -347,11 +347,13 @@ static int produce(struct cli *cli, const struct produce_options *options, char 
                                          .topic = options->topic,
                                          .acks = options->acks,
                                          .epoch = options->epoch,
+                                         .unit = options->records.unit,
                                          .txn = {.id = options->transactional_id}}};
   status = cli_persist(cli);
   if (status != EXIT_DONE) return status;
   producer.started_at = producer.progress_at = clock_monotonic_us();
   lines_open(&producer.input, files, count);
+  producer.input.is_whole = options->records.reads_files;
   status = prepare(&producer);
   if (status == EXIT_DONE) {
     status = run_producer(&producer);
@@ -397,6 +399,10 @@ int cmd_produce(struct cli *cli, int argc, char **argv) {
   const struct option_spec options[] = {
       {'p', "partition", "N", OPTION_INTEGER, &values.partition, -1, INT32_MAX,
        "Publish to partition N. Default: by key hash, or round robin without a key."},
+      {'f', "format", "FORMAT", OPTION_TEXT, &values.records.format, 0, 0,
+       "Input format. lines: each line is a payload. file: each file, or standard input, is one "
+       "payload. json: each line is a record as printed by consume --json, with its key, headers "
+       "and timestamp. Default: lines, or json with --json."},
       {'k', "key", "KEY", OPTION_TEXT, &values.records.key, 0, 0, "The key of every record."},
       {'K', "key-separator", "SEP", OPTION_TEXT, &values.records.separator, 0, 0,
        "Split each line into key and payload at the first SEP (\\t is a tab). A line without SEP "
@@ -449,6 +455,8 @@ int cmd_produce(struct cli *cli, int argc, char **argv) {
           "  echo hello | pgcursus produce orders\n"
           "  pgcursus produce orders -K : --compression lz4 orders.txt\n"
           "  echo '{\"id\": 7}' | pgcursus produce orders --schema orders-value -H source=shop\n"
+          "  pgcursus produce invoices -f file -k 4711 invoice.pdf\n"
+          "  pgcursus consume orders -e --json | pgcursus produce orders-copy --json\n"
           "  echo | pgcursus produce customers -k ann -Z\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,
@@ -456,6 +464,7 @@ int cmd_produce(struct cli *cli, int argc, char **argv) {
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
   values.topic = argv[0];
+  if (!values.records.format) values.records.format = cli->json ? "json" : "lines";
   status = check_options(&values);
   return status == EXIT_DONE ? produce(cli, &values, argv + 1, words - 1) : status;
 }

@@ -39,7 +39,8 @@ def kcat(broker, topic, *arguments, data=b""):
 @pytest.mark.parametrize("in_transaction", [False, True])
 def test_headers_and_tombstones_are_exchanged_with_kcat(cli, broker, new_name, storage, in_transaction):
     topic = new_name()
-    produce = ["produce", topic, "-K:", "--json", *(["--transactional-id", topic] if in_transaction else [])]
+    produce = ["produce", topic, "-K:", "--json", "-f", "lines"]
+    produce += ["--transactional-id", topic] if in_transaction else []
     sql(
         broker.dsn,
         f"""SELECT pgcursus.create_topic('{topic}', 1, settings => '{{"pgcursus.storage.format": "{storage}"}}')""",

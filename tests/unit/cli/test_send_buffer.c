@@ -26,6 +26,7 @@ bool cli_is_stopping(void) {
 
 struct pgcursus *cli_connect(struct cli *cli, int *status) {
   snprintf(cli->connect_problem, CLI_PROBLEM, "connection refused");
+  cli->connect_is_transient = true;
   *status = EXIT_UNUSABLE;
   return NULL;
 }
@@ -52,6 +53,7 @@ static int begin(void **state) {
   run->sender = (struct send_buffer){.cli = &run->cli,
                                      .client = client_fixture_connect(&run->fixture, PGCURSUS_NONE),
                                      .topic = "t",
+                                     .unit = "line",
                                      .acks = "all",
                                      .producer_id = "p",
                                      .is_numbered = true};
@@ -69,7 +71,7 @@ static int end(void **state) {
 
 static void add(struct run *run, int32_t partition, uint64_t sequence, uint64_t line) {
   struct send_batch batch = {.partition = partition, .first_sequence = sequence};
-  send_batch_add(&batch, line, slice_text(""), slice_text("x"));
+  send_batch_add(&batch, line, &(struct input_record){.payload = slice_text("x")});
   send_buffer_add(&run->sender, &batch);
   send_batch_release(&batch);
 }
