@@ -12,8 +12,15 @@
 #define HEARTBEAT_US 3000000
 #define MEMBER_NAME "pgcursus-cli"
 
-/* Parses an assignment of the form "[0,1,2]". */
-static void take_partitions(struct group_member *member, struct pgcursus_bytes list) {
+/* The `topic` of a request. Without one, the request applies to the group's whole subscription. */
+static const char *only_topic(const struct group_member *member) {
+  return member->topic_count == 1 ? member->topics[0] : NULL;
+}
+
+/* Parses "assignments=[0,1]" or, for several topics, "topic_assignments=a:P0,b:P1". */
+static void take_partitions(struct group_member *member, const struct pgcursus_reply *reply) {
+  struct pgcursus_bytes list =
+      pgcursus_ok_field(reply->payload, only_topic(member) ? "assignments" : "topic_assignments");
   char *text = memory_copy_slice(slice_of(list.data, list.length));
   size_t room = 1;
   for (const char *each = text; *each; each++) room += *each == ',';
@@ -21,7 +28,12 @@ static void take_partitions(struct group_member *member, struct pgcursus_bytes l
   member->partition_count = 0;
   char *rest = text + (*text == '[');
   for (char *item; (item = strsep(&rest, ",]")) != NULL;) {
-    if (*item) member->partitions[member->partition_count++] = (int32_t)strtol(item, NULL, 10);
+    const char *topic = only_topic(member) ? only_topic(member) : strsep(&item, ":");
+    for (size_t i = 0; item && *item && i < member->topic_count; i++) {
+      if (strcmp(topic, member->topics[i]) != 0) continue;
+      member->partitions[member->partition_count++] = (struct assigned_partition){
+          member->topics[i], (int32_t)strtol(item + (*item == 'P'), NULL, 10)};
+    }
   }
   free(text);
 }
@@ -29,7 +41,9 @@ static void take_partitions(struct group_member *member, struct pgcursus_bytes l
 static void report_assignment(const struct group_member *member, const char *what) {
   struct buffer list = {0};
   for (size_t i = 0; i < member->partition_count; i++) {
-    buffer_append_format(&list, "%s%" PRId32, i ? "," : " ", member->partitions[i]);
+    buffer_append_text(&list, i ? "," : " ");
+    if (!only_topic(member)) buffer_append_format(&list, "%s:", member->partitions[i].topic);
+    buffer_append_format(&list, "%" PRId32, member->partitions[i].partition);
   }
   cli_notice(member->cli, "%s: member %s, generation %s, partitions%.*s", what, member->id,
              member->generation, list.length ? (int)list.length : 5,
@@ -37,16 +51,31 @@ static void report_assignment(const struct group_member *member, const char *wha
   buffer_release(&list);
 }
 
+/* JOIN_GROUP registers a group only for a single topic. */
+static int register_topics(const struct group_member *member) {
+  struct buffer list = {0};
+  for (size_t i = 0; i < member->topic_count; i++) {
+    buffer_append_format(&list, "%s%s", i ? "," : "", member->topics[i]);
+  }
+  buffer_append_u8(&list, '\0');
+  const struct cli_field fields[] = {{"group", member->group}, {"topics", (const char *)list.data}};
+  struct pgcursus_reply reply;
+  int status = cli_request(member->cli, "REGISTER_GROUP", fields, 2, &reply);
+  buffer_release(&list);
+  return status;
+}
+
 static int join(struct group_member *member) {
   const struct cli_field fields[] = {
-      {"group", member->group}, {"topic", member->topic}, {"member", MEMBER_NAME}};
+      {"group", member->group}, {"topic", only_topic(member)}, {"member", MEMBER_NAME}};
   struct pgcursus_reply reply;
   member->has_joined = false;
-  int status = cli_request(member->cli, "JOIN_GROUP", fields, 3, &reply);
+  int status = only_topic(member) ? EXIT_DONE : register_topics(member);
+  if (status == EXIT_DONE) status = cli_request(member->cli, "JOIN_GROUP", fields, 3, &reply);
   if (status != EXIT_DONE) return status;
   cli_copy_field(&reply, "member", member->id, sizeof member->id);
   cli_copy_field(&reply, "generation", member->generation, sizeof member->generation);
-  take_partitions(member, pgcursus_ok_field(reply.payload, "assignments"));
+  take_partitions(member, &reply);
   member->has_joined = member->is_new = true;
   member->heartbeat_at = clock_monotonic_us() + HEARTBEAT_US;
   report_assignment(member, "joined");
@@ -54,8 +83,9 @@ static int join(struct group_member *member) {
 }
 
 int group_member_join(struct group_member *member, struct cli *cli, const char *group,
-                      const char *topic) {
-  *member = (struct group_member){.cli = cli, .group = group, .topic = topic};
+                      char *const *topics, size_t topic_count) {
+  *member = (struct group_member){
+      .cli = cli, .group = group, .topics = topics, .topic_count = topic_count};
   return join(member);
 }
 
@@ -65,8 +95,10 @@ static bool is_code(const struct pgcursus_error *error, const char *code) {
   return slice_equals_text(slice_of(error->code.data, error->code.length), code);
 }
 
+/* A request without a topic gets missing_topic if the group has been deleted. */
 static bool must_rejoin(const struct pgcursus_error *error) {
-  return is_code(error, "member_not_found") || is_code(error, "group_not_found");
+  return is_code(error, "member_not_found") || is_code(error, "group_not_found") ||
+         is_code(error, "missing_topic");
 }
 
 /* Takes the current generation from a GEN_MISMATCH error. */
@@ -78,7 +110,7 @@ static void update_generation(struct group_member *member, const struct pgcursus
 static int request_as_member(struct group_member *member, const char *command,
                              struct pgcursus_reply *reply, const struct pgcursus_error **error) {
   const struct cli_field fields[] = {{"group", member->group},
-                                     {"topic", member->topic},
+                                     {"topic", only_topic(member)},
                                      {"member", member->id},
                                      {"generation", member->generation}};
   return cli_try(member->cli, command, fields, 4, reply, error);
@@ -92,7 +124,7 @@ static int synchronize(struct group_member *member) {
     int status = request_as_member(member, "SYNC_GROUP", &reply, &error);
     if (status != EXIT_DONE) return status;
     if (!error) {
-      take_partitions(member, pgcursus_ok_field(reply.payload, "assignments"));
+      take_partitions(member, &reply);
       report_assignment(member, "rebalanced");
       return EXIT_DONE;
     }
@@ -127,11 +159,12 @@ int group_member_heartbeat(struct group_member *member, bool *changed) {
   return status == EXIT_DONE && error ? handle_error(member, error, changed) : status;
 }
 
-int group_member_commit(struct group_member *member, const char *offsets, bool *is_committed,
-                        bool *changed) {
+int group_member_commit(struct group_member *member, const char *topic, const char *offsets,
+                        bool *is_committed, bool *changed) {
   const struct cli_field fields[] = {
-      {"topic", member->topic},           {"group", member->group}, {"member", member->id},
-      {"generation", member->generation}, {"offsets", offsets},
+      {"topic", topic},       {"group", member->group},
+      {"member", member->id}, {"generation", member->generation},
+      {"offsets", offsets},
   };
   struct pgcursus_reply reply;
   const struct pgcursus_error *error;
@@ -143,7 +176,7 @@ int group_member_commit(struct group_member *member, const char *offsets, bool *
 void group_member_end(struct group_member *member) {
   if (member->cli->client && member->has_joined) {
     const struct cli_field fields[] = {
-        {"topic", member->topic}, {"group", member->group}, {"member", member->id}};
+        {"topic", only_topic(member)}, {"group", member->group}, {"member", member->id}};
     struct pgcursus_reply reply;
     /* If this fails, the session timeout removes the member. */
     (void)!cli_call(member->cli->client, "LEAVE_GROUP", fields, 3, &reply);

@@ -50,7 +50,8 @@ bool delivery_is_idle(const struct delivery *delivery) {
 
 /* ---- queueing -------------------------------------------------------------------------------- */
 
-static void delivery_track(struct delivery *delivery, int32_t partition, uint64_t next_offset) {
+static void delivery_track(struct delivery *delivery, const char *topic, int32_t partition,
+                           uint64_t next_offset) {
   if (delivery->count == delivery->room) {
     size_t room = delivery->room ? delivery->room * 2 : 256;
     struct delivery_entry *entries = memory_allocate(room * sizeof *entries);
@@ -63,25 +64,26 @@ static void delivery_track(struct delivery *delivery, int32_t partition, uint64_
     delivery->first = 0;
   }
   delivery->entries[(delivery->first + delivery->count++) % delivery->room] =
-      (struct delivery_entry){partition, next_offset, delivery->written + unsent(delivery)};
+      (struct delivery_entry){topic, partition, next_offset, delivery->written + unsent(delivery)};
 }
 
-int delivery_add(struct delivery *delivery, struct pgcursus_bytes topic, int32_t partition,
+int delivery_add(struct delivery *delivery, const char *topic, int32_t partition,
                  const struct pgcursus_record *record, const struct decoded_record *decoded) {
+  struct pgcursus_bytes name = pgcursus_text(topic);
   if (strcmp(delivery->format, "json") == 0) {
-    format_record_json(&delivery->text, topic, partition, record, decoded);
+    format_record_json(&delivery->text, name, partition, record, decoded);
   } else {
-    format_record(&delivery->text, delivery->format, topic, partition, record, decoded);
+    format_record(&delivery->text, delivery->format, name, partition, record, decoded);
   }
   /* Track the record only after its command has started, so that a failed start is never
    * committed. */
   if (delivery->end == DELIVERY_EXECUTED) {
     int status =
-        runner_begin(&delivery->runner, buffer_slice(&delivery->text), topic, partition, record);
+        runner_begin(&delivery->runner, buffer_slice(&delivery->text), name, partition, record);
     buffer_cut(&delivery->text, 0);
     if (status != EXIT_DONE) return status;
   }
-  delivery_track(delivery, partition, record->offset + 1);
+  delivery_track(delivery, topic, partition, record->offset + 1);
   return EXIT_DONE;
 }
 

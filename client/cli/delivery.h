@@ -22,6 +22,7 @@ enum delivery_end { DELIVERY_WRITTEN, DELIVERY_READ, DELIVERY_ACKNOWLEDGED, DELI
 
 /* A record that is delivered but not yet known to be processed. */
 struct delivery_entry {
+  const char *topic;
   int32_t partition; /* -1: will not be committed */
   uint64_t next_offset;
   uint64_t end; /* byte position in the output after this record */
@@ -49,8 +50,9 @@ void delivery_begin(struct delivery *delivery, const char *format, bool is_membe
 /* False while the output is backed up. */
 bool delivery_has_room(const struct delivery *delivery);
 
-/* Copies a record. Requires delivery_has_room(). Returns the exit status. */
-int delivery_add(struct delivery *delivery, struct pgcursus_bytes topic, int32_t partition,
+/* Copies a record, and keeps the pointer `topic`. Requires delivery_has_room(). Returns the exit
+ * status. */
+int delivery_add(struct delivery *delivery, const char *topic, int32_t partition,
                  const struct pgcursus_record *record, const struct decoded_record *decoded)
     __attribute__((warn_unused_result));
 

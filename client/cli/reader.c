@@ -9,11 +9,13 @@
 #define LONG_POLL_MS 5000u
 
 void reader_begin(struct reader *reader, struct cli *cli, const struct read_options *options,
-                  int32_t partition, uint64_t offset) {
+                  const char *topic, int32_t partition, uint64_t offset) {
   *reader = (struct reader){.link = {.cli = cli},
                             .options = options,
+                            .topic = topic,
                             .partition = partition,
                             .offset = offset,
+                            .until = UINT64_MAX,
                             .wanted = offset,
                             .done = offset,
                             .committed = offset};
@@ -58,9 +60,9 @@ static bool skip_removed(struct reader *reader, const struct pgcursus_error *err
     return false;
   }
   cli_notice(reader->link.cli,
-             "partition %" PRId32 ": records %" PRIu64 " to %" PRIu64
+             "topic %s, partition %" PRId32 ": records %" PRIu64 " to %" PRIu64
              " were deleted before they could be read",
-             reader->partition, reader->offset, earliest - 1);
+             reader->topic, reader->partition, reader->offset, earliest - 1);
   reader->offset = reader->wanted = earliest;
   reader->is_requested = false;
   return true;
@@ -91,7 +93,7 @@ static int end_stream(struct reader *reader, struct pgcursus_bytes message, int6
 static int send_fetch(struct reader *reader, int64_t now) {
   const struct read_options *options = reader->options;
   const struct pgcursus_fetch fetch = {
-      .topic = options->topic,
+      .topic = reader->topic,
       .partition = reader->partition,
       .offset = reader->wanted,
       /* With a real group, the broker would start at the committed offset instead of the requested
@@ -125,6 +127,8 @@ static int handle_response(struct reader *reader, const struct pgcursus_reply *r
   reader->taken = 0;
   reader->skips_removed = true;
   size_t count = reader->batch.record_count;
+  while (count > 0 && reader->batch.records[count - 1].offset >= reader->until) count--;
+  reader->batch.record_count = count;
   if (count > 0) reader->wanted = reader->batch.records[count - 1].offset + 1;
   reader->is_at_end = count == 0 && options->stop_at_end;
   if (reader->is_requested || reader->is_at_end) return EXIT_DONE;

@@ -9,7 +9,7 @@
 
 /* Shared by all readers of a command. */
 struct read_options {
-  const char *topic, *isolation;
+  const char *isolation;
   bool stream;          /* use STREAM instead of CONSUME */
   bool stop_at_end;     /* do not wait for new records */
   unsigned max_records; /* 0: broker default; may change between requests */
@@ -18,8 +18,10 @@ struct read_options {
 struct reader {
   struct link link;
   const struct read_options *options;
+  const char *topic;
   int32_t partition;
   uint64_t offset; /* of the next record to take */
+  uint64_t until;  /* with stop_at_end, the first offset not to read; initially UINT64_MAX */
 
   struct pgcursus_batch batch; /* points into the connection's buffer */
   size_t taken;                /* records taken from the batch */
@@ -33,7 +35,7 @@ struct reader {
 };
 
 void reader_begin(struct reader *reader, struct cli *cli, const struct read_options *options,
-                  int32_t partition, uint64_t offset);
+                  const char *topic, int32_t partition, uint64_t offset);
 
 /* Makes progress without waiting. Reports errors and returns the exit status. */
 int reader_work(struct reader *reader, int64_t now) __attribute__((warn_unused_result));

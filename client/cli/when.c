@@ -51,6 +51,14 @@ static bool finish_time(struct tm *parts, const char *rest, int64_t *time_ms) {
   return true;
 }
 
+/* The number of digits distinguishes seconds from milliseconds, from the year 2001 to 2286. */
+static bool parse_unix(const char *text, int64_t *time_ms) {
+  size_t length = strspn(text, "0123456789");
+  if (text[length] || (length != 10 && length != 13)) return false;
+  *time_ms = strtoll(text, NULL, 10) * (length == 10 ? 1000 : 1);
+  return true;
+}
+
 bool when_parse(const char *text, int64_t now_ms, int64_t *time_ms) {
   static const char *const forms[] = {
       "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M",
@@ -64,5 +72,5 @@ bool when_parse(const char *text, int64_t now_ms, int64_t *time_ms) {
     const char *rest = strptime(text, forms[i], &parts);
     if (rest && finish_time(&parts, rest, time_ms)) return true;
   }
-  return parse_ago(text, now_ms, time_ms);
+  return parse_unix(text, time_ms) || parse_ago(text, now_ms, time_ms);
 }

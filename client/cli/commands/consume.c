@@ -4,6 +4,7 @@
  * consume_group.c tracks the assignment. This file drives them from one poll loop and commits
  * offsets. */
 #include <errno.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,21 +15,28 @@
 #include "delivery.h"
 #include "format.h"
 #include "groups.h"
+#include "position.h"
 #include "reader.h"
 #include "schema_cache.h"
 #include "when.h"
 
 struct consume_options {
-  const char *topic, *format, *isolation, *offset, *group, *command;
-  int64_t partition, count, attempts;
+  const char *format, *isolation, *offset, *until, *group, *command;
+  struct option_list partition_lists;
+  int64_t count, attempts;
   bool stop_at_end, stream, acknowledges, decodes;
+
+  /* Parsed from the above and from the arguments. The lists have no duplicates. */
+  struct position start, end;
+  char **topics;
+  int32_t *partitions; /* none: all */
+  size_t topic_count, partition_count;
 };
 
 struct consumer {
   struct cli *cli;
   struct consume_options options;
   struct read_options read;
-  int64_t since_ms; /* start time, or 0 */
   struct reader *readers;
   size_t count;
   struct pollfd *entries; /* for poll(): one per reader, then DELIVERY_POLL_ENTRIES */
@@ -42,21 +50,6 @@ struct consumer {
 
 /* ---- start offsets --------------------------------------------------------------------------- */
 
-static bool is_number(const char *text) {
-  return *text && text[strspn(text, "0123456789")] == '\0';
-}
-
-/* Converts the value of -o to an offset: earliest, latest, N, -N (the last N records) or @TIME. For
- * @TIME, the broker has already looked up `offsets->since`. */
-static uint64_t start_offset(const char *wanted, const struct cli_offsets *offsets) {
-  if (*wanted == '@') return offsets->since;
-  if (strcmp(wanted, "earliest") == 0) return offsets->earliest;
-  if (strcmp(wanted, "latest") == 0) return offsets->latest;
-  if (*wanted != '-') return strtoull(wanted, NULL, 10);
-  uint64_t back = strtoull(wanted + 1, NULL, 10);
-  return offsets->latest - offsets->earliest > back ? offsets->latest - back : offsets->earliest;
-}
-
 static void take_readers(struct consumer *consumer, struct reader *readers, size_t count) {
   free(consumer->readers);
   free(consumer->entries);
@@ -66,39 +59,55 @@ static void take_readers(struct consumer *consumer, struct reader *readers, size
       memory_allocate_zeroed(count + DELIVERY_POLL_ENTRIES, sizeof *consumer->entries);
 }
 
-/* Creates the readers of a consumer without a group. LIST_OFFSETS is skipped if both partition and
- * offset are given, and for a topic pattern, which it does not support. */
+static int begin_reader(struct consumer *consumer, const char *topic, int32_t partition,
+                        uint64_t offset, struct reader *reader) {
+  reader_begin(reader, consumer->cli, &consumer->read, topic, partition, offset);
+  if (!consumer->options.until) return EXIT_DONE;
+  return position_find(consumer->cli, consumer->options.end, topic, partition, &reader->until);
+}
+
+/* Adds a reader for one partition of a topic, or for each (-1). */
+static int add_readers(struct consumer *consumer, const char *topic, int32_t partition) {
+  struct position start = consumer->options.start;
+  size_t count;
+  int status;
+  struct cli_offsets *offsets =
+      position_list(consumer->cli, start, topic, partition, &count, &status);
+  if (!offsets) return status;
+  struct reader *readers =
+      memory_resize(consumer->readers, (consumer->count + count) * sizeof *readers);
+  consumer->readers = NULL;
+  size_t used = consumer->count;
+  for (size_t i = 0; i < count && status == EXIT_DONE; i++) {
+    status = begin_reader(consumer, topic, offsets[i].partition,
+                          position_offset(start, &offsets[i]), &readers[used++]);
+  }
+  free(offsets);
+  take_readers(consumer, readers, used);
+  return status;
+}
+
 static int begin_without_group(struct consumer *consumer) {
   const struct consume_options *options = &consumer->options;
-  struct cli_offsets given = {.partition = (int32_t)options->partition};
-  struct cli_offsets *offsets = &given;
-  size_t count = 1;
   int status = EXIT_DONE;
-  bool is_pattern = strpbrk(options->topic, "*?") != NULL;
-  if (is_pattern && (options->partition < 0 || strchr("l-@", *options->offset))) {
-    return cli_error("consume: a topic pattern requires -p, and -o must be earliest or an offset");
+  for (size_t i = 0; i < options->topic_count && status == EXIT_DONE; i++) {
+    if (options->partition_count == 0) status = add_readers(consumer, options->topics[i], -1);
+    for (size_t k = 0; k < options->partition_count && status == EXIT_DONE; k++) {
+      status = add_readers(consumer, options->topics[i], options->partitions[k]);
+    }
   }
-  if (!is_pattern && !(options->partition >= 0 && is_number(options->offset))) {
-    offsets = cli_list_offsets(consumer->cli, options->topic, (int32_t)options->partition,
-                               consumer->since_ms, &count, &status);
-    if (!offsets) return status;
-  }
-  struct reader *readers = memory_allocate(count * sizeof *readers);
-  for (size_t i = 0; i < count; i++) {
-    reader_begin(&readers[i], consumer->cli, &consumer->read, offsets[i].partition,
-                 start_offset(options->offset, &offsets[i]));
-  }
-  if (offsets != &given) free(offsets);
-  readers[0].link.client = cli_take_client(consumer->cli, &status);
-  take_readers(consumer, readers, count);
+  if (status != EXIT_DONE || consumer->count == 0) return status;
+  consumer->readers[0].link.client = cli_take_client(consumer->cli, &status);
   return status;
 }
 
 /* ---- group membership ------------------------------------------------------------------------ */
 
-static struct reader *find_reader(struct consumer *consumer, int32_t partition) {
+/* Topics are compared by address, because all point into the options. */
+static struct reader *find_reader(struct consumer *consumer, const char *topic, int32_t partition) {
   for (size_t i = 0; i < consumer->count; i++) {
-    if (consumer->readers[i].partition == partition) return &consumer->readers[i];
+    struct reader *reader = &consumer->readers[i];
+    if (reader->topic == topic && reader->partition == partition) return reader;
   }
   return NULL;
 }
@@ -106,13 +115,13 @@ static struct reader *find_reader(struct consumer *consumer, int32_t partition) 
 /* Creates the reader of an assigned partition. If the partition was already assigned, the reader
  * keeps its position to avoid duplicates, unless another member has committed a later offset.
  * Otherwise it starts at the committed offset, or at -o if there is none. */
-static int begin_partition(struct consumer *consumer, int32_t partition, struct reader *reader) {
+static int begin_partition(struct consumer *consumer, const char *topic, int32_t partition,
+                           struct reader *reader) {
   const struct consume_options *options = &consumer->options;
   int64_t committed;
-  int status =
-      group_committed(consumer->cli, options->group, options->topic, partition, &committed);
+  int status = group_committed(consumer->cli, options->group, topic, partition, &committed);
   if (status != EXIT_DONE) return status;
-  struct reader *old = find_reader(consumer, partition);
+  struct reader *old = find_reader(consumer, topic, partition);
   if (old && committed <= (int64_t)old->offset) {
     *reader = *old;
     old->link.client = NULL;
@@ -120,17 +129,11 @@ static int begin_partition(struct consumer *consumer, int32_t partition, struct 
     return EXIT_DONE;
   }
   uint64_t offset = (uint64_t)committed;
-  if (committed < 0) {
-    size_t count;
-    struct cli_offsets *offsets = cli_list_offsets(consumer->cli, options->topic, partition,
-                                                   consumer->since_ms, &count, &status);
-    if (!offsets) return status;
-    offset = start_offset(options->offset, offsets);
-    free(offsets);
-  }
-  reader_begin(reader, consumer->cli, &consumer->read, partition, offset);
+  if (committed < 0)
+    status = position_find(consumer->cli, options->start, topic, partition, &offset);
+  if (status == EXIT_DONE) status = begin_reader(consumer, topic, partition, offset, reader);
   reader->skips_removed = true;
-  return EXIT_DONE;
+  return status;
 }
 
 static void end_readers(struct consumer *consumer) {
@@ -149,50 +152,57 @@ static int follow_assignment(struct consumer *consumer) {
   size_t count = member->partition_count;
   struct reader *readers = memory_allocate_zeroed(count + 1, sizeof *readers);
   for (size_t i = 0; i < count && status == EXIT_DONE; i++) {
-    status = begin_partition(consumer, member->partitions[i], &readers[i]);
+    status = begin_partition(consumer, member->partitions[i].topic, member->partitions[i].partition,
+                             &readers[i]);
   }
   end_readers(consumer);
   take_readers(consumer, readers, count);
   return status;
 }
 
-static bool is_assigned(const struct group_member *member, int32_t partition) {
+static bool is_assigned(const struct group_member *member, const struct reader *reader) {
   for (size_t i = 0; i < member->partition_count; i++) {
-    if (member->partitions[i] == partition) return true;
+    const struct assigned_partition *each = &member->partitions[i];
+    if (each->topic == reader->topic && each->partition == reader->partition) return true;
   }
   return false;
 }
 
-/* Advances each reader's processed offset, and formats the uncommitted ones as "P0:5,P3:17". */
-static void collect_processed(struct consumer *consumer, struct buffer *offsets) {
-  struct delivery_entry entry;
-  while (delivery_take_done(&consumer->delivery, &entry)) {
-    struct reader *reader = entry.partition < 0 ? NULL : find_reader(consumer, entry.partition);
-    if (reader && entry.next_offset > reader->done) reader->done = entry.next_offset;
-  }
-  for (size_t i = 0; consumer->member && i < consumer->count; i++) {
+static int commit_topic(struct consumer *consumer, const char *topic) {
+  struct buffer offsets = {0};
+  for (size_t i = 0; i < consumer->count; i++) {
     const struct reader *reader = &consumer->readers[i];
-    if (reader->done == reader->committed) continue;
-    if (!is_assigned(consumer->member, reader->partition)) continue;
-    buffer_append_format(offsets, "%sP%" PRId32 ":%" PRIu64, offsets->length ? "," : "",
+    if (reader->topic != topic || reader->done == reader->committed) continue;
+    if (!is_assigned(consumer->member, reader)) continue;
+    buffer_append_format(&offsets, "%sP%" PRId32 ":%" PRIu64, offsets.length ? "," : "",
                          reader->partition, reader->done);
   }
-}
-
-static int commit_processed(struct consumer *consumer) {
-  struct buffer offsets = {0};
-  bool is_committed = false;
-  int status = EXIT_DONE;
-  collect_processed(consumer, &offsets);
-  if (offsets.length > 0) {
-    buffer_append_u8(&offsets, '\0');
-    status = group_member_commit(consumer->member, (const char *)offsets.data, &is_committed,
-                                 &consumer->has_changed);
-  }
+  if (offsets.length == 0) return EXIT_DONE;
+  buffer_append_u8(&offsets, '\0');
+  bool is_committed;
+  int status = group_member_commit(consumer->member, topic, (const char *)offsets.data,
+                                   &is_committed, &consumer->has_changed);
   for (size_t i = 0; is_committed && i < consumer->count; i++) {
-    consumer->readers[i].committed = consumer->readers[i].done;
+    struct reader *reader = &consumer->readers[i];
+    if (reader->topic == topic) reader->committed = reader->done;
   }
   buffer_release(&offsets);
+  return status;
+}
+
+/* Advances each reader's processed offset, and commits it. A consumer that has had to rejoin as a
+ * new member commits nothing more. */
+static int commit_processed(struct consumer *consumer) {
+  struct delivery_entry entry;
+  while (delivery_take_done(&consumer->delivery, &entry)) {
+    struct reader *reader = find_reader(consumer, entry.topic, entry.partition);
+    if (reader && entry.next_offset > reader->done) reader->done = entry.next_offset;
+  }
+  const struct group_member *member = consumer->member;
+  int status = EXIT_DONE;
+  for (size_t i = 0; member && !member->is_new && i < member->topic_count; i++) {
+    if (status == EXIT_DONE) status = commit_topic(consumer, member->topics[i]);
+  }
   return status;
 }
 
@@ -207,7 +217,7 @@ static int keep_membership(struct consumer *consumer) {
 /* ---- the loop -------------------------------------------------------------------------------- */
 
 /* JSON output includes the reason why a value was not decoded; other formats need a notice. */
-static int decode_record(struct consumer *consumer, int32_t partition,
+static int decode_record(struct consumer *consumer, const struct reader *reader,
                          const struct pgcursus_record *record) {
   const struct decoded_record *decoded = &consumer->decoded;
   int status = schema_cache_decode(&consumer->schemas, record, &consumer->decoded);
@@ -216,8 +226,9 @@ static int decode_record(struct consumer *consumer, int32_t partition,
        i++) {
     if (values[i]->json.length || *values[i]->problem == '\0') continue;
     cli_notice(consumer->cli,
-               "partition %" PRId32 ", offset %" PRIu64 ": the %s is not decoded: %s", partition,
-               record->offset, i ? "payload" : "key", values[i]->problem);
+               "topic %s, partition %" PRId32 ", offset %" PRIu64 ": the %s is not decoded: %s",
+               reader->topic, reader->partition, record->offset, i ? "payload" : "key",
+               values[i]->problem);
   }
   return status;
 }
@@ -227,10 +238,9 @@ static int deliver_records(struct consumer *consumer, struct reader *reader) {
   const struct pgcursus_record *record;
   while (status == EXIT_DONE && consumer->left != 0 && delivery_has_room(&consumer->delivery) &&
          (record = reader_take(reader)) != NULL) {
-    if (consumer->options.decodes)
-      status = decode_record(consumer, reader->batch.partition, record);
+    if (consumer->options.decodes) status = decode_record(consumer, reader, record);
     if (status != EXIT_DONE) break;
-    status = delivery_add(&consumer->delivery, reader->batch.topic, reader->batch.partition, record,
+    status = delivery_add(&consumer->delivery, reader->topic, reader->partition, record,
                           &consumer->decoded);
     if (consumer->left > 0) consumer->left--;
   }
@@ -309,8 +319,8 @@ static int finish(struct consumer *consumer, int status) {
 
 static int consume_as_member(struct consumer *consumer) {
   struct group_member member;
-  int status =
-      group_member_join(&member, consumer->cli, consumer->options.group, consumer->options.topic);
+  int status = group_member_join(&member, consumer->cli, consumer->options.group,
+                                 consumer->options.topics, consumer->options.topic_count);
   consumer->member = &member;
   if (status == EXIT_DONE) status = follow_assignment(consumer);
   if (status == EXIT_DONE) status = run_consumer(consumer);
@@ -326,24 +336,19 @@ static int consume_without_group(struct consumer *consumer) {
   return finish(consumer, status);
 }
 
-static int consume(struct cli *cli, const struct consume_options *options, int64_t since_ms) {
+static int consume(struct cli *cli, const struct consume_options *options) {
   struct consumer consumer = {.cli = cli,
                               .options = *options,
-                              .read = {.topic = options->topic,
-                                       .isolation = options->isolation,
+                              .read = {.isolation = options->isolation,
                                        .stream = options->stream,
                                        .stop_at_end = options->stop_at_end},
                               .schemas.cli = cli,
-                              .since_ms = since_ms,
                               .left = options->count};
   const struct runner runner = {
       .command = options->command, .attempts = options->attempts, .pidfd = -1, .input = -1};
   delivery_begin(&consumer.delivery, options->format, options->group != NULL, options->acknowledges,
                  &runner);
-  int status = cli_persist(cli);
-  if (status == EXIT_DONE) {
-    status = options->group ? consume_as_member(&consumer) : consume_without_group(&consumer);
-  }
+  int status = options->group ? consume_as_member(&consumer) : consume_without_group(&consumer);
   end_readers(&consumer);
   free(consumer.readers);
   free(consumer.entries);
@@ -356,29 +361,83 @@ static int consume(struct cli *cli, const struct consume_options *options, int64
 
 /* ---- options --------------------------------------------------------------------------------- */
 
-static int check_start(const struct consume_options *options, int64_t *since_ms) {
-  const char *offset = options->offset;
-  *since_ms = 0;
-  if (*offset == '@') {
-    if (when_parse(offset + 1, clock_wall_us() / 1000, since_ms)) return EXIT_DONE;
-    return cli_error("consume: invalid time \"%s\": expected for example %s", offset + 1,
-                     WHEN_FORMS);
+static void add_topic(struct consume_options *options, const char *name) {
+  for (size_t i = 0; i < options->topic_count; i++) {
+    if (strcmp(options->topics[i], name) == 0) return;
   }
-  bool is_offset = strcmp(offset, "earliest") == 0 || strcmp(offset, "latest") == 0 ||
-                   is_number(offset) || (*offset == '-' && is_number(offset + 1));
-  if (is_offset) return EXIT_DONE;
-  return cli_error(
-      "consume: invalid value \"%s\" for -o: expected earliest, latest, an offset, -N or @TIME",
-      offset);
+  options->topics =
+      memory_resize(options->topics, (options->topic_count + 1) * sizeof *options->topics);
+  options->topics[options->topic_count++] = memory_copy_text(name);
+}
+
+/* Adds the topics that the client may read and that match `pattern` now. */
+static int add_matching_topics(struct cli *cli, struct consume_options *options,
+                               const char *pattern) {
+  if (options->group) {
+    return cli_error("consume: the pattern \"%s\" cannot be used with -g: name the topics",
+                     pattern);
+  }
+  struct pgcursus_reply reply;
+  int status = cli_request(cli, "LIST", NULL, 0, &reply);
+  if (status != EXIT_DONE) return status;
+  struct pgcursus_bytes list = pgcursus_ok_field(reply.payload, "topics");
+  char *names = memory_copy_slice(slice_of(list.data, list.length)), *rest = names;
+  status = EXIT_REJECTED;
+  for (const char *name; (name = strsep(&rest, ",")) != NULL;) {
+    if (!*name || fnmatch(pattern, name, 0) != 0) continue;
+    add_topic(options, name);
+    status = EXIT_DONE;
+  }
+  free(names);
+  if (status != EXIT_DONE) (void)cli_error("no topic matches \"%s\"", pattern);
+  return status;
+}
+
+static int add_partitions(struct consume_options *options, const char *list) {
+  for (const char *at = list;;) {
+    size_t length = strspn(at, "0123456789"), index = 0;
+    long long number = strtoll(at, NULL, 10);
+    if (length == 0 || number > INT32_MAX || (at[length] && at[length] != ',')) {
+      return cli_error("consume: invalid value \"%s\" for -p: expected partitions, such as 0,2",
+                       list);
+    }
+    while (index < options->partition_count && options->partitions[index] != number) index++;
+    if (index == options->partition_count) {
+      options->partitions = memory_resize(options->partitions, (index + 1) * sizeof(int32_t));
+      options->partitions[options->partition_count++] = (int32_t)number;
+    }
+    if (!at[length]) return EXIT_DONE;
+    at += length + 1;
+  }
+}
+
+/* Fills in the parsed options. It connects, because patterns need the list of topics. */
+static int parse_selection(struct cli *cli, struct consume_options *options, int count,
+                           char **words) {
+  int status = position_parse(options->offset, "-o", &options->start);
+  if (status == EXIT_DONE && options->until)
+    status = position_parse(options->until, "--until", &options->end);
+  for (size_t i = 0; i < options->partition_lists.count && status == EXIT_DONE; i++) {
+    status = add_partitions(options, options->partition_lists.items[i]);
+  }
+  if (status == EXIT_DONE) status = cli_persist(cli);
+  for (int i = 0; i < count && status == EXIT_DONE; i++) {
+    if (strpbrk(words[i], "*?")) {
+      status = add_matching_topics(cli, options, words[i]);
+    } else {
+      add_topic(options, words[i]);
+    }
+  }
+  return status;
 }
 
 static int check_options(const struct consume_options *options) {
-  if (options->group && options->partition >= 0) {
+  if (options->group && options->partition_lists.count > 0) {
     return cli_error(
         "consume: -p cannot be used with -g, because the group assigns the partitions");
   }
-  if (options->stream && (options->stop_at_end || strpbrk(options->topic, "*?"))) {
-    return cli_error("consume: --stream cannot be used with -e or a topic pattern");
+  if (options->stream && options->stop_at_end) {
+    return cli_error("consume: --stream cannot be used with -e or --until");
   }
   if (options->acknowledges && (!options->group || options->command)) {
     return cli_error("consume: --ack requires -g and cannot be used with --exec");
@@ -390,7 +449,7 @@ static int check_options(const struct consume_options *options) {
 
 int cmd_consume(struct cli *cli, int argc, char **argv) {
   struct consume_options values = {
-      .partition = -1, .count = -1, .attempts = 3, .format = "%s\\n", .offset = "earliest"};
+      .count = -1, .attempts = 3, .format = "%s\\n", .offset = "earliest"};
   const struct option_spec options[] = {
       {'g', "group", "GROUP", OPTION_TEXT, &values.group, 0, 0,
        "Consume as a member of consumer group GROUP. Starts at the committed offsets (or at -o if "
@@ -404,12 +463,15 @@ int cmd_consume(struct cli *cli, int argc, char **argv) {
       {0, "ack", NULL, OPTION_FLAG, &values.acknowledges, 0, 0,
        "Commit a record only after it is acknowledged. Each line on standard input acknowledges "
        "the next record."},
-      {'p', "partition", "N", OPTION_INTEGER, &values.partition, 0, INT32_MAX,
-       "Read only partition N. Default: all."},
+      {'p', "partition", "N,...", OPTION_LIST, &values.partition_lists, 0, 0,
+       "Read only these partitions of each topic. May be repeated. Default: all."},
       {'o', "offset", "OFFSET", OPTION_TEXT, &values.offset, 0, 0,
-       "Start position: earliest, latest, an offset, -N for the last N records of each partition, "
-       "or @TIME for records published at or after TIME (@14:00, @'2026-03-01 14:00', @10m). "
-       "Default: earliest."},
+       "Start position: earliest (or beginning), latest (or end), an offset, -N for the last N "
+       "records of each partition, or a time, for the records appended at or after it: " WHEN_FORMS
+       ". Default: earliest."},
+      {0, "until", "OFFSET", OPTION_TEXT, &values.until, 0, 0,
+       "Stop before this position in each partition, in the forms of -o. Implies -e. latest, and a "
+       "time in the future, mean the partition's end when reading begins."},
       {'n', "count", "COUNT", OPTION_INTEGER, &values.count, 0, INT64_MAX,
        "Stop after COUNT records."},
       {'e', "exit-at-end", NULL, OPTION_FLAG, &values.stop_at_end, 0, 0,
@@ -431,27 +493,34 @@ int cmd_consume(struct cli *cli, int argc, char **argv) {
   };
   struct option_usage usage = {
       .command = "consume",
-      .synopsis = "TOPIC [options]",
+      .synopsis = "TOPIC ... [options]",
       .description =
-          "Prints the records of TOPIC and waits for new ones until interrupted. Reconnects if a "
-          "broker fails. Records are ordered within each partition.\n\n"
+          "Prints the records of the topics and waits for new ones until interrupted. Reconnects "
+          "if a broker fails. Records are ordered within each partition. Without -g, a TOPIC may "
+          "be a "
+          "pattern with * and ?, which selects among the topics that exist at the start.\n\n"
           "With -g, delivery is at least once. A record is committed after it has been written or, "
           "if stdout is a pipe, read from the pipe. To commit only after processing, use --exec or "
           "--ack.",
       .examples =
           "  pgcursus consume orders -e\n"
           "  pgcursus consume orders -o @10m -f '%D %k: %s\\n'\n"
+          "  pgcursus consume orders -p 0,2 -o 100 --until 200\n"
+          "  pgcursus consume orders 'audit.*' -o @14:00 --until @15:00 -f '%t %s\\n'\n"
           "  pgcursus consume orders -p 0 -o -10 -n 10 --decode --json\n"
           "  pgcursus consume orders -g billing --exec './bill \"$PGCURSUS_KEY\"'\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };
   int words, status;
-  int64_t since_ms;
-  if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
-  values.topic = argv[0];
+  if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
+  if (values.until) values.stop_at_end = true;
   if (cli->json) values.format = "json";
   status = check_options(&values);
-  if (status == EXIT_DONE) status = check_start(&values, &since_ms);
-  return status == EXIT_DONE ? consume(cli, &values, since_ms) : status;
+  if (status == EXIT_DONE) status = parse_selection(cli, &values, words, argv);
+  if (status == EXIT_DONE) status = consume(cli, &values);
+  for (size_t i = 0; i < values.topic_count; i++) free(values.topics[i]);
+  free(values.topics);
+  free(values.partitions);
+  return status;
 }

@@ -98,6 +98,8 @@ static void relative_and_absolute_times_are_parsed(void **state) {
   (void)state;
   setenv("TZ", "UTC-2", 1); /* two hours east */
   tzset();
+  assert_time("1600000000", 1600000000);
+  assert_time("1600000000000", 1600000000);
   assert_time("10m", 1700000000 - 600);
   assert_time("2 hours ago", 1700000000 - 7200);
   assert_time("2023-11-14 22:13:20Z", 1700000000);
