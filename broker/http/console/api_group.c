@@ -24,8 +24,8 @@ static CONTROL_STATEMENT(show_group, .base.sql = "SELECT * FROM pgcursus_interna
 
 static CONTROL_STATEMENT(
     reset_group_offsets,
-    .base.sql = "SELECT * FROM pgcursus_internal.reset_group_offsets($1,$2,$3,$4,$5,$6)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_INT4, DB_TEXT, DB_BOOL, DB_BOOL},
+    .base.sql = "SELECT * FROM pgcursus_internal.reset_group_offsets($1,$2,$3,$4,$5,$6,$7)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT4, DB_TEXT, DB_BOOL, DB_BOOL, DB_BOOL},
     .isolation = CONTROL_READ_COMMITTED, .audit = {"reset_offset", "group", 1});
 static CONTROL_STATEMENT(drop_group, .base.sql = "SELECT pgcursus_internal.remove_group($1)",
                          .base.types = {DB_TEXT}, .audit = {"delete_group", "group", 1});
@@ -233,10 +233,14 @@ const struct api_route group_routes[] = {
      "Resets the committed offsets of a group.",
      {REQUIRED("group", "Group name"), REQUIRED("topic", "A topic that the group consumes"),
       OPTIONAL("partition", "Restrict to this partition"),
-      REQUIRED("target", "`earliest`, `latest`, an offset or a timestamp"),
+      REQUIRED(
+          "target",
+          "`earliest`, `latest`, an offset, a timestamp, or `+N` or `-N` to shift the offsets"),
       OPTIONAL("force", "Reset even if the group has active members; they must rejoin",
                .has_default = true),
-      OPTIONAL("preview", "Return the new offsets without changing anything", .has_default = true)},
+      OPTIONAL("preview", "Return the new offsets without changing anything", .has_default = true),
+      OPTIONAL("create", "Create the group, or add the topic to it, if necessary",
+               .has_default = true)},
      .statement = &reset_group_offsets,
      .list = "partitions"},
     {"DELETE",

@@ -55,52 +55,6 @@ int cmd_group_list(struct cli *cli, int argc, char **argv) {
 
 /* ---- group describe -------------------------------------------------------------------------- */
 
-static int print_group(const struct cli *cli, struct json_object *group) {
-  static const struct api_column properties[] = {
-      {"GROUP", "group", TABLE_TEXT},
-      {"TYPE", "type", TABLE_TEXT},
-      {"STATE", "state", TABLE_TEXT},
-      {"PROTOCOL TYPE", "protocol_type", TABLE_TEXT},
-      {"ASSIGNOR", "assignor", TABLE_TEXT},
-      {"PATTERN", "pattern", TABLE_TEXT},
-      {"TOPICS", "topics", TABLE_LIST},
-      {"LAG", "lag", TABLE_NUMBER},
-      {"GENERATION", "generation", TABLE_NUMBER},
-      {"LAST REBALANCE", "last_rebalance", TABLE_TEXT},
-  };
-  struct json_object *partitions = api_member(group, "partition_details");
-  int64_t lag = 0;
-  for (size_t i = 0; i < api_length(partitions); i++)
-    lag += api_integer(json_object_array_get_idx(partitions, i), "lag");
-  json_object_object_add(group, "lag", json_object_new_int64(lag));
-  if (strcmp(api_string(group, "selector"), "pattern") == 0) {
-    json_object_object_add(group, "pattern", json_object_get(api_member(group, "selector_text")));
-  }
-  int status = api_print_object(cli, group, API_COLUMNS(properties));
-  return status == EXIT_DONE ? group_print_members(cli, group) : status;
-}
-
-int cmd_group_describe(struct cli *cli, int argc, char **argv) {
-  struct option_usage usage = {
-      .command = "group describe",
-      .synopsis = "GROUP",
-      .description =
-          "Shows the type, state and lag of a consumer group, and its members with their "
-          "hosts and assignments.",
-      .examples = "  pgcursus group describe billing\n",
-  };
-  int words, status;
-  if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
-  struct json_object *group;
-  status = api_request(cli, "GET /groups/{group}", API_FIELDS({"group", argv[0]}), &group);
-  if (status != EXIT_DONE) return status;
-  status = cli->json ? api_print_json(group) : print_group(cli, group);
-  json_object_put(group);
-  return status;
-}
-
-/* ---- group offsets --------------------------------------------------------------------------- */
-
 static int print_offsets(const struct cli *cli, struct json_object *group, const char *only_topic) {
   static const struct table_column columns[] = {
       {"TOPIC", TABLE_TEXT}, {"PARTITION", TABLE_NUMBER}, {"COMMITTED", TABLE_NUMBER},
@@ -123,6 +77,56 @@ static int print_offsets(const struct cli *cli, struct json_object *group, const
   }
   return table_print(&table, cli);
 }
+
+static int print_group(const struct cli *cli, struct json_object *group) {
+  static const struct api_column properties[] = {
+      {"GROUP", "group", TABLE_TEXT},
+      {"TYPE", "type", TABLE_TEXT},
+      {"STATE", "state", TABLE_TEXT},
+      {"PROTOCOL TYPE", "protocol_type", TABLE_TEXT},
+      {"ASSIGNOR", "assignor", TABLE_TEXT},
+      {"PATTERN", "pattern", TABLE_TEXT},
+      {"TOPICS", "topics", TABLE_LIST},
+      {"LAG", "lag", TABLE_NUMBER},
+      {"GENERATION", "generation", TABLE_NUMBER},
+      {"LAST REBALANCE", "last_rebalance", TABLE_TEXT},
+  };
+  struct json_object *partitions = api_member(group, "partition_details");
+  int64_t lag = 0;
+  for (size_t i = 0; i < api_length(partitions); i++)
+    lag += api_integer(json_object_array_get_idx(partitions, i), "lag");
+  json_object_object_add(group, "lag", json_object_new_int64(lag));
+  if (strcmp(api_string(group, "selector"), "pattern") == 0) {
+    json_object_object_add(group, "pattern", json_object_get(api_member(group, "selector_text")));
+  }
+  int status = api_print_object(cli, group, API_COLUMNS(properties));
+  if (status == EXIT_DONE && api_length(partitions) > 0) {
+    putchar('\n');
+    status = print_offsets(cli, group, NULL);
+  }
+  return status == EXIT_DONE ? group_print_members(cli, group) : status;
+}
+
+int cmd_group_describe(struct cli *cli, int argc, char **argv) {
+  struct option_usage usage = {
+      .command = "group describe",
+      .synopsis = "GROUP",
+      .description =
+          "Shows the type, state and total lag of a consumer group, the offsets and lag of each "
+          "partition, and the members with their hosts and assignments.",
+      .examples = "  pgcursus group describe billing\n",
+  };
+  int words, status;
+  if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
+  struct json_object *group;
+  status = api_request(cli, "GET /groups/{group}", API_FIELDS({"group", argv[0]}), &group);
+  if (status != EXIT_DONE) return status;
+  status = cli->json ? api_print_json(group) : print_group(cli, group);
+  json_object_put(group);
+  return status;
+}
+
+/* ---- group offsets --------------------------------------------------------------------------- */
 
 int cmd_group_offsets(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {

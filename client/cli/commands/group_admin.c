@@ -1,40 +1,49 @@
 /* `group seek` and `group delete`. */
 #include <inttypes.h>
-#include <string.h>
 #include <time.h>
 
 #include "api_client.h"
-#include "base/clock.h"
 #include "cli.h"
 #include "groups.h"
+#include "position.h"
 #include "table.h"
 #include "when.h"
 
 /* ---- group seek ------------------------------------------------------------------------------ */
 
+#define MAX_SHIFT INT64_C(999999999999999999)
+#define NO_SHIFT INT64_MIN
+
 struct seek {
   const char *target;
+  int64_t shift;     /* used without a target */
   int64_t partition; /* -1: all */
-  bool is_dry, is_forced;
+  bool is_dry, is_forced, creates;
 };
 
-/* Converts the value of --to to the target argument of pgcursus.reset_offset(). */
-static int read_target(const char *target, char *text, size_t size) {
-  bool is_offset = strcmp(target, "earliest") == 0 || strcmp(target, "latest") == 0 ||
-                   (*target && target[strspn(target, "0123456789")] == '\0');
-  if (is_offset) {
-    snprintf(text, size, "%s", target);
+/* Converts --to or --shift-by to the target argument of pgcursus.reset_offset(). */
+static int read_target(const struct seek *options, char *text, size_t size) {
+  if (!options->target) {
+    snprintf(text, size, "%+" PRId64, options->shift);
     return EXIT_DONE;
   }
-  int64_t time_ms;
-  struct tm parts;
-  if (!when_parse(target, clock_wall_us() / 1000, &time_ms)) {
-    return cli_error("group seek: --to must be an offset, earliest, latest, or a time such as %s",
-                     WHEN_FORMS);
+  struct position position;
+  int status = position_parse(options->target, "--to", &position);
+  if (status != EXIT_DONE) return status;
+  if (position.kind == POSITION_LAST) {
+    return cli_error("invalid value \"%s\" for --to: use --shift-by to move by a number of offsets",
+                     options->target);
   }
-  time_t seconds = time_ms / 1000;
-  (void)gmtime_r(&seconds, &parts);
-  strftime(text, size, "%Y-%m-%d %H:%M:%S+00", &parts);
+  if (position.kind == POSITION_TIME) {
+    time_t seconds = position.value / 1000;
+    struct tm parts;
+    size_t length = strftime(text, size, "%Y-%m-%d %H:%M:%S", gmtime_r(&seconds, &parts));
+    snprintf(text + length, size - length, ".%03d+00", (int)(position.value % 1000));
+  } else if (position.kind == POSITION_OFFSET) {
+    snprintf(text, size, "%" PRId64, position.value);
+  } else {
+    snprintf(text, size, "%s", position.kind == POSITION_EARLIEST ? "earliest" : "latest");
+  }
   return EXIT_DONE;
 }
 
@@ -84,12 +93,16 @@ static int seek(struct cli *cli, const struct seek *options, const char *group, 
       {"SKIPPED", TABLE_NUMBER},
   };
   char target[40];
-  int status = read_target(options->target, target, sizeof target);
+  int status = read_target(options, target, sizeof target);
+  if (status == EXIT_DONE) status = cli_open(cli);
+  /* After a lost response, a second request would shift the offsets twice. */
+  if (!options->target) cli->retry_ms = 0;
   struct json_object *topics =
       status == EXIT_DONE ? group_topics(cli, group, topic, &status) : NULL;
   if (!topics) return status;
   struct json_object *request = API_FIELDS({"group", group}, {"target", target},
-                                           {"force", options->is_forced ? "true" : NULL});
+                                           {"force", options->is_forced ? "true" : NULL},
+                                           {"create", options->creates ? "true" : NULL});
   if (options->partition >= 0)
     json_object_object_add(request, "partition", json_object_new_int64(options->partition));
   /* A target that one topic rejects must not move the others. */
@@ -108,11 +121,16 @@ static int seek(struct cli *cli, const struct seek *options, const char *group, 
 }
 
 int cmd_group_seek(struct cli *cli, int argc, char **argv) {
-  struct seek options = {.partition = -1};
+  struct seek options = {.partition = -1, .shift = NO_SHIFT};
   const struct option_spec specs[] = {
       {0, "to", "WHERE", OPTION_TEXT, &options.target, 0, 0,
-       "An offset, earliest, latest, or a time, which selects the first record published at or "
-       "after it (" WHEN_FORMS "). Required."},
+       "An offset, earliest (or beginning), latest (or end), or a time, which selects the first "
+       "record appended at or after it: " WHEN_FORMS "."},
+      {0, "shift-by", "N", OPTION_INTEGER, &options.shift, -MAX_SHIFT, MAX_SHIFT,
+       "Move each committed offset forward by N, or back if N is negative, at most to the start or "
+       "the end of its partition. The request is not retried."},
+      {0, "create", NULL, OPTION_FLAG, &options.creates, 0, 0,
+       "Create the group if it does not exist, and add TOPIC if the group does not consume it."},
       {'p', "partition", "N", OPTION_INTEGER, &options.partition, 0, INT32_MAX,
        "Reset only partition N."},
       {'n', "dry-run", NULL, OPTION_FLAG, &options.is_dry, 0, 0,
@@ -123,20 +141,27 @@ int cmd_group_seek(struct cli *cli, int argc, char **argv) {
   };
   struct option_usage usage = {
       .command = "group seek",
-      .synopsis = "GROUP [TOPIC] --to WHERE [options]",
+      .synopsis = "GROUP [TOPIC] --to WHERE | --shift-by N [options]",
       .description =
           "Resets the committed offsets of a consumer group, for one topic or for all of its "
           "topics. Stop the group's consumers first.",
       .examples =
           "  pgcursus group seek billing orders --to 14:00 --dry-run\n"
           "  pgcursus group seek billing --to '2 hours ago'\n"
-          "  pgcursus group seek billing orders -p 3 --to 4711\n",
+          "  pgcursus group seek billing orders -p 3 --to 4711\n"
+          "  pgcursus group seek billing orders --shift-by -100\n"
+          "  pgcursus group seek reports orders --to latest --create\n",
       .options = specs,
       .option_count = sizeof specs / sizeof *specs,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
-  if (!options.target) return cli_error("group seek: --to is required");
+  if ((options.target != NULL) == (options.shift != NO_SHIFT)) {
+    return cli_error("group seek: exactly one of --to and --shift-by is required");
+  }
+  if (options.creates && (words < 2 || !options.target)) {
+    return cli_error("group seek: --create requires TOPIC and --to");
+  }
   return seek(cli, &options, argv[0], words > 1 ? argv[1] : NULL);
 }
 

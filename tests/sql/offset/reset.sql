@@ -45,6 +45,13 @@ SELECT throws_ok(format('SELECT * FROM reset_offset(%L, %L, %L, %L)', r.name, r.
                ('g', 'orders', 0, NULL, '22023', 'a_null_target_is_rejected'))
        AS r (name, topic, partition, target, state, test);
 
+-- Relative targets and new groups.
+SELECT is((SELECT r.next_offset FROM reset_offset('made', 'orders', 0, '10', create_group => true) r), 10::bigint,
+          'a_group_is_created_on_request');
+SELECT is((SELECT r.next_offset FROM reset_offset('made', 'orders', 0, s.target, preview => true) r), s.expected::bigint, s.test)
+  FROM (VALUES ('-3', 7, 'an_offset_is_shifted_back'), ('+3', 13, 'an_offset_is_shifted_forward'),
+               ('+999999999999999999', 50, 'a_shift_stops_at_the_end')) AS s (target, expected, test);
+
 -- Members.
 SELECT pg_temp.join_group('g', 'm', 'orders') \g /dev/null
 SELECT pg_temp.member('g', 'm') AS m, pg_temp.generation('g') AS n \gset
