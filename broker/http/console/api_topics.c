@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin/partition_logs.h"
 #include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"
 #include "auth/acls.h"
@@ -344,4 +345,60 @@ void api_delete_topic(struct api_call *call) {
 void api_truncate_topic(struct api_call *call) {
   topic_definitions_truncate(&call->request, api_text(call, "topic"),
                              (uint64_t)api_number(call, "expected_revision"), on_topic_changed);
+}
+
+struct trim {
+  struct topic_load load;
+  struct api_call *call;
+};
+
+static void on_trimmed(struct request *request, const struct control_result *result) {
+  struct api_call *call = api_call_of(request);
+  if (result->status != CONTROL_OK) {
+    api_reject_result(call, result);
+    return;
+  }
+  const struct log_trim trimmed = partition_logs_trimmed(request, result, 0);
+  long long partition = api_number(call, "partition"), before = api_number(call, "before");
+  struct slice topic = api_text(call, "topic");
+  if (!trimmed.exists) {
+    api_reject(call, MHD_HTTP_NOT_FOUND, "partition_not_found",
+               "Partition %lld of topic \"%.*s\" does not exist.", partition, SLICE_PRINT(topic));
+  } else if (trimmed.is_beyond) {
+    api_reject(call, MHD_HTTP_CONFLICT, "offset_out_of_range",
+               "Offset %lld is beyond the end of partition %lld of topic \"%.*s\".", before,
+               partition, SLICE_PRINT(topic));
+  } else {
+    console_of(call)->changed_us = clock_monotonic_us();
+    buffer_append_format(&call->reply.body, "{\"earliest_offset\":%lld}",
+                         (long long)trimmed.log_start_offset);
+    api_respond(call);
+  }
+}
+
+static void on_topic_to_trim(struct topic_load *load, enum control_status status,
+                             struct topic *topic, const char *reason) {
+  struct api_call *call = container_of(load, struct trim, load)->call;
+  if (status != CONTROL_OK) {
+    api_reject_result(call, &(struct control_result){.status = status, .code = reason});
+  } else if (topic == NULL) {
+    api_reject(call, MHD_HTTP_NOT_FOUND, "topic_not_found", "Topic \"%.*s\" does not exist.",
+               SLICE_PRINT(api_text(call, "topic")));
+  } else if (strcmp(topic->cleanup_policy, "compact") == 0) {
+    api_reject(call, MHD_HTTP_CONFLICT, "topic_is_compacted",
+               "Topic \"%s\" cannot be trimmed, because its cleanup.policy is compact.",
+               topic->name);
+  } else {
+    const struct partition_query query = {topic->log_id, (int32_t)api_number(call, "partition"),
+                                          api_number(call, "before")};
+    partition_logs_trim(&call->request, &query, 1, on_trimmed);
+  }
+}
+
+void api_trim_topic(struct api_call *call) {
+  struct trim *trim = arena_allocate(&call->request.arena, sizeof *trim);
+  *trim =
+      (struct trim){.load = {.on_done = on_topic_to_trim, .deadline_us = call->request.deadline_us},
+                    .call = call};
+  topics_load(call->request.front_end->services.topics, &trim->load, api_text(call, "topic"));
 }

@@ -11,6 +11,7 @@ void api_create_topic(struct api_call *call);
 void api_change_topic(struct api_call *call);
 void api_delete_topic(struct api_call *call);
 void api_truncate_topic(struct api_call *call);
+void api_trim_topic(struct api_call *call);
 void api_show_records(struct api_call *call); /* api_records.c */
 
 #endif

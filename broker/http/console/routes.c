@@ -105,6 +105,16 @@ static const struct api_route api_routes[] = {
       REQUIRED("expected_revision", "The current revision, so that a retry cannot truncate twice",
                .type = DB_INT8, .minimum = 1)},
      .handle = api_truncate_topic},
+    {"POST",
+     "/topics/{topic}/trim",
+     {OPERATION_DELETE_RECORDS},
+     "Deletes the records of a partition before an offset, like Kafka's DeleteRecords.",
+     {REQUIRED("topic", "Topic name"),
+      REQUIRED("partition", "Partition number", .type = DB_INT4, .maximum = INT32_MAX),
+      REQUIRED("before", "The first offset to keep", .type = DB_INT8, .maximum = INT64_MAX)},
+     .handle = api_trim_topic,
+     .response =
+         "`earliest_offset`, which an open transaction or a full disk can keep below `before`."},
 
     {"GET",
      "/topics/{topic}/records",
