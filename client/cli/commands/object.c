@@ -96,7 +96,8 @@ int cmd_object_put(struct cli *cli, int argc, char **argv) {
       .command = "object put",
       .synopsis = "STORE FILE [options]",
       .description =
-          "Stores FILE, or stdin for -, and atomically replaces an object of the same name.",
+          "Stores FILE, or stdin for -, and atomically replaces an object of the same name. "
+          "The data is sent in parts, so it can have any size.",
       .examples =
           "  pgcursus object put backups notes.txt --content-type text/plain\n"
           "  tar cz config | pgcursus object put backups - --name config.tar.gz\n",
@@ -137,7 +138,10 @@ int cmd_object_get(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
       .command = "object get",
       .synopsis = "STORE NAME",
-      .description = "Writes an object to stdout. It fails if the object is replaced meanwhile.",
+      .description =
+          "Writes an object of any size to stdout, in parts. It fails if the object is replaced "
+          "meanwhile. "
+          "With --json, the whole object is held in memory.",
       .examples = "  pgcursus object get backups notes.txt > notes.txt\n",
   };
   int words, status;
