@@ -59,15 +59,12 @@ BEGIN
     _time := reset_offset.target::timestamptz;
   END IF;
 
-  IF reset_offset.preview THEN
-    SELECT g.* INTO _group FROM group_definitions g WHERE g.name = reset_offset."group";
-  ELSE
+  IF NOT reset_offset.preview THEN
     PERFORM restore_group_topic(reset_offset."group", reset_offset.topic);
-    _group := lock_group(reset_offset."group");
+    PERFORM lock_group(reset_offset."group");
   END IF;
-  IF NOT _group.registered THEN
-    _group := NULL;  -- a deleted group has no offsets
-  END IF;
+  -- Read after the lock, because another session may have created the group in the meantime.
+  SELECT g.* INTO _group FROM group_definitions g WHERE g.name = reset_offset."group" AND g.registered;
   PERFORM FROM batch_storage_guard;
   _topic := topic_with_partition(reset_offset.topic, reset_offset.partition);
   _is_new := reset_offset.create_group
