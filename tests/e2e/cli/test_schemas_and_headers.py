@@ -114,7 +114,10 @@ def test_values_that_do_not_match_a_schema_are_reported(cli, topic):
     assert cli("produce", topic, data=b"\0\x7f\x7f\x7f\x7fraw\nplain\n")[0] == 0
     status, output, errors = cli("consume", topic, "-e", "-d")
     assert (status, output) == (0, b"1\n2\n\0\x7f\x7f\x7f\x7fraw\nplain\n")
-    assert errors == "pgcursus: partition 0, offset 2: the payload is not decoded: schema 2139062143 does not exist\n"
+    assert errors == (
+        f"pgcursus: topic {topic}, partition 0, offset 2: "
+        "the payload is not decoded: schema 2139062143 does not exist\n"
+    )
     records = lines_of(cli("consume", topic, "-e", "-d", "--json"))
     assert [record.get("payload_error") for record in records] == [None, None, "schema 2139062143 does not exist", None]
 
