@@ -48,7 +48,7 @@ static void add_group(PGresult *rows, int row, const char *group, int partition,
 }
 
 static void respond_to_all(int lag) {
-  PGresult *groups = db_fixture_result(7), *topics = db_fixture_result(14);
+  PGresult *groups = db_fixture_result(8), *topics = db_fixture_result(14);
   add_group(groups, 0, "bills", 0, 1, 0.5);
   add_group(groups, 1, "bills", 1, lag, 90);
   add_group(groups, 2, "mails", 0, 0, 0);
@@ -71,6 +71,7 @@ static void respond_to_all(int lag) {
   PGresult *remote = db_fixture_result(5);
   db_fixture_set_int8(remote, 0, 0, 3);
   respond(remote);
+  respond(db_fixture_result(7));
 }
 
 static char *metrics(void) {
@@ -87,10 +88,10 @@ static void stats_are_collected_only_on_demand(void **state) {
   assert_null(stats_latest(stats, 0));
   assert_null(stats_latest(stats, 0)); /* starts no second collection */
   respond_to_all(20);
-  assert_int_equal(first_connection->batches, 5);
+  assert_int_equal(first_connection->batches, 6);
   assert_non_null(stats_latest(stats, 60000000));
   run_iteration();
-  assert_int_equal(first_connection->batches, 5);
+  assert_int_equal(first_connection->batches, 6);
 }
 
 static void lag_is_exported_by_partition_and_its_age_by_topic(void **state) {
