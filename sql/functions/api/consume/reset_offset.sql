@@ -117,7 +117,8 @@ BEGIN
         HINT = 'Set an offset first, or select another partition.';
     END IF;
     _reset.next_offset := CASE
-      WHEN _shift IS NOT NULL THEN least(greatest(_reset.committed::numeric + _shift, _reset.earliest_offset), _reset.end_offset)
+      WHEN _shift IS NOT NULL
+        THEN least(greatest(_reset.committed::numeric + _shift, _reset.earliest_offset), _reset.end_offset)::bigint
       WHEN reset_offset.target = 'earliest' THEN _reset.earliest_offset
       WHEN reset_offset.target = 'latest' THEN _reset.end_offset
       WHEN _time IS NOT NULL THEN offset_appended_at(_topic.log_id, _reset.partition,
