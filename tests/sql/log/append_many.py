@@ -116,4 +116,13 @@ with Session() as session, Session() as other:
     lines += results("many", [row], "unnest(append_in_transactions(%s))")
     equal([line.split("|")[0] for line in lines], ["appended"] * 2, "a_waiter_cannot_split_the_first_batch")
     session.run("COMMIT")
+
+# A sequence ignores snapshots. This function hides PostgreSQL's, and lifts the storage limit once it has been read.
+LIFT_LIMIT = """
+CREATE FUNCTION pgcursus_internal.pg_sequence_last_value(regclass) RETURNS bigint LANGUAGE sql AS $$
+  SELECT v FROM pg_catalog.pg_sequence_last_value($1) v WHERE setval('storage_over_limit', 0) = 0 $$"""
+with Session() as session:
+    session.run(f"BEGIN; SELECT setval('storage_over_limit', 1); {LIFT_LIMIT}")
+    lines = results("many", plain[1:3], "unnest(append_many(%s))")
+    equal([line.split("|")[0] for line in lines], ["appended"] * 2, "the_storage_limit_may_be_lifted_during_a_call")
 finish()

@@ -75,7 +75,7 @@ BEGIN
         OFFSET 0) p ON true
       LEFT JOIN LATERAL (
         SELECT s.* FROM newest_sequence(r.log_id, r.partition, r.producer_id) s WHERE r.idempotent OFFSET 0) b ON true
-     WHERE coalesce(pg_sequence_last_value('storage_over_limit'), 0) = 0
+     WHERE (SELECT coalesce(pg_sequence_last_value('storage_over_limit'), 0) = 0)  -- read once, so that all rows agree
        AND current_setting('pgcursus.standby_is_missing', true) IS DISTINCT FROM 'on'
      ORDER BY r.ordinality
   LOOP
