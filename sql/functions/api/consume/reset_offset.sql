@@ -97,6 +97,11 @@ BEGIN
       END IF;
     END IF;
     PERFORM rebalance_group(_group.name);
+    -- Retention and compaction cannot see the new offsets until the commit. This keeps them out of the partitions.
+    PERFORM FROM partition_states p
+      WHERE p.log_id = _topic.log_id AND p.partition = coalesce(reset_offset.partition, p.partition)
+      ORDER BY p.partition
+        FOR SHARE;
   END IF;
 
   FOR _reset IN

@@ -27,6 +27,12 @@ BEGIN
   ELSIF is_group_occupied(_g) THEN
     PERFORM raise_error('group_in_use', jsonb_build_object('group', _group));
   END IF;
+  PERFORM  -- as in reset_offset()
+     FROM unnest(_topics, _partitions) AS a (topic, partition)
+     JOIN topic_definitions t ON t.name = a.topic
+     JOIN partition_states p ON p.log_id = t.log_id AND p.partition = a.partition
+    ORDER BY p.log_id, p.partition
+      FOR SHARE OF p;
   FOR _request IN
     SELECT a.ordinal, a.topic, a.partition, a.next_offset, t.log_id, t.partition_count, p.earliest_offset,
            a.next_offset < p.earliest_offset AND p.remote_start_offset IS NOT NULL AS is_offloaded,
