@@ -49,6 +49,8 @@ SELECT is((SELECT string_agg(text_of(payload), ' ' ORDER BY id) FROM jobs WHERE 
 SELECT is(pg_temp.take('cut', 'cut'), '', 'those_jobs_block_their_keys');
 SELECT configure_queue('cut', paused => true), pg_temp.delete_records('cut', 4) \g /dev/null
 SELECT is((SELECT waiting::int FROM queues WHERE topic = 'cut'), 0, 'deleted_prefetched_jobs_are_not_waiting');
+SELECT reject(pg_temp.receipt('cut', 'c1')) \g /dev/null
+SELECT is(pg_temp.status('cut', 'cut', 'c1'), 'unknown', 'a_deleted_job_is_not_dead_because_it_gets_no_dead_letter');
 
 SELECT * FROM finish();
 ROLLBACK;

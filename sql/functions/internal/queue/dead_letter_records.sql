@@ -2,7 +2,8 @@
 --
 -- Arguments: _row  their row of queue_deliveries, which the caller updates; _offsets  some of its offsets; _error.
 -- Errors:    as dead_letter_topic().
--- Tables:    group_definitions (read), redriven_records, job_outcomes (written), and as copy_dead_letters().
+-- Tables:    group_definitions, partition_states (read), redriven_records, job_outcomes (written), and as
+--            copy_dead_letters().
 --
 -- The six headers __dlq.errors.* have the names of KIP-1191. With the job's ID, they follow the record's own headers
 -- and precede dead_letter_signature(). redrive_records() removes all eight.
@@ -27,6 +28,8 @@ BEGIN
         FROM job_id_at(_row.log_id, _row.partition, n) a
       OFFSET 0) j
    WHERE j.id IS NOT NULL
+     AND (_row.is_redriven  -- a deleted record gets no dead letter
+          OR n >= (SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _row.log_id AND p.partition = _row.partition))
       ON CONFLICT (log_id, job_id, group_id) DO UPDATE
      SET (outcome, attempts, error) = ('dead', excluded.attempts, excluded.error),
          letter_from = CASE o.outcome WHEN 'dead' THEN least(o.letter_from, excluded.letter_from) ELSE excluded.letter_from END;
