@@ -10,17 +10,18 @@
 /* An operator is the set of results that it accepts. The empty set only tests for existence. */
 enum { LESS = 1, EQUAL = 2, GREATER = 4 };
 
-struct comparison {
-  unsigned accepted;
-  struct slice value;
-  bool is_number;
-};
-
 /* sign * 0.DIGITS * 10^exponent, because a double cannot hold IDs and decimals exactly. */
 struct decimal {
   int sign;
   int64_t exponent;
-  const uint8_t *digit, *end; /* from the first that is not 0; may include the point */
+  const uint8_t *digit, *end; /* without leading and trailing zeros; may include the point */
+};
+
+struct comparison {
+  unsigned accepted;
+  struct slice value;
+  bool is_number;
+  struct decimal number; /* if is_number */
 };
 
 static bool is_number(struct slice json) {
@@ -35,37 +36,38 @@ static struct decimal decimal_of(struct slice number) {
     is_fraction |= *at == '.';
     if (!isdigit(*at)) continue;
     if (decimal.digit == NULL && *at != '0') decimal.digit = at;
+    if (*at != '0') decimal.end = at + 1;
     if (decimal.digit && !is_fraction) decimal.exponent++;
     if (!decimal.digit && is_fraction) decimal.exponent--;
   }
-  decimal.end = at;
+  bool is_negative_exponent = at < end && at[1] == '-';
   if (decimal.digit) decimal.sign = number.data[0] == '-' ? -1 : 1;
   int64_t exponent = 0;
   for (; at < end && exponent < MAX_EXPONENT; at++) {
     if (isdigit(*at)) exponent = exponent * 10 + (*at - '0');
   }
-  decimal.exponent += decimal.end < end && decimal.end[1] == '-' ? -exponent : exponent;
+  decimal.exponent += is_negative_exponent ? -exponent : exponent;
   return decimal;
 }
 
 static int take_digit(struct decimal *decimal) {
-  if (decimal->digit < decimal->end && *decimal->digit == '.') decimal->digit++;
-  return decimal->digit < decimal->end ? *decimal->digit++ : '0';
+  if (*decimal->digit == '.') decimal->digit++;
+  return *decimal->digit++;
 }
 
 static int compare_decimals(struct decimal a, struct decimal b) {
   if (a.sign != b.sign || a.sign == 0) return a.sign - b.sign;
   if (a.exponent != b.exponent) return a.exponent < b.exponent ? -a.sign : a.sign;
   int order = 0;
-  while (order == 0 && (a.digit < a.end || b.digit < b.end))
-    order = take_digit(&a) - take_digit(&b);
+  while (order == 0 && a.digit < a.end && b.digit < b.end) order = take_digit(&a) - take_digit(&b);
+  if (order == 0) order = (a.digit < a.end) - (b.digit < b.end);
   return order * a.sign;
 }
 
 static bool accepts(const struct comparison *comparison, struct slice json) {
   int order = 0;
   if (is_number(json) && comparison->is_number) {
-    order = compare_decimals(decimal_of(json), decimal_of(comparison->value));
+    order = compare_decimals(decimal_of(json), comparison->number);
   } else if (json.data[0] == '"' && (!comparison->is_number || comparison->accepted == EQUAL)) {
     struct arena arena = {0};
     order = slice_compare(json_scan_string(json, &arena), comparison->value);
@@ -83,6 +85,8 @@ static bool json_has(struct slice json, struct slice path, const struct comparis
   struct slice name;
   if (path.length == 0 && (!comparison->accepted || accepts(comparison, json))) return true;
   if (json.data[0] != '[') {
+    /* No member's name is longer than the object, which bounds the search for the dot. */
+    if (path.length > json.length && !memchr(path.data, '.', json.length)) return false;
     return text_take_item(&path, '.', &name) && json_scan_find(json, name, &json) &&
            json_has(json, path, comparison);
   }
@@ -106,8 +110,9 @@ bool field_filter_matches(struct slice condition, struct slice json) {
         continue;
       struct slice path = text_trim(slice_of(condition.data, at));
       struct slice value = text_trim(slice_of(condition.data + end, condition.length - end));
-      const struct comparison comparison = {
-          operators[i].accepted, value, json_scan_is_valid(value, &position) && is_number(value)};
+      struct comparison comparison = {.accepted = operators[i].accepted, .value = value};
+      comparison.is_number = json_scan_is_valid(value, &position) && is_number(value);
+      if (comparison.is_number) comparison.number = decimal_of(value);
       bool is_found = json_has(json, path, &comparison);
       return operators[i].text[0] == '!' ? !is_found && json_has(json, path, &exists) : is_found;
     }
