@@ -1,6 +1,7 @@
 -- Group and topic stats for metrics.
 BEGIN;
 \ir ../helpers.sql
+\ir ../transaction_helpers.sql
 SELECT no_plan();
 
 SELECT count(*) FROM pg_temp.create_topic('a', 2) \g /dev/null
@@ -39,6 +40,24 @@ DELETE FROM pgcursus_internal.record_batches;
 SELECT results_eq('sizes', 'VALUES (0::bigint, 0::bigint, 5160::bigint)', 'the_appended_bytes_survive_the_deletion_of_all_rows');
 SELECT count(*) FROM pg_temp.append('a', ARRAY['01234']) \g /dev/null
 SELECT results_eq('sizes', 'VALUES (1::bigint, 5::bigint, 5165::bigint)', 'an_emptied_partition_continues_its_count');
+
+SELECT count(*) FROM pg_temp.create_topic('c', 1) \g /dev/null
+SELECT pgcursus_internal.register_group('h', 'topic', 'c') \g /dev/null
+SELECT init_producer_epoch('tx', NULL, NULL, 3600000, 100, 200) \g /dev/null
+SELECT producer_number(pg_temp.producer('tx'), 0) AS producer \gset
+SELECT pg_temp.append_in_transaction('tx', :producer, 0, 'c', 1, '{committed}') \g /dev/null
+SELECT end_producer_transaction('tx', :producer, 0, true, NULL, 200) \g /dev/null
+SELECT pg_temp.append_in_transaction('tx', :producer, 0, 'c', 2, '{aborted}') \g /dev/null
+SELECT pgcursus.commit_offset('h', 'c', 0, 1) \g /dev/null
+UPDATE pgcursus_internal.offset_commits SET committed_at = clock_timestamp() - interval '1 hour';
+UPDATE pgcursus_internal.record_batches SET appended_at = clock_timestamp() - interval '1 hour';
+PREPARE waits AS
+  SELECT lag, round(waits_seconds / 3600), is_unattended FROM pgcursus_internal.group_lag_stats(10) WHERE "group" = 'h';
+SELECT results_eq('waits', 'VALUES (2::bigint, 1::float8, true)', 'the_records_of_an_open_transaction_are_waiting');
+SELECT end_producer_transaction('tx', :producer, 0, false, NULL, 200) \g /dev/null
+SELECT results_eq('waits', 'VALUES (3::bigint, 0::float8, false)', 'markers_and_aborted_records_are_not_waiting');
+SELECT count(*) FROM pg_temp.append('c', ARRAY['x']) \g /dev/null
+SELECT results_eq('waits', 'VALUES (4::bigint, 0::float8, true)', 'a_record_after_them_has_its_own_age');
 
 SELECT ok(connections >= 1 AND connections_maximum > connections AND database_bytes > 1000000
           AND standby_delay_seconds = 0 AND slot_bytes = 0, 'the_server_reports_its_resource_usage')

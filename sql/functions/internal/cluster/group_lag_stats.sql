@@ -6,7 +6,11 @@
 --            held_seconds   how long a queue's unsettled jobs have held back retention or compaction, or 0;
 --            is_unattended  whether records are waiting although the group has no member and has made no progress for two
 --                           minutes. Progress counts because SQL and REST consumers are not members.
--- Tables:    topic_definitions, record_batches, and as the views group_lag, groups and queues (read).
+-- Tables:    topic_definitions, partition_states, record_batches, transaction_states, and as the views group_lag, groups
+--            and queues (read).
+--
+-- Many consumers never commit past a last transaction marker, so markers and aborted records do not count as unread,
+-- unless they are offloaded.
 CREATE OR REPLACE FUNCTION pgcursus_internal.group_lag_stats(_max_count int)
 RETURNS TABLE (
   "group" text, topic text, partition int, lag bigint, waits_seconds float8, total bigint, held_seconds float8,
@@ -16,17 +20,16 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
   SELECT l."group", l.topic, l.partition, l.lag,
-         CASE WHEN l.lag > 0
+         CASE WHEN u.first_unread IS NOT NULL
               THEN coalesce(extract(epoch FROM clock_timestamp() -
-                     (SELECT b.appended_at
-                        FROM append_time_at(t.log_id, l.partition, greatest(l.committed, l.earliest_offset)) b))::float8, 0)
+                     (SELECT b.appended_at FROM append_time_at(t.log_id, l.partition, u.first_unread) b))::float8, 0)
               ELSE 0 END,
          l.total,
          coalesce((SELECT extract(epoch FROM clock_timestamp() - min(h.held_since))::float8
                      FROM queue_holds h
                      JOIN group_definitions d USING (group_id)
                     WHERE h.log_id = t.log_id AND h.partition = l.partition AND d.name = l."group"), 0),
-         CASE WHEN l.lag = 0 OR l.active_at > clock_timestamp() - interval '2 minutes' THEN false
+         CASE WHEN u.first_unread IS NULL OR l.active_at > clock_timestamp() - interval '2 minutes' THEN false
               ELSE NOT EXISTS (SELECT FROM group_definitions d, live_members(d.group_id) WHERE d.name = l."group")
                    AND coalesce((SELECT q.waiting > 0 AND q.taken = 0
                                    FROM every_queue q
@@ -37,5 +40,20 @@ AS $$
            ORDER BY g.lag DESC, g."group", g.topic, g.partition
            LIMIT _max_count) l
     JOIN topic_definitions t ON t.name = l.topic
+   CROSS JOIN LATERAL greatest(l.committed, l.earliest_offset) AS f (from_offset)
+   CROSS JOIN LATERAL (
+      SELECT CASE WHEN l.lag = 0 THEN NULL
+                  WHEN f.from_offset < (SELECT p.earliest_offset FROM partition_states p
+                                         WHERE p.log_id = t.log_id AND p.partition = l.partition) THEN f.from_offset
+                  ELSE (SELECT greatest(b.base_offset, f.from_offset)
+                          FROM record_batches b
+                         WHERE b.log_id = t.log_id AND b.partition = l.partition AND b.last_offset >= f.from_offset
+                           AND b.base_offset >= (SELECT coalesce(batch_start(t.log_id, l.partition, f.from_offset), f.from_offset))
+                           AND b.kind = 0 AND b.record_count > 0
+                           AND (b.transaction_id IS NULL
+                                OR (SELECT x.state <> 'aborted' FROM transaction_states x WHERE x.transaction_id = b.transaction_id))
+                         ORDER BY b.base_offset
+                         LIMIT 1) END
+      OFFSET 0) u (first_unread)
    ORDER BY l."group", l.topic, l.partition
 $$;
