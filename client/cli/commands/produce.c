@@ -46,7 +46,7 @@ struct producer {
   int32_t round_robin;
   bool knows_partition; /* the client knows the partition, so it can batch */
   bool is_compacted;
-  bool has_invalid_line; /* the input ends before it */
+  int input_status; /* an invalid line or an unreadable file has ended the input */
   /* The topic's partitioner. NULL: round robin. */
   int32_t (*partition_of_key)(struct pgcursus_bytes key, int32_t partition_count);
   char own_id[64];      /* unique to this run */
@@ -83,7 +83,7 @@ static void take_lines(struct producer *producer) {
   struct input_record record;
   while (send_buffer_has_room(&producer->sender) && lines_next(&producer->input, &line)) {
     if (!record_maker_make(&producer->options.records, producer->input.line, line, &record)) {
-      producer->has_invalid_line = true;
+      producer->input_status = EXIT_REJECTED;
       producer->input.line--;
       lines_stop(&producer->input);
       return;
@@ -157,7 +157,11 @@ static int wait_for_more(struct producer *producer, bool input_pending) {
   }
   if (!wants_input || (!opens_file && entries[1].revents == 0)) return EXIT_DONE;
   const char *problem = lines_fill(input);
-  return problem ? cli_error("cannot read %s: %s", lines_name(input), problem) : EXIT_DONE;
+  if (problem) {
+    producer->input_status = cli_error("cannot read %s: %s", lines_name(input), problem);
+    lines_stop(input);
+  }
+  return EXIT_DONE;
 }
 
 static bool has_pending_input(const struct producer *producer) {
@@ -174,7 +178,7 @@ static int run_producer(struct producer *producer) {
     int status = send_buffer_work(&producer->sender);
     if (status != EXIT_DONE) return status;
     if (is_at_end && !producer->linger_until && producer->sender.count == 0) {
-      return producer->has_invalid_line ? EXIT_REJECTED : EXIT_DONE;
+      return producer->input_status;
     }
     status = wait_for_more(producer, has_pending_input(producer));
     if (status != EXIT_DONE) return status;

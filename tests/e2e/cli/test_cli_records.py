@@ -81,6 +81,14 @@ def test_each_file_becomes_one_record(output, fails, topic, tmp_path):
     fails(2, 'invalid value "csv" for -f', "produce", topic, "-f", "csv")
 
 
+def test_the_files_before_an_unreadable_one_are_stored(output, fails, topic, tmp_path):
+    file = tmp_path / "file"
+    file.write_bytes(b"a")
+    message = "stopped before file 3: 2 files before it are stored\n"
+    fails(2, message, "produce", topic, "-p", 0, "-f", "file", file, file, tmp_path, file)
+    assert output("consume", topic, "-e") == b"a\na\n"
+
+
 @pytest.mark.parametrize("in_transaction", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_records_are_copied_exactly(output, broker, make_topic, in_transaction):
     source, copy = make_topic(), make_topic()
