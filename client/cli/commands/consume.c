@@ -133,6 +133,10 @@ static int begin_partition(struct consumer *consumer, const char *topic, int32_t
     status = position_find(consumer->cli, options->start, topic, partition, &offset);
   if (status == EXIT_DONE) status = begin_reader(consumer, topic, partition, offset, reader);
   reader->skips_removed = true;
+  /* The next owner of the partition would resolve -o to a later offset, and skip records. */
+  bool is_fixed =
+      options->start.kind == POSITION_EARLIEST || options->start.kind == POSITION_OFFSET;
+  if (committed < 0 && !is_fixed) reader->committed = UINT64_MAX; /* commits `done` */
   return status;
 }
 

@@ -181,6 +181,14 @@ def test_a_member_commits_only_the_records_before_the_end_position(output, fille
     assert output("consume", topic, "-g", group, "-e") == b"3\n"
 
 
+def test_a_member_commits_a_start_position_that_would_move(output, fails, filled, new_name):
+    topic, group = filled(3), new_name()
+    member = ("consume", topic, "-g", group, "-o", -1, "-e")
+    fails(1, "will be redelivered", *member, "--attempts", 1, "--exec", "false")
+    output("produce", topic, data=b"3\n")
+    assert output(*member) == b"2\n3\n"
+
+
 def test_several_topics_and_partitions_are_consumed(output, fails, filled):
     a, b = filled(1, 1, 2), filled(1, 0, 1)
 
