@@ -59,6 +59,15 @@ SELECT results_eq('waits', 'VALUES (3::bigint, 0::float8, false)', 'markers_and_
 SELECT count(*) FROM pg_temp.append('c', ARRAY['x']) \g /dev/null
 SELECT results_eq('waits', 'VALUES (4::bigint, 0::float8, true)', 'a_record_after_them_has_its_own_age');
 
+SELECT count(*) FROM pg_temp.create_topic('d', 2) \g /dev/null
+SELECT pg_temp.append('d', '{x,y}', p, _keys => '{k,k}') FROM generate_series(0, 1) p \g /dev/null
+SELECT pgcursus.take('busy', 'd', lease => '1 hour'), pgcursus.configure_queue('blocked', ordered => true) \g /dev/null
+SELECT pgcursus.retry(receipt, '1 hour') FROM pgcursus.take('blocked', 'd', 2) \g /dev/null
+SELECT pgcursus.retry(receipt, '1 hour') FROM pgcursus.take('stopped', 'd') \g /dev/null
+UPDATE pgcursus_internal.queue_positions SET moved_at = clock_timestamp() - interval '1 hour';
+SELECT results_eq($$SELECT DISTINCT "group" FROM pgcursus_internal.group_lag_stats(20) WHERE topic = 'd' AND is_unattended$$,
+                  $$VALUES ('stopped')$$, 'a_queue_is_attended_while_a_job_runs_in_any_partition_or_blocks_its_key');
+
 SELECT ok(connections >= 1 AND connections_maximum > connections AND database_bytes > 1000000
           AND standby_delay_seconds = 0 AND slot_bytes = 0, 'the_server_reports_its_resource_usage')
   FROM pgcursus_internal.postgresql_stats();

@@ -5,7 +5,7 @@
 --            total          the number of rows without the limit;
 --            held_seconds   how long a queue's unsettled jobs have held back retention or compaction, or 0;
 --            is_unattended  whether records are waiting although the group has no member and has made no progress for two
---                           minutes. Progress counts because SQL and REST consumers are not members.
+--                           minutes. Progress and running jobs count because SQL and REST consumers are not members.
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_states, and as the views group_lag, groups
 --            and queues (read).
 --
@@ -29,11 +29,9 @@ AS $$
                      FROM queue_holds h
                      JOIN group_definitions d USING (group_id)
                     WHERE h.log_id = t.log_id AND h.partition = l.partition AND d.name = l."group"), 0),
-         CASE WHEN u.first_unread IS NULL OR l.active_at > clock_timestamp() - interval '2 minutes' THEN false
+         CASE WHEN NOT s.is_stalled OR bool_or(q.taken > 0) OVER (PARTITION BY l."group") THEN false
               ELSE NOT EXISTS (SELECT FROM group_definitions d, live_members(d.group_id) WHERE d.name = l."group")
-                   AND coalesce((SELECT q.waiting > 0 AND q.taken = 0
-                                   FROM every_queue q
-                                  WHERE q."group" = l."group" AND q.topic = l.topic AND q.partition = l.partition), true)
+                   AND coalesce(q.has_available, true)
          END
     FROM (SELECT g.*, count(*) OVER () AS total, max(g.committed_at) OVER (PARTITION BY g."group") AS active_at
             FROM every_group_lag g
@@ -55,5 +53,14 @@ AS $$
                          ORDER BY b.base_offset
                          LIMIT 1) END
       OFFSET 0) u (first_unread)
+   CROSS JOIN LATERAL (
+      SELECT u.first_unread IS NOT NULL AND (l.active_at > clock_timestamp() - interval '2 minutes') IS NOT TRUE
+      OFFSET 0) s (is_stalled)
+    LEFT JOIN LATERAL (  -- in an ordered queue, the waiting jobs may have the key of a job in a backoff
+      SELECT e.taken,
+             e.waiting > 0 AND (e.delayed = 0 OR (SELECT NOT p.is_ordered FROM queue_policy(e."group") p)) AS has_available
+        FROM every_queue e
+       WHERE s.is_stalled AND e."group" = l."group" AND e.topic = l.topic AND e.partition = l.partition
+      OFFSET 0) q ON true
    ORDER BY l."group", l.topic, l.partition
 $$;
