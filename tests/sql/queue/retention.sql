@@ -39,6 +39,9 @@ SELECT retry(receipt, '1 h', 'busy') FROM take('g', 't') \g /dev/null
 SELECT pg_temp.work('g', 't', 1), pg_temp.clean() FROM take('g', 't') \g /dev/null
 SELECT is(pg_temp.start('t'), 1::bigint, 'retention_removes_settled_jobs_and_stops_at_a_delayed_one');
 UPDATE queue_holds SET held_since = now() - interval '8 days';
+SELECT after_restore(), pg_temp.clean() \g /dev/null
+SELECT is(pg_temp.start('t'), 1::bigint, 'the_age_of_a_backup_does_not_count_toward_max_hold');
+UPDATE queue_holds SET held_since = now() - interval '8 days';
 SELECT pg_temp.clean() \g /dev/null
 SELECT is(pg_temp.letters('g'), 'bb*1 not settled before retention; last error: busy, cc*1 not settled before retention, '
           'ee*0 not settled before retention', 'delayed_leased_and_new_jobs_are_dead_lettered_after_max_hold');

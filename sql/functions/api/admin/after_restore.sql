@@ -3,7 +3,8 @@
 -- Arguments: none.
 -- Returns:   the number of partitions.
 -- Example:   SELECT pgcursus.after_restore();
--- Tables:    delegation_tokens, console_sessions, subject_settings, broker_registrations (written), and as begin_log_epoch().
+-- Tables:    delegation_tokens, console_sessions, subject_settings, broker_registrations, queue_holds (written), and as
+--            begin_log_epoch().
 --
 -- For administrators. Run it once after the restore, before the brokers start.
 --
@@ -11,7 +12,7 @@
 -- Brokers detect most restores themselves, but not a copy of a cleanly stopped server. All delegation tokens and
 -- console sessions are revoked, because some may have been revoked since the backup. Schema IDs skip 10,000 numbers,
 -- because serializers have cached the lost ones. The brokers that were running during the backup are unregistered, so
--- that they are not reported as crashed.
+-- that they are not reported as crashed. A queue's max_hold starts again, so that its workers have time to catch up.
 CREATE OR REPLACE FUNCTION pgcursus.after_restore()
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -24,6 +25,7 @@ BEGIN
   DELETE FROM delegation_tokens;
   DELETE FROM console_sessions;
   DELETE FROM broker_registrations n WHERE n.lock_key <> ALL (live_broker_keys());
+  UPDATE queue_holds SET held_since = clock_timestamp();
   PERFORM audit('after_restore', 'cluster', NULL);
   RETURN (SELECT count(*) FROM partition_states);
 END
