@@ -28,6 +28,8 @@ BEGIN
   IF _added > 0 THEN
     PERFORM check_outboxes_work(_outboxes);
     PERFORM notify_brokers('control', 'acls');
+  ELSE
+    PERFORM force_synchronous_commit();
   END IF;
   RETURN _added;
 END

@@ -28,6 +28,8 @@ BEGIN
   IF FOUND THEN
     PERFORM check_outboxes_work(_outboxes);
     PERFORM notify_brokers('control', 'acls');
+  ELSE
+    PERFORM force_synchronous_commit();
   END IF;
 END
 $$;
