@@ -426,7 +426,9 @@ static int parse_selection(struct cli *cli, struct consume_options *options, int
   }
   if (status == EXIT_DONE) status = cli_persist(cli);
   for (int i = 0; i < count && status == EXIT_DONE; i++) {
-    if (strpbrk(words[i], "*?")) {
+    if (strchr(words[i], ',')) {
+      status = cli_error("consume: invalid topic \"%s\": separate topics with spaces", words[i]);
+    } else if (strpbrk(words[i], "*?")) {
       status = add_matching_topics(cli, options, words[i]);
     } else {
       add_topic(options, words[i]);

@@ -162,6 +162,10 @@ def test_consume_stops_before_an_offset(output, fails, filled):
     fails(2, "--stream cannot be used", "consume", topic, "--until", 1, "--stream")
 
 
+def test_consume_rejects_a_list_of_topics_in_one_argument(fails, topic):
+    fails(2, f'invalid topic "{topic},b"', "consume", f"{topic},b", topic, "-g", topic, "-e")
+
+
 def test_a_time_selects_the_same_record_in_every_command(output, broker, filled, new_name):
     topic = filled(2)
     start = time_between_appends(broker)
