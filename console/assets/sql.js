@@ -25,8 +25,9 @@ function fieldCondition(text) {
   const has = (test) => `coalesce(payload_json, decoded) @? ${quote(test ? `${path} ? (${test})` : path)}`;
   if (!operator) return has();
   const isNumber = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/.test(value);
-  if (/[<>]/.test(operator)) return has(`@ ${operator} ${isNumber ? value : JSON.stringify(value)}`);
-  const equals = has(`@ == ${JSON.stringify(value)}${isNumber || /^(true|false|null)$/.test(value) ? ` || @ == ${value}` : ''}`);
+  const string = /^"([^"\\]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/.test(value) ? value : JSON.stringify(value);
+  if (/[<>]/.test(operator)) return has(`@ ${operator} ${isNumber ? value : string}`);
+  const equals = has(`@ == ${string}${isNumber || /^(true|false|null)$/.test(value) ? ` || @ == ${value}` : ''}`);
   return operator === '!=' ? `${has()} AND NOT ${equals}` : equals;
 }
 

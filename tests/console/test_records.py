@@ -59,7 +59,9 @@ def test_the_copied_query_returns_the_records_of_the_page(browser, broker, topic
         ({"field": "total<-4e-1"}, [4]),
         ({"field": "at>=2024-05"}, [0]),
         ({"field": "tags=b c"}, [3]),
+        ({"field": 'tags="b c"'}, [3]),
         ({"field": "ok=true"}, [3]),
+        ({"field": 'ok="true"'}, []),
         ({"field": "sizes>1"}, [1]),
         ({"partition": 0, "at": 5}, [5, 6]),
     ]:

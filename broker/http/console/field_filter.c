@@ -20,7 +20,7 @@ struct decimal {
 struct comparison {
   unsigned accepted;
   struct slice value;
-  bool is_number;
+  bool is_number, is_quoted;
   struct decimal number; /* if is_number */
 };
 
@@ -73,7 +73,7 @@ static bool accepts(const struct comparison *comparison, struct slice json) {
     order = slice_compare(json_scan_string(json, &arena), comparison->value);
     arena_release(&arena);
   } else { /* true, false and null have no order */
-    return comparison->accepted == EQUAL && isalpha(json.data[0]) &&
+    return comparison->accepted == EQUAL && !comparison->is_quoted && isalpha(json.data[0]) &&
            slice_equals(json, comparison->value);
   }
   return comparison->accepted & (order < 0 ? LESS : order > 0 ? GREATER : EQUAL);
@@ -111,9 +111,14 @@ bool field_filter_matches(struct slice condition, struct slice json) {
       struct slice path = text_trim(slice_of(condition.data, at));
       struct slice value = text_trim(slice_of(condition.data + end, condition.length - end));
       struct comparison comparison = {.accepted = operators[i].accepted, .value = value};
-      comparison.is_number = json_scan_is_valid(value, &position) && is_number(value);
+      struct arena arena = {0};
+      bool is_json = json_scan_is_valid(value, &position);
+      comparison.is_number = is_json && is_number(value);
+      comparison.is_quoted = is_json && value.data[0] == '"';
+      if (comparison.is_quoted) comparison.value = json_scan_string(value, &arena);
       if (comparison.is_number) comparison.number = decimal_of(value);
       bool is_found = json_has(json, path, &comparison);
+      arena_release(&arena);
       return operators[i].text[0] == '!' ? !is_found && json_has(json, path, &exists) : is_found;
     }
   }

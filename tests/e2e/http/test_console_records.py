@@ -70,6 +70,7 @@ def test_records_of_confluent_serializers_are_decoded_filtered_and_reproduced(ap
         ({"field": f"id={BIG}"}, [0, 1, 2, 3, 4]),
         ({"field": f"id={BIG - 1}"}, []),
         ({"field": "customer.name=Ada"}, [0, 3]),
+        ({"field": 'customer.name="Ada"'}, [0, 3]),
         ({"field": "tags=b", "header": "__value_schema_id"}, [3]),
         ({"field": "sizes"}, [1, 4]),
         ({"contains": "2024-05-17", "limit": 1}, [0, 3]),
