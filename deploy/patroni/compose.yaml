@@ -130,7 +130,7 @@ services:
     extends: {file: ../../compose.yaml, service: broker-login}
     image: pgcursus-patroni
     pull_policy: never
-    command: [psql, --file=/broker-login.sql, *owner]
+    command: [*owner]
     volumes: ["certificate:/etc/pgcursus/database:ro"]
 
   broker:
