@@ -120,7 +120,7 @@ def test_upload_lag_is_reported_until_the_store_recovers(owner, bucket):
     wait_for_metric(owner, lag_bytes, lambda value: value == 700)
     assert doctor(owner) == {}
     age_segments(owner)
-    assert "history are 60 minutes" in doctor(owner)["upload_lag"]
+    assert "history (60 minutes" in doctor(owner)["upload_lag"]
     assert "upload_lag" in overview(owner)
     assert metric_of(owner, lag_seconds) >= 3600
 
