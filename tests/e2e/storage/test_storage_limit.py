@@ -207,16 +207,20 @@ def test_tombstones_can_add_only_a_quarter_of_the_limit(database, start_broker):
 @pytest.mark.slow
 @pytest.mark.parametrize("kept_per_deleted", [0, 2])
 def test_publishing_resumes_after_a_topic_is_deleted(database, start_broker, kept_per_deleted):
-    broker = start_broker(database, **SETTINGS)
-    with broker.client() as client:
+    # The amount is fixed and written without a limit: by how much a writer overshoots one depends on the machine.
+    topics = (["deleted"] + ["kept"] * kept_per_deleted) * (1260 // (1 + kept_per_deleted))
+    unlimited = start_broker(database, storage_table_bytes=LIMIT // 8, removal_check_interval_ms=50)
+    with unlimited.client() as client:
         for topic in "kept", "deleted":
             client.call("CREATE", topic=topic, partitions=1)
-        kept = 0
-        while publish(client, "deleted", 10000):
-            kept += sum(publish(client, "kept", 10000) for _ in range(kept_per_deleted))
+        assert all(publish(client, topic, 10000) for topic in topics)
+    unlimited.stop()
+    with start_broker(database, **SETTINGS).client() as client:
+        wait_for(lambda: is_rejecting(database), "the limit")
+        assert not publish(client, "kept")
         sql(database, "SELECT pgcursus_internal.delete_topic('deleted', false)")
         wait_for(lambda: publish(client, "kept"), "publishing to resume")
-        assert [r.offset for r in client.consume_all("kept")] == list(range(kept + 1))
+        assert [r.offset for r in client.consume_all("kept")] == list(range(topics.count("kept") + 1))
 
 
 @pytest.mark.slow
