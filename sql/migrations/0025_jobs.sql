@@ -40,8 +40,8 @@ CREATE TABLE pgcursus_internal.job_outcomes (
   group_id      bigint NOT NULL,  -- See group_definitions.
   partition     int    NOT NULL,  -- Partition number.
   record_offset bigint,           -- NULL until the record is in the log; see store_record_ids().
-  -- A dead job becomes discarded, or redriven if redrive() or an offset reset returns it to the queue.
-  outcome       text   NOT NULL CHECK (outcome IN ('cancelled', 'dead', 'redriven', 'discarded')),
+  -- A dead job becomes discarded, or returns to the queue: redriven by redrive(), or rewound by an offset reset.
+  outcome       text   NOT NULL CHECK (outcome IN ('cancelled', 'dead', 'redriven', 'rewound', 'discarded')),
   attempts      int    NOT NULL,  -- Deliveries before the outcome.
   error         text,             -- The last error.
   letter_from   bigint,           -- The dead letter is at or after this offset of the dead-letter topic.

@@ -100,6 +100,21 @@ SELECT is((SELECT count(*) FROM topic_definitions t, LATERAL (SELECT FROM record
             WHERE t.name IN ('d', 'd.dlq')), 0::bigint, 'ids_and_outcomes_expire_with_their_records');
 SELECT is(pg_temp.status('dg', 'd', 'd1 d6'), 'unknown unknown', 'the_jobs_are_then_unknown');
 
+-- A rewound dead job
+SELECT pg_temp.create_topic('r', 1) \g /dev/null
+SELECT pg_temp.publish('r', 'rewound'), relay_outbox(), pg_temp.take('rg', 'r') \g /dev/null
+SELECT reject(pg_temp.receipt('rg', 'rewound'), 'no'), relay_outbox() \g /dev/null
+SELECT reset_offset('rg', 'r', NULL, 'earliest'), pg_temp.delete_records('r', 1) \g /dev/null
+SELECT is(pg_temp.status('rg', 'r', 'rewound'), 'unknown', 'a_rewound_job_whose_record_is_deleted_is_not_completed');
+SELECT is(redrive('rg', 'r') || pg_temp.status('rg', 'r', 'rewound'), '1waiting/0', 'its_dead_letter_can_be_redriven');
+
+-- A gap in the offsets
+SELECT log_id FROM pg_temp.create_topic('gap', 1) \gset
+SELECT configure_queue('gg', topic => 'gap') \g /dev/null
+SELECT append_at(:log_id, 0, n::bigint << 40, NULL, 1, 10, false, '{a}', NULL, '{10}') FROM generate_series(0, 2) n \g /dev/null
+SET LOCAL statement_timeout = '1 min';
+SELECT is(ARRAY(SELECT "offset" >> 40 FROM jobs WHERE "group" = 'gg'), '{0,1,2}', 'the_view_skips_a_gap_at_once');
+
 -- Pausing
 SELECT configure_queue('g', paused => true) \g /dev/null
 SELECT is(pg_temp.take('g', 't'), '', 'a_paused_queue_delivers_nothing');

@@ -18,7 +18,10 @@ DECLARE
   _delivery queue_deliveries;
   _job      job_state;
 BEGIN
-  SELECT o.* INTO _outcome FROM job_outcomes o WHERE o.log_id = _log_id AND o.job_id = _id AND o.group_id = _group_id;
+  -- A rewound job is in the log like any other, and can be deleted with it.
+  SELECT o.* INTO _outcome
+    FROM job_outcomes o
+   WHERE o.log_id = _log_id AND o.job_id = _id AND o.group_id = _group_id AND o.outcome <> 'rewound';
   _job.id := _id;
   _job.partition := coalesce(_record.partition, _outcome.partition);
   _job."offset" := coalesce(_record."offset", _outcome.record_offset);

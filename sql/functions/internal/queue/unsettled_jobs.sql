@@ -1,10 +1,10 @@
 -- unsettled_jobs: returns the rows of the view jobs for one queue and log: delivered jobs first, and scheduled ones last.
 --
 -- Tables:    queue_deliveries, queue_positions, partition_states, outbox_records, delayed_records, job_outcomes (read),
---            and as queued_jobs() and backlog_jobs().
+--            and as queued_jobs() and next_jobs().
 --
 -- There is no SET clause, so that it can be inlined. A condition on the state then removes the other branches, and the
--- backlog is read 1,000 offsets at a time, so a LIMIT ends the work.
+-- backlog is read 1,000 jobs at a time, so a LIMIT ends the work.
 CREATE OR REPLACE FUNCTION pgcursus_internal.unsettled_jobs(_group_id bigint, _log_id bigint)
 RETURNS SETOF pgcursus_internal.unsettled_job
 LANGUAGE sql STABLE
@@ -17,16 +17,21 @@ AS $$
    CROSS JOIN LATERAL pgcursus_internal.queued_jobs(_group_id, _log_id, d.partition, d.offsets, d.is_redriven) j
    WHERE p.log_id = _log_id AND (d.is_redriven OR j.record_offset >= p.earliest_offset)
    UNION ALL
-  SELECT j.id, 'waiting', 0, NULL, NULL, c.partition, j.record_offset, j.key, j.payload, j.created_at, j.event_type,
+  SELECT j.id, 'waiting', 0, NULL, NULL, p.partition, j.record_offset, j.key, j.payload, j.created_at, j.event_type,
          j.metadata, j.headers
-    FROM (SELECT p.partition, t.committed_limit,
-                 generate_series(greatest(q.next_offset, t.earliest_offset), t.committed_limit - 1, 1000) AS first_offset
-            FROM pgcursus_internal.partition_states p
-           CROSS JOIN LATERAL pgcursus_internal.partition_tail(_log_id, p.partition) t
-            LEFT JOIN LATERAL pgcursus_internal.queue_position(_group_id, _log_id, p.partition) q ON true
-           WHERE p.log_id = _log_id) c
-   CROSS JOIN LATERAL pgcursus_internal.backlog_jobs(_group_id, _log_id, c.partition, c.first_offset,
-                                                     least(c.first_offset + 1000, c.committed_limit)) j
+    FROM pgcursus_internal.partition_states p
+   CROSS JOIN LATERAL pgcursus_internal.partition_tail(_log_id, p.partition) t
+    LEFT JOIN LATERAL pgcursus_internal.queue_position(_group_id, _log_id, p.partition) q ON true
+   CROSS JOIN LATERAL (
+      WITH RECURSIVE steps (offsets, next_offset) AS (
+        SELECT int8multirange(), greatest(q.next_offset, t.earliest_offset)
+         UNION ALL
+        SELECT n.offsets, n.next_offset
+          FROM steps s, pgcursus_internal.next_jobs(_group_id, _log_id, p.partition, s.next_offset, t.committed_limit, 1000, 16777216) n
+         WHERE n.next_offset > s.next_offset)  -- it stops at the end, and at an open transaction
+      SELECT s.offsets FROM steps s WHERE NOT isempty(s.offsets)) c
+   CROSS JOIN LATERAL pgcursus_internal.queued_jobs(_group_id, _log_id, p.partition, c.offsets, false) j
+   WHERE p.log_id = _log_id
    UNION ALL
   SELECT r.id, r.state, 0, NULL, r.deliver_at, r.partition, NULL, r.key, r.payload,
          coalesce(pgcursus_internal.record_timestamp(r.created_at), r.staged_at), r.event_type, r.metadata,

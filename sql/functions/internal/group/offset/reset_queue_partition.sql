@@ -46,7 +46,7 @@ BEGIN
     DELETE FROM job_outcomes o
      WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.record_offset IS NOT NULL;
   ELSE
-    UPDATE job_outcomes o SET outcome = 'redriven'
+    UPDATE job_outcomes o SET outcome = 'rewound'
      WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.outcome IN ('dead', 'discarded')
        AND o.record_offset >= (SELECT greatest(_offset, p.earliest_offset)
                                  FROM partition_states p
