@@ -174,6 +174,11 @@ def test_sequences_behind_the_numbers_in_use_are_raised(database):
     assert sql(database, create_topic("u") + logs) == [["2"]]
     assert "sequences" not in migrate(database)
 
+    # A dead letter keeps its job's ID after the record is gone.
+    sql(database, "INSERT INTO pgcursus_internal.job_outcomes VALUES (1, 4711, 1, 0, 0, 'dead', 1)")
+    assert "outbox_records_id_seq" in migrate(database)
+    assert sql(database, "SELECT pgcursus.publish('u', payload => 'x') > 4711") == [["t"]]
+
 
 # ---- owners and privileges -----------------------------------------------------------------------
 

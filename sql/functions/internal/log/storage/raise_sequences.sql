@@ -25,6 +25,7 @@ BEGIN
                    ('group_ids', 'group_definitions', 'group_id'), ('group_ids', 'offset_commits', 'group_id'),
                    ('audit_event_ids', 'audit_events', 'event_id'), ('outbox_records_id_seq', 'delayed_records', 'id'),
                    ('outbox_records_id_seq', 'record_ids', 'max_id'), ('outbox_records_id_seq', 'dropped_records', 'id'),
+                   ('outbox_records_id_seq', 'job_outcomes', 'job_id'),
                    (pg_get_serial_sequence('transaction_states', 'transaction_id'), 'transaction_cleanup', 'finished_up_to'),
                    (pg_get_serial_sequence('transaction_states', 'transaction_id'), 'transaction_cleanup', 'last_seen_id'))
              AS u (sequence, used_by, attribute)
