@@ -68,6 +68,16 @@ UPDATE pgcursus_internal.queue_positions SET moved_at = clock_timestamp() - inte
 SELECT results_eq($$SELECT DISTINCT "group" FROM pgcursus_internal.group_lag_stats(20) WHERE topic = 'd' AND is_unattended$$,
                   $$VALUES ('stopped')$$, 'a_queue_is_attended_while_a_job_runs_in_any_partition_or_blocks_its_key');
 
+SELECT log_id FROM pg_temp.create_topic('e', 1) \gset
+SELECT pg_temp.append('e', '{running,retrying}') \g /dev/null
+SELECT pgcursus.take('slow', 'e', lease => '1 hour') \g /dev/null
+SELECT pgcursus.retry(receipt, '1 hour') FROM pgcursus.take('slow', 'e') \g /dev/null
+UPDATE pgcursus_internal.record_batches SET appended_at = clock_timestamp() - interval '5 hours' WHERE log_id = :log_id;
+PREPARE slow AS SELECT lag, round(waits_seconds / 3600) FROM pgcursus_internal.group_lag_stats(50) WHERE "group" = 'slow';
+SELECT results_eq('slow', 'VALUES (2::bigint, 0::float8)', 'jobs_that_run_or_are_in_a_backoff_are_not_waiting');
+UPDATE pgcursus_internal.queue_deliveries SET available_at = now() - interval '2 hours' WHERE log_id = :log_id AND leased_until IS NULL;
+SELECT results_eq('slow', 'VALUES (2::bigint, 2::float8)', 'a_job_waits_from_the_end_of_its_backoff');
+
 SELECT ok(connections >= 1 AND connections_maximum > connections AND database_bytes > 1000000
           AND standby_delay_seconds = 0 AND slot_bytes = 0, 'the_server_reports_its_resource_usage')
   FROM pgcursus_internal.postgresql_stats();

@@ -1,7 +1,8 @@
 -- group_lag_stats: returns consumer lag per group and partition, for metrics.
 --
 -- Arguments: _max_count  the maximum number of rows; those with the highest lag are kept.
--- Returns:   waits_seconds  the age of the first unread record, or 0;
+-- Returns:   waits_seconds  the age of the first unread record, or 0. A queue's job that is running or in a backoff does not
+--                           count, and waits from the end of its lease or backoff;
 --            total          the number of rows without the limit;
 --            held_seconds   how long a queue's unsettled jobs have held back retention or compaction, or 0;
 --            is_unattended  whether records are waiting although the group has no member and has made no progress for two
@@ -22,7 +23,7 @@ AS $$
   SELECT l."group", l.topic, l.partition, l.lag,
          CASE WHEN u.first_unread IS NOT NULL
               THEN coalesce(extract(epoch FROM clock_timestamp() -
-                     (SELECT b.appended_at FROM append_time_at(t.log_id, l.partition, u.first_unread) b))::float8, 0)
+                     (SELECT greatest(b.appended_at, j.available_at) FROM append_time_at(t.log_id, l.partition, u.first_unread) b))::float8, 0)
               ELSE 0 END,
          l.total,
          coalesce((SELECT extract(epoch FROM clock_timestamp() - min(h.held_since))::float8
@@ -38,7 +39,20 @@ AS $$
            ORDER BY g.lag DESC, g."group", g.topic, g.partition
            LIMIT _max_count) l
     JOIN topic_definitions t ON t.name = l.topic
-   CROSS JOIN LATERAL greatest(l.committed, l.earliest_offset) AS f (from_offset)
+    LEFT JOIN LATERAL (  -- a queue's first available job
+      SELECT coalesce(a.next_offset, p.next_offset) AS next_offset, a.available_at
+        FROM group_definitions g
+       CROSS JOIN LATERAL queue_position(g.group_id, t.log_id, l.partition) p
+        LEFT JOIN LATERAL (
+          SELECT lower(d.offsets) AS next_offset, greatest(d.leased_until, d.available_at) AS available_at
+            FROM queue_deliveries d
+           WHERE d.log_id = t.log_id AND d.partition = l.partition AND d.group_id = g.group_id
+             AND greatest(d.leased_until, d.available_at) <= clock_timestamp()
+           ORDER BY d.first_offset
+           LIMIT 1) a ON true
+       WHERE l.lag > 0 AND g.name = l."group"
+      OFFSET 0) j ON true
+   CROSS JOIN LATERAL greatest(coalesce(j.next_offset, l.committed), l.earliest_offset) AS f (from_offset)
    CROSS JOIN LATERAL (
       SELECT CASE WHEN l.lag = 0 THEN NULL
                   WHEN f.from_offset < (SELECT p.earliest_offset FROM partition_states p
