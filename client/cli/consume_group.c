@@ -51,15 +51,22 @@ static void report_assignment(const struct group_member *member, const char *wha
   buffer_release(&list);
 }
 
-/* JOIN_GROUP registers a group only for a single topic. */
+/* Fails if the group has other topics, whose partitions this member would hold without reading
+ * them. A group of one topic may be registered with either field. */
 static int register_topics(const struct group_member *member) {
+  struct pgcursus_reply reply;
+  if (only_topic(member)) {
+    const struct cli_field fields[] = {{"group", member->group}, {"topic", only_topic(member)}};
+    const struct pgcursus_error *error;
+    int status = cli_try(member->cli, "REGISTER_GROUP", fields, 2, &reply, &error);
+    if (status != EXIT_DONE || !error) return status;
+  }
   struct buffer list = {0};
   for (size_t i = 0; i < member->topic_count; i++) {
     buffer_append_format(&list, "%s%s", i ? "," : "", member->topics[i]);
   }
   buffer_append_u8(&list, '\0');
   const struct cli_field fields[] = {{"group", member->group}, {"topics", (const char *)list.data}};
-  struct pgcursus_reply reply;
   int status = cli_request(member->cli, "REGISTER_GROUP", fields, 2, &reply);
   buffer_release(&list);
   return status;
@@ -70,7 +77,7 @@ static int join(struct group_member *member) {
       {"group", member->group}, {"topic", only_topic(member)}, {"member", MEMBER_NAME}};
   struct pgcursus_reply reply;
   member->has_joined = false;
-  int status = only_topic(member) ? EXIT_DONE : register_topics(member);
+  int status = register_topics(member);
   if (status == EXIT_DONE) status = cli_request(member->cli, "JOIN_GROUP", fields, 3, &reply);
   if (status != EXIT_DONE) return status;
   cli_copy_field(&reply, "member", member->id, sizeof member->id);

@@ -221,6 +221,14 @@ def test_a_member_commits_the_offsets_of_each_of_its_topics(output, fails, fille
 
 
 @pytest.mark.slow
+def test_a_member_must_read_all_topics_of_its_group(output, fails, client, filled, new_name):
+    a, b, both, one = filled(1), filled(1), new_name(), new_name()
+    client.call("REGISTER_GROUP", group=both, topics=f"{a},{b}")
+    fails(1, "already registered with topics", "consume", a, "-g", both, "-e")
+    client.call("REGISTER_GROUP", group=one, topics=a)
+    assert words(output("consume", a, "-g", one, "-e")) == ["0"]
+
+
 def test_members_with_several_topics_rebalance(output, broker, filled, new_name, start):
     a, b, group = filled(1, 1), filled(1, 1), new_name()
     first, second = (start(broker.listen, "consume", a, b, "-g", group) for _ in range(2))

@@ -1,6 +1,6 @@
 -- adopt_group: converts a locked, empty classic group to one with broker-side assignment.
 --
--- Errors:    PC001 no_member_id {reason} if it has members.
+-- Errors:    PC001 no_member_id {reason} if it has members; group_differs {reason} if it is a work queue.
 -- Tables:    group_members, topic_definitions (read), group_definitions (written).
 --
 -- The offsets and generation are kept, so an application can switch protocols with a restart.
@@ -11,7 +11,10 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  IF EXISTS (SELECT FROM group_members m WHERE m.group_id = _group.group_id) THEN
+  IF _group.selector = 'queue' THEN
+    PERFORM raise_error('group_differs', jsonb_build_object('reason', format(
+      'group "%s" is a work queue: choose another name', _group.name)));
+  ELSIF EXISTS (SELECT FROM group_members m WHERE m.group_id = _group.group_id) THEN
     PERFORM raise_error('no_member_id', jsonb_build_object('reason', format(
       'group %s has active members that use the %s group protocol', _group.name, coalesce(_group.group_type, 'classic'))));
   END IF;

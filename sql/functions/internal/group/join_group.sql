@@ -4,8 +4,8 @@
 --            _topic   the topic to consume; may be NULL if the group is registered with a topic list or pattern;
 --            _session_timeout_ms  the default session timeout. Expired members are removed before the new one joins.
 -- Returns:   the new member's assignment, as assignment_of().
--- Errors:    PC001 topic_needed, topic_not_assigned_to_group, topic_not_found {topic}, group_differs {reason} for a queue,
---            no_member_id {reason}, also as adopt_group(), store_group() and check_group_size(); serialization_failure.
+-- Errors:    PC001 topic_needed, topic_not_assigned_to_group, topic_not_found {topic}, no_member_id {reason}, also as
+--            adopt_group(), store_group() and check_group_size(); serialization_failure.
 -- Tables:    group_definitions, group_members (written), topic_definitions (locked).
 CREATE OR REPLACE FUNCTION pgcursus_internal.join_group(
   _group text, _member text, _topic text, _session_timeout_ms bigint, _client_host text DEFAULT NULL)
@@ -28,9 +28,7 @@ BEGIN
   _current := lock_group(_group);
   IF _current.registered IS NOT TRUE THEN
     _current := store_group(_current, _group, 'topic', _topic, _topics);
-  ELSIF _current.selector = 'queue' THEN
-    PERFORM raise_error('group_differs', jsonb_build_object('reason', format('group "%s" is a work queue: choose another name', _group)));
-  ELSIF _current.selector = 'members' THEN
+  ELSIF _current.selector IN ('members', 'queue') THEN
     _current := adopt_group(_current, 'topic', _topic, _topics);
   END IF;
   IF remove_expired_members(_current.group_id, _session_timeout_ms) > 0 THEN

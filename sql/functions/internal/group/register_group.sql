@@ -24,7 +24,7 @@ BEGIN
   _current := lock_group(_group);
   IF _current.registered IS NOT TRUE THEN
     _current := store_group(_current, _group, _selector, _selector_text, _topics);
-  ELSIF _current.selector = 'members' THEN
+  ELSIF _current.selector IN ('members', 'queue') THEN
     PERFORM adopt_group(_current, _selector, _selector_text, _topics);
   ELSIF _current.has_lost_topic THEN
     UPDATE group_definitions g
