@@ -379,7 +379,7 @@ static const struct command commands[] = {
          {TRANSACTIONAL_ID, .may_be_empty = true},
          {FIELD(list), IS_BOOLEAN, .operation = OPERATION_LIST_ALL_TRANSACTIONS},
      }},
-    {COMMAND(REGISTER_GROUP, handle_register_group, OPERATION_COMMIT_OFFSETS),
+    {COMMAND(REGISTER_GROUP, handle_register_group, OPERATION_JOIN_GROUP),
      "Registers a consumer group",
      "OK group=billing topic=orders registered=true",
      {

@@ -141,6 +141,17 @@ def test_a_reused_group_name_is_authorized_again(as_user, new_name):
         wait_until(lambda: error_of(client, "GROUP_STATUS", dict(group=group)) == "NOT_AUTHORIZED_FOR_TOPIC")
 
 
+def test_registering_a_group_needs_access_to_the_topics_that_it_has(as_user, new_name):
+    """It would otherwise name them in its error, and could take over an empty Kafka group."""
+    boss, ledger, spy = map(as_user, USERS)
+    topic, secret, group = new_name(), new_name(), new_name()
+    boss.call("CREATE", topic=topic, partitions=1)
+    boss.call("CREATE", topic=secret, partitions=1, **POLICY)
+    ledger.call("REGISTER_GROUP", group=group, topics=f"{topic},{secret}")
+    fields = dict(group=group, topic=topic)
+    rejected(spy, "REGISTER_GROUP", fields, "NOT_AUTHORIZED_FOR_TOPIC", operation="read", **fields)
+
+
 def test_transactional_offsets_are_authorized_again_at_commit(as_user, new_name):
     boss, spy = as_user("boss"), as_user("spy")
     topic, group, name = new_name(), new_name(), new_name()

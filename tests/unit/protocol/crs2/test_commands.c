@@ -162,8 +162,8 @@ static void commands_that_access_a_topic_authorize_it(void **state) {
     /* FIND_COORDINATOR returns an address whether or not the group exists. */
     bool through_group = names_group && !needs_topic && row->id != COMMAND_FIND_COORDINATOR;
     CHECK(row->name, row->selects_topics == selects);
-    CHECK(row->name, (operations[operation].on[ON_GROUP].policy == POLICY_GROUP_TOPICS) ==
-                         (through_group && !selects));
+    CHECK(row->name,
+          (operations[operation].on[ON_GROUP].policy == POLICY_GROUP_TOPICS) == through_group);
   }
 }
 
