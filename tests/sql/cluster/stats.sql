@@ -77,6 +77,11 @@ PREPARE slow AS SELECT lag, round(waits_seconds / 3600) FROM pgcursus_internal.g
 SELECT results_eq('slow', 'VALUES (2::bigint, 0::float8)', 'jobs_that_run_or_are_in_a_backoff_are_not_waiting');
 UPDATE pgcursus_internal.queue_deliveries SET available_at = now() - interval '2 hours' WHERE log_id = :log_id AND leased_until IS NULL;
 SELECT results_eq('slow', 'VALUES (2::bigint, 2::float8)', 'a_job_waits_from_the_end_of_its_backoff');
+UPDATE pgcursus_internal.queue_deliveries SET leased_until = now() - interval '1 hour' WHERE log_id = :log_id AND leased_until > now();
+SELECT results_eq('slow', 'VALUES (2::bigint, 2::float8)', 'an_expired_lease_does_not_hide_a_later_job_that_has_waited_longer');
+SELECT pg_temp.append('e', '{new}') \g /dev/null
+UPDATE pgcursus_internal.record_batches SET appended_at = clock_timestamp() - interval '5 hours' WHERE log_id = :log_id;
+SELECT results_eq('slow', 'VALUES (3::bigint, 5::float8)', 'retries_do_not_hide_an_older_backlog');
 
 SELECT ok(connections >= 1 AND connections_maximum > connections AND database_bytes > 1000000
           AND standby_delay_seconds = 0 AND slot_bytes = 0, 'the_server_reports_its_resource_usage')

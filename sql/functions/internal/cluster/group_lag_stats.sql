@@ -21,10 +21,9 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
   SELECT l."group", l.topic, l.partition, l.lag,
-         CASE WHEN u.first_unread IS NOT NULL
-              THEN coalesce(extract(epoch FROM clock_timestamp() -
-                     (SELECT greatest(b.appended_at, j.available_at) FROM append_time_at(t.log_id, l.partition, u.first_unread) b))::float8, 0)
-              ELSE 0 END,
+         coalesce(extract(epoch FROM clock_timestamp() - least(
+           (SELECT b.appended_at FROM append_time_at(t.log_id, l.partition, u.first_unread) b WHERE u.first_unread IS NOT NULL),
+           j.retry_at))::float8, 0),
          l.total,
          coalesce((SELECT extract(epoch FROM clock_timestamp() - min(h.held_since))::float8
                      FROM queue_holds h
@@ -39,17 +38,16 @@ AS $$
            ORDER BY g.lag DESC, g."group", g.topic, g.partition
            LIMIT _max_count) l
     JOIN topic_definitions t ON t.name = l.topic
-    LEFT JOIN LATERAL (  -- a queue's first available job
-      SELECT coalesce(a.next_offset, p.next_offset) AS next_offset, a.available_at
+    LEFT JOIN LATERAL (  -- a queue's first job without a lease or backoff, and the earliest lease or backoff that has ended
+      SELECT coalesce(a.next_offset, p.next_offset) AS next_offset, a.retry_at
         FROM group_definitions g
        CROSS JOIN LATERAL queue_position(g.group_id, t.log_id, l.partition) p
-        LEFT JOIN LATERAL (
-          SELECT lower(d.offsets) AS next_offset, greatest(d.leased_until, d.available_at) AS available_at
-            FROM queue_deliveries d
+       CROSS JOIN LATERAL (
+          SELECT min(lower(d.offsets)) FILTER (WHERE due_at = '-infinity') AS next_offset,
+                 min(due_at) FILTER (WHERE due_at > '-infinity') AS retry_at
+            FROM queue_deliveries d, greatest(d.leased_until, d.available_at) AS due_at
            WHERE d.log_id = t.log_id AND d.partition = l.partition AND d.group_id = g.group_id
-             AND greatest(d.leased_until, d.available_at) <= clock_timestamp()
-           ORDER BY d.first_offset
-           LIMIT 1) a ON true
+             AND due_at <= clock_timestamp()) a
        WHERE l.lag > 0 AND g.name = l."group"
       OFFSET 0) j ON true
    CROSS JOIN LATERAL greatest(coalesce(j.next_offset, l.committed), l.earliest_offset) AS f (from_offset)
@@ -68,7 +66,8 @@ AS $$
                          LIMIT 1) END
       OFFSET 0) u (first_unread)
    CROSS JOIN LATERAL (
-      SELECT u.first_unread IS NOT NULL AND (l.active_at > clock_timestamp() - interval '2 minutes') IS NOT TRUE
+      SELECT (u.first_unread IS NOT NULL OR j.retry_at IS NOT NULL)
+             AND (l.active_at > clock_timestamp() - interval '2 minutes') IS NOT TRUE
       OFFSET 0) s (is_stalled)
     LEFT JOIN LATERAL (  -- in an ordered queue, the waiting jobs may have the key of a job in a backoff
       SELECT e.taken,
