@@ -267,7 +267,8 @@ static void add_row(struct users *users, struct user **set, const PGresult *rows
     user->expires_ms = db_get_int8(rows, row, USER_EXPIRES_MS);
     users->delegated++;
   } else {
-    memcpy(user->id, db_get_bytes(rows, row, USER_ID).data, sizeof user->id);
+    struct slice id = db_get_bytes(rows, row, USER_ID);
+    if (id.length == sizeof user->id) memcpy(user->id, id.data, id.length);
   }
   const struct user *before = find_in(users->stored, principal);
   if (before && password_hash_equals(before->fingerprint, user->fingerprint)) {
