@@ -16,6 +16,7 @@ static const struct known_setting {
     {"default_replication_factor", "default.replication.factor", TOPIC_CONFIG_INT},
     {"min_insync_replicas", "min.insync.replicas", TOPIC_CONFIG_INT},
     {"max_client_connections", "max.connections", TOPIC_CONFIG_INT},
+    {"connections_max_reauth_ms", "connections.max.reauth.ms", TOPIC_CONFIG_LONG},
     {"log_cleanup_policy", "log.cleanup.policy", TOPIC_CONFIG_LIST},
     {"log_retention_hours", "log.retention.hours", TOPIC_CONFIG_INT},
     {"log_retention_bytes", "log.retention.bytes", TOPIC_CONFIG_LONG},

@@ -251,6 +251,12 @@ def test_connections_max_reauth_ms_limits_every_mechanism(start_broker, database
     assert present(other, P256.token())["session_lifetime_ms"] == MINUTES
     for _ in range(2):
         assert authenticate(client, "PLAIN", "\0root\0secret")["session_lifetime_ms"] == MINUTES
+    [node] = client.call("metadata", 12, topics=[])["brokers"]
+    resource = dict(
+        resource_type=4, resource_name=str(node["node_id"]), configuration_keys=["connections.max.reauth.ms"]
+    )
+    [described] = client.call("describe_configs", 4, resources=[resource])["results"]
+    assert [config["value"] for config in described["configs"]] == [str(MINUTES)]
     broker.advance_clock(MINUTES / 1000)
     assert not is_open(client)
     assert not is_open(other)
