@@ -182,6 +182,17 @@ def test_the_assignment_follows_topic_changes(member, client, new_name, by_regex
     assert ann.heartbeat(subscribed_topic_names=[], subscribed_topic_regex="").assigned == set()
 
 
+def test_a_new_topic_is_divided_at_once_among_the_members_with_its_regex(member, client, new_name):
+    prefix = new_name()
+    ann, bob = (member(name, subscribed_topic_regex=prefix + "-.").heartbeat() for name in ("ann", "bob"))
+    other = member("other", subscribed_topic_regex=prefix + "-none").heartbeat()
+    settle(ann, bob, other)
+    client.call("CREATE", topic=prefix + "-1", partitions=4)
+    first = wait_until(lambda: ann.step().assigned)
+    settle(ann, bob, other)
+    assert (ann.assigned, len(bob.assigned), other.assigned) == (first, 2, set())
+
+
 def test_a_static_member_keeps_its_partitions_across_a_restart(member, make_topic):
     topic = make_topic(2)
     ann, bob = (member(name, [topic], instance_id=name + "-host").heartbeat() for name in ("ann", "bob"))

@@ -631,3 +631,23 @@ def test_a_regex_subscription_follows_the_acls_of_its_member(brokers, new_name):
     admin.call("create_acls", 3, creations=[{**entry, "principal": "User:bob", "permission_type": 3}])
     wait_until(lambda: len(member.step().assigned) == 1, every=0.2)
     assert member.send(subscribed_topic_names=[hidden])["error_code"] == 29  # TOPIC_AUTHORIZATION_FAILED
+
+
+def test_a_member_never_receives_a_hidden_topic_that_another_member_has_matched(brokers, new_name):
+    admin, ann = log_in(brokers[0], "PLAIN", "root", "root-token"), log_in(brokers[0], "PLAIN", "ann", "secret")
+    prefix = new_name()
+    entry = {"resource_type": 2, "resource_name": prefix + "-a", "resource_pattern_type": 3, "host": "*"}
+    admin.call("create_acls", 3, creations=[{**entry, "operation": 3, "principal": "User:bob", "permission_type": 3}])
+    set_generous_timeouts(admin, prefix)
+    allowed, denied = (
+        Member(client, prefix, name, subscribed_topic_regex=prefix + "-.").heartbeat()
+        for client, name in ((admin, "allowed"), (ann, "denied"))
+    )
+    admin.call("create_topics", 7, topics=[{"name": prefix + "-a", "num_partitions": 2, "replication_factor": 1}])
+    assert denied.step().assigned == set()
+    wait_until(lambda: allowed.step().assigned)
+    interval = [{"name": "consumer.assignment.interval.ms", "value": "15000"}]
+    resource = {"resource_type": 32, "resource_name": prefix, "configs": interval}
+    assert admin.call("incremental_alter_configs", 1, resources=[resource])["responses"][0]["error_code"] == 0
+    assert denied.step().assigned == set()
+    wait_until(lambda: len(allowed.step().assigned) == 2)

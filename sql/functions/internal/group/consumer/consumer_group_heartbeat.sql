@@ -67,8 +67,10 @@ BEGIN
   _new.session_timeout_ms := group_config(_group, 'consumer.session.timeout.ms')::int;
   _new.client_id := _client_id;
   _new.client_host := _client_host;
+  -- Without a regex_version, the target may have topics that the member may not see, and cannot wait for the interval.
   _g := consumer_group_refresh(_g, consumer_group_update_member(_m, _new),
-                               group_config(_group, 'consumer.assignment.interval.ms')::int);
+                               CASE WHEN _m.topic_regex IS NOT NULL AND _m.regex_version IS NULL THEN 0
+                                    ELSE group_config(_group, 'consumer.assignment.interval.ms')::int END);
 
   SELECT r.epoch, r.has_changed INTO _new.member_epoch, _result.has_changed
     FROM reconcile_member(_g, _new, _log_ids, _partitions) r;
