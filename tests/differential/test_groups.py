@@ -265,6 +265,9 @@ def test_rebalance(s):
     s.label = "leader leaves"
     leave(s, first)
     s.call("heartbeat", **second)
+    s.label = "late sync"
+    s.call("sync_group", 4, **second)
+    s.label = "follower becomes the leader"
     s.call("join_group", **join_request(s, protocols=protocols, member_id=second["member_id"]))
     describe(s)
 

@@ -131,6 +131,26 @@ def test_the_first_commit_for_a_topic_does_not_prolong_a_rebalance(kafka, broker
     other.close()
 
 
+def test_a_follower_gets_its_assignment_although_the_leader_has_already_rejoined(kafka, second_kafka, broker, new_name):
+    """A cooperative leader rejoins as soon as it has revoked partitions."""
+    group = new_name()
+    leader = join(kafka, group)
+    request = dict(group_id=group, session_timeout_ms=600000, rebalance_timeout_ms=600000, protocol_type="test")
+    request["protocols"] = [{"name": "range", "metadata": ""}]
+    rejoin = request | {"member_id": leader["member_id"], "group_instance_id": "i"}
+    second_kafka.begin("join_group", 3, request)
+    wait_until(lambda: kafka.call("heartbeat", 3, **leader)["error_code"] == REBALANCE_IN_PROGRESS)
+    leader["generation_id"] = kafka.call("join_group", 7, **rejoin)["generation_id"]
+    follower = dict(group_id=group, member_id=second_kafka.finish()["member_id"], generation_id=leader["generation_id"])
+    kafka.call("sync_group", 3, assignments=[{"member_id": follower["member_id"], "assignment": "07"}], **leader)
+    kafka.begin("join_group", 7, rejoin)
+    state = f"""SELECT state FROM pgcursus.groups WHERE "group" = '{group}'"""
+    wait_until(lambda: sql(broker.dsn, state) == [["PreparingRebalance"]], what="the next rebalance")
+    synced = second_kafka.call("sync_group", 3, **follower)
+    assert (synced["error_code"], synced["assignment"]) == (0, "07")
+    wait_until(lambda: second_kafka.call("heartbeat", 3, **follower)["error_code"] == REBALANCE_IN_PROGRESS)
+
+
 def test_a_client_that_has_only_received_its_member_id_is_not_a_member(kafka, new_name):
     """KIP-394"""
     group, protocols = new_name(), [{"name": "range", "metadata": ""}]

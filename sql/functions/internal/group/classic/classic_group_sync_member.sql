@@ -4,6 +4,9 @@
 --            _members, _assignments  the leader's assignment for each member, as parallel arrays.
 -- Returns:   status is done, wait (as in classic_group_join_member()), inconsistent, rebalancing, or as classic_group_member_error().
 -- Tables:    group_definitions, group_members (written).
+--
+-- A follower also gets its assignment while the next generation is joining. It is woken by a notification, so a leader
+-- that rejoins at once (KIP-429) often overtakes it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_sync_member(
   _group text, _member text, _instance text, _generation bigint, _type text, _protocol text,
   _members text[], _assignments bytea[])
@@ -44,7 +47,7 @@ BEGIN
   _result.generation := _g.generation;
   _result.protocol_type := _g.protocol_type;
   _result.protocol := _g.protocol;
-  IF _g.phase = 'stable' THEN
+  IF _g.phase = 'stable' OR (_m.assignment IS NOT NULL AND _g.leader_id <> _member) THEN
     _result.status := 'done';
     _result.assignment := coalesce(_m.assignment, '');
   ELSIF _g.phase = 'syncing' THEN
