@@ -152,28 +152,32 @@ def restore(cluster, dump):
     return database
 
 
-@pytest.mark.parametrize("dump", RELEASE_DUMPS, ids=str)
+@pytest.mark.parametrize("dump", RELEASE_DUMPS, ids=lambda dump: dump.name)
 def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster, dump):
     database = restore(cluster, dump)
     columns = populated.public_columns(database)
-    sql(
-        database,
-        """UPDATE pgcursus_internal.topic_definitions SET retention_hours = 5, min_in_sync_replicas = 2
-            WHERE name = (SELECT min(topic) FROM pgcursus.topics WHERE NOT event_sourcing AND retention_ms IS NULL);
-           CREATE VIEW public.own_view AS SELECT topic, retention_hours FROM pgcursus.topics""",
+    [[topic]] = sql(
+        database, "SELECT min(topic) FROM pgcursus.topics WHERE NOT event_sourcing AND retention_ms IS NULL"
     )
-    # The intended changes: both columns show one retention time, and event streams without one are kept.
-    ms = "coalesce(retention_ms, nullif(retention_hours, 0) * 3600000, CASE WHEN event_sourcing THEN -1 END)"
-    converted = {"retention_ms": ms, "retention_hours": f"ceil(greatest({ms}, 0) / 3600000.0)::bigint"}
-    expected = re.sub("|".join(converted), lambda name: converted[name[0]], columns["topics"])
+    expected = columns["topics"]
+    if "0.1.0" in dump.name:
+        change = "UPDATE pgcursus_internal.topic_definitions SET retention_hours = 5, min_in_sync_replicas = 2"
+        sql(database, f"{change} WHERE name = '{topic}'")
+        # The intended changes: both columns show one retention time, and event streams without one are kept.
+        ms = "coalesce(retention_ms, nullif(retention_hours, 0) * 3600000, CASE WHEN event_sourcing THEN -1 END)"
+        converted = {"retention_ms": ms, "retention_hours": f"ceil(greatest({ms}, 0) / 3600000.0)::bigint"}
+        expected = re.sub("|".join(converted), lambda name: converted[name[0]], expected)
+    else:
+        sql(database, f"""SELECT pgcursus.alter_topic('{topic}', settings => '{{"retention.ms": 18000000}}')""")
+    sql(database, "CREATE VIEW public.own_view AS SELECT topic, retention_hours FROM pgcursus.topics")
     before = populated.shown(database, columns | {"topics": expected})
     status, output = migrate(BROKER, database)
     assert status == 0, output
     after = populated.shown(database, columns)
     for view, rows in before.items():
         assert after[view] == rows, f"the rows of {view} changed"
-    [[changed]] = sql(database, "SELECT topic FROM public.own_view WHERE retention_hours = 5")
-    sql(database, f"""SELECT pgcursus.alter_topic('{changed}', settings => '{{"min.insync.replicas": null}}')""")
+    assert sql(database, "SELECT topic FROM public.own_view WHERE retention_hours = 5") == [[topic]]
+    sql(database, f"""SELECT pgcursus.alter_topic('{topic}', settings => '{{"min.insync.replicas": null}}')""")
     functions = (
         "SELECT oid::regprocedure::text FROM pg_proc WHERE pronamespace::regnamespace::text ~ '^pgcursus' ORDER BY 1"
     )

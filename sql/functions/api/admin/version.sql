@@ -9,5 +9,5 @@ RETURNS text
 LANGUAGE sql STABLE PARALLEL SAFE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT '0.1.0';  -- written by tools/copy-version
+  SELECT '0.2.0';  -- written by tools/copy-version
 $$;
