@@ -19,8 +19,9 @@ static const char *only_topic(const struct group_member *member) {
 
 /* Parses "assignments=[0,1]" or, for several topics, "topic_assignments=a:P0,b:P1". */
 static void take_partitions(struct group_member *member, const struct pgcursus_reply *reply) {
+  bool has_topics = member->topic_count > 1;
   struct pgcursus_bytes list =
-      pgcursus_ok_field(reply->payload, only_topic(member) ? "assignments" : "topic_assignments");
+      pgcursus_ok_field(reply->payload, has_topics ? "topic_assignments" : "assignments");
   char *text = memory_copy_slice(slice_of(list.data, list.length));
   size_t room = 1;
   for (const char *each = text; *each; each++) room += *each == ',';
@@ -28,9 +29,9 @@ static void take_partitions(struct group_member *member, const struct pgcursus_r
   member->partition_count = 0;
   char *rest = text + (*text == '[');
   for (char *item; (item = strsep(&rest, ",]")) != NULL;) {
-    const char *topic = only_topic(member) ? only_topic(member) : strsep(&item, ":");
+    const char *topic = has_topics ? strsep(&item, ":") : NULL;
     for (size_t i = 0; item && *item && i < member->topic_count; i++) {
-      if (strcmp(topic, member->topics[i]) != 0) continue;
+      if (has_topics && strcmp(topic, member->topics[i]) != 0) continue;
       member->partitions[member->partition_count++] = (struct assigned_partition){
           member->topics[i], (int32_t)strtol(item + (*item == 'P'), NULL, 10)};
     }
