@@ -149,6 +149,7 @@ class Round:
         self.number, self.baseline = run.rounds, run.audits[-1]
         self.bounds = {partition: (log.start, log.end) for partition, log in self.baseline.logs.items()}  # kept current
         self.local_starts = {}  # likewise
+        self.most_waiting_jobs = 0  # in a partition of a queue; the operator keeps it current
         self.timestamps = []  # (partition, offset, timestamp) of some replayed records
         growing = INPUT, OUTPUT, QUEUE, rules.DELAYED, rules.CONNECTED, rules.LEDGER
         self.obsolete = {p: run.audits[0].logs[p].end for p in partitions_of(*growing)}

@@ -36,6 +36,13 @@ def create(cluster):
 class JobProducer(Workload):
     is_steady = False
 
+    def rest(self, seconds):
+        """Also waits for the workers. On a slow machine, each round's drain would otherwise take longer than its faults."""
+        must_stop = super().rest(seconds)
+        while not must_stop and self.round.most_waiting_jobs > 2 * BURST:
+            must_stop = super().rest(0.1)
+        return must_stop
+
     def new_job(self, path, number=None, keys=3, **facts):
         """An ENQUEUE operation. Each key has one partition."""
         number = self.random.randrange(2) if number is None else number
@@ -87,8 +94,8 @@ class BurstPublisher(Publisher):
         return super().rest(seconds if self.serial else 0)
 
     def step(self):
-        if self.execute("SELECT FROM pgcursus.queues WHERE topic = %s AND waiting > %s", TASKS, BURST // 4):
-            return  # on a slow machine, the drain would take longer and longer
+        if self.round.most_waiting_jobs > BURST // 4:
+            return
         number = self.random.randrange(2)
         jobs, ids = [self.new_job("outbox", number, keys=12) for _ in range(BURST)], [None] * BURST
         try:
@@ -184,6 +191,8 @@ class Operator(Sql):
     turns = 0
 
     def step(self):
+        waiting = "SELECT coalesce(max(waiting), 0) FROM pgcursus.queues WHERE topic = %s"
+        [[self.round.most_waiting_jobs]] = self.execute(waiting, TASKS)
         for queue in JOB_QUEUES:
             if letters := self.execute(
                 self.NAMES.format("dead_letters") + " AND dead_letter_topic = %s", queue, TASKS, LETTERS
