@@ -22,7 +22,7 @@ SETTINGS = dict(
     remote_delete_delay_ms=86400000,
     remote_cache_bytes=8 << 20,
 )
-# Seconds for which a retired object is really kept. It exceeds an outage of the standby, and any delay of a request.
+# Seconds for which a retired object is really kept. It exceeds an outage of the standby.
 KEPT = 15
 NOTICE = 0.3  # the seconds of its delay that expire() leaves to an object
 RETIRED = "retired_at BETWEEN now() - interval '12 hours' AND to_timestamp(%(before)s)"
@@ -47,6 +47,8 @@ class Store:
         self.discarded = set()  # the keys that a restore has removed from the table
 
     def _on_request(self, method, key):
+        if method == "PUT" and key in self.due:  # expire() has skipped a day, and no request is that late
+            return "drop"
         fault = self.fault and self.fault(method, key)
         if fault != "stall" and not is_owner_object(key):
             self.counts[method] += 1
