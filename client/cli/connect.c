@@ -113,7 +113,7 @@ static int fail_to_connect(const struct cli *cli, const char *problem, const cha
 }
 
 /* Connects without authenticating. */
-static struct pgcursus *open_client(const struct cli *cli, struct pgcursus_options *options,
+static struct pgcursus *open_client(struct cli *cli, struct pgcursus_options *options,
                                     int *status) {
   char problem[400];
   const char *hint = "";
@@ -121,6 +121,7 @@ static struct pgcursus *open_client(const struct cli *cli, struct pgcursus_optio
   bool has_more = !cli->connect_problem && cli->timeout_ms > FIRST_TIMEOUT_MS;
   options->timeout_ms = has_more ? FIRST_TIMEOUT_MS : (int)cli->timeout_ms;
   struct pgcursus *client = pgcursus_connect(options, problem, sizeof problem);
+  cli->connect_is_transient = !client && errno != EKEYREJECTED;
   bool is_late = clock_monotonic_us() - start >= FIRST_TIMEOUT_MS * INT64_C(1000);
   if (!client && !cli->connect_problem && strncmp(problem, "cannot ", 7) != 0) {
     hint = find_hint(options);
@@ -200,7 +201,6 @@ struct pgcursus *cli_connect(struct cli *cli, int *status) {
       .compressions = compressions, .compression_count = (size_t)count, .tls = tls_of(cli)};
   split_address(address, &options.host, &options.port);
   struct pgcursus *client = open_client(cli, &options, status);
-  cli->connect_is_transient = client == NULL;
   if (client && cli->user && *cli->user) *status = authenticate(cli, client);
   if (*status == EXIT_DONE) return client;
   pgcursus_close(client);

@@ -212,6 +212,7 @@ struct pgcursus *pgcursus_connect(const struct pgcursus_options *options, char *
   const char *host = options->host ? options->host : DEFAULT_HOST;
   const char *port = options->port ? options->port : DEFAULT_PORT;
   struct pgcursus_transport *transport = options->transport;
+  errno = 0;
   if (!transport) transport = open_transport(options, host, port, deadline, problem, size);
   if (!transport) return NULL;
 

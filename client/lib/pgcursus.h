@@ -99,7 +99,8 @@ struct pgcursus_options {
 };
 
 /* Connects and negotiates. On failure, returns NULL with a message of at most `size` bytes in
- * `problem`. */
+ * `problem`. errno is then EKEYREJECTED if the TLS options are unusable or either side has rejected
+ * a certificate, so that a retry would fail too. */
 struct pgcursus *pgcursus_connect(const struct pgcursus_options *options, char *problem,
                                   size_t size) PGCURSUS_MUST_CHECK;
 

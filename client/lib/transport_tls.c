@@ -48,6 +48,23 @@ static void describe(struct tls_transport *tls) {
   }
 }
 
+/* Whether the last error is that either side has rejected the other's certificate. */
+static bool is_certificate_rejected(void) {
+  switch (ERR_GET_REASON(ERR_peek_error())) {
+    case SSL_R_CERTIFICATE_VERIFY_FAILED:
+    case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
+    case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
+    case SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED:
+    case SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN:
+    case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE:
+    case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
+    case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED:
+      return true;
+    default:
+      return false;
+  }
+}
+
 /* Maps a failed SSL call to 0 at EOF, or to -1 with errno. */
 static ssize_t outcome(struct tls_transport *tls, int result, short *wants, short default_events) {
   int error = SSL_get_error(tls->ssl, result);
@@ -77,8 +94,8 @@ static ssize_t outcome(struct tls_transport *tls, int result, short *wants, shor
       }
       break;
     default:
-      errno = EPROTO;
       describe(tls);
+      errno = is_certificate_rejected() ? EKEYREJECTED : EPROTO;
   }
   int saved = errno;
   ERR_clear_error();
@@ -119,12 +136,14 @@ static const char *tls_problem(const struct pgcursus_transport *transport) {
 
 static void tls_close(struct pgcursus_transport *transport) {
   struct tls_transport *tls = tls_of(transport);
+  int saved = errno;
   ERR_clear_error();
   if (tls->ssl && SSL_is_init_finished(tls->ssl) && !*tls->problem) (void)SSL_shutdown(tls->ssl);
   ERR_clear_error();
   SSL_free(tls->ssl);
   close(transport->fd);
   free(tls);
+  errno = saved;
 }
 
 /* ---- setup ----------------------------------------------------------------------------------- */
@@ -214,6 +233,7 @@ static struct tls_transport *make_transport(int fd, const struct pgcursus_tls *o
   }
   if (context) (void)fail(problem, size, "TLS setup failed for", name);
   tls_close(&tls->base);
+  errno = EKEYREJECTED;
   return NULL;
 }
 

@@ -613,6 +613,16 @@ def test_the_cli_presents_its_client_certificate(cli, strict_broker, ca, client_
     assert status == 2 and "must be given together" in errors
 
 
+def test_the_cli_does_not_retry_after_a_certificate_error(cli, strict_broker, ca, untrusted_ca):
+    for options, reason in (
+        (["--tls-ca", untrusted_ca.certificate], "certificate is not accepted"),
+        (["--tls-ca", "/nowhere.pem"], "CA file /nowhere.pem"),
+        (["--tls-ca", ca.certificate], "certificate required"),
+    ):
+        status, _, errors = cli("-b", strict_broker.listen, *options, "--retry-ms", 3_600_000, "ping")
+        assert status == 2 and reason in errors, (options, errors)
+
+
 def test_a_password_argument_is_erased_from_the_process_list():
     with socket.create_server(("127.0.0.1", 0)) as silent:
         process = subprocess.Popen(
