@@ -58,7 +58,7 @@ def summary(samples):
 
 # ---- after all data has been deleted ----------------------------------------------------------------
 
-MAX_ROWS = 40  # for the settings, and for the brokers, groups and transactional IDs that the workloads have named
+MAX_ROWS = 40  # for the settings, and for the brokers and groups that the workloads have named
 ROW_COUNTS = """
     SELECT c.relname, (xpath('//n/text()', query_to_xml(format('SELECT count(*) AS n FROM ONLY %s', c.oid::regclass),
                                                         false, true, '')))[1]::text::int,
@@ -66,7 +66,10 @@ ROW_COUNTS = """
            AND c.relname NOT IN ('storage_tables', 'housekeeping_progress', 'offset_trim_progress')
       FROM pg_class c
      WHERE c.relnamespace = 'pgcursus_internal'::regnamespace AND c.relkind = 'r'
-       AND c.relname NOT IN ('schema_files', 'limit_locks', 'log_epochs', 'audit_events', 'remote_owner_tokens')"""
+       AND c.relname NOT IN ('schema_files', 'limit_locks', 'log_epochs', 'audit_events', 'remote_owner_tokens',
+                             'producers')
+     UNION ALL  -- an expired transactional ID keeps its epoch, and each start of Kafka Streams uses a new one
+    SELECT 'producers', count(*), false FROM pgcursus_internal.unexpired_producers()"""
 
 
 def drop_topics(cluster):

@@ -1,23 +1,12 @@
 -- Index entries that jobs read, with plans for empty tables. In one transaction, dead entries stay as under an old snapshot.
 BEGIN;
 \ir ../helpers.sql
+\ir ../cost_helpers.sql
 \ir ../queue_helpers.sql
 SELECT no_plan();
 SET client_min_messages = error;
 
 ANALYZE job_outcomes, queue_deliveries, record_ids;
-CREATE FUNCTION pg_temp.entries(_table regclass) RETURNS numeric LANGUAGE sql AS $$
-  SELECT pg_stat_get_xact_tuples_returned(_table) + sum(pg_stat_get_xact_tuples_returned(i.indexrelid))
-    FROM pg_index i WHERE i.indrelid = _table
-$$;
-CREATE FUNCTION pg_temp.reads(_table regclass, _query text) RETURNS int LANGUAGE plpgsql AS $$
-DECLARE
-  _before CONSTANT numeric := pg_temp.entries(_table);
-BEGIN
-  EXECUTE _query;
-  RETURN pg_temp.entries(_table) - _before;
-END
-$$;
 
 -- Many outcomes in another queue
 SELECT create_topic('t', 1), configure_queue('slow', topic => 't') \g /dev/null

@@ -54,7 +54,7 @@ BEGIN
   END IF;
 
   IF _producer_row.expired IS DISTINCT FROM false THEN
-    IF (SELECT count(*) FROM producers p WHERE NOT p.expired) >= _max_ids THEN
+    IF (SELECT count(*) FROM unexpired_producers()) >= _max_ids THEN
       PERFORM raise_error('producer_rejected', jsonb_build_object('reason',
         format('too many transactional ids: the maximum is %s', _max_ids)));
     END IF;

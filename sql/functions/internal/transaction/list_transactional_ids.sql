@@ -17,10 +17,9 @@ BEGIN
   RETURN QUERY
   SELECT p.transactional_id, producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)),
          coalesce(t.state, p.ended_as, 'empty'), coalesce(p.session_epoch, p.producer_epoch) % 32768
-    FROM producers p
+    FROM unexpired_producers() p
     LEFT JOIN transaction_states t USING (transactional_id, producer_epoch)
-   WHERE NOT p.expired
-     AND (_states IS NULL OR coalesce(t.state, p.ended_as, 'empty') IN (SELECT unnest(_states)))
+   WHERE (_states IS NULL OR coalesce(t.state, p.ended_as, 'empty') IN (SELECT unnest(_states)))
      AND (_producers IS NULL
           OR producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)) IN (SELECT unnest(_producers)))
      AND (_least_age_ms IS NULL
