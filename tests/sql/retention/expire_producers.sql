@@ -53,5 +53,15 @@ SELECT pg_temp.forgotten(1800000) \g /dev/null
 SELECT is(pg_temp.produce(3), 'appended', 'an_idle_producer_continues_after_a_delayed_batch');
 DELETE FROM record_batches;
 SELECT is(pg_temp.forgotten(1800000), 1::bigint, 'it_expires_once_the_log_has_none_of_its_records');
+
+-- A transactional producer can continue its sequence until its transactional id expires.
+SELECT init_producer_epoch(id, NULL, NULL, 60000, 100, 100) FROM unnest('{idle,expired}'::text[]) id \g /dev/null
+UPDATE producers SET expired = true WHERE transactional_id = 'expired';
+INSERT INTO producer_states SELECT 4, n, producer_id, 0, 1, 1, now() - n * interval '1 hour' FROM producers, generate_series(0, 2) n;
+SELECT is(pg_temp.forgotten(1800000), 2::bigint, 'the_old_state_of_an_expired_transactional_id_is_deleted');
+SELECT is((SELECT count(*) FROM producer_states JOIN unexpired_producers() USING (producer_id)), 3::bigint,
+          'an_idle_transactional_id_keeps_its_state');
+UPDATE producers SET expired = true;
+SELECT is(pg_temp.forgotten(1800000), 2::bigint, 'the_last_transactional_id_expires_too');
 SELECT * FROM finish();
 ROLLBACK;

@@ -3,12 +3,15 @@
 -- Arguments: _ttl_ms  how long the state is kept after the producer's last record was removed.
 -- Returns:   done  rows deleted; more  whether the pass continues.
 -- Errors:    none.
--- Tables:    housekeeping_progress, producer_states (written), record_batches (read).
+-- Tables:    housekeeping_progress, producer_states (written), record_batches, producers (read).
 --
 -- Generated ids ("producer N" from a broker, and those of pgcursus produce) are never reused. A producer that was idle
 -- for that long must restart its sequence. An id chosen by a client is kept as long as its log, because its sequence
 -- must continue. The state that delay_records() has saved is kept while the log has older rows of the producer, whose
 -- sequences would make the next batch look like a gap.
+--
+-- The state of a transactional producer is also kept until its transactional id expires. After that, the id can only
+-- return with a new epoch, which restarts the sequence.
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_producers(_ttl_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -18,10 +21,12 @@ SET jit = off
 AS $$
 DECLARE
   _limit CONSTANT int := 500;
-  _deadline timestamptz := clock_timestamp() + interval '20 ms';
+  _slice CONSTANT interval := interval '20 ms';
+  _deadline timestamptz := clock_timestamp() + _slice;
   _before   timestamptz := clock_timestamp() - least(_ttl_ms, 3153600000000) * interval '1 millisecond';
   _pass     housekeeping_progress;
   _removed  bigint;
+  _in_use   jsonb;  -- the keys are the producer ids of the unexpired transactional ids; read when first needed
 BEGIN
   done := 0;
   more := false;
@@ -38,17 +43,26 @@ BEGIN
      LIMIT 1;
     more := FOUND;
     EXIT WHEN NOT more;
+    IF _in_use IS NULL
+       AND EXISTS (SELECT
+                     FROM producer_states s
+                    WHERE s.log_id = _pass.log_id AND s.partition = _pass.partition
+                      AND s.producer_id > 'txn-' AND s.producer_id < 'txn.' AND s.kept_at < _before) THEN
+      SELECT coalesce(jsonb_object_agg(p.producer_id, true), '{}') INTO _in_use FROM unexpired_producers() p;
+      _deadline := clock_timestamp() + _slice;
+    END IF;
     -- A join could rescan the subquery for each row if the statistics show an empty table.
     DELETE FROM producer_states d
      WHERE d.ctid = ANY (ARRAY(
              SELECT s.ctid
-               FROM (VALUES ('producer ', 'producer!'), ('pgcursus-cli-', 'pgcursus-cli.')) AS r (low, high)
+               FROM (VALUES ('producer ', 'producer!'), ('pgcursus-cli-', 'pgcursus-cli.'), ('txn-', 'txn.')) AS r (low, high)
               CROSS JOIN LATERAL (
                     SELECT p.ctid
                       FROM producer_states p
                      WHERE p.log_id = _pass.log_id AND p.partition = _pass.partition
                        AND p.producer_id > r.low AND p.producer_id < r.high AND p.kept_at < _before
-                       AND p.producer_id ~ '^(producer [0-9]+|pgcursus-cli-[0-9a-f]{16})$'
+                       AND (p.producer_id ~ '^(producer [0-9]+|pgcursus-cli-[0-9a-f]{16})$'
+                            OR (NOT _in_use ? p.producer_id AND p.producer_id ~ '^txn-[0-9a-f]{16}$'))
                        AND (p.first_delayed_sequence IS NULL
                             OR NOT EXISTS (SELECT
                                              FROM record_batches b
