@@ -17,8 +17,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* A target fails if it holds more than `bytes + per_input_byte * size` of heap memory at any time.
  * The default is FUZZ_REQUEST_BYTES plus 512 bytes per byte of input. A target that needs other
- * values defines this constant. */
-extern const struct fuzz_ceiling { size_t bytes, per_input_byte; } fuzz_ceiling;
+ * values defines this variable. It is not const, because clang would inline the weak default. */
+extern struct fuzz_ceiling { size_t bytes, per_input_byte; } fuzz_ceiling;
 
 #define FUZZ_CHECK(condition)                                         \
   do {                                                                \

@@ -13,7 +13,7 @@
 
 /* The expected memory comes from the database, and is trusted as a limit. */
 #define MAX_MEMORY (1u << 20)
-const struct fuzz_ceiling fuzz_ceiling = {16 * MAX_MEMORY, 16};
+struct fuzz_ceiling fuzz_ceiling = {16 * MAX_MEMORY, 16};
 
 /* A frame with one raw block (RFC 8878, section 3.1.1), which is faster than compression. */
 static void append_frame(struct buffer *out, struct slice plain) {

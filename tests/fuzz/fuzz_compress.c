@@ -8,7 +8,7 @@
 #define MAX_CLAIMED ((uint32_t)1 << 26)
 
 /* A codec expands by up to 1032:1, and a round trip holds two growing copies. */
-const struct fuzz_ceiling fuzz_ceiling = {FUZZ_REQUEST_BYTES, 4 * 1032};
+struct fuzz_ceiling fuzz_ceiling = {FUZZ_REQUEST_BYTES, 4 * 1032};
 
 static void check_round_trip(enum compression compression, struct slice plain) {
   struct buffer encoded = {0}, decoded = {0};

@@ -10,7 +10,7 @@
 #include "http/json_body.h"
 #include "http/rest/record_json.h"
 
-const struct fuzz_ceiling fuzz_ceiling = {.bytes = 10 << 20, .per_input_byte = 8};
+struct fuzz_ceiling fuzz_ceiling = {.bytes = 10 << 20, .per_input_byte = 8};
 
 static void check_body(struct slice text) {
   size_t charged = 0, before = __sanitizer_get_current_allocated_bytes();

@@ -2,7 +2,7 @@
 #include "auth/jwks.h"
 #include "fuzz.h"
 
-const struct fuzz_ceiling fuzz_ceiling = {.bytes = 4 << 20, .per_input_byte = 64};
+struct fuzz_ceiling fuzz_ceiling = {.bytes = 4 << 20, .per_input_byte = 64};
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   const char *error = NULL;

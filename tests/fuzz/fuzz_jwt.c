@@ -3,7 +3,7 @@
 #include "auth/jwt.h"
 #include "fuzz.h"
 
-const struct fuzz_ceiling fuzz_ceiling = {.bytes = 4 << 20};
+struct fuzz_ceiling fuzz_ceiling = {.bytes = 4 << 20};
 
 /* The keys of tests/vectors/oauth.json. */
 static const char key_set[] =

@@ -9,7 +9,7 @@
 
 /* zstd allocates the window that a frame declares, up to 128 MiB, but touches only as much of it as
  * it decodes. See ZSTD_WINDOW_LOG. */
-const struct fuzz_ceiling fuzz_ceiling = {FUZZ_REQUEST_BYTES + (128 << 20), 512};
+struct fuzz_ceiling fuzz_ceiling = {FUZZ_REQUEST_BYTES + (128 << 20), 512};
 
 static bool same_bytes(struct slice a, struct slice b) {
   return (a.data == NULL) == (b.data == NULL) && slice_equals(a, b);

@@ -2,7 +2,7 @@
 #include "auth/oauthbearer.h"
 #include "fuzz.h"
 
-const struct fuzz_ceiling fuzz_ceiling = {.bytes = 4096};
+struct fuzz_ceiling fuzz_ceiling = {.bytes = 4096};
 
 static bool is_within(struct slice part, struct slice whole) {
   return part.data >= whole.data && part.data + part.length <= whole.data + whole.length;

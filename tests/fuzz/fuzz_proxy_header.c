@@ -5,7 +5,7 @@
 #include "fuzz.h"
 #include "net/proxy_header.h"
 
-const struct fuzz_ceiling fuzz_ceiling = {.bytes = 64 << 10};
+struct fuzz_ceiling fuzz_ceiling = {.bytes = 64 << 10};
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   struct proxy_header whole, part;

@@ -6,7 +6,7 @@
 
 #include "fuzz.h"
 
-__attribute__((weak)) const struct fuzz_ceiling fuzz_ceiling = {FUZZ_REQUEST_BYTES, 512};
+__attribute__((weak)) struct fuzz_ceiling fuzz_ceiling = {FUZZ_REQUEST_BYTES, 512};
 
 /* The linker's --wrap option defines these names. */
 int run_target(const uint8_t *data, size_t size) __asm__("__real_LLVMFuzzerTestOneInput");
