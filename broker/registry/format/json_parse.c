@@ -1,5 +1,6 @@
-/* Parses JSON with json-c and reports error positions. A pre-scan guards against two properties of
- * json-c: each object takes several hundred bytes, and oversized integers are silently clamped. */
+/* Parses JSON with json-c and reports error positions. A pre-scan guards against properties of
+ * json-c: each object takes several hundred bytes, oversized integers are silently clamped, and NaN
+ * and Infinity are accepted as numbers that have no text. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -54,6 +55,13 @@ static size_t string_length(const uint8_t *at, const uint8_t *end) {
   return (size_t)(next < end ? next + 1 - at : end - at);
 }
 
+/* The word that `rest` starts with, if it is NaN or Infinity. Otherwise NULL. */
+static const char *non_finite_word(struct slice rest) {
+  const char *word = *rest.data == 'N' ? "NaN" : *rest.data == 'I' ? "Infinity" : NULL;
+  if (!word || rest.length < strlen(word)) return NULL;
+  return memcmp(rest.data, word, strlen(word)) == 0 ? word : NULL;
+}
+
 static bool check_content(struct schema *schema, const struct schema_source *source,
                           struct slice text) {
   const uint8_t *at = text.data, *end = at + text.length;
@@ -64,6 +72,8 @@ static bool check_content(struct schema *schema, const struct schema_source *sou
     if (length && !is_number_kept(slice_of(at, length)))
       return schema_error(source, "the number %.*s is too large",
                           (int)(length < 100 ? length : 100), (const char *)at);
+    const char *word = non_finite_word(slice_of(at, (size_t)(end - at)));
+    if (word) return schema_error(source, "%s is not a JSON number", word);
     /* json-c accepts single-quoted names, which could hide the rest of the text from this scan. */
     if (*at == '\'') return schema_error(source, "JSON strings must use double quotes");
     if (*at == '{' || *at == '[') schema->containers++;

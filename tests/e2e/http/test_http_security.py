@@ -115,6 +115,18 @@ def test_single_quotes_cannot_hide_the_size_of_a_schema(broker):
     assert response.status == 422 and "double quotes" in response.text
 
 
+@pytest.mark.parametrize("number", ["NaN", "Infinity", "-Infinity"])
+@pytest.mark.parametrize("schema_type, type_name", [("AVRO", "double"), ("JSON", "number")])
+def test_a_schema_with_a_number_that_json_lacks_is_rejected(broker, schema_type, type_name, number):
+    def register(value):
+        body = {"schemaType": schema_type, "schema": '{"type": "%s", "x": %s}' % (type_name, value)}
+        return send(broker, "POST", f"/subjects/{schema_type}{number}/versions?normalize=true", json.dumps(body))
+
+    response = register(number)
+    assert response.status == 422 and "is not a JSON number" in response.text
+    assert register(f'"{number}"').status == 200
+
+
 def test_a_nul_in_the_url_is_rejected(broker, make_topic):
     assert send(broker, "DELETE", f"/api/v1/topics/{make_topic(1)}%00-other").status == 400
 
