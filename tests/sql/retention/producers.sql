@@ -50,5 +50,30 @@ SELECT is((SELECT string_agg(text_of(key), ' ') FROM read('changelog', 0)), 'b a
 SELECT is((SELECT u.closed_bytes FROM cleaner_states u JOIN topic_definition('changelog') t USING (log_id)),
           (SELECT sum(b.byte_count) FROM record_batches b JOIN topic_definition('changelog') t USING (log_id)),
           'the_size_of_the_partition_follows');
+
+-- A transactional id returns after it has expired, and its records and its state in the partition were deleted.
+SELECT pg_temp.make('reuse', '{"cleanup.policy": "compact,delete", "retention.ms": 1000}') \g /dev/null
+CREATE FUNCTION pg_temp.write(_epoch bigint, _sequence bigint, _payload bytea) RETURNS text LANGUAGE sql AS $$
+  SELECT coalesce(pg_temp.outcome(a), a.status::text)
+    FROM pg_temp.append_in_transaction('tx', producer_number(pg_temp.producer('tx'), 0), _epoch, 'reuse', _sequence,
+                                       ARRAY[_payload]) a
+$$;
+CREATE FUNCTION pg_temp.saved_states() RETURNS bigint LANGUAGE sql AS $$
+  SELECT count(*) FROM producer_states JOIN topic_definition('reuse') USING (log_id)
+$$;
+SELECT pg_temp.write(0, 1, 'old'), end_producer_transaction('tx', producer_number(pg_temp.producer('tx'), 0), 0, true, NULL, 200)
+  \g /dev/null
+SELECT pg_temp.let_pass('1 hour'), pg_temp.retained() \g /dev/null
+SELECT pg_temp.run_steps('expire_producers(0)') \g /dev/null
+SELECT is(pg_temp.saved_states(), 1::bigint, 'the_state_outlives_the_records_of_an_unexpired_id');
+SELECT expire_transactional_ids(0), pg_temp.run_steps('expire_producers(0)') \g /dev/null
+SELECT is(pg_temp.saved_states(), 0::bigint, 'it_is_deleted_once_the_id_has_expired');
+SELECT is(pg_temp.write(0, 1, 'old'), 'no_transaction', 'the_old_producer_cannot_repeat_a_batch_without_that_state');
+SELECT is((init_producer_epoch('tx', NULL, NULL, 3600000, 100, 200)).producer_epoch, 1::bigint, 'the_id_returns_with_a_new_epoch');
+SELECT is(pg_temp.write(0, 2, 'zombie'), 'fenced', 'the_old_epoch_is_fenced_before_the_partition_has_seen_the_new_one');
+SELECT is(pg_temp.write(1, 1, 'new'), 'appended 2-2', 'the_new_epoch_restarts_the_sequence');
+SELECT is(pg_temp.write(1, 1, 'new'), 'duplicate of 2', 'its_retry_is_deduplicated');
+SELECT end_producer_transaction('tx', producer_number(pg_temp.producer('tx'), 0), 1, true, NULL, 200) \g /dev/null
+SELECT is(pg_temp.stable('reuse', 0), '4 of 4', 'its_commit_advances_the_last_stable_offset');
 SELECT * FROM finish();
 ROLLBACK;
