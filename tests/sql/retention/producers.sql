@@ -75,5 +75,14 @@ SELECT is(pg_temp.write(1, 1, 'new'), 'appended 2-2', 'the_new_epoch_restarts_th
 SELECT is(pg_temp.write(1, 1, 'new'), 'duplicate of 2', 'its_retry_is_deduplicated');
 SELECT end_producer_transaction('tx', producer_number(pg_temp.producer('tx'), 0), 1, true, NULL, 200) \g /dev/null
 SELECT is(pg_temp.stable('reuse', 0), '4 of 4', 'its_commit_advances_the_last_stable_offset');
+
+-- A client has chosen an id that looks like that of a transactional producer.
+SELECT pg_temp.make('chosen') \g /dev/null
+SELECT pg_temp.append('chosen', '{x}', 0, 'txn-0123456789abcdef', 0, 1) \g /dev/null
+SELECT trim_partition(log_id, 0, 1) FROM topic_definition('chosen') \g /dev/null
+SELECT pg_temp.retained() \g /dev/null
+SELECT pg_temp.run_steps('expire_producers(0)') \g /dev/null
+SELECT is((SELECT producer_id FROM producer_states JOIN topic_definition('chosen') USING (log_id)), 'txn-0123456789abcdef',
+          'an_id_without_a_transactional_id_does_not_expire');
 SELECT * FROM finish();
 ROLLBACK;

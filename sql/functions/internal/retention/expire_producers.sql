@@ -21,12 +21,10 @@ SET jit = off
 AS $$
 DECLARE
   _limit CONSTANT int := 500;
-  _slice CONSTANT interval := interval '20 ms';
-  _deadline timestamptz := clock_timestamp() + _slice;
+  _deadline timestamptz := clock_timestamp() + interval '20 ms';
   _before   timestamptz := clock_timestamp() - least(_ttl_ms, 3153600000000) * interval '1 millisecond';
   _pass     housekeeping_progress;
   _removed  bigint;
-  _in_use   jsonb;  -- the keys are the producer ids of the unexpired transactional ids; read when first needed
 BEGIN
   done := 0;
   more := false;
@@ -43,14 +41,6 @@ BEGIN
      LIMIT 1;
     more := FOUND;
     EXIT WHEN NOT more;
-    IF _in_use IS NULL
-       AND EXISTS (SELECT
-                     FROM producer_states s
-                    WHERE s.log_id = _pass.log_id AND s.partition = _pass.partition
-                      AND s.producer_id > 'txn-' AND s.producer_id < 'txn.' AND s.kept_at < _before) THEN
-      SELECT coalesce(jsonb_object_agg(p.producer_id, true), '{}') INTO _in_use FROM unexpired_producers() p;
-      _deadline := clock_timestamp() + _slice;
-    END IF;
     -- A join could rescan the subquery for each row if the statistics show an empty table.
     DELETE FROM producer_states d
      WHERE d.ctid = ANY (ARRAY(
@@ -62,13 +52,13 @@ BEGIN
                      WHERE p.log_id = _pass.log_id AND p.partition = _pass.partition
                        AND p.producer_id > r.low AND p.producer_id < r.high AND p.kept_at < _before
                        AND (p.producer_id ~ '^(producer [0-9]+|pgcursus-cli-[0-9a-f]{16})$'
-                            OR (NOT _in_use ? p.producer_id AND p.producer_id ~ '^txn-[0-9a-f]{16}$'))
+                            OR EXISTS (SELECT FROM producers t WHERE t.producer_id = p.producer_id AND t.expired OFFSET 0))
                        AND (p.first_delayed_sequence IS NULL
                             OR NOT EXISTS (SELECT
                                              FROM record_batches b
                                             WHERE b.log_id = _pass.log_id AND b.partition = _pass.partition
                                               AND b.producer_id = p.producer_id AND b.idempotent
-                                           OFFSET 0))) s  -- an index lookup, not a hash of the whole partition
+                                           OFFSET 0))) s  -- index lookups, not hashes of all rows
               LIMIT _limit))
        AND d.kept_at < _before;
     GET DIAGNOSTICS _removed = ROW_COUNT;
