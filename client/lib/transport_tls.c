@@ -39,7 +39,7 @@ static void describe(struct tls_transport *tls) {
   char reason[120];
   tls_describe_error("the broker closed the connection in the handshake", reason, sizeof reason);
   long verified = SSL_get_verify_result(tls->ssl);
-  bool is_rejected = ERR_GET_REASON(ERR_peek_error()) == SSL_R_CERTIFICATE_VERIFY_FAILED;
+  bool is_rejected = ERR_GET_REASON(ERR_peek_last_error()) == SSL_R_CERTIFICATE_VERIFY_FAILED;
   if (is_rejected && verified != X509_V_OK) {
     snprintf(tls->problem, sizeof tls->problem, "the broker's certificate is not accepted: %s",
              X509_verify_cert_error_string(verified));
@@ -50,13 +50,14 @@ static void describe(struct tls_transport *tls) {
 
 /* Whether the last error is that either side has rejected the other's certificate. */
 static bool is_certificate_rejected(void) {
-  switch (ERR_GET_REASON(ERR_peek_error())) {
+  switch (ERR_GET_REASON(ERR_peek_last_error())) {
     case SSL_R_CERTIFICATE_VERIFY_FAILED:
     case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
     case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
     case SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED:
     case SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN:
     case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE:
+    case SSL_R_TLSV1_ALERT_DECRYPT_ERROR: /* a wrong signature */
     case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
     case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED:
       return true;

@@ -43,11 +43,14 @@ class CertificateAuthority:
             f"/CN={name}",
         )
 
-    def issue(self, name, kind="ecdsa", days=60, alternative="DNS:localhost,IP:127.0.0.1", into=None):
+    def issue(self, name, kind="ecdsa", days=60, alternative="DNS:localhost,IP:127.0.0.1", into=None, names_key=True):
+        """Without `names_key`, the certificate identifies its issuer only by name."""
         stem = self.directory / f"{self.name}-{into or name}"
         certificate, key, request = (stem.with_suffix(end) for end in (".pem", ".key", ".csr"))
         extensions = stem.with_suffix(".ext")
-        extensions.write_text(f"subjectAltName={alternative}\n")
+        extensions.write_text(
+            f"subjectAltName={alternative}\nauthorityKeyIdentifier={'keyid' if names_key else 'none'}\n"
+        )
         _openssl("req", *KEYS[kind], "-nodes", "-keyout", key, "-out", request, "-subj", f"/CN={name}")
         _openssl(
             "x509",

@@ -623,6 +623,21 @@ def test_the_cli_does_not_retry_after_a_certificate_error(cli, strict_broker, ca
         assert status == 2 and reason in errors, (options, errors)
 
 
+def test_the_cli_does_not_retry_after_a_wrong_signature(cli, start_broker, database, tmp_path):
+    """The CA was generated again under the same name, and the client has files of the old one."""
+    old, new = CertificateAuthority(tmp_path / "old"), CertificateAuthority(tmp_path / "new")
+    certificate, key = new.issue("localhost", names_key=False)
+    tls = dict(tls_cert_path=certificate, tls_key_path=key, tls_ca_path=new.certificate)
+    broker = start_broker(database, use_tls=True, require_client_cert=True, **tls)
+    certificate, key = old.issue("alice", names_key=False)
+    for options, reason in (
+        (["--tls-ca", old.certificate], "not accepted: certificate signature failure"),
+        (["--tls-ca", new.certificate, "--tls-cert", certificate, "--tls-key", key], "decrypt error"),
+    ):
+        status, _, errors = cli("-b", broker.listen, *options, "--retry-ms", 3_600_000, "ping")
+        assert status == 2 and reason in errors, (options, errors)
+
+
 def test_a_password_argument_is_erased_from_the_process_list():
     with socket.create_server(("127.0.0.1", 0)) as silent:
         process = subprocess.Popen(
