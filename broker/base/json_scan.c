@@ -81,15 +81,15 @@ static bool take_string(struct json_scan *scan) {
   return false;
 }
 
-/* NOLINTNEXTLINE(misc-no-recursion): bounded by JSON_SCAN_MAX_DEPTH */
-static bool take_value(struct json_scan *scan, unsigned depth) {
+/* NOLINTNEXTLINE(misc-no-recursion): bounded by max_depth */
+static bool take_value(struct json_scan *scan, unsigned max_depth) {
   bool is_object = take(scan, '{');
   if (!is_object && !take(scan, '[')) {
     if (scan->at < scan->end && *scan->at == '"') return take_string(scan);
     return take_word(scan, "true") || take_word(scan, "false") || take_word(scan, "null") ||
            take_number(scan);
   }
-  if (depth == JSON_SCAN_MAX_DEPTH) return false;
+  if (max_depth == 0) return false;
   char closing = is_object ? '}' : ']';
   skip_space(scan);
   if (take(scan, closing)) return true;
@@ -101,21 +101,25 @@ static bool take_value(struct json_scan *scan, unsigned depth) {
       if (!take(scan, ':')) return false;
       skip_space(scan);
     }
-    if (!take_value(scan, depth + 1)) return false;
+    if (!take_value(scan, max_depth - 1)) return false;
     skip_space(scan);
   } while (take(scan, ','));
   return take(scan, closing);
 }
 
-bool json_scan_is_valid(struct slice text, size_t *position) {
+bool json_scan_is_valid_to_depth(struct slice text, unsigned max_depth, size_t *position) {
   *position = 0;
   if (text.length == 0) return false;
   struct json_scan scan = {text.data, text.data + text.length};
   skip_space(&scan);
-  bool is_valid = take_value(&scan, 0);
+  bool is_valid = take_value(&scan, max_depth);
   skip_space(&scan);
   *position = (size_t)(scan.at - text.data);
   return is_valid && scan.at == scan.end;
+}
+
+bool json_scan_is_valid(struct slice text, size_t *position) {
+  return json_scan_is_valid_to_depth(text, JSON_SCAN_MAX_DEPTH, position);
 }
 
 /* ------------------------------------------------------------------ walking valid text */
@@ -127,7 +131,7 @@ struct json_scan json_scan_open(struct slice container) {
 bool json_scan_next_element(struct json_scan *array, struct slice *value) {
   skip_space(array);
   const uint8_t *start = array->at;
-  if (!take_value(array, 0)) return false;
+  if (!take_value(array, JSON_SCAN_MAX_DEPTH)) return false;
   *value = slice_of(start, (size_t)(array->at - start));
   skip_space(array);
   if (!take(array, ',')) take(array, ':');

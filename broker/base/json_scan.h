@@ -22,6 +22,10 @@ struct json_scan {
  * JSON_SCAN_MAX_DEPTH deep. Otherwise `*position` is the approximate byte offset of the error. */
 bool json_scan_is_valid(struct slice text, size_t *position) __attribute__((warn_unused_result));
 
+/* The same with another limit. The functions below cannot walk deeper values. */
+bool json_scan_is_valid_to_depth(struct slice text, unsigned max_depth, size_t *position)
+    __attribute__((warn_unused_result));
+
 /* The functions below take a valid value without surrounding white space. Its first byte gives its
  * type. */
 

@@ -1,10 +1,14 @@
 /* Parses JSON with json-c and reports error positions. A pre-scan guards against properties of
- * json-c: each object takes several hundred bytes, oversized integers are silently clamped, and NaN
- * and Infinity are accepted as numbers that have no text. */
+ * json-c: each object takes several hundred bytes, oversized integers are silently clamped, and a
+ * member's name ends at NUL. json-c also accepts text that is not JSON, such as NaN.
+ *
+ * Schemas that parse alike share an ID and the text of the first. So a text that other parsers read
+ * differently must be rejected, or it would replace the schema of another subject. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "base/text.h"
 #include "registry/format/json_text.h"
 
@@ -55,11 +59,14 @@ static size_t string_length(const uint8_t *at, const uint8_t *end) {
   return (size_t)(next < end ? next + 1 - at : end - at);
 }
 
-/* The word that `rest` starts with, if it is NaN or Infinity. Otherwise NULL. */
-static const char *non_finite_word(struct slice rest) {
-  const char *word = *rest.data == 'N' ? "NaN" : *rest.data == 'I' ? "Infinity" : NULL;
-  if (!word || rest.length < strlen(word)) return NULL;
-  return memcmp(rest.data, word, strlen(word)) == 0 ? word : NULL;
+/* Whether the string at `at` is a member's name that contains NUL. */
+static bool is_name_with_nul(const uint8_t *at, const uint8_t *end) {
+  const uint8_t *after = at + string_length(at, end), *next = after;
+  while (next < end && text_is_space(*next)) next++;
+  if (next == end || *next != ':') return false;
+  for (; at < after; at += *at == '\\' ? 2 : 1)
+    if (after - at >= 6 && memcmp(at, "\\u0000", 6) == 0) return true;
+  return false;
 }
 
 static bool check_content(struct schema *schema, const struct schema_source *source,
@@ -72,8 +79,8 @@ static bool check_content(struct schema *schema, const struct schema_source *sou
     if (length && !is_number_kept(slice_of(at, length)))
       return schema_error(source, "the number %.*s is too large",
                           (int)(length < 100 ? length : 100), (const char *)at);
-    const char *word = non_finite_word(slice_of(at, (size_t)(end - at)));
-    if (word) return schema_error(source, "%s is not a JSON number", word);
+    if (*at == '"' && is_name_with_nul(at, end))
+      return schema_error(source, "the name of a JSON member must not contain \\u0000");
     /* json-c accepts single-quoted names, which could hide the rest of the text from this scan. */
     if (*at == '\'') return schema_error(source, "JSON strings must use double quotes");
     if (*at == '{' || *at == '[') schema->containers++;
@@ -113,6 +120,11 @@ struct json_object *json_parse(struct schema *schema, const struct schema_source
     value = json_tokener_parse_ex(tokener, " ", 1);
   enum json_tokener_error error = json_tokener_get_error(tokener);
   json_tokener_free(tokener);
+  if (value && !json_scan_is_valid_to_depth(text, MAX_DEPTH, &offset)) {
+    json_object_put(value);
+    value = NULL;
+    error = json_tokener_error_parse_unexpected;
+  }
   if (value) {
     struct json_document *document = arena_allocate(&schema->arena, sizeof *document);
     *document = (struct json_document){schema->documents, value};

@@ -115,16 +115,39 @@ def test_single_quotes_cannot_hide_the_size_of_a_schema(broker):
     assert response.status == 422 and "double quotes" in response.text
 
 
-@pytest.mark.parametrize("number", ["NaN", "Infinity", "-Infinity"])
+@pytest.mark.parametrize("literal", ["NaN", "Infinity", "-Infinity", "nUll", "1.", "-.5", "01.5", "1e"])
 @pytest.mark.parametrize("schema_type, type_name", [("AVRO", "double"), ("JSON", "number")])
-def test_a_schema_with_a_number_that_json_lacks_is_rejected(broker, schema_type, type_name, number):
+def test_a_schema_with_a_literal_that_json_lacks_is_rejected(broker, schema_type, type_name, literal):
     def register(value):
         body = {"schemaType": schema_type, "schema": '{"type": "%s", "x": %s}' % (type_name, value)}
-        return send(broker, "POST", f"/subjects/{schema_type}{number}/versions?normalize=true", json.dumps(body))
+        return send(broker, "POST", f"/subjects/{schema_type}{literal}/versions?normalize=true", json.dumps(body))
 
-    response = register(number)
-    assert response.status == 422 and "is not a JSON number" in response.text
-    assert register(f'"{number}"').status == 200
+    response = register(literal)
+    assert response.status == 422 and "line 1, column" in response.text
+    assert register(f'"{literal}"').status == 200
+
+
+@pytest.mark.parametrize(
+    "misread, honest",
+    [
+        (r'"type": "long", "type\u0000" : "string"', r'"type": "string"'),
+        (r'"type": 1., "type": "bytes", "default": "\u0000"', r'"type": "bytes", "default": "\u0000"'),
+        (
+            r'"type": "string", "default": "\ud800", "\\u0000": 1',
+            r'"type": "string", "default": "\ufffd", "\\u0000": 1',
+        ),
+        ('"type": "string", "default": "\n"', r'"type": "string", "default": "\n"'),
+    ],
+    ids=["NUL in a name", "number", "unpaired surrogate", "control character"],
+)
+def test_a_schema_that_other_parsers_read_differently_cannot_take_the_id_of_another(broker, misread, honest):
+    def register(subject, field):
+        schema = '{"type": "record", "name": "Misread", "fields": [{"name": "id", %s}]}' % field
+        return send(broker, "POST", f"/subjects/{subject}/versions", json.dumps({"schema": schema}))
+
+    suffix = honest.encode().hex()
+    assert register(f"first-{suffix}", misread).status == 422
+    assert register(f"second-{suffix}", honest).status == 200
 
 
 def test_a_nul_in_the_url_is_rejected(broker, make_topic):
