@@ -346,16 +346,14 @@ def test_a_delayed_share_fetch_gets_no_records_after_access_is_revoked(brokers, 
     ]
     eve.call("share_fetch", 2, **member, share_session_epoch=0, max_wait_ms=0, max_records=9, topics=topics)
     # The fetch is delayed once its first query has found nothing. A lock makes that query last until it is seen.
-    running = (
-        "SELECT FROM pg_stat_clear_snapshot() WHERE false;"
-        "SELECT 1 FROM pg_stat_activity WHERE state = 'active' AND query ~ '^/[*] broker.*share_member_acquire'"
-    )
-    with SqlSession(brokers[0].dsn) as session:
+    running = "SELECT 1 FROM pg_stat_activity WHERE state = 'active' AND query ~ '^/[*] broker.*share_member_acquire'"
+    dsn = brokers[0].dsn
+    with SqlSession(dsn) as session:
         session.run("BEGIN; LOCK TABLE pgcursus_internal.group_members")
         eve.begin("share_fetch", 2, dict(**member, share_session_epoch=1, max_wait_ms=MINUTES, max_records=9))
-        wait_until(lambda: session.run(running + " AND wait_event_type = 'Lock'"), what="the first query")
+        wait_until(lambda: sql(dsn, running + " AND wait_event_type = 'Lock'"), what="the first query")
         session.run("COMMIT")
-        wait_until(lambda: not session.run(running), what="the end of the first query")
+        wait_until(lambda: not sql(dsn, running), what="the end of the first query")
     admin.call(
         "create_acls",
         3,
