@@ -215,8 +215,10 @@ static void on_stats(struct stats_wait *wait, const struct stats_results *result
   }
   list->taken_us = results->taken_us;
   choose_topics(list, results);
-  add_readers(list, results);
-  sort_topics(list);
+  if (list->count > 0) { /* otherwise the rows may be NULL */
+    add_readers(list, results);
+    sort_topics(list);
+  }
   size_t skipped = (size_t)api_number(call, "skip"), max = (size_t)api_number(call, "limit");
   list->from = skipped < list->count ? skipped : list->count;
   list->to = list->count - list->from > max ? list->from + max : list->count;
