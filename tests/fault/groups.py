@@ -127,7 +127,9 @@ class Visitor(Member):
         for turn in range(self.world.options.turns):
             self.join()
             done = [self.commit({partition: (turn << 40) + self.generation}) for partition in self.mine[:2] if self.id]
-            if self.id is None or self.leave().outcome != "OK" or None in [o.outcome for o in done]:
+            # On a slow machine its session can end first. G6 checks that it did not end early.
+            has_left = self.id and self.leave().outcome in ("OK", "member_not_found")
+            if not has_left or None in [o.outcome for o in done]:
                 self.world.faults.append(f"{self.name} had a failed request before any fault: {done}")
                 break
         self.drop()
