@@ -109,11 +109,20 @@ class Watcher:
             self.sessions.pop(member, None)
             return False
 
+    def writable_members(self):
+        with self.lock:
+            return list(filter(self._accepts_writes, self.database.members))
+
     def poll(self):
-        """Returns the member that accepts writes, or None."""
+        """Returns the member that accepts writes, or None.
+
+        A standby can be promoted before an isolated primary has stopped. The failover ends only then, because
+        that primary still acknowledges records with acks=1.
+        """
         with self.lock:
             now = time.monotonic()
-            primary = next(filter(self._accepts_writes, self.database.members), None)
+            members = sorted(self.database.members, key=lambda member: member is not self.primary)
+            primary = next(filter(self._accepts_writes, members), None)
             if primary and primary is not self.primary:
                 self.failovers.append(self.history.end(Operation("FAILOVER", began=self.last_seen), "OK"))
             if primary:
@@ -195,7 +204,7 @@ def primary_isolated(round, random):
     with expect_failover(round, "primary_isolated") as repairs:
         repairs.enter_context(primary.host.cut_off_from(*others))
         outage = Operation("OUTAGE")
-        harness.wait_until(lambda: cluster.watcher.poll() is not primary, TIMEOUT, 0.2, "the primary's demotion")
+        harness.wait_until(lambda: cluster.watcher.writable_members() != [primary], TIMEOUT, 0.2, "a change of roles")
         round.history.end(outage, "OK")
 
 
