@@ -13,7 +13,6 @@
 #include "net/budget.h"
 #include "server/access.h"
 #include "server/request.h"
-#include "topic/topics.h"
 
 /* Minimum byte limit under memory pressure. */
 #define MIN_BYTES (64 << 10)
@@ -378,21 +377,6 @@ static void acquire_read(struct share_acquire *acquire) {
 
 /* ------------------------------------------------------------------ acquiring */
 
-/* Rechecks read access, which may have been revoked during the wait. A topic that is no longer
- * cached counts as denied: the consumer gets an empty response, and its next request is checked in
- * full. */
-static bool acquire_may_read(const struct share_acquire *acquire) {
-  const struct request *request = acquire->base.request;
-  if (acquire->has_waited && !access_allows(request, ON_GROUP, acquire->base.group)) return false;
-  for (unsigned i = 0; i < acquire->source_count && acquire->has_waited; i++) {
-    const struct topic *topic = acquire->sources[i].topic;
-    if (i > 0 && topic == acquire->sources[i - 1].topic) continue;
-    topic = topics_find(request->front_end->services.topics, slice_text(topic->name));
-    if (topic == NULL || !access_allows_topic(request, topic)) return false;
-  }
-  return true;
-}
-
 /* Releases the records of a consumer that disconnected or lost access during the query, so that
  * others need not wait for the locks to expire. */
 static void acquire_undo(struct share_acquire *acquire) {
@@ -403,6 +387,48 @@ static void acquire_undo(struct share_acquire *acquire) {
                    SHARE_ACK_UNDO);
   } while (acquire->range_count > 0);
   share_acknowledge(acquire->base.request, &acks, acquire_on_released);
+}
+
+static void acquire_authorize(struct share_acquire *acquire);
+
+static void acquire_on_topic(struct topic_load *load, enum control_status status,
+                             struct topic *topic, const char *reason) {
+  struct share_acquire *acquire = container_of(load, struct share_acquire, load);
+  if (status != CONTROL_OK) { /* the leases will expire */
+    acquire_finish(acquire,
+                   &(struct control_result){.status = status, .code = reason, .detail = ""});
+  } else if (topic && access_allows_topic(acquire->base.request, topic)) {
+    acquire->allowed_log_id = topic->log_id;
+    acquire_authorize(acquire);
+  } else {
+    acquire_undo(acquire);
+  }
+}
+
+/* Reads the acquired records if access has not been revoked during the wait. A cached definition
+ * can grant access, but only a fresh one can deny it. A consumer that is denied gets an empty
+ * response, and its next request is checked in full. */
+static void acquire_authorize(struct share_acquire *acquire) {
+  struct request *request = acquire->base.request;
+  struct topics *topics = request->front_end->services.topics;
+  if (request->client == NULL ||
+      (acquire->has_waited && !access_allows(request, ON_GROUP, acquire->base.group))) {
+    acquire_undo(acquire);
+    return;
+  }
+  for (unsigned i = 0; i < acquire->range_count && acquire->has_waited; i++) {
+    int64_t log_id = acquire->ranges[i].log_id;
+    if (log_id <= acquire->allowed_log_id) continue;
+    const struct topic *topic = topics_find_log(topics, log_id);
+    if (topic == NULL || !access_allows_topic(request, topic)) {
+      acquire->load =
+          (struct topic_load){.deadline_us = request->deadline_us, .on_done = acquire_on_topic};
+      topics_load_log(topics, &acquire->load, log_id);
+      return;
+    }
+    acquire->allowed_log_id = log_id;
+  }
+  acquire_read(acquire);
 }
 
 static void acquire_on_result(struct request *request, const struct control_result *result) {
@@ -447,11 +473,7 @@ static void acquire_on_result(struct request *request, const struct control_resu
                              .first_offset = db_get_int8(rows, row, ACQUIRE_FIRST),
                              .last_offset = db_get_int8(rows, row, ACQUIRE_LAST)};
   }
-  if (request->client == NULL || !acquire_may_read(acquire)) {
-    acquire_undo(acquire);
-  } else {
-    acquire_read(acquire);
-  }
+  acquire_authorize(acquire);
 }
 
 /* An append wakes all requests that wait for the same group and partitions, but only one of them

@@ -15,10 +15,10 @@
 #include "log/read/read.h"
 #include "log/read/visible.h"
 #include "log/wake.h"
+#include "topic/topics.h"
 
 struct front_end;
 struct request;
-struct topic;
 
 /* The acquisition lock duration that responses report if the group's could not be read. */
 #define SHARE_LOCK_DURATION_MS 30000
@@ -79,6 +79,8 @@ struct share_acquire {
   struct slice logs, partitions;
   int64_t until_us;
   bool has_waited;
+  int64_t allowed_log_id; /* the ranges up to this log have been authorized */
+  struct topic_load load;
   unsigned current;
   int64_t read_bytes;
   struct read_request read;

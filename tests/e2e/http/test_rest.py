@@ -247,6 +247,30 @@ def test_a_take_is_woken_by_a_publish_a_release_a_retry_and_an_expired_lease(bro
     assert rest.settle("acknowledge", topic, topic, job).error == (409, "lease_lost")
 
 
+def begin_waiting_take(rest, dsn, topic):
+    """Returns when the first query of the request, which creates the queue, has found nothing."""
+    call = rest.begin_take(topic, topic, wait_ms=FOREVER, lease_ms=600_000)
+    wait_until(lambda: sql(dsn, f"SELECT 1 FROM pgcursus.queues WHERE topic = '{topic}'"), what="the queue")
+    return call
+
+
+def test_a_take_keeps_waiting_when_its_topic_changes(rest, shared, topic):
+    call = begin_waiting_take(rest, shared.dsn, topic)
+    sql(shared.dsn, f"""SELECT pgcursus.alter_topic('{topic}', settings => '{{"retention.ms": 3600000}}')""")
+    sql(shared.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', '1', 0)")
+    assert values(call.finish()) == [1]
+
+
+def test_a_waiting_take_returns_its_records_to_the_queue_if_the_policy_denies_them(rest, shared, topic):
+    call = begin_waiting_take(rest, shared.dsn, topic)
+    sql(shared.dsn, f"""SELECT pgcursus.alter_topic('{topic}', settings => '{{"auth_policy": "deny_read"}}')""")
+    wait_until(lambda: rest.read(topic).status == 403, what="the policy")
+    sql(shared.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', '1', 0)")
+    assert call.finish().records == []
+    sql(shared.dsn, f"""SELECT pgcursus.alter_topic('{topic}', settings => '{{"auth_policy": "open"}}')""")
+    assert [record["delivery_count"] for record in rest.take(topic, topic).records] == [1]
+
+
 def test_extend_retry_and_reject(rest, shared, topic):
     rest.produce(topic, *({"key": "k", "value": n} for n in range(3)))
     kept, retried, rejected = rest.take(topic, topic, max_records=3, lease_ms=1).records
