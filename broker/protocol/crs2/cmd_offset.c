@@ -11,7 +11,6 @@
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/offset_list.h"
 #include "protocol/crs2/push.h"
-#include "topic/topics.h"
 
 /* ------------------------------------------------------------------ FETCH_OFFSET */
 
@@ -48,10 +47,8 @@ struct commit {
 /* Advances the group's streams on this broker to the committed offsets. */
 static void advance_pushes(const struct commit *commit) {
   struct crs2 *crs2 = call_crs2(commit->call);
-  if (crs2->pushes == NULL) return;
-  const struct topic *topic = topics_find(crs2->base.services.topics, commit->item.topic);
-  for (unsigned i = 0; topic && i < commit->entry_count; i++) {
-    push_note_commit(crs2, commit->item.group, topic->log_id, commit->partitions[i],
+  for (unsigned i = 0; i < commit->entry_count; i++) {
+    push_note_commit(crs2, commit->item.group, commit->item.topic, commit->partitions[i],
                      commit->offsets[i]);
   }
 }

@@ -428,12 +428,12 @@ void handle_stream(struct call *call) {
 
 /* ------------------------------------------------------------------ commits */
 
-void push_note_commit(struct crs2 *crs2, struct slice group, int64_t log_id, int32_t partition,
+void push_note_commit(struct crs2 *crs2, struct slice group, struct slice topic, int32_t partition,
                       int64_t next_offset) {
   struct push *push;
   DL_FOREACH(crs2->pushes, push) {
     struct fetcher_source *source = &push->source;
-    if (source->topic->log_id != log_id || source->partition != partition) continue;
+    if (source->partition != partition || !slice_equals_text(topic, source->topic->name)) continue;
     if (source->offset < next_offset && slice_equals_text(group, push->group)) {
       source->offset = next_offset;
     }

@@ -19,7 +19,7 @@ struct crs2;
 void push_on_notification(void *front_end, const char *text);
 
 /* Advances the group's push to the committed offset `next_offset`, if it is behind. */
-void push_note_commit(struct crs2 *crs2, struct slice group, int64_t log_id, int32_t partition,
+void push_note_commit(struct crs2 *crs2, struct slice group, struct slice topic, int32_t partition,
                       int64_t next_offset);
 
 #endif

@@ -259,12 +259,14 @@ def test_a_disconnect_ends_the_stream(start_broker, database):
 
 
 @pytest.mark.slow
-def test_read_committed_stops_at_the_last_stable_offset(broker, second_client, topic, shared):
-    """The transaction is simulated in SQL. Publishing through the other broker keeps the records out of the cache."""
+def publish_around_a_transaction(second_client, topic, dsn):
+    """Publishes a, t and c, of which t is in an open transaction.
+
+    The transaction is simulated in SQL. Publishing through the other broker keeps the records out of the cache."""
     for name in "atc":
         second_client.publish(topic, name)
     sql(
-        shared.dsn,
+        dsn,
         f"""
         INSERT INTO pgcursus_internal.transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)
         VALUES ('{topic}', 'p', 1, 'open', 'infinity');
@@ -276,6 +278,20 @@ def test_read_committed_stops_at_the_last_stable_offset(broker, second_client, t
            AND x.transaction_id = (SELECT transaction_id FROM pgcursus_internal.transaction_states
                                     WHERE transactional_id = '{topic}')""",
     )
+
+
+def commit_the_transaction(topic, dsn):
+    sql(
+        dsn,
+        f"""
+        UPDATE pgcursus_internal.transaction_partitions SET resolved = true WHERE transaction_id =
+          (SELECT transaction_id FROM pgcursus_internal.transaction_states WHERE transactional_id = '{topic}');
+        UPDATE pgcursus_internal.transaction_states SET state = 'committed' WHERE transactional_id = '{topic}'""",
+    )
+
+
+def test_read_committed_stops_at_the_last_stable_offset(broker, second_client, topic, shared):
+    publish_around_a_transaction(second_client, topic, shared.dsn)
     with Stream(broker, topic, group="c") as committed, Stream(
         broker, topic, group="u", isolation="read_uncommitted"
     ) as uncommitted:
@@ -284,15 +300,21 @@ def test_read_committed_stops_at_the_last_stable_offset(broker, second_client, t
         second_client.publish(topic, "d")
         assert uncommitted.payloads(1) == [b"d"]
         assert committed.is_quiet(0.7)
-        sql(
-            shared.dsn,
-            f"""
-            UPDATE pgcursus_internal.transaction_partitions SET resolved = true WHERE transaction_id =
-              (SELECT transaction_id FROM pgcursus_internal.transaction_states WHERE transactional_id = '{topic}');
-            UPDATE pgcursus_internal.transaction_states SET state = 'committed' WHERE transactional_id = '{topic}'""",
-        )
+        commit_the_transaction(topic, shared.dsn)
         second_client.publish(topic, "e")
         assert committed.payloads(4) == [b"t", b"c", b"d", b"e"]
+
+
+def test_a_commit_advances_a_stream_that_is_behind(broker, client, second_client, topic, shared):
+    publish_around_a_transaction(second_client, topic, shared.dsn)
+    joined = client.call("JOIN_GROUP", group=topic, member="m", topic=topic).ok_fields
+    member = dict(group=topic, topic=topic, member=joined["member"], generation=joined["generation"])
+    with Stream(broker, topic, group=topic) as stream:
+        assert stream.payloads(1) == [b"a"]
+        client.call("COMMIT_OFFSET", partition=0, offset=3, **member)
+        commit_the_transaction(topic, shared.dsn)
+        second_client.publish(topic, "d")
+        assert stream.payloads(1) == [b"d"]
 
 
 # ---- resource use --------------------------------------------------------------------------------
