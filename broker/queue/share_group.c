@@ -109,14 +109,14 @@ static CONTROL_STATEMENT(
 static void acquire_query(struct request *request);
 
 /* Finds another request for the same group and partitions whose `is_querying` has the given value.
- * NULL if there is none. */
+ * NULL if there is none. The result of a rejected request says nothing about the records. */
 static struct share_acquire *acquire_find_similar(const struct share_acquire *acquire,
                                                   bool is_querying) {
   struct parked *parked;
   DL_FOREACH(acquire->base.request->front_end->parked, parked) {
     struct share_acquire *other = container_of(parked, struct share_acquire, base);
     if (parked->query == acquire_query && other != acquire && parked->is_querying == is_querying &&
-        slice_equals(other->base.group, acquire->base.group) &&
+        !other->was_rejected && slice_equals(other->base.group, acquire->base.group) &&
         slice_equals(other->logs, acquire->logs) &&
         slice_equals(other->partitions, acquire->partitions)) {
       return other;
@@ -148,13 +148,18 @@ static void acquire_finish(struct share_acquire *acquire, const struct control_r
   acquire->on_done(acquire->base.request, result);
 }
 
-/* Called after unparking. Wakes the next request that waits for the same partitions. */
+/* Wakes the next request that waits for the same partitions. */
+static void acquire_hand_over(const struct share_acquire *acquire) {
+  struct share_acquire *next = acquire_find_similar(acquire, false);
+  if (next) parked_wake(&next->base);
+}
+
+/* Called after unparking. */
 static void acquire_end_wait(struct share_acquire *acquire) {
   for (unsigned i = 0; i < acquire->source_count; i++) {
     wake_remove(acquire->base.request->front_end->services.wake, &acquire->sources[i].waiter);
   }
-  struct share_acquire *next = acquire_find_similar(acquire, false);
-  if (next) parked_wake(&next->base);
+  acquire_hand_over(acquire);
 }
 
 static void acquire_cancel(struct request *request) {
@@ -377,7 +382,7 @@ static void acquire_read(struct share_acquire *acquire) {
 
 /* ------------------------------------------------------------------ acquiring */
 
-/* Releases the records of a consumer that disconnected or lost access during the query, so that
+/* Releases the records of a consumer that disconnected or lost access to the group, so that
  * others need not wait for the locks to expire. */
 static void acquire_undo(struct share_acquire *acquire) {
   struct share_acks acks = {.group = acquire->base.group, .worker = acquire->worker};
@@ -387,48 +392,6 @@ static void acquire_undo(struct share_acquire *acquire) {
                    SHARE_ACK_UNDO);
   } while (acquire->range_count > 0);
   share_acknowledge(acquire->base.request, &acks, acquire_on_released);
-}
-
-static void acquire_authorize(struct share_acquire *acquire);
-
-static void acquire_on_topic(struct topic_load *load, enum control_status status,
-                             struct topic *topic, const char *reason) {
-  struct share_acquire *acquire = container_of(load, struct share_acquire, load);
-  if (status != CONTROL_OK) { /* the leases will expire */
-    acquire_finish(acquire,
-                   &(struct control_result){.status = status, .code = reason, .detail = ""});
-  } else if (topic && access_allows_topic(acquire->base.request, topic)) {
-    acquire->allowed_log_id = topic->log_id;
-    acquire_authorize(acquire);
-  } else {
-    acquire_undo(acquire);
-  }
-}
-
-/* Reads the acquired records if access has not been revoked during the wait. A cached definition
- * can grant access, but only a fresh one can deny it. A consumer that is denied gets an empty
- * response, and its next request is checked in full. */
-static void acquire_authorize(struct share_acquire *acquire) {
-  struct request *request = acquire->base.request;
-  struct topics *topics = request->front_end->services.topics;
-  if (request->client == NULL ||
-      (acquire->has_waited && !access_allows(request, ON_GROUP, acquire->base.group))) {
-    acquire_undo(acquire);
-    return;
-  }
-  for (unsigned i = 0; i < acquire->range_count && acquire->has_waited; i++) {
-    int64_t log_id = acquire->ranges[i].log_id;
-    if (log_id <= acquire->allowed_log_id) continue;
-    const struct topic *topic = topics_find_log(topics, log_id);
-    if (topic == NULL || !access_allows_topic(request, topic)) {
-      acquire->load =
-          (struct topic_load){.deadline_us = request->deadline_us, .on_done = acquire_on_topic};
-      topics_load_log(topics, &acquire->load, log_id);
-      return;
-    }
-    acquire->allowed_log_id = log_id;
-  }
-  acquire_read(acquire);
 }
 
 static void acquire_on_result(struct request *request, const struct control_result *result) {
@@ -444,6 +407,8 @@ static void acquire_on_result(struct request *request, const struct control_resu
                           ? MAX_WAIT_MS
                           : db_get_int8(rows, 0, ACQUIRE_WAIT_MS);
     acquire->has_waited = true;
+    acquire->was_rejected = is_early;
+    if (is_early) acquire_hand_over(acquire);
     parked_wait(&acquire->base, wait_ms < left_ms ? wait_ms : left_ms);
     return;
   }
@@ -473,20 +438,23 @@ static void acquire_on_result(struct request *request, const struct control_resu
                              .first_offset = db_get_int8(rows, row, ACQUIRE_FIRST),
                              .last_offset = db_get_int8(rows, row, ACQUIRE_LAST)};
   }
-  acquire_authorize(acquire);
+  if (request->client == NULL ||
+      (acquire->has_waited && !access_allows(request, ON_GROUP, acquire->base.group))) {
+    acquire_undo(acquire);
+  } else {
+    acquire_read(acquire);
+  }
 }
 
 /* An append wakes all requests that wait for the same group and partitions, but only one of them
  * queries at a time. The next takes over when that one completes. */
-static void acquire_query(struct request *request) {
-  struct share_acquire *acquire = request->state;
+static void acquire_send(struct share_acquire *acquire) {
+  struct request *request = acquire->base.request;
   int64_t left_ms = (acquire->until_us - clock_monotonic_us()) / 1000;
   int64_t room = (int64_t)(memory_budget_free(request->front_end->services.budget) / 4);
   if (room < MIN_BYTES) room = MIN_BYTES;
   if (room > acquire->max_bytes) room = acquire->max_bytes;
-  if (acquire->has_waited) request->waited_us = clock_monotonic_us() - request->started_us;
-  acquire_watch(acquire);
-  if (left_ms > 0 && acquire_find_similar(acquire, true)) {
+  if (left_ms > 0 && !acquire->was_rejected && acquire_find_similar(acquire, true)) {
     acquire->has_waited = true;
     parked_wait(&acquire->base, left_ms);
     return;
@@ -498,6 +466,60 @@ static void acquire_query(struct request *request) {
                 db_number(acquire->from_end), db_number(LOCK_WAIT_MS),
                 db_number(acquire->lease_ms)),
       acquire_on_result);
+}
+
+/* Whether the source that is being checked is still valid with this definition of its topic. */
+static bool acquire_fits_topic(const struct share_acquire *acquire, const struct topic *topic) {
+  const struct topic *known = acquire->sources[acquire->checked].topic;
+  return topic && topic->log_id == known->log_id &&
+         topic->partition_count == known->partition_count &&
+         access_allows_topic(acquire->base.request, topic);
+}
+
+static void acquire_check_topics(struct share_acquire *acquire);
+
+static void acquire_on_topic(struct topic_load *load, enum control_status status,
+                             struct topic *topic, const char *reason) {
+  struct share_acquire *acquire = container_of(load, struct share_acquire, load);
+  if (acquire_fits_topic(acquire, topic)) {
+    acquire->checked++;
+    acquire_check_topics(acquire);
+    return;
+  }
+  parked_end(&acquire->base);
+  acquire_end_wait(acquire);
+  acquire_finish(acquire, &(struct control_result){.status = status, .code = reason, .detail = ""});
+}
+
+/* During the wait, a topic may have been removed, extended or closed to the consumer. The consumer
+ * then gets an empty response, and its next request is checked in full. A cached definition can let
+ * the request continue, but only a fresh one can end it. */
+static void acquire_check_topics(struct share_acquire *acquire) {
+  const struct request *request = acquire->base.request;
+  struct topics *topics = request->front_end->services.topics;
+  for (; acquire->checked < acquire->source_count; acquire->checked++) {
+    const struct share_source *source = &acquire->sources[acquire->checked];
+    if (acquire->checked > 0 && source->topic == source[-1].topic) continue;
+    struct slice name = slice_text(source->topic->name);
+    if (acquire_fits_topic(acquire, topics_find(topics, name))) continue;
+    acquire->load =
+        (struct topic_load){.deadline_us = request->deadline_us, .on_done = acquire_on_topic};
+    topics_load(topics, &acquire->load, name);
+    return;
+  }
+  acquire_send(acquire);
+}
+
+static void acquire_query(struct request *request) {
+  struct share_acquire *acquire = request->state;
+  acquire_watch(acquire);
+  if (acquire->has_waited) {
+    request->waited_us = clock_monotonic_us() - request->started_us;
+    acquire->checked = 0;
+    acquire_check_topics(acquire);
+  } else {
+    acquire_send(acquire);
+  }
 }
 
 void share_acquire(struct request *request, struct share_acquire *acquire) {

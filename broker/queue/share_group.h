@@ -79,7 +79,8 @@ struct share_acquire {
   struct slice logs, partitions;
   int64_t until_us;
   bool has_waited;
-  int64_t allowed_log_id; /* the ranges up to this log have been authorized */
+  bool was_rejected; /* the last query did not know the member */
+  unsigned checked;  /* the sources whose topics have been checked since the last wake-up */
   struct topic_load load;
   unsigned current;
   int64_t read_bytes;

@@ -424,8 +424,11 @@ static void finish_loading(struct topics *topics, struct loading *loading,
     drop_entry(topics, slice_text(loading->name));
   } else {
     topic = topic_from_row(result->rows, row);
-    /* If a change was notified during the query, the result may already be stale. */
+    /* If a change was notified during the query, the result may already be stale. Its log id is
+     * still needed, to wake the waiting readers at the next change. */
+    struct cached *cached = find_or_add(topics, topic);
     if (!loading->is_changed) topics_put(topics, topic);
+    if (cached->topic == NULL) set_log(topics, cached, topic->log_id);
   }
   bool is_over = loading->waiting == NULL;
   if (is_over) {

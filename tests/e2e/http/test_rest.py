@@ -261,14 +261,37 @@ def test_a_take_keeps_waiting_when_its_topic_changes(rest, shared, topic):
     assert values(call.finish()) == [1]
 
 
-def test_a_waiting_take_returns_its_records_to_the_queue_if_the_policy_denies_them(rest, shared, topic):
+def finish_early(call):
+    """The client's own timeout is longer than the longest wait."""
+    assert select.select([call.connection.sock], [], [], FOREVER / 2000)[0], "the request is still waiting"
+    return call.finish()
+
+
+def test_a_waiting_take_notices_added_partitions(rest, shared, topic):
+    call = begin_waiting_take(rest, shared.dsn, topic)
+    sql(shared.dsn, f"SELECT pgcursus.alter_topic('{topic}', partitions => 2)")
+    sql(shared.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', '1', 1)")
+    assert (values(finish_early(call)) or values(rest.take(topic, topic))) == [1]
+
+
+def test_a_waiting_take_notices_that_its_topic_is_truncated(rest, client, shared, topic):
+    call = begin_waiting_take(rest, shared.dsn, topic)
+    [[revision]] = sql(shared.dsn, f"SELECT revision FROM pgcursus_internal.topic_definition('{topic}')")
+    client.call("TRUNCATE", topic=topic, expected_revision=revision)
+    sql(shared.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', '1', 0)")
+    assert (values(finish_early(call)) or values(rest.take(topic, topic))) == [1]
+
+
+def test_a_take_stops_waiting_when_its_topic_is_deleted(rest, shared, topic):
+    call = begin_waiting_take(rest, shared.dsn, topic)
+    sql(shared.dsn, f"SELECT pgcursus.drop_topic('{topic}')")
+    assert finish_early(call).records == [] and rest.take(topic, topic).status == 404
+
+
+def test_a_take_stops_waiting_when_the_policy_denies_it(rest, shared, topic):
     call = begin_waiting_take(rest, shared.dsn, topic)
     sql(shared.dsn, f"""SELECT pgcursus.alter_topic('{topic}', settings => '{{"auth_policy": "deny_read"}}')""")
-    wait_until(lambda: rest.read(topic).status == 403, what="the policy")
-    sql(shared.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', '1', 0)")
-    assert call.finish().records == []
-    sql(shared.dsn, f"""SELECT pgcursus.alter_topic('{topic}', settings => '{{"auth_policy": "open"}}')""")
-    assert [record["delivery_count"] for record in rest.take(topic, topic).records] == [1]
+    assert finish_early(call).records == []
 
 
 def test_extend_retry_and_reject(rest, shared, topic):

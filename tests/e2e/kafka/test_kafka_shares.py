@@ -273,3 +273,13 @@ def test_heartbeat_interval_and_session_timeout_follow_the_configs(admin, broker
     for age_ms, members in (MINUTES // 2, 1), (MINUTES, 0):
         age_member(broker.dsn, ann.id, age_ms)
         assert len(admin.call("share_group_describe", 1, group_ids=[group])["groups"][0]["members"]) == members
+
+
+def test_a_waiting_former_member_does_not_delay_the_records_of_a_member(admin, broker, topic, group):
+    gone, ann, bob = (Member(broker, group, topic).heartbeat() for _ in range(3))
+    gone.heartbeat(leaves=True)
+    for member in gone, ann:
+        member.begin(MINUTES)
+        assert bob.fetch() == []  # gives the request time to begin its wait
+    produce(admin, topic, "a")
+    assert ann.finish() == [(0, 0, 1, "a")]
