@@ -258,7 +258,6 @@ def test_a_disconnect_ends_the_stream(start_broker, database):
 # ---- isolation -----------------------------------------------------------------------------------
 
 
-@pytest.mark.slow
 def publish_around_a_transaction(second_client, topic, dsn):
     """Publishes a, t and c, of which t is in an open transaction.
 
@@ -290,6 +289,7 @@ def commit_the_transaction(topic, dsn):
     )
 
 
+@pytest.mark.slow
 def test_read_committed_stops_at_the_last_stable_offset(broker, second_client, topic, shared):
     publish_around_a_transaction(second_client, topic, shared.dsn)
     with Stream(broker, topic, group="c") as committed, Stream(
