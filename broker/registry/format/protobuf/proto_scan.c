@@ -98,9 +98,11 @@ void proto_next(struct proto_scanner *scanner) {
     length = quoted_length(scanner, at);
   } else {
     scanner->token = PROTO_TOKEN_SIGN;
+    while ((byte_at(scanner, at + length) & 0xC0) == 0x80) length++; /* the rest of a character */
   }
   scanner->written = slice_of(scanner->text.data + at, length);
   scanner->next = at + length;
+  if (first >= 0x80) proto_fail(scanner, "an ASCII character");
   if (scanner->token == PROTO_TOKEN_TEXT && length == 0) {
     scanner->token = PROTO_TOKEN_END;
     scanner->written.length = 1;
