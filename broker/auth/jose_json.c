@@ -42,8 +42,7 @@ struct json_object *jose_json_parse(struct slice text) {
   struct json_tokener *tokener = json_tokener_new_ex(MAX_DEPTH);
   if (tokener == NULL) return NULL;
   json_tokener_set_flags(tokener, JSON_TOKENER_STRICT);
-  struct json_object *object =
-      json_tokener_parse_ex(tokener, (const char *)text.data, (int)text.length);
+  struct json_object *object = json_scan_parse(tokener, text);
   json_tokener_free(tokener);
   struct arena arena = {0};
   bool is_valid = text.data[0] == '{' && names_are_distinct(text, object, &arena);

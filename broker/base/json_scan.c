@@ -1,8 +1,10 @@
 #include "base/json_scan.h"
 
 #include <ctype.h>
+#include <json-c/json.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "base/text.h"
 
 /* Each escape letter is followed by the character that it stands for. */
@@ -148,6 +150,30 @@ static uint8_t *put_utf8(uint8_t *out, uint32_t code_point) {
   *out++ = (uint8_t)(leads[trailing] | code_point >> 6 * trailing);
   while (trailing--) *out++ = (uint8_t)(0x80 | (code_point >> 6 * trailing & 0x3F));
   return out;
+}
+
+struct json_object *json_scan_parse(struct json_tokener *tokener, struct slice text) {
+  struct json_scan scan = {text.data, text.data + text.length};
+  struct buffer copy = {0};
+  const uint8_t *copied = text.data, *escape;
+  while (scan.at < scan.end && (escape = memchr(scan.at, '\\', (size_t)(scan.end - scan.at)))) {
+    uint32_t code_point;
+    uint8_t bytes[4];
+    scan.at = escape + 1;
+    if (!take_escape(&scan, &code_point) || (code_point & 0xF800) != 0xD800) continue;
+    buffer_append_slice(&copy, slice_of(copied, (size_t)(escape - copied)));
+    buffer_append_slice(&copy, slice_of(bytes, (size_t)(put_utf8(bytes, code_point) - bytes)));
+    copied = scan.at;
+  }
+  if (copy.length) {
+    buffer_append_slice(&copy, slice_of(copied, (size_t)(scan.end - copied)));
+    while (copy.length < text.length) buffer_append_u8(&copy, ' '); /* callers compare the end */
+    text = buffer_slice(&copy);
+  }
+  struct json_object *value =
+      json_tokener_parse_ex(tokener, (const char *)text.data, (int)text.length);
+  buffer_release(&copy);
+  return value;
 }
 
 struct slice json_scan_string(struct slice value, struct arena *arena) {

@@ -11,6 +11,9 @@
 #include "base/arena.h"
 #include "base/slice.h"
 
+struct json_object;
+struct json_tokener;
+
 enum { JSON_SCAN_MAX_DEPTH = 64 };
 
 /* The text that remains to be scanned. */
@@ -24,6 +27,12 @@ bool json_scan_is_valid(struct slice text, size_t *position) __attribute__((warn
 
 /* The same with another limit. The functions below cannot walk deeper values. */
 bool json_scan_is_valid_to_depth(struct slice text, unsigned max_depth, size_t *position)
+    __attribute__((warn_unused_result));
+
+/* Like json_tokener_parse_ex(), for text from other programs, which may escape any character.
+ * json-c 0.16 decodes a surrogate pair as U+FFFD if the low 16 bits of its code point look like a
+ * surrogate, as in U+2D800. The text need not be valid, and must not be longer than INT_MAX. */
+struct json_object *json_scan_parse(struct json_tokener *tokener, struct slice text)
     __attribute__((warn_unused_result));
 
 /* The functions below take a valid value without surrounding white space. Its first byte gives its

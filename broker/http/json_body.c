@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "base/text.h"
 
 enum {
@@ -104,8 +105,7 @@ const char *json_body_parse(struct slice text, struct json_object **object) {
   if (!text_is_utf8(text)) return "The body must be UTF-8.";
   struct json_tokener *tokener = json_tokener_new();
   json_tokener_set_flags(tokener, JSON_TOKENER_STRICT);
-  struct json_object *value =
-      json_tokener_parse_ex(tokener, (const char *)text.data, (int)text.length);
+  struct json_object *value = json_scan_parse(tokener, text);
   json_tokener_free(tokener);
   if (!json_object_is_type(value, json_type_object)) {
     json_object_put(value);

@@ -6,6 +6,7 @@
 #include <limits.h>
 
 #include "base/base64.h"
+#include "base/json_scan.h"
 #include "log/record_headers.h"
 
 struct parser {
@@ -135,10 +136,7 @@ const char *produce_json_parse(struct slice line, struct arena *arena, struct bu
   struct parser parser = {.arena = arena};
   struct json_tokener *tokener = json_tokener_new();
   json_tokener_set_flags(tokener, JSON_TOKENER_STRICT);
-  struct json_object *object =
-      line.length > INT_MAX
-          ? NULL
-          : json_tokener_parse_ex(tokener, (const char *)line.data, (int)line.length);
+  struct json_object *object = line.length > INT_MAX ? NULL : json_scan_parse(tokener, line);
   if (json_object_is_type(object, json_type_object) &&
       json_tokener_get_parse_end(tokener) == line.length) {
     take_record(&parser, object, headers, record);

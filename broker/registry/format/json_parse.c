@@ -112,8 +112,7 @@ struct json_object *json_parse(struct schema *schema, const struct schema_source
   if (!check_content(schema, source, text)) return NULL;
   struct json_tokener *tokener = json_tokener_new_ex(MAX_DEPTH);
   json_tokener_set_flags(tokener, JSON_TOKENER_STRICT);
-  struct json_object *value =
-      json_tokener_parse_ex(tokener, (const char *)text.data, (int)text.length);
+  struct json_object *value = json_scan_parse(tokener, text);
   size_t offset = json_tokener_get_parse_end(tokener);
   /* A trailing number or keyword needs a delimiter to end. */
   if (json_tokener_get_error(tokener) == json_tokener_continue)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/json_scan.h"
 #include "base/memory.h"
 
 #define MAX_RESPONSE_BYTES (64u << 20)
@@ -70,7 +71,10 @@ int registry_client_call(struct registry_client *client, struct registry_request
   CURLcode code = perform(client, &request, path, &body);
   long http_status = 0;
   curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, &http_status);
-  struct json_object *parsed = http_status == 200 ? json_tokener_parse((char *)body.data) : NULL;
+  struct json_tokener *tokener = json_tokener_new();
+  struct json_object *parsed =
+      http_status == 200 ? json_scan_parse(tokener, buffer_slice(&body)) : NULL;
+  json_tokener_free(tokener);
   int status = EXIT_DONE;
   if (code != CURLE_OK) {
     status = cli_error("cannot reach the %s registry: %s", client->name, curl_easy_strerror(code));

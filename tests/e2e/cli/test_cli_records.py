@@ -139,6 +139,13 @@ def test_a_copy_stops_at_the_first_invalid_line(output, fails, topic, line, mess
     assert output("consume", topic, "-e", "-f", "%s %h") == b"1 by=copy"
 
 
+def test_json_input_keeps_escaped_characters(output, topic):
+    """json-c alone decodes U+2D800 as U+FFFD."""
+    value = "\U0002d800 \\ud876\\udc00 \U0001f600 \n"
+    output("produce", topic, "--json", data=json.dumps({"payload": value}).encode())
+    assert output("consume", topic, "-e", "-f", "%s") == value.encode()
+
+
 def test_json_input_rejects_plain_lines_and_their_options(fails, topic):
     fails(1, "line 1: expected a JSON object", "produce", topic, "--json", data=b"plain\n")
     fails(2, "add -f lines", "produce", "t", "--json", "-K", ":")

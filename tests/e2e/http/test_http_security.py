@@ -150,6 +150,24 @@ def test_a_schema_that_other_parsers_read_differently_cannot_take_the_id_of_anot
     assert register(f"second-{suffix}", honest).status == 200
 
 
+def test_an_escaped_surrogate_pair_does_not_share_the_id_of_the_replacement_character(broker):
+    """json-c decodes U+2D800 as U+FFFD, because its low 16 bits look like a surrogate."""
+
+    def register(subject, default, is_escaped):
+        schema = {"type": "record", "name": "Pair", "fields": [{"name": "id", "type": "string", "default": default}]}
+        body = {"schema": json.dumps(schema, ensure_ascii=is_escaped)}
+        return send(broker, "POST", f"/subjects/{subject}/versions", json.dumps(body))
+
+    for subject, default, is_escaped in (
+        ("pair", "\U0002d800", True),
+        ("body", "\U0001d800", False),
+        ("replacement", "\ufffd", True),
+    ):
+        assert register(subject, default, is_escaped).status == 200
+        served = json.loads(send(broker, "GET", f"/subjects/{subject}/versions/1/schema").text)
+        assert served["fields"][0]["default"] == default
+
+
 def test_a_nul_in_the_url_is_rejected(broker, make_topic):
     assert send(broker, "DELETE", f"/api/v1/topics/{make_topic(1)}%00-other").status == 400
 
