@@ -149,9 +149,30 @@ static enum produce_verdict publish_check_topic(struct produce *produce,
                               publish->largest_record_bytes, (int)limit, topic->name)));
 }
 
+/* The form that init_producer_id.sql generates. */
+static bool is_transactional_producer(struct slice id) {
+  bool matches = id.length == 20 && memcmp(id.data, "txn-", 4) == 0;
+  for (size_t i = 4; matches && i < id.length; i++)
+    matches = strchr("0123456789abcdef", id.data[i]);
+  return matches;
+}
+
+/* A partition has one sequence and epoch for each producer id. A client that could advance those of
+ * a transactional producer would fence it, without any right on its transactional id. */
+static const char *publish_check_producers(struct publish *publish) {
+  if (publish->produce.item.transaction) return NULL;
+  for (const struct columns *row = publish->produce.item.rows; row; row = row->next) {
+    if (!row->idempotent || !is_transactional_producer(buffer_slice(&row->producer_id))) continue;
+    publish->error_code = "invalid_producer_id";
+    return "a producer id of the form txn-<16 hexadecimal digits> is reserved for transactions";
+  }
+  return NULL;
+}
+
 static void publish_build_rows(struct produce *produce) {
   struct publish *publish = container_of(produce, struct publish, produce);
   publish->error_reason = publish->build(publish);
+  if (publish->error_reason == NULL) publish->error_reason = publish_check_producers(publish);
   if (publish->error_reason == NULL && payload_memory(publish->call) > KEEP_PAYLOAD_BYTES) {
     call_release_payload(publish->call);
   }

@@ -1,8 +1,11 @@
 """Transactions (KIP-98): atomicity, isolation, fencing, and the offsets that commit with them (KIP-447)."""
 
+import hashlib
+
 import pytest
 
 import kafka_wire
+from crs2client import Batch, BrokerError, Record
 from group_member import ClassicMember
 from harness import sql, wait_until
 from kafka_requests import CONTROL, LATEST, READ_COMMITTED, TRANSACTIONAL, Error, batch
@@ -323,3 +326,16 @@ def test_a_classic_member_of_an_old_generation_cannot_commit_in_a_transaction(ka
     assert commit(member.id, member.epoch - 1) == [Error.ILLEGAL_GENERATION]
     assert commit("unknown", member.epoch) == [Error.UNKNOWN_MEMBER_ID]
     assert commit(member.id, member.epoch) == [0]
+
+
+@pytest.mark.parametrize("epoch", [0, 1 << 62], ids=["same epoch", "higher epoch"])
+def test_a_crs2_publish_cannot_change_the_sequence_of_a_transactional_producer(client, producer, topic, epoch):
+    stored_id = "txn-" + hashlib.sha256(producer.name.encode()).hexdigest()[:16]
+    with pytest.raises(BrokerError, match="invalid_producer_id"):
+        client.publish(topic, "forged", producer=stored_id, acks="all", isIdempotent="true", seqNum=1, epoch=epoch)
+    records = [Record(b"forged", producer_id=name.encode(), seq_num=1, epoch=epoch) for name in ("a", stored_id, "b")]
+    with pytest.raises(BrokerError, match="invalid_producer_id"):
+        client.publish_batch(Batch(topic, 0, records, acks="all", idempotent=True, batch_start=1, batch_end=1))
+    producer.write(topic, "real")
+    producer.end(committed=True)
+    assert [record.payload for record in client.consume(topic).records] == [b"real"]

@@ -13,13 +13,20 @@ import pytest
 
 from api_client import Api
 from credentials import log_in
+from crs2client import BrokerError
 from fleet import Fleet
 from harness import ROOT, SqlSession, sql, wait_until
 from kafka_wire import MINUTES
 
 PAGE = ROOT / "docs/operations/threat-model.md"
 GROUP_AUTHORIZATION_FAILED = 30
-USERS = {"root": ["*"], "ann": ["topic.read", "group"], "bob": ["topic.read", "group"], "app": []}
+USERS = {
+    "root": ["*"],
+    "ann": ["topic.read", "group"],
+    "bob": ["topic.read", "group"],
+    "app": [],
+    "writer": ["topic.write"],
+}
 
 
 # ---- the page ------------------------------------------------------------------------------------
@@ -96,6 +103,19 @@ def test_gap_a_worker_without_write_access_creates_dead_letters(broker, topic):
     sql(broker.dsn, f"SET ROLE gap_worker; SELECT pgcursus.reject(receipt) FROM pgcursus.take('jobs', '{topic}')")
     copies = f"SELECT count(*) FROM pgcursus.records WHERE topic = '{topic}.dlq'"
     wait_until(lambda: sql(broker.dsn, copies) == [["1"]], every=0.2, what="the dead letter")
+
+
+@pytest.mark.slow
+def test_gap_a_writer_can_fence_an_idempotent_producer(broker, new_name):
+    topic = new_name()
+    sql(broker.dsn, f"SELECT pgcursus.create_topic('{topic}', 1)")
+    fields = dict(producer="shop", acks="all", isIdempotent="true", seqNum=1)
+    with broker.client() as owner, broker.client() as other:
+        owner.call("AUTH", principal="root", token="root")
+        other.call("AUTH", principal="writer", token="writer")
+        other.publish(topic, "forged", epoch=1, **fields)
+        with pytest.raises(BrokerError, match="stale_producer_epoch"):
+            owner.publish(topic, "real", epoch=0, **fields)
 
 
 @pytest.mark.slow
