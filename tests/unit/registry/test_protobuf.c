@@ -119,6 +119,8 @@ static void invalid_schemas_are_rejected_with_a_reason(void **state) {
       {"a text that does not end", PROTO3 "import 'x;", "a closing quote on the same line"},
       {"a letter outside ASCII", PROTO3 "option (o) = {a: \xd9\xa4};",
        "expected an ASCII character, found \xd9\xa4"},
+      {"a descriptor's range that ends at INT32_MIN",
+       "CgFhIhIKAU1KDQgBEICAgID4/////wE=", "found -"},
       {"a body that does not end", PROTO3 "message M {", "found the end"},
       {"a number twice", MESSAGE("int32 a=1; int32 b=1;"), "'a' and 'b' both have the number 1"},
       {"a name twice", MESSAGE("int32 a=1; int32 a=2;"), "has two fields 'a'"},

@@ -300,13 +300,14 @@ static void write_fields(struct writer *writer, const struct proto_message *mess
 /* `end` is exclusive in messages and inclusive in enums. */
 static void write_range(struct writer *writer, const char *word, const struct proto_range *range,
                         bool is_enum) {
-  int32_t last = range->end - !is_enum, largest = is_enum ? INT32_MAX : PROTO_MAX_FIELD_NUMBER;
+  int64_t last = (int64_t)range->end - !is_enum; /* a descriptor may have any number */
+  int32_t largest = is_enum ? INT32_MAX : PROTO_MAX_FIELD_NUMBER;
   begin_line(writer);
   buffer_append_format(writer->out, "%s %" PRId32, word, range->start);
   if (last == largest)
     buffer_append_text(writer->out, " to max");
   else if (last != range->start)
-    buffer_append_format(writer->out, " to %" PRId32, last);
+    buffer_append_format(writer->out, " to %" PRId64, last);
   if (!is_enum) write_options(writer, &range->options, PROTO_RANGE_OPTIONS, false, false);
   buffer_append_text(writer->out, ";\n");
 }
