@@ -25,6 +25,7 @@ def call(observer, *running):
 
 
 with Session() as observer:
+    observer.run("SET client_min_messages = error")  # terminating a session that has just ended gives a warning
     frozen = broker("a1", "SELECT pg_advisory_xact_lock(1)")
     waiter = Session()
     waiter.send(tagged(waiter, "a1", "SELECT pg_advisory_xact_lock(1)"))
