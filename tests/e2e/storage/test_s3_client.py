@@ -17,6 +17,7 @@ import pytest
 import harness
 from certificates import CertificateAuthority
 from fleet import HOUR_MS
+from object_store import ObjectStore
 
 MIB = 1 << 20
 NO_KEYS = dict(AWS_ACCESS_KEY_ID="", AWS_SECRET_ACCESS_KEY="")
@@ -532,3 +533,15 @@ def test_requests_that_wait_for_keys_end_at_their_timeout_and_on_closing(connect
         with silent.accept()[0]:
             assert s3.close().count("the client is closing") == 2
         assert "could not assume role" in connect(**environment, timeout_ms=100).failure("GET", "a")
+
+
+@pytest.mark.slow
+def test_the_private_server_avoids_a_port_that_is_taken(object_store, tmp_path):
+    port = harness.free_port()
+    (tmp_path / "port").write_text(str(port))
+    with socket.create_server(("127.0.0.1", port)):
+        store = ObjectStore(tmp_path)
+    try:
+        assert store.port != port and store.request("GET")
+    finally:
+        store.stop()
