@@ -10,10 +10,18 @@
 --
 -- pgcursus_broker can execute the functions that brokers call. It has no table privileges, except for reading the
 -- schema history. pgcursus_reader can use the views and the functions that read, pgcursus_writer the functions that
--- write. PUBLIC has no privileges. set_user(), drop_user(), list_users() and reset_offset() require membership in
+-- write. PUBLIC has no privileges. The administrative functions, such as set_user(), require membership in
 -- pgcursus_owner or an explicit grant.
 
-WITH wanted (role, privilege, kind, names) AS (VALUES
+WITH administrative (names) AS (VALUES ('
+  pgcursus_internal.create_topic_as, pgcursus_internal.alter_topic_as, pgcursus_internal.drop_topic_as,
+  pgcursus_internal.create_bucket_as, pgcursus_internal.drop_bucket_as, pgcursus_internal.create_object_store_as,
+  pgcursus_internal.reset_offset_as, pgcursus_internal.change_connector_as, pgcursus_internal.set_user_as,
+  pgcursus_internal.drop_user_as, pgcursus_internal.add_acl_entry_as, pgcursus_internal.drop_acl_entry_as,
+  pgcursus_internal.set_client_quota_as, pgcursus_internal.set_quota_config_as, pgcursus_internal.waive_acls_as,
+  pgcursus_internal.waive_authentication_as, pgcursus_internal.set_audit_retention_as, pgcursus_internal.after_restore_as,
+  pgcursus_internal.claim_remote_storage_as, pgcursus_internal.set_test_database_as
+')), wanted (role, privilege, kind, names) AS (VALUES
 -- Readers and writers use pgcursus_internal through the views and the SECURITY INVOKER functions.
 ('pgcursus_broker', 'USAGE', 'SCHEMA', 'pgcursus, pgcursus_internal'),
 ('pgcursus_reader', 'USAGE', 'SCHEMA', 'pgcursus, pgcursus_internal'),
@@ -40,6 +48,16 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.object_begin_as, pgcursus_internal.object_append_as, pgcursus_internal.object_finish_as,
   pgcursus_internal.object_put_as, pgcursus_internal.object_delete_as, pgcursus_internal.pending_records_as,
   pgcursus_internal.reset_topics_as
+'),
+
+-- The administrative functions call these, which check the grant on the public function; see authorize_administrator().
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', (TABLE administrative)),
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', (TABLE administrative)),
+('pgcursus_broker', 'SELECT', 'TABLE', 'pgcursus_internal.caller_tickets'),
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.set_client_quota_as,
+  pgcursus_internal.set_quota_config_as, pgcursus_internal.create_bucket_as, pgcursus_internal.drop_bucket_as,
+  pgcursus_internal.create_object_store_as
 '),
 
 -- Called by the public views.
@@ -203,7 +221,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.dead_letters, pgcursus.jobs, pgcursus.queue_configs'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus.job_status, pgcursus_internal.job_status_as, pgcursus_internal.show_queue_configs, pgcursus_internal.visible_jobs,
-  pgcursus_internal.dead_letter_id
+  pgcursus_internal.dead_letter_id, pgcursus_internal.is_dead_letter
 '),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus.configure_queue, pgcursus.retry, pgcursus.redrive, pgcursus.discard, pgcursus.cancel_job, pgcursus.run_job_now
@@ -412,11 +430,12 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
                               WHERE w.ev_class = e.identity::regclass AND d.refclassid = 'pg_class'::regclass) d)
                   ELSE (SELECT p.prosrc FROM pg_proc p WHERE p.oid = e.identity::regprocedure AND NOT p.prosecdef) END
        WHERE e.kind IN ('TABLE', 'FUNCTION') AND e.name LIKE 'pgcursus.%' AND NOT e.is_wrong) s (body)
-    JOIN objects o ON o.is_new AND NOT o.is_private AND o.name LIKE 'pgcursus_internal.%'
-                      AND strpos(s.body, split_part(o.name, '.', 2) || '(') > 0
+    JOIN objects n ON n.is_new AND NOT n.is_private AND n.name LIKE 'pgcursus_internal.%'
+                      AND strpos(s.body, split_part(n.name, '.', 2) || '(') > 0
+    JOIN objects o ON (o.kind, o.name) = (n.kind, n.name)
                    OR s.body LIKE '%caller_ticket%'
-                      AND EXISTS (SELECT FROM objects n WHERE n.is_new AND n.name = 'pgcursus_internal.caller_tickets')
-                      AND o.name IN ('pgcursus_internal', 'pgcursus_internal.caller_tickets', 'pgcursus_internal.ticket_for')
+                      AND o.name IN ('pgcursus_internal', 'pgcursus_internal.caller_tickets', 'pgcursus_internal.caller_ticket',
+                                     'pgcursus_internal.ticket_for')
 )
 SELECT format('REVOKE %s ON %s %s FROM %s CASCADE', string_agg(DISTINCT e.privilege, ', '), e.kind, e.identity,
               CASE e.grantee WHEN 0 THEN 'PUBLIC' ELSE e.grantee::regrole::text END) AS statement

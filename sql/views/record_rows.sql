@@ -45,7 +45,9 @@ SELECT b.log_id,
        b.appended_at AS row_appended_at,
        r.headers AS header_block,
        r.schema_version AS stored_schema_version,
-       r.unsupported_codec
+       r.unsupported_codec,
+       b.event_ids[r.n] AS event_id,
+       b.payload_digests[r.n] AS payload_digest
   FROM pgcursus_internal.record_batches b
   -- LIMIT prevents a hash join, which would read all batches before it returns the first.
   LEFT JOIN LATERAL (

@@ -1,6 +1,7 @@
 -- dead_letters: the failed jobs of all work queues that have not been redriven or discarded.
 --
 -- It reads the dead-letter topics that the role may read. A condition on dead_letter_topic avoids scanning the others.
+-- Records that a client has written to such a topic are omitted, whatever their headers say.
 --
 -- Columns:
 --   group               queue in which the job failed
@@ -51,6 +52,9 @@ SELECT r.headers ->> '__dlq.errors.group' AS "group",
        AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
     OFFSET 0) r
  WHERE right(t.name, 4) = '.dlq' AND r.headers ? '__dlq.errors.group'
+   AND pgcursus_internal.is_dead_letter(
+         t.name, r.headers ->> '__dlq.errors.topic', r.key, r.payload, r.event_type, r.metadata, r.header_block,
+         r.stored_schema_version, r.aggregate_version, r.event_id, r.payload_digest)
    AND NOT EXISTS (SELECT
                      FROM pgcursus_internal.redrive_progress d
                     WHERE d.log_id = t.log_id AND d.group_name = r.headers ->> '__dlq.errors.group' AND d.offsets @> r."offset")

@@ -202,6 +202,19 @@ def test_an_upgrade_keeps_the_grants_and_views_on_the_function_records(make_clus
     assert len(sql(database, "SET ROLE analyst; SELECT * FROM pgcursus.records('own', last => 1)")) == 1
 
 
+def test_an_upgrade_keeps_the_grant_on_an_administrative_function_usable(make_cluster):
+    database = restore(make_cluster(), ROOT / "tests/vectors/schema-0.2.0.sql.xz")
+    sql(
+        database,
+        """CREATE ROLE deployer; GRANT USAGE ON SCHEMA pgcursus TO deployer;
+           GRANT EXECUTE ON FUNCTION pgcursus.create_topic TO deployer""",
+    )
+    status, output = migrate(BROKER, database)
+    assert status == 0, output
+    assert sql(database, "SET ROLE deployer; SELECT pgcursus.create_topic('own')") == [["t"]]
+    assert sql(database, "SELECT principal FROM pgcursus.audit_log WHERE object_name = 'own'") == [["role:deployer"]]
+
+
 @pytest.mark.parametrize("way", ["migrate", "script"])
 def test_an_upgrade_keeps_the_grants_on_renamed_functions(make_cluster, way):
     names = {
@@ -234,7 +247,9 @@ def test_an_upgrade_keeps_the_grants_on_renamed_functions(make_cluster, way):
                        AND has_function_privilege('{role}', oid, '{privilege}')"""
         return {name for [name] in sql(database, query)}
 
-    helpers = {"audit_outbox", "caller_ticket", "ticket_for"}  # of drop_outbox()
+    helpers = {"audit_outbox", "caller_ticket", "ticket_for"} | {f"{name}_as" for name in names.values()} - {
+        "drop_outbox_as"
+    }
     assert functions("Security Admin") == set(names.values()) | helpers
     assert functions("Security Admin", "EXECUTE WITH GRANT OPTION") == {"set_user"}
     assert functions("outsider") == set()

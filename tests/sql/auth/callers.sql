@@ -81,8 +81,8 @@ SELECT p.*
    AND has_function_privilege('test_app', p.oid, 'EXECUTE');
 SELECT set_eq($$SELECT proname::text FROM entry_points WHERE proargnames[1] IS DISTINCT FROM '_ticket'$$, ARRAY[
   -- These use no topic's data.
-  'version', 'text_of', 'schema_id_of', 'other_headers', 'unpack_records', 'fail_unsupported_codec',
-  'check_storage_snapshot', 'registered_brokers', 'relay_outbox', 'dead_letter_id',
+  'other_headers', 'unpack_records', 'fail_unsupported_codec',
+  'check_storage_snapshot', 'registered_brokers', 'relay_outbox', 'dead_letter_id', 'is_dead_letter',
   -- These serve the views.
   'is_authorized', 'partition_end', 'group_state', 'count_live_members',
   -- These act for the owner of a table or function.
@@ -96,7 +96,8 @@ SELECT throws_ok(format('SELECT %s(%s)', p.proname,
                            FROM unnest(p.proargtypes) WITH ORDINALITY AS a (t, n))),
                  '42501', 'invalid caller ticket', p.proname || ' verifies its ticket')
   FROM entry_points p
- WHERE p.proargnames[1] = '_ticket' AND p.proname NOT IN ('read_as', 'take_as', 'begin_connector_grant', 'reset_topics_as', 'show_queue_configs');
+ WHERE p.proargnames[1] = '_ticket' AND p.proname NOT IN ('read_as', 'take_as', 'begin_connector_grant', 'reset_topics_as', 'show_queue_configs',
+                                                          'change_connector_as');
 
 -- The audit log names the role whose code has made a change, and believes no setting of that code.
 CREATE FUNCTION app.configure() RETURNS text LANGUAGE sql SECURITY DEFINER RETURN pgcursus.configure_queue('borrowed', 2);

@@ -8,9 +8,11 @@ SELECT configure_queue('q', topic => 't') \g /dev/null
 CREATE FUNCTION pg_temp.write_letters(_count int, VARIADIC _groups text[]) RETURNS void LANGUAGE sql AS $$
   SELECT append(t.log_id, NULL, 0, _count, _count, false, false, 1, false, NULL, NULL, NULL, NULL,
                 array_fill('x'::bytea, ARRAY[_count]), NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
-                _headers => array_fill(int4send(2 * cardinality(_groups)) || h.bytes, ARRAY[_count]))
+                _headers => array_fill(join_headers(h.block, dead_letter_signature(NULL, 'x', NULL, NULL, h.block, NULL, NULL, NULL, NULL)),
+                                       ARRAY[_count]))
     FROM topic_definitions t,
-         (SELECT string_agg(substr(header_block(jsonb_build_object('__dlq.errors.group', g, '__dlq.errors.topic', 't')), 5), '') AS bytes
+         (SELECT int4send(2 * cardinality(_groups))
+                 || string_agg(substr(header_block(jsonb_build_object('__dlq.errors.group', g, '__dlq.errors.topic', 't')), 5), '') AS block
             FROM unnest(_groups) g) h
    WHERE t.name = 't.dlq'
 $$;
@@ -27,7 +29,7 @@ SELECT results_eq($$SELECT dead_letter_offset FROM dead_letters WHERE "group" = 
 SELECT is(pg_temp.page(NULL), '{4,1} older 1', 'pages_start_with_the_newest');
 SELECT is(pg_temp.page(1), '{0} older ', 'a_page_can_start_inside_a_batch');
 SELECT is(pg_temp.page(-1), '{} older ', 'nothing_precedes_the_start');
-SELECT is(change_dead_letters('q', 't', 't.dlq', 'redrive', NULL, NULL)::text, '(0,3,)', 'unsigned_letters_are_skipped');
+SELECT is(change_dead_letters('q', 't', 't.dlq', 'redrive', NULL, NULL)::text, '(0,3,)', 'letters_without_an_offset_are_skipped');
 
 SELECT pg_temp.write_letters(5000, 'other'), pg_temp.write_letters(5002, 'other') \g /dev/null
 SELECT is((SELECT (b.dead_letters, b.has_more_dead_letters)::text FROM queue_backlog('q') b), '(0,t)',

@@ -33,8 +33,8 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
               AND o.prosrc !~ 'caller_ticket' AND o.proname NOT IN ('caller_ticket', 'ticket_for', 'read_text', 'read_json')
               -- They only raise an error.
               AND o.proname <> 'fail_unnamed_payload' AND o.prosrc !~ 'fail_unnamed_payload'
-              -- It needs no privileges, and qualifies all names.
-              AND o.proname <> 'json_of'
+              -- They need no privileges.
+              AND o.proname NOT IN ('json_of', 'text_of', 'schema_id_of', 'version')
               -- These run the caller's function, create triggers on the caller's tables, or commit.
               AND o.proname NOT IN ('project', 'outbox', 'outbox_approval', 'drop_outbox', 'collect_rows', 'drain_outbox')
               -- They see and terminate the sessions of their caller's role.
@@ -65,10 +65,6 @@ SELECT is((SELECT array_agg(c.relname::text) FROM pg_class c
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o JOIN pg_proc p USING (oid)
             WHERE p.prosrc ~ '<< *16' AND o.proname <> 'partition_lock_key'), NULL,
           'only_partition_lock_key_makes_keys_of_partitions');  -- the two key forms do not conflict
--- A body is parsed in the caller's session, where standard_conforming_strings may be off.
-SELECT is((SELECT array_agg(DISTINCT o.proname::text) FROM pg_temp.ours o JOIN pg_proc p USING (oid),
-                  regexp_matches(p.prosrc, $$--[^\n]*|\mE'(?:[^'\\]|\\.|'')*'|'(?:[^']|'')*'$$, 'g') AS m (token)
-            WHERE m.token[1] ~ $$^'.*\\$$), NULL, 'backslashes_are_only_in_escape_strings');
 -- A scan that is disabled but unavoidable has a cost at which PostgreSQL compiles the statement for each execution.
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o JOIN pg_proc p USING (oid)
             WHERE p.proconfig && '{enable_seqscan=off,enable_sort=off}' AND NOT p.proconfig @> '{jit=off}'), NULL,

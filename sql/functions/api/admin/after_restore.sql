@@ -15,18 +15,9 @@
 -- that they are not reported as crashed. A queue's max_hold starts again, so that its workers have time to catch up.
 CREATE OR REPLACE FUNCTION pgcursus.after_restore()
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  LOCK TABLE log_epoch_marker IN EXCLUSIVE MODE;
-  PERFORM begin_log_epoch();
-  UPDATE subject_settings s SET last_number = s.last_number + 10000 WHERE s.subject = '' AND s.last_number < 2000000000;
-  DELETE FROM delegation_tokens;
-  DELETE FROM console_sessions;
-  DELETE FROM broker_registrations n WHERE n.lock_key <> ALL (live_broker_keys());
-  UPDATE queue_holds SET held_since = clock_timestamp();
-  PERFORM audit('after_restore', 'cluster', NULL);
-  RETURN (SELECT count(*) FROM partition_states);
+  RETURN pgcursus_internal.after_restore_as(pgcursus_internal.caller_ticket());
 END
 $$;

@@ -17,20 +17,9 @@
 CREATE OR REPLACE FUNCTION pgcursus.alter_topic(
   topic text, partitions int DEFAULT NULL, settings jsonb DEFAULT '{}', if_exists boolean DEFAULT false)
 RETURNS boolean
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-  _detail text;
 BEGIN
-  PERFORM force_synchronous_commit();
-  PERFORM save_topic(topic, 'alter', with_partitions(settings, partitions));
-  RETURN true;
-EXCEPTION WHEN SQLSTATE 'PC001' THEN
-  GET STACKED DIAGNOSTICS _detail = PG_EXCEPTION_DETAIL;
-  IF (SQLERRM = 'topic_not_found' AND if_exists) IS NOT TRUE THEN
-    PERFORM fail_topic_change('alter', topic, SQLERRM, _detail::jsonb);
-  END IF;
-  RETURN false;
+  RETURN pgcursus_internal.alter_topic_as(pgcursus_internal.caller_ticket(), topic, partitions, settings, if_exists);
 END
 $$;

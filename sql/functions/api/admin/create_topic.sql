@@ -20,23 +20,10 @@
 CREATE OR REPLACE FUNCTION pgcursus.create_topic(
   topic text, partitions int DEFAULT NULL, settings jsonb DEFAULT '{}', if_not_exists boolean DEFAULT false)
 RETURNS boolean
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-  _detail text;
 BEGIN
-  PERFORM force_synchronous_commit();
-  IF if_not_exists AND EXISTS (SELECT FROM topic_definitions t WHERE t.name = create_topic.topic) THEN
-    RETURN false;
-  END IF;
-  PERFORM save_topic(topic, 'create', with_partitions(settings, partitions));
-  RETURN true;
-EXCEPTION WHEN SQLSTATE 'PC001' THEN
-  GET STACKED DIAGNOSTICS _detail = PG_EXCEPTION_DETAIL;
-  IF (SQLERRM = 'topic_exists' AND if_not_exists) IS NOT TRUE THEN
-    PERFORM fail_topic_change('create', topic, SQLERRM, _detail::jsonb);
-  END IF;
-  RETURN false;
+  RETURN pgcursus_internal.create_topic_as(
+    pgcursus_internal.caller_ticket(), topic, partitions, settings, if_not_exists);
 END
 $$;

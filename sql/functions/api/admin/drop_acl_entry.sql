@@ -9,11 +9,11 @@ CREATE OR REPLACE FUNCTION pgcursus.drop_acl_entry(
   resource_type text, resource_name text, principal text, operation text,
   permission text DEFAULT 'allow', pattern_type text DEFAULT 'literal', host text DEFAULT '*')
 RETURNS boolean
-LANGUAGE sql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
-  SELECT count(*) > 0 FROM remove_acl_entries(
-    _resource_types => ARRAY[resource_type], _resource_names => ARRAY[resource_name],
-    _pattern_types => ARRAY[pattern_type], _principals => ARRAY[principal], _hosts => ARRAY[host],
-    _operations => ARRAY[operation], _permissions => ARRAY[permission])
+BEGIN
+  RETURN pgcursus_internal.drop_acl_entry_as(
+    pgcursus_internal.caller_ticket(), resource_type, resource_name, principal, operation, permission, pattern_type,
+    host);
+END
 $$;

@@ -8,17 +8,9 @@
 -- For administrators. Open connections of the user are rejected at their next request.
 CREATE OR REPLACE FUNCTION pgcursus.drop_user(principal text)
 RETURNS boolean
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  PERFORM force_synchronous_commit();
-  DELETE FROM users u WHERE u.principal = drop_user.principal;
-  IF NOT FOUND THEN
-    RETURN false;
-  END IF;
-  PERFORM credentials_changed(drop_user.principal);
-  PERFORM audit('delete_user', 'user', drop_user.principal);
-  RETURN true;
+  RETURN pgcursus_internal.drop_user_as(pgcursus_internal.caller_ticket(), principal);
 END
 $$;

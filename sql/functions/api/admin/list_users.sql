@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus.list_users()
 RETURNS TABLE (principal text, permissions text[], changed_at timestamptz)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT u.principal, u.permissions, u.changed_at FROM users u ORDER BY u.principal
 $$;

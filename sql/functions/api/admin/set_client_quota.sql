@@ -9,31 +9,9 @@
 -- Tables:    client_quotas (written).
 CREATE OR REPLACE FUNCTION pgcursus.set_client_quota(principal text, client_id text, rates jsonb)
 RETURNS void
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-  _quota   client_quotas;
-  _unknown text;
 BEGIN
-  SELECT min(k.key) INTO _unknown
-    FROM jsonb_object_keys(rates) AS k (key)
-   WHERE NOT to_jsonb(jsonb_populate_record(_quota, '{}')) - '{principal,client_id}'::text[] ? k.key;
-  IF _unknown IS NOT NULL THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('unknown quota "%s"', _unknown);
-  END IF;
-  SELECT q.* INTO _quota
-    FROM client_quotas q
-   WHERE q.principal = set_client_quota.principal AND q.client_id = set_client_quota.client_id
-     FOR UPDATE;
-  _quota.principal := set_client_quota.principal;
-  _quota.client_id := set_client_quota.client_id;
-  _quota := jsonb_populate_record(_quota, rates);
-  DELETE FROM client_quotas q WHERE q.principal = _quota.principal AND q.client_id = _quota.client_id;
-  IF jsonb_strip_nulls(to_jsonb(_quota)) - '{principal,client_id}'::text[] <> '{}' THEN
-    INSERT INTO client_quotas VALUES (_quota.*);
-  END IF;
-  PERFORM audit('set_quota', 'quota', _quota.principal, to_jsonb(_quota) - 'principal');
-  PERFORM notify_brokers('control', 'quotas');
+  PERFORM pgcursus_internal.set_client_quota_as(pgcursus_internal.caller_ticket(), principal, client_id, rates);
 END
 $$;

@@ -7,15 +7,9 @@
 -- Tables:    cluster_settings (written), and as set_client_quota().
 CREATE OR REPLACE FUNCTION pgcursus.set_quota_config(enforces boolean, rates jsonb)
 RETURNS void
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  PERFORM check_initial_rows();
-  UPDATE cluster_settings s SET enforces_quotas = enforces WHERE s.enforces_quotas <> enforces;
-  IF FOUND THEN
-    PERFORM audit('set_quota_config', 'cluster', NULL, jsonb_build_object('enforces_quotas', enforces));
-  END IF;
-  PERFORM set_client_quota('*', '', rates);
+  PERFORM pgcursus_internal.set_quota_config_as(pgcursus_internal.caller_ticket(), enforces, rates);
 END
 $$;

@@ -6,8 +6,7 @@
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.version()
 RETURNS text
-LANGUAGE sql STABLE PARALLEL SAFE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE sql STABLE PARALLEL SAFE
 AS $$
   SELECT '0.2.0';  -- written by tools/copy-version
 $$;

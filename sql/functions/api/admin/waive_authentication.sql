@@ -6,15 +6,9 @@
 -- For administrators. Disable enable_sasl on all brokers first, or one will require authentication again.
 CREATE OR REPLACE FUNCTION pgcursus.waive_authentication()
 RETURNS void
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  PERFORM check_initial_rows();
-  UPDATE cluster_settings s SET requires_authentication = false WHERE s.requires_authentication;
-  IF FOUND THEN
-    PERFORM audit('waive_authentication', 'cluster', NULL);
-    PERFORM notify_brokers('control', 'users');
-  END IF;
+  PERFORM pgcursus_internal.waive_authentication_as(pgcursus_internal.caller_ticket());
 END
 $$;

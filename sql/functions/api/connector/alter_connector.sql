@@ -12,10 +12,9 @@
 -- For administrators; not granted by default.
 CREATE OR REPLACE FUNCTION pgcursus.alter_connector(name text, config jsonb)
 RETURNS void
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  PERFORM change_connector_from_sql('alter', name, config);
+  PERFORM pgcursus_internal.change_connector_as(pgcursus_internal.caller_ticket(), 'alter', name, config);
 END
 $$;

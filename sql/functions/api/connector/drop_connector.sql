@@ -9,10 +9,9 @@
 -- For administrators; not granted by default. The consumer group of a sink keeps its offsets.
 CREATE OR REPLACE FUNCTION pgcursus.drop_connector(name text)
 RETURNS void
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  PERFORM change_connector_from_sql('delete', name, NULL);
+  PERFORM pgcursus_internal.change_connector_as(pgcursus_internal.caller_ticket(), 'drop', name, NULL);
 END
 $$;

@@ -9,10 +9,9 @@
 -- For administrators; not granted by default. A step in progress still completes.
 CREATE OR REPLACE FUNCTION pgcursus.pause_connector(name text)
 RETURNS void
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  PERFORM change_connector_from_sql('pause', name, NULL);
+  PERFORM pgcursus_internal.change_connector_as(pgcursus_internal.caller_ticket(), 'pause', name, NULL);
 END
 $$;

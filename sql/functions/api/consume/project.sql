@@ -13,11 +13,13 @@ CREATE OR REPLACE FUNCTION pgcursus.project(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY INVOKER
 AS $$
+#print_strict_params off
 DECLARE
   _count bigint;
 BEGIN
-  EXECUTE format('SELECT count(*) FROM (SELECT %s(r) FROM pgcursus.consume($1, $2, $3) AS r OFFSET 0) AS handled',
-                 project.handler)
+  EXECUTE pg_catalog.format(
+      'SELECT pg_catalog.count(*) FROM (SELECT %s(r) FROM pgcursus.consume($1, $2, $3) AS r OFFSET 0) AS handled',
+      project.handler)
      INTO _count
     USING project."group", project.topic, project.max_records;
   RETURN _count;

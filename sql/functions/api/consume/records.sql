@@ -45,12 +45,12 @@ AS $$
       WITH RECURSIVE steps (base_offsets, next_offset, record_count) AS (
         SELECT NULL::bigint[], p.start_offset, 50
          UNION ALL
-        SELECT n.base_offsets, n.next_offset, least(s.record_count * 40, 10000)
+        SELECT n.base_offsets, n.next_offset, least(s.record_count OPERATOR(pg_catalog.*) 40, 10000)
           FROM steps s
          CROSS JOIN LATERAL pgcursus_internal.next_batches_as(
                  pgcursus_internal.caller_ticket(), records.topic, p.partition, s.next_offset, p.end_offset, records.key,
                  timestamp_since, timestamp_until, s.record_count, _is_backward => false) n
-         WHERE s.next_offset < p.end_offset)
+         WHERE s.next_offset OPERATOR(pg_catalog.<) p.end_offset)
       SELECT b.*
         FROM steps s
        CROSS JOIN LATERAL pgcursus_internal.batch_records_as(

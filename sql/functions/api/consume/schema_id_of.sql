@@ -6,8 +6,8 @@
 --              JOIN pgcursus.schemas s ON s.schema_id = pgcursus.schema_id_of(r.payload);
 CREATE OR REPLACE FUNCTION pgcursus.schema_id_of(_payload bytea)
 RETURNS int
-LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE
+SET search_path = pg_catalog, pg_temp
 AS $$
   SELECT ('x' || encode(substr(_payload, 2, 4), 'hex'))::bit(32)::int
    WHERE length(_payload) >= 5 AND substr(_payload, 1, 1) = E'\\x00'

@@ -9,8 +9,8 @@
 -- It cannot catch the error of convert_from(), because PostgreSQL 15 and 16 allow no subtransaction in a parallel plan.
 CREATE OR REPLACE FUNCTION pgcursus.text_of(_bytes bytea)
 RETURNS text
-LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
+SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
   -- The first test recognizes ASCII quickly: the escape format doubles a backslash, and has a single one only for NUL

@@ -9,21 +9,9 @@
 -- For administrators, who may grant it to other roles. Housekeeping reclaims the space.
 CREATE OR REPLACE FUNCTION pgcursus.drop_bucket(bucket text)
 RETURNS void
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-  _bucket_id bigint;
 BEGIN
-  SELECT b.bucket_id INTO _bucket_id FROM kv_buckets b WHERE b.name = drop_bucket.bucket;
-  IF FOUND THEN
-    PERFORM lock_bucket(_bucket_id, NULL);
-    DELETE FROM kv_buckets b WHERE b.bucket_id = _bucket_id;
-  END IF;
-  IF NOT FOUND THEN
-    PERFORM raise_error('bucket_not_found', jsonb_build_object('bucket', drop_bucket.bucket));
-  END IF;
-  PERFORM audit('delete_bucket', 'bucket', drop_bucket.bucket);
-  PERFORM notify_brokers('control', 'log ' || _bucket_id);
+  PERFORM pgcursus_internal.drop_bucket_as(pgcursus_internal.caller_ticket(), bucket);
 END
 $$;

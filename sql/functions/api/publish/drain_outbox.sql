@@ -16,9 +16,9 @@ DECLARE
   _first_busy pgcursus_internal.relay_result;  -- the first partition that stayed held
 BEGIN
   PERFORM pgcursus_internal.check_outbox_delay();
-  PERFORM set_config('pgcursus.delivery_position', '', false);  -- start with a rescan
+  PERFORM pg_catalog.set_config('pgcursus.delivery_position', '', false);  -- start with a rescan
   COMMIT;
-  WHILE (pgcursus_internal.deliver_due_records()).record_count > 0 LOOP
+  WHILE (pgcursus_internal.deliver_due_records()).record_count OPERATOR(pg_catalog.>) 0 LOOP
     COMMIT;
   END LOOP;
   COMMIT;
@@ -28,14 +28,14 @@ BEGIN
       _more := coalesce(_step[1].more, false);
     ELSE
       _step := ARRAY(SELECT d FROM pgcursus_internal.relay_held_records(coalesce(_held.log_id, 0), coalesce(_held.partition, 0)) d);
-      EXIT WHEN cardinality(_step) = 0;
+      EXIT WHEN _step[1] IS NULL;
       _held := _step[1];
     END IF;
     COMMIT;
     FOREACH _result IN ARRAY _step LOOP
-      IF _result.dropped_count > 0 THEN
+      IF _result.dropped_count OPERATOR(pg_catalog.>) 0 THEN
         RAISE WARNING 'dropped % published records: topic "%" was truncated or deleted', _result.dropped_count, _result.topic;
-      ELSIF _result.duplicate_count > 0 THEN
+      ELSIF _result.duplicate_count OPERATOR(pg_catalog.>) 0 THEN
         RAISE NOTICE 'dropped % published records with duplicate idempotency keys', _result.duplicate_count;
       ELSIF _result.append_status IS NOT NULL THEN
         RAISE WARNING 'published records for partition % of topic "%" remain in the outbox: append() returned status %',
@@ -43,9 +43,9 @@ BEGIN
       END IF;
     END LOOP;
     IF _held.is_held THEN
-      EXIT WHEN (_held.log_id, _held.partition) = (_first_busy.log_id, _first_busy.partition);
+      EXIT WHEN (_held.log_id, _held.partition) OPERATOR(pg_catalog.=) (_first_busy.log_id, _first_busy.partition);
       _first_busy := coalesce(_first_busy, _held);
-    ELSIF (_held.log_id, _held.partition) = (_first_busy.log_id, _first_busy.partition) THEN
+    ELSIF (_held.log_id, _held.partition) OPERATOR(pg_catalog.=) (_first_busy.log_id, _first_busy.partition) THEN
       _first_busy := NULL;
     END IF;
   END LOOP;

@@ -14,7 +14,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-  _trigger record;
+  _trigger pg_catalog.record;
 BEGIN
   PERFORM pgcursus_internal.audit_outbox(pgcursus_internal.caller_ticket(), drop_outbox.source, drop_outbox.topic, true);
   FOR _trigger IN

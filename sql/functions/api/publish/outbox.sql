@@ -29,13 +29,13 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-  _prefix CONSTANT text := format('pgcursus_outbox_%s_', left(md5(outbox.topic), 8));
-  _events CONSTANT text[] := ARRAY(SELECT DISTINCT e FROM unnest(outbox.events) e ORDER BY e);
-  _roles  text[] := ARRAY[]::text[];
-  _role   text;
-  _column text;
-  _step   text;
-  _table  regclass;
+  _prefix CONSTANT pg_catalog.text := format('pgcursus_outbox_%s_', left(md5(outbox.topic), 8));
+  _events CONSTANT pg_catalog.text[] := ARRAY(SELECT DISTINCT e FROM unnest(outbox.events) e ORDER BY e);
+  _roles  pg_catalog.text[] := ARRAY[]::text[];
+  _role   pg_catalog.text;
+  _column pg_catalog.text;
+  _step   pg_catalog.text;
+  _table  pg_catalog.regclass;
 BEGIN
   IF outbox.source IS NULL OR _events = '{}' OR NOT _events <@ ARRAY['insert', 'update', 'delete'] THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',

@@ -35,8 +35,8 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _key     CONSTANT bytea := pgcursus_internal.bytes_of(key);
-  _payload CONSTANT bytea := pgcursus_internal.bytes_of(payload);
+  _key     CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(key);
+  _payload CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(payload);
 BEGIN
   RETURN coalesce(
     pgcursus_internal.enqueue_record(NULL, topic, _key, _payload, partition, event_type, metadata, created_at, headers,

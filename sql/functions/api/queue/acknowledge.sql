@@ -14,11 +14,11 @@ RETURNS int
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _rest CONSTANT text[] := pgcursus_internal.accept_deliveries(NULL, receipts);
+  _rest CONSTANT pg_catalog.text[] := pgcursus_internal.accept_deliveries(NULL, receipts);
 BEGIN
   IF _rest IS NOT NULL THEN
     PERFORM pgcursus_internal.settle_receipts(pgcursus_internal.caller_ticket(), _rest, 'accept');
   END IF;
-  RETURN coalesce(cardinality(receipts), 0);
+  RETURN coalesce(pg_catalog.cardinality(receipts), 0);
 END
 $$;

@@ -15,9 +15,11 @@ CREATE OR REPLACE FUNCTION pgcursus.relay_outbox(due_by timestamptz DEFAULT NULL
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _due_by CONSTANT timestamptz := coalesce(due_by, clock_timestamp());
+  _due_by CONSTANT pg_catalog.timestamptz := coalesce(due_by, clock_timestamp());
   _ids    bigint[];
   _keys   bigint[];
   _key    bigint;

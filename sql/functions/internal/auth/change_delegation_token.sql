@@ -9,10 +9,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.change_delegation_token(_hmac_diges
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _expires_at timestamptz;
-  _token_id   text;
+  _expires_at pg_catalog.timestamptz;
+  _token_id   pg_catalog.text;
 BEGIN
   UPDATE delegation_tokens d
      SET expires_at = least(d.ends_at, now() + greatest(0, least(_period_ms, 604800000)) * interval '1 millisecond'),

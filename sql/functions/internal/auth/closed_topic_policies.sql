@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.closed_topic_policies()
 RETURNS TABLE (sort_key text, topic text, auth_policy text, read_acl text, write_acl text)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT t.name, t.name, t.auth_policy, array_to_string(t.read_acl, ','), array_to_string(t.write_acl, ',')
     FROM topic_definitions t

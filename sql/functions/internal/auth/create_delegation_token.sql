@@ -13,7 +13,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.create_delegation_token(
   OUT outcome text, OUT issued_ms bigint, OUT expires_ms bigint, OUT ends_ms bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _lifetime interval := CASE WHEN _lifetime_ms BETWEEN 1 AND 604800000 THEN _lifetime_ms ELSE 604800000 END
                         * interval '1 millisecond';

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.delegation_token_state(_hmac_digest
 RETURNS text
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT CASE WHEN d.expires_at > now() THEN 'valid' ELSE 'expired' END
     FROM delegation_tokens d

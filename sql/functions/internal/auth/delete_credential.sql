@@ -6,7 +6,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.delete_credential(_principal text, 
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _is_last boolean;
 BEGIN

@@ -5,6 +5,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_delegation_tokens(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   DELETE FROM delegation_tokens d WHERE d.expires_at <= now();

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.find_denial(
 RETURNS text[]
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _right         CONSTANT jsonb := operation_rights() -> _operation -> _resource;
   _is_open       CONSTANT boolean :=  -- only ACLs can deny the operation

@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.group_topic_policies(_groups text[]
 RETURNS TABLE (group_name text, topic text, auth_policy text, read_acl text, write_acl text)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT g.name, t.name, t.auth_policy, array_to_string(t.read_acl, ','), array_to_string(t.write_acl, ',')
     FROM (SELECT d.name, d.topics FROM group_definitions d WHERE d.registered AND d.name = ANY (_groups)

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.is_authorized(_role name, _operatio
 RETURNS boolean
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN find_denial(caller_with_roles(acting_roles(_role)), _operation, _resource, _name) IS NULL;

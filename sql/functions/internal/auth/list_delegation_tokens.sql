@@ -9,6 +9,7 @@ RETURNS TABLE (
   ends_ms bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT d.token_id, d.hmac_digest, d.owner, d.requester, d.renewers, unix_ms(d.issued_at), unix_ms(d.expires_at),
          unix_ms(d.ends_at)

@@ -9,6 +9,7 @@ RETURNS TABLE (
   user_id uuid)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT u.principal, array_to_string(u.permissions, ','), u.scram_sha256::text, u.scram_sha512::text,
          credential_fingerprint(u.user_id, u.scram_sha256, u.scram_sha512), NULL, NULL, u.user_id

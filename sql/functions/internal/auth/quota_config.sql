@@ -5,6 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.quota_config()
 RETURNS TABLE (is_enforced boolean, producer_byte_rate bigint, consumer_byte_rate bigint, request_rate bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT s.enforces_quotas, q.producer_byte_rate, q.consumer_byte_rate, q.request_rate
     FROM cluster_settings s

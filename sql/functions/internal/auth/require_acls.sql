@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.require_acls(_by_broker boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   IF _by_broker THEN

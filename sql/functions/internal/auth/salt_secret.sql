@@ -5,6 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.salt_secret()
 RETURNS uuid
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT s.salt_secret FROM cluster_settings s
 $$;

@@ -6,9 +6,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.set_client(_principal text, _user t
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _client CONSTANT text := CASE WHEN _protocol IS NOT NULL THEN jsonb_build_object(
+  _client CONSTANT pg_catalog.text := CASE WHEN _protocol IS NOT NULL THEN jsonb_build_object(
     'principal', _principal, 'user', nullif(_user, ''), 'address', _address, 'protocol', _protocol)::text END;
 BEGIN
   PERFORM set_config('pgcursus.client', signed_setting('pgcursus.client', _client, now()), true),

@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.set_credential(_principal text, _cr
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _is_sha512 boolean := starts_with(_credential, 'SCRAM-SHA-512');

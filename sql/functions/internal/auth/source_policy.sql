@@ -5,6 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.source_policy(_topic text)
 RETURNS text[]
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   IF NOT is_dead_letter_topic(_topic) THEN

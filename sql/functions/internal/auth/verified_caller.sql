@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.verified_caller(_ticket text)
 RETURNS pgcursus_internal.sql_caller
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _role          CONSTANT text := substr(_ticket, 65);
   _roles         name[];
@@ -24,6 +25,11 @@ BEGIN
   _roles := acting_roles(_role::name);
   IF cardinality(_roles) > 1 OR current_setting('pgcursus.acting_role', true) <> '' THEN  -- for audit()
     PERFORM set_config('pgcursus.acting_role', signed_setting('pgcursus.acting_role', _roles[2], statement_timestamp()), true);
+  END IF;
+  -- These settings tell prepare_append() that a broker does part of its work, and any role can set them.
+  IF concat(current_setting('pgcursus.log_epoch', true), current_setting('pgcursus.busy_partition', true)) <> '' THEN
+    PERFORM set_config('pgcursus.log_epoch', '', true), set_config('pgcursus.busy_partition', '', true)
+      WHERE NOT has_function_privilege(_role, 'pgcursus_internal.check_log_epoch'::regproc, 'EXECUTE');
   END IF;
   RETURN ROW(_roles, _may_have_acls)::sql_caller;
 END

@@ -6,13 +6,11 @@
 --
 -- A transaction that has run NOTIFY cannot be prepared. If the server allows prepared transactions, the notification of
 -- an SQL client is therefore stored, and send_deferred_notifications() sends it after the commit.
---
--- Any role can turn on trace_notify, which would send the secret channel name to its client in a debug message.
 CREATE OR REPLACE FUNCTION pgcursus_internal.notify_brokers(_kind text, _payload text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET trace_notify = off
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   -- check_log_epoch() sets pgcursus.log_epoch on a broker's connection.

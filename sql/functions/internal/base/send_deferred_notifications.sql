@@ -2,12 +2,11 @@
 --
 -- Returns:   whether more may be waiting.
 -- Tables:    deferred_notifications (written), cluster_settings (read).
---
--- The caller turns off trace_notify, as in notify_brokers().
 CREATE OR REPLACE FUNCTION pgcursus_internal.send_deferred_notifications()
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _limit CONSTANT int := 10000;
   _count int;

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.topic_with_partition(_topic text, _
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _found topic_definitions;
 BEGIN

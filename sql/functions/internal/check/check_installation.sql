@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_installation(_connections int
 RETURNS TABLE ("check" text, severity text, message text, advice text)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT * FROM check_server_settings()

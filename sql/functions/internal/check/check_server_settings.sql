@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_server_settings(
 RETURNS TABLE ("check" text, severity text, message text, advice text)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   -- In earlier releases, VACUUM can remove the transaction status that a queued notification needs. LISTEN then fails
   -- with "could not access status of transaction" (release notes of 15.16).

@@ -7,6 +7,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.choose_probe_object(_url text, OUT key text, OUT may_write boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   may_write := EXISTS (SELECT FROM remote_store s JOIN server_identity() USING (database_identity, run_identity)

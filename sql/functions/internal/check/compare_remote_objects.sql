@@ -17,12 +17,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.compare_remote_objects(
   OUT findings json, OUT objects bigint, OUT bytes bigint, OUT next text, OUT is_owner boolean)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _prefix CONSTANT text COLLATE "C" := cluster_id() || '/';
-  _start  CONSTANT text COLLATE "C" := greatest(_after, _prefix);
-  _end    text COLLATE "C" := cluster_id() || '0';  -- the character after the slash
+  _prefix CONSTANT pg_catalog.text COLLATE "C" := cluster_id() || '/';
+  _start  CONSTANT pg_catalog.text COLLATE "C" := greatest(_after, _prefix);
+  _end    pg_catalog.text COLLATE "C" := cluster_id() || '0';  -- the character after the slash
 BEGIN
   is_owner := owns_remote_store(_url);
   next := least((SELECT o.key FROM remote_objects o WHERE o.key > _start AND o.key < _end ORDER BY o.key OFFSET 999 LIMIT 1),

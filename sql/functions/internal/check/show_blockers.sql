@@ -17,6 +17,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_blockers(
   OUT leader text, OUT removed_logs bigint, OUT connections json)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT (SELECT coalesce(json_agg(json_build_object(

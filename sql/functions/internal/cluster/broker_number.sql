@@ -12,7 +12,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.broker_number(_address text, _liste
 RETURNS int
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _number int;
 BEGIN

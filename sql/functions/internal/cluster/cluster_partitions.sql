@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.cluster_partitions()
 RETURNS TABLE (topic text, partition int, leader_epoch bigint, preferred_broker text, end_offset bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT t.name, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.preferred_broker, p.high_watermark

@@ -6,6 +6,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.cluster_state(OUT wal_position bigint, OUT leader text)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT pg_wal_lsn_diff(pg_current_wal_lsn(), '0/0')::bigint,
          (SELECT n.broker_id

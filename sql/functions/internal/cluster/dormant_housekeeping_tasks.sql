@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.dormant_housekeeping_tasks()
 RETURNS SETOF text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 5
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   IF current_setting('max_prepared_transactions') = '0'  -- see notify_brokers()

@@ -11,11 +11,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.elect_leader(
 RETURNS TABLE (previous_leader text, leader text, leader_epoch bigint, changed boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _state    record;
+  _state    pg_catalog.record;
   _is_alive boolean;
-  _reason   text;
+  _reason   pg_catalog.text;
 BEGIN
   SELECT p.log_id, log_epoch() + p.leader_epoch AS leader_epoch, n.broker_id AS elected INTO _state
     FROM topic_definitions t

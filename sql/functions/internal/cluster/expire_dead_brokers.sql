@@ -7,6 +7,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_dead_brokers(_expiration_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _changed bigint;

@@ -18,6 +18,7 @@ RETURNS TABLE (
   is_unattended boolean)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT l."group", l.topic, l.partition, l.lag,

@@ -11,6 +11,7 @@ RETURNS TABLE (
   delayed bigint, dead_letters bigint, has_more_dead_letters boolean, total bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT g."group", g.type, g.state, g.members,

@@ -7,10 +7,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.listen_for_notifications()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET trace_notify = off
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _channel text;
+  _channel pg_catalog.text;
 BEGIN
   SELECT s.channel INTO _channel FROM cluster_settings s;
   EXECUTE format('LISTEN %I', _channel || '_control');

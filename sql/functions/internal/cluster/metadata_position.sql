@@ -4,6 +4,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.metadata_position(OUT epoch int, OUT wal_bytes bigint)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT log_epoch(), (pg_current_wal_flush_lsn() - '0/0')::bigint
 $$;

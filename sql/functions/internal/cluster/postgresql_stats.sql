@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.postgresql_stats(
   OUT slot_bytes bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT (SELECT count(*)::int
             FROM pg_stat_activity a

@@ -13,12 +13,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remote_storage_stats(
   OUT held_topic text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _has_topics CONSTANT boolean := EXISTS (SELECT FROM topic_definitions t WHERE t.is_tiered);
-  _before     CONSTANT timestamptz := now() - interval '10 minutes';
-  _urls       text[];
+  _before     CONSTANT pg_catalog.timestamptz := now() - interval '10 minutes';
+  _urls       pg_catalog.text[];
 BEGIN
   overdue_deletions := 0;
   IF NOT _has_topics AND NOT EXISTS (SELECT FROM remote_store) THEN

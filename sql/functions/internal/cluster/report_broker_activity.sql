@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.report_broker_activity(
 RETURNS void
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   UPDATE broker_registrations n
      SET version = _version, clients = _clients, records_appended = _records_appended,

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.set_broker_configs(_broker text, _c
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _has_deleted boolean;

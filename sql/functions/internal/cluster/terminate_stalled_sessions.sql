@@ -21,14 +21,15 @@ RETURNS TABLE (pid int, application_name text, error text)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   -- Per activity: the number of calls for which it has been unchanged, and for which it has held an advisory lock
   -- while waiting for the client.
-  _before CONSTANT jsonb := nullif(current_setting('pgcursus.stalled_sessions', true), '')::jsonb;
-  _now    jsonb;
-  _frozen text[];
+  _before CONSTANT pg_catalog.jsonb := nullif(current_setting('pgcursus.stalled_sessions', true), '')::jsonb;
+  _now    pg_catalog.jsonb;
+  _frozen pg_catalog.text[];
   _has_long_wait boolean;
-  _commit record;
+  _commit pg_catalog.record;
 BEGIN
   WITH observed AS (
     SELECT s.incarnation, s.activity, coalesce((_before -> s.activity ->> 'unchanged')::int + 1, 0) AS unchanged,

@@ -17,6 +17,7 @@ RETURNS TABLE (
   upload_lag_bytes bigint, upload_lag_seconds float8)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT t.name, t.partition_count, s.records, s.bytes, s.appended, s.appended_bytes, t.cleanup_policy, t.auth_policy,

@@ -5,6 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.unregister_broker(_broker_id text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   DELETE FROM broker_registrations n WHERE n.broker_id = _broker_id;

@@ -8,9 +8,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.begin_connector_grant(
   _ticket text, _catalog regclass, _object oid, _operation text, OUT owner text, OUT schema text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _found record;
+  _found pg_catalog.record;
 BEGIN
   SELECT o.* INTO _found
     FROM (SELECT 'table' AS kind, c.relowner AS owner, c.relnamespace AS schema FROM pg_class c

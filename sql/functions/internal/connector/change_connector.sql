@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.change_connector(_action text, _nam
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _max_connectors CONSTANT int := 100;

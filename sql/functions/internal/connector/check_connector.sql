@@ -9,6 +9,7 @@ RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _settings CONSTANT connector_settings := connector_settings(_config);
   _found    record;

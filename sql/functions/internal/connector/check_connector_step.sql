@@ -10,12 +10,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_connector_step(_object oid)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _role   name;
-  _schema regnamespace;
-  _name   text;
-  _value  text;
+  _role   pg_catalog.name;
+  _schema pg_catalog.regnamespace;
+  _name   pg_catalog.text;
+  _value  pg_catalog.text;
 BEGIN
   SELECT s.role, p.pronamespace::regnamespace INTO _role, _schema
     FROM connector_steps s

@@ -9,10 +9,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.claim_connector()
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _connector connector_definitions;
-  _settings  connector_settings;
+  _connector pgcursus_internal.connector_definitions;
+  _settings  pgcursus_internal.connector_settings;
   _wait_ms   bigint;
 BEGIN
   PERFORM set_config('pgcursus.connector', '', true);

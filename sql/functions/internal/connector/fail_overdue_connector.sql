@@ -11,9 +11,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.fail_overdue_connector(_lock_key in
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _connector connector_definitions;
+  _connector pgcursus_internal.connector_definitions;
   _timeout_ms int := 60000;
 BEGIN
   SELECT c.* INTO _connector FROM connector_definitions c WHERE hashtext(c.name) = _lock_key;

@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_gateway_result()
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _step    pgcursus_internal.connector_steps;
   _records bigint;

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.find_connector_object(
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _kind CONSTANT text := CASE _settings.type WHEN 'source' THEN 'table' ELSE 'function' END;
   _path   text[];

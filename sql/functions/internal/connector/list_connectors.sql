@@ -9,6 +9,7 @@ RETURNS TABLE (name text, type text, state text, error text, broker text,
                last_step_at timestamptz)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN QUERY

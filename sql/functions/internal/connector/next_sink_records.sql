@@ -10,6 +10,7 @@ RETURNS pgcursus.log_record[]
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _topic   text;
   _records log_record[];

@@ -11,19 +11,21 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.run_connector_step(_broker text)
 RETURNS TABLE (connector text, records bigint, skipped bigint, error text, has_failed boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _max_backoff_ms CONSTANT int := 10000;  -- for transient errors
-  _before    connector_definitions;
-  _settings  connector_settings;
+  _before    pgcursus_internal.connector_definitions;
+  _settings  pgcursus_internal.connector_settings;
   _limit     int;       -- of this batch, and then of the next
   _attempted int := 0;  -- records; for a source, at most
-  _batch     log_record[];
+  _batch     pgcursus.log_record[];
   _permanent int := 0;
   _pause_ms  bigint := 0::bigint;
   _changes   bigint;
   _bytes     bigint;
-  _detail    text;
+  _detail    pg_catalog.text;
 BEGIN
   SELECT c.* INTO _before FROM connector_definitions c
    WHERE c.name = current_setting('pgcursus.connector', true) AND c.state = 'running';

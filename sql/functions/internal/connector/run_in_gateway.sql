@@ -15,6 +15,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.run_in_gateway(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _step connector_steps;
 BEGIN

@@ -15,11 +15,12 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 SET quote_all_identifiers = off
 AS $$
+#print_strict_params off
 DECLARE
-  _found   record;
-  _old     text;
-  _name    text := (pg_identify_object(_catalog, _object, 0)).identity;
-  _gateway text;
+  _found   pg_catalog.record;
+  _old     pg_catalog.text;
+  _name    pg_catalog.text := (pg_identify_object(_catalog, _object, 0)).identity;
+  _gateway pg_catalog.text;
 BEGIN
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that the names are quoted
   SELECT * INTO _found FROM pgcursus_internal.begin_connector_grant(

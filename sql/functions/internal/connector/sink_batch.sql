@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.sink_batch(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _gaps record;
 BEGIN

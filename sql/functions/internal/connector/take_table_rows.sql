@@ -11,11 +11,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.take_table_rows(_table regclass, _k
 RETURNS bytea[]
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
-  _rows bytea[];
+  _rows pg_catalog.bytea[];
 BEGIN
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that the names are quoted
-  PERFORM pgcursus_internal.check_connector_step(_table::oid);
+  PERFORM pgcursus_internal.check_connector_step(_table::pg_catalog.oid);
   EXECUTE pgcursus_internal.table_rows_statement(_table, _key, _payload) INTO _rows USING _max_rows;
   RETURN _rows;
 END

@@ -9,7 +9,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-  _step record;
+  _step pg_catalog.record;
 BEGIN
   FOR _step IN
     SELECT l.pid, l.objid::int AS lock_key, clock_timestamp() - a.xact_start AS duration

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.begin_console_session(_verifier byt
 RETURNS void
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   DELETE FROM console_sessions s
    WHERE s.ctid = ANY (ARRAY(

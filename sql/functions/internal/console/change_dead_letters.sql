@@ -9,10 +9,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.change_dead_letters(
   OUT settled bigint, OUT skipped bigint, OUT continue_before bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _queue          group_definitions;
-  _source         topic_definitions;
+  _queue          pgcursus_internal.group_definitions;
+  _source         pgcursus_internal.topic_definitions;
   _letters_log_id bigint;
 BEGIN
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));

@@ -8,10 +8,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.change_jobs(_group text, _topic tex
 RETURNS TABLE (id bigint, is_done boolean, state text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _queue  group_definitions;
-  _source topic_definitions;
+  _queue  pgcursus_internal.group_definitions;
+  _source pgcursus_internal.topic_definitions;
   _done   bigint[];
 BEGIN
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));

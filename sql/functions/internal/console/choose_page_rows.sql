@@ -15,13 +15,14 @@ RETURNS TABLE (
   page_log_id bigint, page_starts bigint[], is_complete boolean, page_partition int, page_offset bigint, page_block bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
   _max_rows CONSTANT int := least(_max_records, 1000);
-  _page     record := page_starts(_topic, _partition, _at, _cursor);
+  _page     pg_catalog.record := page_starts(_topic, _partition, _at, _cursor);
 BEGIN
   RETURN QUERY
   WITH committed AS NOT MATERIALIZED (

@@ -5,6 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.console_session_exists(_verifier by
 RETURNS boolean
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT EXISTS (SELECT FROM console_sessions s WHERE s.verifier = _verifier AND s.expires_at > now())
 $$;

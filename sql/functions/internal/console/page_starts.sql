@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.page_starts(
   OUT log_id bigint, OUT starts bigint[], OUT earliest bigint[], OUT stable bigint[])
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _found topic_definitions;
 BEGIN

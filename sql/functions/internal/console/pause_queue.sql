@@ -6,9 +6,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.pause_queue(_group text, _is_paused
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _reason text;
+  _reason pg_catalog.text;
 BEGIN
   PERFORM existing_queue(_group, NULL);
   _reason := set_group_configs(_group, jsonb_build_object('share.paused', _is_paused), false, false);

@@ -8,9 +8,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.reset_group_offsets(
 RETURNS SETOF pgcursus.offset_reset
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _hint text;
+  _hint pg_catalog.text;
 BEGIN
   RETURN QUERY SELECT r.* FROM reset_offset(_group, _topic, _partition, _target, _force, _preview, _create) r;
 EXCEPTION

@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.save_object_part(
   OUT upload bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _store_id CONSTANT bigint := store_named(_store);

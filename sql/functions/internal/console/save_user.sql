@@ -9,9 +9,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.save_user(
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _hint text;
+  _hint pg_catalog.text;
 BEGIN
   RETURN set_user(_principal, string_to_array(replace(_permissions, ' ', ''), ','), _scram_sha256, _scram_sha512, _replace);
 EXCEPTION

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.scheduled_topics(_topic text)
 RETURNS SETOF text
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT DISTINCT t.name
     FROM schedule_definitions s

@@ -17,6 +17,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _low   bigint;
   _high  bigint;

@@ -12,7 +12,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_audit_events(
   _before bigint, _principal text, _outcome text, _search text, _limit int, OUT events json, OUT older bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _end   CONSTANT bigint := coalesce(_before, 9223372036854775807);
   _first CONSTANT bigint := (SELECT min(w.event_id)

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_bucket_changes(
   _bucket text, _key text, _after bigint, OUT version bigint, OUT changes json, OUT next bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT max(b.bucket_id),
          coalesce(json_agg(json_build_object(

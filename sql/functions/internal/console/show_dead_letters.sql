@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_dead_letters(
 RETURNS TABLE (dead_letter_topic text, dead_letters json, older bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   WITH found AS MATERIALIZED (
@@ -38,7 +39,9 @@ AS $$
                WHERE x.log_id = t.log_id AND x.partition = 0 AND x."offset" = p.letter_offset
                  AND x.base_offset = (SELECT batch_start(t.log_id, 0, p.letter_offset))
                LIMIT 1) r
-           WHERE t.name = _letters),
+           WHERE t.name = _letters
+             AND is_dead_letter(_letters, r.headers ->> '__dlq.errors.topic', r.key, r.payload, r.event_type, r.metadata,
+                                r.header_block, r.stored_schema_version, r.aggregate_version, r.event_id, r.payload_digest)),
          CASE WHEN count_offsets(f.offsets) > _max_count THEN (SELECT min(p.letter_offset) FROM page p) ELSE f.stopped_at END
     FROM found f
 $$;

@@ -9,6 +9,7 @@ RETURNS TABLE (
   member_list json)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT g."group", g.type, g.state, g.protocol_type, g.assignor, g.generation, g.selector, g.selector_text,

@@ -15,6 +15,7 @@ RETURNS TABLE (
   oldest_unread_at timestamptz, committed bigint, committed_at timestamptz, total bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT g."group", g.type, g.state, g.protocol_type, g.members, to_json(g.topics), g.partitions, l.lag,

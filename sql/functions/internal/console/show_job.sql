@@ -14,16 +14,18 @@ RETURNS TABLE (
   headers json)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _group_id CONSTANT bigint := (existing_queue(_group, _topic)).group_id;
   _log_id   CONSTANT bigint := (SELECT t.log_id FROM topic_definitions t WHERE t.name = _topic);
-  _job      CONSTANT job_state := find_job(_group_id, _log_id, _id);
-  _delivery queue_deliveries;
-  _record   record;
+  _job      CONSTANT pgcursus.job_state := find_job(_group_id, _log_id, _id);
+  _delivery pgcursus_internal.queue_deliveries;
+  _record   pg_catalog.record;
 BEGIN
   IF _job.state = 'unknown' THEN
     RETURN;
@@ -61,7 +63,7 @@ BEGIN
       FROM job_outcomes o, topic_definitions t,
            selected_dead_letters(_group, _topic, t.log_id, int8multirange(int8range(o.letter_from, o.letter_from + 10000)),
                                  ARRAY[_id]) l
-     WHERE o.log_id = _log_id AND o.job_id = _id AND o.group_id = _group_id AND t.name = _letters
+     WHERE o.log_id = _log_id AND o.job_id = _id AND o.group_id = _group_id AND t.name = _letters AND l.is_genuine
      LIMIT 1;
   END IF;
 

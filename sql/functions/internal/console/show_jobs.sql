@@ -14,6 +14,7 @@ RETURNS TABLE (
   is_redriven boolean, "timestamp" timestamptz, event_type text, key json, payload json, payload_bytes int)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_custom_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off

@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_key_history(_bucket text, _key
 RETURNS TABLE (revision bigint, created_at timestamptz, operation text, bytes int, value json)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT e.revision, e.created_at, CASE e.operation WHEN 0 THEN 'put' ELSE 'delete' END,
          CASE e.operation WHEN 0 THEN octet_length(e.value) END,

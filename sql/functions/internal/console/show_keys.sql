@@ -11,15 +11,17 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_keys(
   OUT next text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _found   CONSTANT kv_buckets := bucket_named(_bucket);
-  _wanted  CONSTANT bytea := convert_to(coalesce(_prefix, ''), 'UTF8');
-  _indexed CONSTANT bytea := substr(_wanted, 1, 900);  -- within the part that short_key() keeps
-  _start   CONSTANT bytea := greatest(_indexed, short_key(convert_to(_after, 'UTF8')) || decode('00', 'hex'));
+  _found   CONSTANT pgcursus_internal.kv_buckets := bucket_named(_bucket);
+  _wanted  CONSTANT pg_catalog.bytea := convert_to(coalesce(_prefix, ''), 'UTF8');
+  _indexed CONSTANT pg_catalog.bytea := substr(_wanted, 1, 900);  -- within the part that short_key() keeps
+  _start   CONSTANT pg_catalog.bytea := greatest(_indexed, short_key(convert_to(_after, 'UTF8')) || decode('00', 'hex'));
 BEGIN
   max_history := _found.max_history;
   max_value_bytes := _found.max_value_bytes;

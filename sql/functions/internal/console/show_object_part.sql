@@ -7,10 +7,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_object_part(
   _store text, _name text, _position bigint, OUT version bigint, OUT bytes bigint, OUT base64 text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _start bigint;  -- of the chunk that contains the position
-  _data  bytea;
+  _data  pg_catalog.bytea;
 BEGIN
   SELECT o.object_id, o.byte_count INTO version, bytes FROM find_object(_store, _name) o;
   IF _position < bytes THEN

@@ -9,8 +9,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_objects(
   _store text, _prefix text, _after text, _limit int, OUT objects json, OUT next text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_custom_plan  -- so that the prefix becomes an index range
 AS $$
+#print_strict_params off
 DECLARE
   _store_id CONSTANT bigint := store_named(_store);
 BEGIN

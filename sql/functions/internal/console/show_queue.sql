@@ -10,6 +10,7 @@ RETURNS TABLE (
   "group" text, is_paused boolean, is_ordered boolean, topics json, topic_details json, member_list json, policy json)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT g.name, p.is_paused, p.is_ordered, to_json(g.topics),

@@ -11,6 +11,7 @@ RETURNS TABLE (
   oldest_unread_at timestamptz, total bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT g."group", g.members, g.topics, b.waiting, b.in_flight, b.delayed, b.scheduled, b.dead_letters, b.has_more,

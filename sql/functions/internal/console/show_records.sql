@@ -21,14 +21,15 @@ RETURNS TABLE (
   sequence bigint, in_transaction boolean)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET jit = off
 AS $$
 #variable_conflict use_column
 DECLARE
-  _deadline timestamptz := clock_timestamp() + interval '300 ms';
+  _deadline pg_catalog.timestamptz := clock_timestamp() + interval '300 ms';
   _capacity CONSTANT int := 16777216 / _max_count + 1;
-  _page     record;
+  _page     pg_catalog.record;
 BEGIN
   _page := page_starts(_topic, _partition, _at, _cursor);
 

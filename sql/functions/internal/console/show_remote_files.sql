@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_remote_files(_topic text, _par
 RETURNS TABLE (files json)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET TimeZone = 'UTC'
 SET jit = off
 AS $$

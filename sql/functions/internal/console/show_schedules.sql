@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_schedules(_topics text[], _max
 RETURNS TABLE (schedules json, total bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET TimeZone = 'UTC'
 AS $$
   WITH found AS (

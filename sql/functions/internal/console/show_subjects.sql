@@ -8,6 +8,7 @@ RETURNS TABLE (
   subject text, type text, version int, id int, versions bigint, compatibility text, registered_at timestamptz)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT v.subject, t.schema_type, v.version, v.schema_id, s.count, r.compatibility, v.registered_at
     FROM (SELECT v.subject, max(v.version) AS latest, count(*) AS count

@@ -14,6 +14,7 @@ RETURNS TABLE (
   partition_details json, groups json, tiered boolean, local_bytes bigint, remote_bytes bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET jit = off

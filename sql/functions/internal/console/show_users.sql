@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_users(
   _configured jsonb, _search text, _limit bigint, _skip bigint, OUT users json, OUT total bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   WITH found AS (
     SELECT *

@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_value_part(_bucket text, _key 
 RETURNS TABLE (version bigint, bytes int, base64 text)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off

@@ -3,13 +3,15 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.decode_payload_as(_ticket text, pay
 RETURNS jsonb
 LANGUAGE plpgsql STABLE STRICT SECURITY DEFINER COST 10000
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET extra_float_digits = 1
 AS $$
+#print_strict_params off
 DECLARE
   _schema_id   int;
-  _schema_type text;
-  _description jsonb;
-  _data        bytea;
+  _schema_type pg_catalog.text;
+  _description pg_catalog.jsonb;
+  _data        pg_catalog.bytea;
   _max_bytes   int;
 BEGIN
   IF length(payload) < 5 OR get_byte(payload, 0) <> 0 THEN

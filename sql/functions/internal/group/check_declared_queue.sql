@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_declared_queue(_group text, _
 RETURNS void
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _topic  text;
   _reason text;

@@ -6,9 +6,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_group_topic(_group text, _top
 RETURNS void
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _found group_definitions;
+  _found pgcursus_internal.group_definitions;
 BEGIN
   SELECT g.* INTO _found FROM group_definitions g WHERE g.name = _group AND g.registered;
   PERFORM require_group_topic(_found, group_topic(_found.topics, _topic));

@@ -8,7 +8,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.claim_push(_topic text, _partition 
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _id bigint;
 BEGIN

@@ -11,6 +11,7 @@ RETURNS TABLE (
   partition int)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 #variable_conflict use_column
 BEGIN

@@ -12,12 +12,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.expire_group_members(_session_timeo
 RETURNS TABLE (done bigint, more boolean, due_ms bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _limit    CONSTANT int := 20;
-  _before   timestamptz := member_expiry_cutoff(_session_timeout_ms);
-  _name     text;
-  _group    group_definitions;
+  _before   pg_catalog.timestamptz := member_expiry_cutoff(_session_timeout_ms);
+  _name     pg_catalog.text;
+  _group    pgcursus_internal.group_definitions;
 BEGIN
   done := 0;
   FOR _name IN

@@ -9,11 +9,12 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_groups(_retention_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _limit CONSTANT int := 20;
-  _before timestamptz := clock_timestamp() - least(_retention_ms, 3153600000000) * interval '1 millisecond';
-  _group  group_definitions;
+  _before pg_catalog.timestamptz := clock_timestamp() - least(_retention_ms, 3153600000000) * interval '1 millisecond';
+  _group  pgcursus_internal.group_definitions;
 BEGIN
   done := 0;
   FOR _group IN

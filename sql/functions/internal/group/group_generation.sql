@@ -5,6 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.group_generation(_group text)
 RETURNS bigint
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT g.generation FROM group_definitions g WHERE g.name = _group AND g.registered
 $$;

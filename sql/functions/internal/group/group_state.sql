@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.group_state(_g pgcursus_internal.gr
 RETURNS text
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT CASE WHEN NOT EXISTS (SELECT FROM live_members(_g.group_id)) THEN 'Empty'
               WHEN _g.group_type IS NULL

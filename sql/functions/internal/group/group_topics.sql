@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.group_topics(_group text)
 RETURNS TABLE (topic text, log_id bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off  -- avoids serialization conflicts with other groups
 SET jit = off
 AS $$

@@ -5,6 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.groups_with_configs()
 RETURNS SETOF text
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT c.group_name FROM group_configs c WHERE c.configs <> '{}' ORDER BY c.group_name
 $$;

@@ -12,13 +12,15 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.join_group(
 RETURNS SETOF pgcursus_internal.member_assignment
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off  -- avoids serialization conflicts with other groups
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _current   group_definitions;
-  _topics    text[];
-  _member_id text;
+  _current   pgcursus_internal.group_definitions;
+  _topics    pg_catalog.text[];
+  _member_id pg_catalog.text;
 BEGIN
   SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group AND g.selector <> 'members';
   PERFORM require_group_topic(_current, _topic);

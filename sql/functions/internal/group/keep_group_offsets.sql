@@ -7,9 +7,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.keep_group_offsets(_group text, _re
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _until CONSTANT timestamptz := clock_timestamp() + bounded_interval(_retention_ms);
+  _until CONSTANT pg_catalog.timestamptz := clock_timestamp() + bounded_interval(_retention_ms);
 BEGIN
   UPDATE group_definitions g SET kept_until = _until + interval '1 hour'
    WHERE g.name = _group AND g.registered AND (g.kept_until IS NULL OR g.kept_until < _until);

@@ -5,6 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.last_heartbeat_time(_m pgcursus_int
 RETURNS timestamptz
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _beat_at timestamptz;
 BEGIN

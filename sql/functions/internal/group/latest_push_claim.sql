@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.latest_push_claim(_topic text, _par
 RETURNS bigint
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT c.claim_id
     FROM push_claims c

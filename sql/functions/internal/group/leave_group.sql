@@ -7,11 +7,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.leave_group(
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off  -- avoids serialization conflicts with other groups
 SET jit = off
 AS $$
 DECLARE
-  _current group_definitions;
+  _current pgcursus_internal.group_definitions;
 BEGIN
   _current := lock_group(_group);
   PERFORM require_group_topic(_current, _topic);

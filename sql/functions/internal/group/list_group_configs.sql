@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.list_group_configs(_groups text[])
 RETURNS TABLE (group_name text, name text, value text, type text, is_default boolean)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT g.name, r.name,
          coalesce(c.configs ->> r.name,

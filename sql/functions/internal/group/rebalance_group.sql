@@ -10,6 +10,7 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _g          group_definitions;
   _group_id   bigint;

@@ -10,9 +10,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.record_heartbeats(_group_ids bigint
 RETURNS TABLE (current_generation bigint, is_written boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 100
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _heartbeat record;
+  _heartbeat pg_catalog.record;
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);  -- a lost heartbeat is harmless: see member_expiry_cutoff()
   FOR _heartbeat IN

@@ -8,11 +8,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.register_configured_group(
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _reason text;
+  _reason pg_catalog.text;
 BEGIN
   PERFORM register_group(_group, CASE cardinality(_topics) WHEN 1 THEN 'topic' ELSE 'topics' END,
                          array_to_string(_topics, ','));

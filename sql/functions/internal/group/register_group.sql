@@ -13,12 +13,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.register_group(
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off  -- avoids serialization conflicts with other groups
 SET jit = off
 AS $$
 DECLARE
-  _current group_definitions;
-  _topics  text[];
+  _current pgcursus_internal.group_definitions;
+  _topics  pg_catalog.text[];
 BEGIN
   _topics := resolve_subscription(_group, _selector, _selector_text, _allowed);
   _current := lock_group(_group);

@@ -6,9 +6,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remove_group(_group text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _current group_definitions := lock_group(_group);
+  _current pgcursus_internal.group_definitions := lock_group(_group);
 BEGIN
   IF _current.registered IS NOT TRUE THEN
     PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));

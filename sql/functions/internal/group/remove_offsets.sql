@@ -7,7 +7,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remove_offsets(_group text, _log_id
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _size    CONSTANT int[] := ARRAY[cardinality(_log_ids)];
   _is_done boolean;

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.restore_group_topic(_group text, _t
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _selector text;
 BEGIN

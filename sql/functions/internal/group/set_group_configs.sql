@@ -9,11 +9,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.set_group_configs(
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _max_unused CONSTANT int := 10000;  -- configured groups that do not exist
-  _stored     jsonb;
-  _reason     text;
+  _stored     pg_catalog.jsonb;
+  _reason     pg_catalog.text;
 BEGIN
   SELECT format('unsupported group config "%s"', left(k.name, 100)) INTO _reason
     FROM jsonb_object_keys(_configs) AS k (name)

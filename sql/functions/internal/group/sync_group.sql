@@ -7,11 +7,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.sync_group(
 RETURNS SETOF pgcursus_internal.member_assignment
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off  -- avoids serialization conflicts with other groups
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _current group_definitions;
+  _current pgcursus_internal.group_definitions;
 BEGIN
   -- The share lock keeps the generation and members stable at any isolation level.
   SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group FOR SHARE;

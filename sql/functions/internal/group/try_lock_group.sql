@@ -12,6 +12,7 @@ RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _current group_definitions;
 BEGIN

@@ -8,6 +8,7 @@ RETURNS TABLE (
   last_heartbeat timestamptz)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 10
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM verified_caller(_ticket);

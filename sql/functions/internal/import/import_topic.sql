@@ -15,6 +15,7 @@ RETURNS jsonb
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _packs    CONSTANT boolean := (_prefers_packed OR _configs #>> '{pgcursus.storage.format,value}' = 'packed')
                                 AND _configs #>> '{cleanup.policy,value}' = 'delete'

@@ -15,6 +15,7 @@ RETURNS jsonb
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _wanted  jsonb;
   _dropped jsonb := _import.dropped_configs;

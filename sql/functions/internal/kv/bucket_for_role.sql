@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.bucket_for_role(_caller pgcursus_in
 RETURNS pgcursus_internal.kv_buckets
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _found kv_buckets;
 BEGIN

@@ -16,15 +16,17 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.change_bucket(
 RETURNS pgcursus_internal.kv_change
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _bucket_id  bigint;
   _last       bigint;
   _max_bytes  int;
-  _created_at timestamptz;
+  _created_at pg_catalog.timestamptz;
 BEGIN
   SELECT b.bucket_id INTO _bucket_id FROM kv_buckets b WHERE b.name = _bucket;
   IF _bucket_id IS NULL THEN

@@ -11,11 +11,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.change_key(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _bytes  CONSTANT bytea := convert_to(_key, 'UTF8');
-  _found  kv_buckets := bucket_for_role(verified_caller(_ticket), 'write_bucket', _bucket);
-  _change kv_change;
+  _bytes  CONSTANT pg_catalog.bytea := convert_to(_key, 'UTF8');
+  _found  pgcursus_internal.kv_buckets := bucket_for_role(verified_caller(_ticket), 'write_bucket', _bucket);
+  _change pgcursus_internal.kv_change;
 BEGIN
   IF (_operation = 0 OR (_operation IN (1, 2) AND _value = '')) IS NOT TRUE THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid operation %s', _operation);

@@ -11,10 +11,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.changes_of_bucket(
 RETURNS TABLE (revision bigint, created_at timestamptz, operation smallint, key bytea, value bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _last  bigint;
   _bytes int := 0;

@@ -9,12 +9,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.entries_of_key(_bucket text, _key b
 RETURNS TABLE (revision bigint, created_at timestamptz, operation smallint, value bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-  _found kv_buckets := bucket_named(_bucket);
+  _found pgcursus_internal.kv_buckets := bucket_named(_bucket);
 BEGIN
   RETURN QUERY
   SELECT h.revision, h.created_at, h.operation, h.value

@@ -8,13 +8,14 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_buckets(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _bucket     record;
+  _bucket     pg_catalog.record;
   _timeout_ms int := 100;
   _expired    bigint;
   _forgotten  bigint;
-  _expires_at timestamptz;
+  _expires_at pg_catalog.timestamptz;
 BEGIN
   done := 0;
   more := false;

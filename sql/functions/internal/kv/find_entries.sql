@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.find_entries(_buckets text[], _keys
 RETURNS TABLE (has_bucket boolean, revision bigint, created_at timestamptz, byte_count int, value bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 10
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off

@@ -4,12 +4,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.kv_changes_as(
 RETURNS TABLE (revision bigint, key text, operation text, value bytea, created_at timestamptz)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-  _found kv_buckets := bucket_for_role(verified_caller(_ticket), 'read_bucket', kv_changes_as.bucket);
+  _found pgcursus_internal.kv_buckets := bucket_for_role(verified_caller(_ticket), 'read_bucket', kv_changes_as.bucket);
   _last  CONSTANT bigint := coalesce((SELECT t.revision FROM kv_tail(_found.bucket_id) t), 0);
 BEGIN
   IF kv_changes_as.after > _last THEN

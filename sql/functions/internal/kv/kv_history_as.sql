@@ -3,9 +3,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.kv_history_as(_ticket text, bucket 
 RETURNS TABLE (revision bigint, operation text, value bytea, created_at timestamptz)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _found kv_buckets := bucket_for_role(verified_caller(_ticket), 'read_bucket', kv_history_as.bucket);
+  _found pgcursus_internal.kv_buckets := bucket_for_role(verified_caller(_ticket), 'read_bucket', kv_history_as.bucket);
 BEGIN
   RETURN QUERY
   SELECT h.revision, CASE h.operation WHEN 0 THEN 'put' ELSE 'delete' END, h.value, h.created_at

@@ -3,10 +3,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.kv_listen_as(_ticket text, bucket t
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _source  text := '_kv_' || (bucket_for_role(verified_caller(_ticket), 'read_bucket', kv_listen_as.bucket)).name;
-  _channel text := topic_channel(_source);
+  _source  pg_catalog.text := '_kv_' || (bucket_for_role(verified_caller(_ticket), 'read_bucket', kv_listen_as.bucket)).name;
+  _channel pg_catalog.text := topic_channel(_source);
 BEGIN
   PERFORM pg_advisory_lock_shared(1885823845, hashtext(_source));
   EXECUTE format('LISTEN %I', _channel);

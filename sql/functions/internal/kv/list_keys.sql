@@ -6,9 +6,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.list_keys(_bucket text, _max_bytes 
 RETURNS SETOF bytea
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _found kv_buckets := bucket_named(_bucket);
+  _found pgcursus_internal.kv_buckets := bucket_named(_bucket);
 BEGIN
   RETURN QUERY
   SELECT l.key

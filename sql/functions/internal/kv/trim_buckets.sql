@@ -8,13 +8,15 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.trim_buckets(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _before timestamptz := clock_timestamp() - interval '1 minute';
+  _before pg_catalog.timestamptz := clock_timestamp() - interval '1 minute';
   _middle bigint;
   _first  bigint;
   _end    bigint;
-  _bucket record;
+  _bucket pg_catalog.record;
   _upto   bigint;
   _count  bigint;
 BEGIN

@@ -5,6 +5,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.watch_start(_bucket text, OUT bucket_id bigint, OUT revision bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   bucket_id := (bucket_named(_bucket)).bucket_id;

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.adopt_partition_lock(
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pg_advisory_xact_lock(partition_lock_key(_log_id, _partition));

@@ -57,13 +57,15 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append(
 RETURNS pgcursus_internal.append_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _status           append_status := 'appended'::append_status;
+  _status           pgcursus_internal.append_status := 'appended'::append_status;
   _base_offset      bigint;
   _last_offset      bigint;
   _appended_count   int;
-  _appended_at      timestamptz;
+  _appended_at      pg_catalog.timestamptz;
   _current_value    bigint;
   _expected_value   bigint;
   _current_revision bigint;
@@ -75,7 +77,7 @@ DECLARE
   _keep             boolean[];
   _peak_timestamp   bigint;
   _position         bigint;
-  _last_at          timestamptz;
+  _last_at          pg_catalog.timestamptz;
   _earliest_offset  bigint;
   _log_start_offset bigint;
   _is_stamped       boolean;

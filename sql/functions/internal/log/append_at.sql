@@ -31,6 +31,7 @@ SET enable_bitmapscan = off
 -- The penalty on sequential scans would otherwise make PostgreSQL compile the queries of record_epoch_end().
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _count CONSTANT int := coalesce(cardinality(_payloads), _packed_count);
   -- A record without a timestamp (-1) counts as new.

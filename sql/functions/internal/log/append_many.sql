@@ -12,17 +12,18 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_many(_requests pgcursus_inte
 RETURNS pgcursus_internal.append_result[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _results        append_result[] := array_fill(NULL::append_result, ARRAY[cardinality(_requests)]);
-  _request        append_request;
+  _results        pgcursus_internal.append_result[] := array_fill(NULL::append_result, ARRAY[cardinality(_requests)]);
+  _request        pgcursus_internal.append_request;
   _log_id         bigint;
   _partition      int;
   _n              int := 0;
-  _now            timestamptz;
+  _now            pg_catalog.timestamptz;
   _log_epoch      int;
   _in_sync        int;
-  _row            record;
+  _row            pg_catalog.record;
   _left_count     int := cardinality(_requests);
   -- These have one element per request.
   _are_locked     boolean[];
@@ -32,16 +33,16 @@ DECLARE
   _peaks          bigint[];
   _positions      bigint[];
   -- The current partition, and the producers that have appended to it in this call.
-  _target         record;
+  _target         pg_catalog.record;
   _is_plain       boolean;
   _is_above       boolean;
   _end_offset     bigint;
   _peak           bigint;
-  _producers      text[];
+  _producers      pg_catalog.text[];
   _epochs         bigint[];
   _sequences      bigint[];
   _producer       int;
-  _known          record;
+  _known          pg_catalog.record;
 BEGIN
   IF _left_count = 1 THEN
     RETURN ARRAY[append_requested(_requests[1])];

@@ -16,6 +16,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_markers(
 RETURNS bigint[]
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _payload     bytea := '__cursus_txn_control_marker__'::bytea;
   _producer_id text := format('txn-marker:%s:%s:%s', _transaction.transactional_id,

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.await_partition(_log_id bigint, _pa
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _was_free boolean := pg_try_advisory_lock(partition_lock_key(_log_id, _partition));

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.batch_start(_log_id bigint, _partit
 RETURNS bigint
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _start bigint;
 BEGIN

@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.begin_durable_appends()
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   IF current_setting('synchronous_standby_names') = '' THEN

@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.begin_durable_change()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM check_standbys();

@@ -25,6 +25,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_batch_sequence(
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _ahead bigint := (_first_sequence - _known_sequence - 1) & 2147483647;
   _first bigint := _known_sequence + 1 + _ahead - 2147483648;  -- as a stored sequence

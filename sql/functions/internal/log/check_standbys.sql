@@ -12,9 +12,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_standbys()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _names text := current_setting('synchronous_standby_names');
+  _names pg_catalog.text := current_setting('synchronous_standby_names');
 BEGIN
   IF _names = '' OR NOT pg_has_role('pg_read_all_stats', 'USAGE') THEN
     RETURN;

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.count_unnotified_writes(_known bigi
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _count CONSTANT bigint := (SELECT w.last_value + w.is_called::int FROM unnotified_writes w);

@@ -47,20 +47,22 @@ RETURNS TABLE (
   remote_blocks bytea[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 8
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_sort = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _first_base bigint;  -- base offsets of the first and last batch to return
   _last_base  bigint;
   _records    bigint := 0::bigint;
   _bytes      bigint := 0::bigint;
   _limit      bigint;
-  _batch      record;
-  _batches    refcursor;
+  _batch      pg_catalog.record;
+  _batches    pg_catalog.refcursor;
   _is_newest  boolean;
   _first_epoch int;
   _committed_limit bigint;

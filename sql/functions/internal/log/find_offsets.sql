@@ -18,6 +18,7 @@ RETURNS TABLE (
   leader_epoch int, offset_epoch int, is_catching_up boolean, remote_blocks bytea[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 100
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off

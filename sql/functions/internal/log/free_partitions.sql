@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.free_partitions(_log_ids bigint[], 
 RETURNS SETOF int
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT p.ordinal::int
     FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS p (log_id, partition, ordinal)

@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.last_producer_sequence(
   _log_id bigint, _partition int, _producer_id text, INOUT producer_epoch bigint, INOUT last_sequence bigint)
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 #variable_conflict use_variable
 DECLARE
   _saved record;

@@ -3,10 +3,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.listen_as(_ticket text, topic text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _topic   text := (readable_topic(verified_caller(_ticket), 'fetch', listen_as.topic, NULL)).name;
-  _channel text := topic_channel(_topic);
+  _topic   pg_catalog.text := (readable_topic(verified_caller(_ticket), 'fetch', listen_as.topic, NULL)).name;
+  _channel pg_catalog.text := topic_channel(_topic);
 BEGIN
   PERFORM pg_advisory_lock_shared(1885823845, hashtext(_topic));
   EXECUTE format('LISTEN %I', _channel);

@@ -15,6 +15,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.next_batches_as(
   _timestamp_until timestamptz, _record_count int, _is_backward boolean, OUT base_offsets bigint[], OUT next_offset bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 -- See read_as() for these settings.
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -22,6 +23,7 @@ SET enable_bitmapscan = off
 SET enable_sort = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _log_id     CONSTANT bigint := (readable_topic(verified_caller(_ticket), 'fetch', _topic, _partition)).log_id;
   _from       CONSTANT bigint := (SELECT greatest(_start, p.earliest_offset) FROM partition_states p
@@ -30,8 +32,8 @@ DECLARE
   -- The limits replace infinity.
   _since_ms   CONSTANT bigint := floor(least(greatest(extract(epoch FROM _timestamp_since) * 1000, -1e18), 1e18))::bigint;
   _until_ms   CONSTANT bigint := floor(least(greatest(extract(epoch FROM _timestamp_until) * 1000, -1e18), 1e18))::bigint;
-  _batches    refcursor;  -- unlike a FOR loop, FETCH does not read ahead
-  _batch      record;
+  _batches    pg_catalog.refcursor;  -- unlike a FOR loop, FETCH does not read ahead
+  _batch      pg_catalog.record;
   _bytes      bigint := 0::bigint;
 BEGIN
   OPEN _batches NO SCROLL FOR

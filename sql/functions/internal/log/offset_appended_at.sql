@@ -9,7 +9,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.offset_appended_at(
 RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _local  CONSTANT bigint := least(_end, greatest(_earliest, (
                                SELECT p.earliest_offset FROM partition_states p
@@ -17,7 +19,7 @@ DECLARE
   _low    bigint := _local;
   _high   bigint := _end;
   _middle bigint;
-  _batch  record;
+  _batch  pg_catalog.record;
 BEGIN
   WHILE _low < _high LOOP
     _middle := _low + (_high - _low) / 2;

@@ -3,6 +3,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.offset_at_as(_ticket text, topic te
 RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _log_id bigint := (readable_topic(verified_caller(_ticket), 'fetch', offset_at_as.topic,

@@ -18,6 +18,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _ms    bigint := ceil(greatest(least(_unix_ms, 9223372036854775807), -9223372036854775807))::bigint;
   _end   bigint := partition_end(_log_id, _partition);

@@ -14,6 +14,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _end      bigint := partition_end(_log_id, _partition);
   _earliest bigint;

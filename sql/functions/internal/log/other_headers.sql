@@ -9,9 +9,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.other_headers(
 RETURNS jsonb
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _headers jsonb := headers_of(_block);
+  _headers pg_catalog.jsonb := headers_of(_block);
 BEGIN
   RETURN nullif(_headers - ARRAY[
     CASE WHEN _headers -> 'cursus-event-type' = to_jsonb(_event_type) THEN 'cursus-event-type' END,

@@ -14,6 +14,7 @@ RETURNS TABLE (
   earliest_offset bigint, end_offset bigint, stable_offset bigint, log_epoch int, leader_epoch bigint, first_epoch int)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 100
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off

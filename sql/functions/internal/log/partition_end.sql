@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.partition_end(_log_id bigint, _part
 RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 -- The plan is cached, and may have been made while the tables were small.
 SET enable_seqscan = off
 SET enable_bitmapscan = off

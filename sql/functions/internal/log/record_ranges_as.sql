@@ -10,13 +10,15 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.record_ranges_as(
 RETURNS TABLE (partition int, start_offset bigint, end_offset bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _found   CONSTANT topic_definitions := readable_topic(verified_caller(_ticket), 'fetch', _topic, _partition);
+  _found   CONSTANT pgcursus_internal.topic_definitions := readable_topic(verified_caller(_ticket), 'fetch', _topic, _partition);
   _missing int;     -- of the last records
   _first   bigint;  -- the first of those that have been found
   _batches bigint[];

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_to_object(_object_id bigint,
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _chunk CONSTANT int := 131072;

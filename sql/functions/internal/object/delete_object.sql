@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.delete_object(_store text, _name te
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _store_id bigint := store_named(_store);

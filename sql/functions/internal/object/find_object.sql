@@ -6,7 +6,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.find_object(
   _store text, _name text, OUT object_id bigint, OUT byte_count bigint, OUT content_type text, OUT created_at timestamptz)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _store_id bigint := store_named(_store);
 BEGIN

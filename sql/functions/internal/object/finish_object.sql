@@ -10,9 +10,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.finish_object(_object_id bigint, _b
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _version object_versions;
+  _version pgcursus_internal.object_versions;
   _stored  bigint;
 BEGIN
   SELECT v.* INTO _version FROM object_versions v WHERE v.object_id = _object_id FOR UPDATE;

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.list_objects(_store text)
 RETURNS TABLE (name text, byte_count bigint, content_type text, created_at timestamptz)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _store_id bigint := store_named(_store);

@@ -3,6 +3,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.object_append_as(_ticket text, uplo
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN append_to_object(object_append_as.upload, upload_for_role(verified_caller(_ticket), object_append_as.upload),

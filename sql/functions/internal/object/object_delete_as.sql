@@ -3,6 +3,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.object_delete_as(_ticket text, stor
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM delete_object(store_for_role(verified_caller(_ticket), 'write_store', object_delete_as.store), object_delete_as.name);

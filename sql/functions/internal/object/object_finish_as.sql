@@ -3,6 +3,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.object_finish_as(_ticket text, uplo
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _byte_count bigint := upload_for_role(verified_caller(_ticket), object_finish_as.upload);

@@ -3,9 +3,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.object_parts_as(_ticket text, store
 RETURNS TABLE ("position" bigint, data bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _store text := store_for_role(verified_caller(_ticket), 'read_store', object_parts_as.store);
+  _store pg_catalog.text := store_for_role(verified_caller(_ticket), 'read_store', object_parts_as.store);
 BEGIN
   RETURN QUERY
   SELECT c.position, c.data

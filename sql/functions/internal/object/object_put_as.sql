@@ -4,6 +4,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.object_put_as(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM put_object(store_for_role(verified_caller(_ticket), 'write_store', object_put_as.store),

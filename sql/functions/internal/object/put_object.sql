@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.put_object(_store text, _name text,
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _object_id bigint := begin_object(_store, _name, _content_type);

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.read_object(_object_id bigint, _pos
 RETURNS SETOF bytea
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT c.data
     FROM object_chunks c

@@ -9,6 +9,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_objects(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _max_count CONSTANT int := 64;  -- limits both objects and chunks (8 MiB)

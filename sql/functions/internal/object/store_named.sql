@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.store_named(_store text)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _store_id bigint;
 BEGIN

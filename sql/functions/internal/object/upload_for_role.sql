@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.upload_for_role(_caller pgcursus_in
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _store text;
 BEGIN

@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.audit_outbox(_ticket text, _source 
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   IF NOT owns_table(_ticket, _source) THEN

@@ -10,9 +10,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_outbox(_ticket text, _source 
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _missing text;
+  _missing pg_catalog.text;
 BEGIN
   IF NOT owns_table(_ticket, _source) THEN
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege', MESSAGE = format('must be owner of table %s', _source);

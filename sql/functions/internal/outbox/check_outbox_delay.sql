@@ -12,13 +12,15 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_outbox_delay(OUT delay_us bigint, OUT was_missed boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _from   CONSTANT outbox_progress := relay_position();
-  _oldest record;
+  _from   CONSTANT pgcursus_internal.outbox_progress := relay_position();
+  _oldest pg_catalog.record;
 BEGIN
   SELECT s.id, s.staged_at INTO _oldest FROM outbox_records s ORDER BY s.id LIMIT 1;
   delay_us := greatest((extract(epoch FROM clock_timestamp() - _oldest.staged_at) * 1000000)::bigint, 0);

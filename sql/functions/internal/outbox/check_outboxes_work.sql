@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_outboxes_work(_before oid[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _after  CONSTANT oid[] := working_outboxes();
   _broken record;

@@ -22,21 +22,22 @@ SET IntervalStyle = postgres
 SET extra_float_digits = 1
 SET bytea_output = hex
 SET lc_monetary = 'C'
-SET debug_print_plan = off  -- it would expose the rows to the client
+SET client_min_messages = warning SET debug_print_plan = off  -- the role may not be allowed to read the rows
 AS $$
+#print_strict_params off
 DECLARE
-  _roles   CONSTANT text[] := TG_ARGV[2]::text[];
-  _outbox  record;
-  _column  record;
+  _roles   CONSTANT pg_catalog.text[] := TG_ARGV[2]::text[];
+  _outbox  pg_catalog.record;
+  _column  pg_catalog.record;
   -- Expressions in which %1$s stands for the row.
-  _sql     text;
-  _keys    text[];
-  _key     text;
-  _payload text;
-  _headers text;
-  _table   regclass;
-  _part    text[];
-  _changes text[];
+  _sql     pg_catalog.text;
+  _keys    pg_catalog.text[];
+  _key     pg_catalog.text;
+  _payload pg_catalog.text;
+  _headers pg_catalog.text;
+  _table   pg_catalog.regclass;
+  _part    pg_catalog.text[];
+  _changes pg_catalog.text[];
 BEGIN
   SELECT r.oid AS row_trigger, r.tgparentid <> 0 AS is_partition,
          current_setting('transaction_isolation') <> 'read committed' AND pg_get_triggerdef(t.oid) IS NULL AS is_stale,

@@ -13,12 +13,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_record(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _log_id      bigint;
-  _partitioner text;
+  _partitioner pg_catalog.text;
   _partitions  int;
-  _block       bytea;
+  _block       pg_catalog.bytea;
   _bytes       int;
   _max_bytes   int;
   _id          bigint;

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_record_batch(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _ids bigint[] := enqueue_records(publishable_topic(verified_caller(_ticket), _topic, _partition), _keys, _payloads, _partition,

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_records(
 RETURNS bigint[]
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _count       CONSTANT int := coalesce(cardinality(_payloads), 0);
   _ids         bigint[];

@@ -28,6 +28,7 @@ LANGUAGE plpgsql VOLATILE
 SET enable_seqscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _state_id CONSTANT bytea := sha256(
     convert_to(format('%s %s %s %s ', pg_current_xact_id(), extract(epoch FROM now()), _topic.log_id,

@@ -7,15 +7,17 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_published_keys(_ttl_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _limit  CONSTANT int := 5000;
-  _before timestamptz := clock_timestamp() - least(_ttl_ms, 3153600000000) * interval '1 millisecond';
-  _from   timestamptz;
-  _last   timestamptz;
+  _before pg_catalog.timestamptz := clock_timestamp() - least(_ttl_ms, 3153600000000) * interval '1 millisecond';
+  _from   pg_catalog.timestamptz;
+  _last   pg_catalog.timestamptz;
 BEGIN
   done := 0;
   more := false;

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_roles(_source regclass, _top
 RETURNS name[]
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _owner name;
 BEGIN

@@ -11,18 +11,18 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.publish_rows()
 RETURNS trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET array_nulls = on
-SET debug_print_plan = off  -- it would expose the rows to the client
 AS $$
 DECLARE
-  _setting CONSTANT text := format('pgcursus.rows_%s_%s', pg_trigger_depth(), md5(TG_ARGV[0]));
-  _changes CONSTANT text[] := nullif(current_setting(_setting, true), '')::text[];
-  _events  CONSTANT text[] := TG_ARGV[1]::text[];
-  _topic   topic_definitions;
-  _change  text[];
-  _old_key bytea;
-  _new_key bytea;
-  _headers bytea;
+  _setting CONSTANT pg_catalog.text := format('pgcursus.rows_%s_%s', pg_trigger_depth(), md5(TG_ARGV[0]));
+  _changes CONSTANT pg_catalog.text[] := nullif(current_setting(_setting, true), '')::text[];
+  _events  CONSTANT pg_catalog.text[] := TG_ARGV[1]::text[];
+  _topic   pgcursus_internal.topic_definitions;
+  _change  pg_catalog.text[];
+  _old_key pg_catalog.bytea;
+  _new_key pg_catalog.bytea;
+  _headers pg_catalog.bytea;
 BEGIN
   -- Any role can write the setting, so trust it only if the first trigger has run.
   IF _changes IS NULL OR NOT EXISTS (

@@ -3,6 +3,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.publish_status_as(_ticket text, top
 RETURNS pgcursus.publish_state
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _log_id CONSTANT bigint := (writable_topic(verified_caller(_ticket), topic, NULL)).log_id;

@@ -11,14 +11,16 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.relay_held_records(_after_log_id bi
 RETURNS SETOF pgcursus_internal.relay_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _max_records CONSTANT int := 2000;
   _max_bytes   CONSTANT int := 1048576;
-  _held        record;
+  _held        pg_catalog.record;
   _ids         bigint[];
   _is_held     boolean;
 BEGIN

@@ -14,11 +14,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.relay_outbox_records()
 RETURNS SETOF pgcursus_internal.relay_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 -- Use the indexes even if the statistics say that the table is empty.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _everything     CONSTANT bigint := 9223372036854775807;
   _max_records    CONSTANT int := 2000;
@@ -27,9 +29,9 @@ DECLARE
   -- A transaction that has already written must not save the position: the relay would miss any records that it
   -- publishes afterwards.
   _may_save       CONSTANT boolean := pg_current_xact_id_if_assigned() IS NULL;
-  _from           outbox_progress;
-  _poll           record;
-  _chunk          record;
+  _from           pgcursus_internal.outbox_progress;
+  _poll           pg_catalog.record;
+  _chunk          pg_catalog.record;
   _more           boolean;
   _locked         bigint[];
   _keyed          bigint[];  -- those with an idempotency key

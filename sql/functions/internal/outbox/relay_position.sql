@@ -15,6 +15,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.relay_position()
 RETURNS pgcursus_internal.outbox_progress
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _seen pg_snapshot := nullif(current_setting('pgcursus.outbox_snapshot', true), '')::pg_snapshot;
   _from outbox_progress;

@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.set_relay_idle(_idle boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _may_idle boolean := _idle AND current_setting('max_prepared_transactions') = '0';

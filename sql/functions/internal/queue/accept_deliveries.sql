@@ -8,19 +8,21 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.accept_deliveries(_ticket text, _re
 RETURNS text[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _receipt       text := _receipts[1];
-  _parts         text[];
+  _receipt       pg_catalog.text := _receipts[1];
+  _parts         pg_catalog.text[];
   _ids           bigint[];  -- group ID, log ID, partition and the first offset
   _end           bigint;
   _is_authorized boolean;
-  _offsets       int8multirange;
-  _accepted      int8multirange;
+  _offsets       pg_catalog.int8multirange;
+  _accepted      pg_catalog.int8multirange;
 BEGIN
   IF is_receipt(_receipt) IS NOT TRUE THEN
     RETURN _receipts;

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_receipts(
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _batch record;
   _group text;

@@ -20,6 +20,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _request record;
   _had     record;

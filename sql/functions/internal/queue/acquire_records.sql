@@ -18,6 +18,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.acquire_records(
 RETURNS TABLE (offsets int8multirange, delivery_count int, is_redriven boolean, byte_count bigint, room bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 #variable_conflict use_column
 DECLARE
   _max_prefetched CONSTANT int := 1000;  -- so many blocked jobs hold back the partition of an ordered queue

@@ -12,10 +12,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.alter_queue_offsets(
 RETURNS TABLE (ordinal int, error_code text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _g       group_definitions;
-  _request record;
+  _g       pgcursus_internal.group_definitions;
+  _request pg_catalog.record;
 BEGIN
   PERFORM FROM topic_definitions t WHERE t.name = ANY (_topics) ORDER BY t.name FOR SHARE;
   _g := lock_group(_group);

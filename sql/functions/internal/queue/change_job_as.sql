@@ -5,11 +5,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.change_job_as(_ticket text, _group 
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _caller CONSTANT sql_caller := verified_caller(_ticket);
-  _found  CONSTANT topic_definitions := worker_topic(_caller, _group, _topic);
-  _queue  group_definitions;
+  _caller CONSTANT pgcursus_internal.sql_caller := verified_caller(_ticket);
+  _found  CONSTANT pgcursus_internal.topic_definitions := worker_topic(_caller, _group, _topic);
+  _queue  pgcursus_internal.group_definitions;
 BEGIN
   PERFORM queue_of_topic(_group, _found);
   PERFORM lock_queue(_group, ARRAY[_found.name], _caller);

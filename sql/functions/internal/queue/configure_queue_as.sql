@@ -5,15 +5,16 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.configure_queue_as(
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _caller      CONSTANT sql_caller := verified_caller(_ticket);
-  _hold_config CONSTANT text := 'share.retention.hold.max.ms';
+  _caller      CONSTANT pgcursus_internal.sql_caller := verified_caller(_ticket);
+  _hold_config CONSTANT pg_catalog.text := 'share.retention.hold.max.ms';
   _hold_ms     CONSTANT numeric := round(extract(epoch FROM max_hold) * 1000);
   _hold_limit  CONSTANT bigint := greatest(group_config(configure_queue_as."group", _hold_config)::bigint,
                                            group_config_default(_hold_config)::bigint);
-  _topic       topic_definitions;
-  _reason      text;
+  _topic       pgcursus_internal.topic_definitions;
+  _reason      pg_catalog.text;
 BEGIN
   PERFORM check_group_name(configure_queue_as."group");
   PERFORM authorize(_caller, 'join_group', 'group', configure_queue_as."group");

@@ -61,12 +61,10 @@ BEGIN
     IF _is_now THEN
       _result := append(
         _target, NULL, 0, 1, _letter.byte_count, _payloads => ARRAY[_letter.payload], _headers => ARRAY[_letter.headers],
-        _keys => nullif(ARRAY[_letter.key], '{NULL}'), _timestamps => ARRAY[_letter.unix_ms],
-        _event_types => nullif(ARRAY[_letter.event_type], '{NULL}'), _metadata => nullif(ARRAY[_letter.metadata], '{NULL}'),
-        _schema_versions => nullif(ARRAY[_letter.schema_version], '{NULL}'),
-        _aggregate_versions => nullif(ARRAY[_letter.aggregate_version], '{NULL}'),
-        _event_ids => nullif(ARRAY[_letter.event_id], '{NULL}'),
-        _payload_digests => nullif(ARRAY[_letter.payload_digest], '{NULL}'));
+        _keys => array_of(_letter.key), _timestamps => ARRAY[_letter.unix_ms],
+        _event_types => array_of(_letter.event_type), _metadata => array_of(_letter.metadata),
+        _schema_versions => array_of(_letter.schema_version), _aggregate_versions => array_of(_letter.aggregate_version),
+        _event_ids => array_of(_letter.event_id), _payload_digests => array_of(_letter.payload_digest));
       _is_now := _result.status = 'appended';  -- after a rejection, use the outbox
     END IF;
     IF NOT _is_now THEN

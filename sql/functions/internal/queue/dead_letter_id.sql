@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.dead_letter_id(_headers jsonb)
 RETURNS bigint
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN coalesce(substring(_headers ->> '__dlq.job.id' FROM '^-?(?:[0-9]{1,18}|[1-8][0-9]{18})$')::bigint,

@@ -1,7 +1,7 @@
 -- dead_letter_offsets: finds the newest dead letters of a queue that have not been redriven or discarded.
 --
 -- Arguments: _letters  the dead-letter topic, which need not exist; _before  an offset in it; NULL: its end.
--- Returns:   offsets     of the rows that the view dead_letters has for the queue;
+-- Returns:   offsets     of the rows that the view dead_letters has for the queue, and of forged ones;
 --            stopped_at  NULL if there are no older ones; else the _before with which to continue.
 -- Tables:    topic_definitions, redrive_progress, record_batches, transaction_states (read); payloads are not read.
 --

@@ -6,6 +6,7 @@ RETURNS TABLE (name text, member_id text, rack_id text, client_id text, client_h
                epoch bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT g.name, m.member_id, m.rack_id, m.client_id, m.client_host, m.topics, g.generation
     FROM group_definitions g

@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.detach_job(_group_id bigint, _log_i
 RETURNS pgcursus_internal.queue_deliveries
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _row     queue_deliveries;
   _offsets int8multirange;

@@ -6,13 +6,14 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_job_states(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
   _limit    CONSTANT int := 2000;
-  _cleanup  job_state_cleanups;
+  _cleanup  pgcursus_internal.job_state_cleanups;
   _earliest bigint;
   _end      bigint;
 BEGIN

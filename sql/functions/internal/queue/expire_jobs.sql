@@ -10,6 +10,7 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _limit    CONSTANT bigint := 500::bigint;
   _bytes    bigint := 16777216::bigint;

@@ -12,6 +12,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _record   CONSTANT publish_state := locate_record(_log_id, _id);
   _outcome  job_outcomes;

@@ -15,6 +15,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.hold_for_queues(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _now     CONSTANT timestamptz := clock_timestamp();
   _holding bigint[] := ARRAY[]::bigint[];

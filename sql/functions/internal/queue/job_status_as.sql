@@ -3,10 +3,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.job_status_as(_ticket text, _group 
 RETURNS pgcursus.job_state
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _caller CONSTANT sql_caller := verified_caller(_ticket);
-  _found  topic_definitions;
+  _caller CONSTANT pgcursus_internal.sql_caller := verified_caller(_ticket);
+  _found  pgcursus_internal.topic_definitions;
 BEGIN
   PERFORM check_group_name(_group), authorize(_caller, 'consume', 'group', _group);
   _found := readable_topic(_caller, 'consume', _topic, NULL);

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.lease_prefetched_jobs(
   _until timestamptz, OUT offsets int8multirange, OUT byte_count bigint, OUT remaining bigint, OUT prefetched_from bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 #variable_conflict use_column
 DECLARE
   _rows tid[];

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.lock_queue(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _group_id bigint;
 BEGIN

@@ -17,11 +17,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.nack_record(
   OUT is_routed boolean, OUT retry_count int, OUT needs_topic text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _now    CONSTANT timestamptz := clock_timestamp();
-  _topic  CONSTANT text := (SELECT t.name FROM topic_definitions t WHERE t.log_id = _log_id);
-  _target CONSTANT text := dead_letter_topic_name(_topic, _suffix);
+  _now    CONSTANT pg_catalog.timestamptz := clock_timestamp();
+  _topic  CONSTANT pg_catalog.text := (SELECT t.name FROM topic_definitions t WHERE t.log_id = _log_id);
+  _target CONSTANT pg_catalog.text := dead_letter_topic_name(_topic, _suffix);
 BEGIN
   PERFORM check_queue_topics(ARRAY[_topic]);
   PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'reason', format(

@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.open_window(
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _now       CONSTANT timestamptz := clock_timestamp();
   _length    CONSTANT interval := interval '200 ms';

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.queue_of_topic(_group text, _topic 
 RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _found group_definitions;
 BEGIN

@@ -6,9 +6,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.queue_offsets(_group text)
 RETURNS TABLE (topic text, partition int, start_offset bigint, leader_epoch bigint, log_id bigint, lag bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _g group_definitions;
+  _g pgcursus_internal.group_definitions;
 BEGIN
   SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group AND g.registered AND g.selector = 'queue';
   IF NOT FOUND THEN

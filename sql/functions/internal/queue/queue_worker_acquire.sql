@@ -15,11 +15,13 @@ RETURNS TABLE (
   wait_ms bigint, lease_ms bigint, group_id bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _topics   CONSTANT text[] := ARRAY(SELECT t.name FROM topic_definitions t WHERE t.log_id = ANY (_log_ids));
+  _topics   CONSTANT pg_catalog.text[] := ARRAY(SELECT t.name FROM topic_definitions t WHERE t.log_id = ANY (_log_ids));
   _group_id bigint;
-  _loss     text;
+  _loss     pg_catalog.text;
 BEGIN
   IF _topics = '{}' THEN  -- deleted or truncated during the wait
     SELECT p.lease_ms INTO lease_ms FROM queue_policy(_group) p;

@@ -11,11 +11,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.queue_worker_settle(
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _group_id bigint;
   _log_id   bigint;
-  _batch    record;
+  _batch    pg_catalog.record;
 BEGIN
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
   PERFORM set_config('pgcursus.ends_soon', 'on', true);

@@ -14,6 +14,7 @@ RETURNS TABLE (offsets int8multirange, delivery_count int, is_redriven boolean, 
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 #variable_conflict use_column
 DECLARE
   _now                timestamptz := clock_timestamp();

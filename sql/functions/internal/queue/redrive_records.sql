@@ -28,8 +28,7 @@ BEGIN
     WHERE p.partition < _topic.partition_count;
   FOR _part IN
     WITH letters AS MATERIALIZED (
-      SELECT l.*, drop_last_headers(l.headers, 1) AS signed_headers
-        FROM selected_dead_letters(_group.name, _topic.name, _letters_log_id, _offsets, _ids) l
+      SELECT l.* FROM selected_dead_letters(_group.name, _topic.name, _letters_log_id, _offsets, _ids) l
     ), copies AS (
       INSERT INTO redriven_records AS c
       SELECT _topic.log_id, l.source_partition, _group.group_id, l.source_offset, _letters_log_id, l.record_offset,
@@ -38,10 +37,7 @@ BEGIN
         FROM letters l
         JOIN partition_states p ON p.log_id = _topic.log_id AND p.partition = l.source_partition
         LEFT JOIN LATERAL queue_position(_group.group_id, p.log_id, p.partition) q ON true
-       WHERE l.source_offset < greatest(q.next_offset, p.earliest_offset)
-         AND l.headers = join_headers(l.signed_headers, dead_letter_signature(
-               l.key, l.payload, l.event_type, l.metadata, l.signed_headers, l.schema_version, l.aggregate_version,
-               l.event_id, l.payload_digest))
+       WHERE l.is_genuine AND l.source_offset < greatest(q.next_offset, p.earliest_offset)
          AND NOT EXISTS (SELECT FROM delivery_at(_group.group_id, p.log_id, p.partition, l.source_offset))
          AND NOT EXISTS (SELECT
                            FROM job_outcomes o

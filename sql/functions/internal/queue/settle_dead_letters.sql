@@ -16,6 +16,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _wanted bigint[] := _ids;  -- those not found yet
   _first  bigint;
@@ -61,7 +62,7 @@ BEGIN
         SELECT r.* INTO _step FROM redrive_records(_group, _topic, _letters_log_id, _seen.offsets, _ids) r;
       ELSE
         SELECT coalesce(range_agg(int8range(l.record_offset, l.record_offset + 1)), '{}') AS handled,
-               array_agg(l.job_id) AS job_ids, int8multirange() AS skipped
+               array_agg(l.job_id) FILTER (WHERE l.is_genuine) AS job_ids, int8multirange() AS skipped
           INTO _step
           FROM selected_dead_letters(_group.name, _topic.name, _letters_log_id, _seen.offsets, _ids) l;
         UPDATE job_outcomes o SET outcome = 'discarded'

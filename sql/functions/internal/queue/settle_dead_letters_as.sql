@@ -6,13 +6,15 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.settle_dead_letters_as(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _caller  CONSTANT sql_caller := verified_caller(_ticket);
-  _topic   CONSTANT topic_definitions := worker_topic(_caller, _name, _topic_name);
-  _group   group_definitions;
-  _letters topic_definitions;
-  _result  record;
+  _caller  CONSTANT pgcursus_internal.sql_caller := verified_caller(_ticket);
+  _topic   CONSTANT pgcursus_internal.topic_definitions := worker_topic(_caller, _name, _topic_name);
+  _group   pgcursus_internal.group_definitions;
+  _letters pgcursus_internal.topic_definitions;
+  _result  pg_catalog.record;
 BEGIN
   IF _action IS NULL OR _action NOT IN ('redrive', 'discard') THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid action "%s"', _action);

@@ -10,11 +10,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_acknowledge(
 RETURNS TABLE (log_id bigint, partition int, is_settled boolean, lease_ms bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 #variable_conflict use_column
 DECLARE
   _group_id  bigint;
-  _batch     record;
+  _batch     pg_catalog.record;
   _may_renew boolean;
 BEGIN
   SELECT p.lease_ms, p.may_renew INTO lease_ms, _may_renew FROM queue_policy(_group) p;

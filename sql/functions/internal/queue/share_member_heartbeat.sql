@@ -17,11 +17,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_heartbeat(
   _releases boolean, OUT status text, OUT epoch bigint, OUT topics text[], OUT heartbeat_ms int)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _session_ms CONSTANT int := group_config(_group, 'share.session.timeout.ms')::int;
-  _g          group_definitions;
-  _m          group_members;
+  _g          pgcursus_internal.group_definitions;
+  _m          pgcursus_internal.group_members;
 BEGIN
   SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group AND g.registered;
   SELECT m.* INTO _m FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member;

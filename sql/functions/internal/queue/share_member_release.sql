@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_release(
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);  -- if it is lost, the leases expire

@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.skip_deleted_jobs(_position pgcursu
 RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _first bigint;
 BEGIN

@@ -16,6 +16,7 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _now      CONSTANT timestamptz := clock_timestamp();
   _policy   queue_settings;

@@ -7,19 +7,21 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.take_as(
 RETURNS SETOF pgcursus.queued_record
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_sort = off
 SET jit = off
 AS $$
+#print_strict_params off
 #variable_conflict use_column
 DECLARE
-  _role     CONSTANT name := sql_role();
+  _role     CONSTANT pg_catalog.name := sql_role();
   _lease_ms CONSTANT bigint := CASE WHEN take_as.lease IS NOT NULL THEN lease_ms(take_as.lease) END;
-  _now      timestamptz;
-  _holder   text;
-  _queue    record;
+  _now      pg_catalog.timestamptz;
+  _holder   pg_catalog.text;
+  _queue    pg_catalog.record;
   _count    int := 0;
 BEGIN
   IF (take_as.max_records >= 1 AND take_as.max_bytes >= 0) IS NOT TRUE THEN

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.take_jobs(
 RETURNS SETOF pgcursus.queued_record
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _max_window_batch CONSTANT int := 64;  -- larger deliveries are cheaper as one row
   _topic            CONSTANT topic_definitions := worker_topic(_caller, _group, _name);

@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.visible_jobs(_ticket text, _group t
 RETURNS SETOF pgcursus_internal.unsettled_job
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT j.*

@@ -13,9 +13,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.delete_subject_versions(
 RETURNS SETOF int
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _fields   jsonb;
+  _fields   pg_catalog.jsonb;
   _chosen   int[];  -- the matching versions
   _live     int[];  -- those that are not soft-deleted
   _schemas  int[];

@@ -12,6 +12,7 @@ RETURNS TABLE (
   is_deleted boolean, registered_ms bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   IF _fingerprint IS NOT NULL THEN

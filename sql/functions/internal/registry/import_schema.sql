@@ -17,9 +17,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.import_schema(
   OUT schema_id int, OUT version int, OUT guid text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _fingerprints CONSTANT bytea[] := ARRAY[_fingerprint, coalesce(_unsorted_fingerprint, _fingerprint)];
+  _fingerprints CONSTANT pg_catalog.bytea[] := ARRAY[_fingerprint, coalesce(_unsorted_fingerprint, _fingerprint)];
   _replaced_id  int;
 BEGIN
   PERFORM lock_subject(_subject, '{IMPORT}');

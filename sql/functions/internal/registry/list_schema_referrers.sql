@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.list_schema_referrers(_subject text
 RETURNS SETOF int
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT r.schema_id
     FROM find_schema(_subject, _version, NULL, _with_deleted) f

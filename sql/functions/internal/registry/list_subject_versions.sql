@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.list_subject_versions(_subject text
 RETURNS SETOF int
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN QUERY

@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.lock_subject(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   PERFORM FROM subject_settings s WHERE s.subject = '' FOR UPDATE;
   INSERT INTO subject_settings (subject) VALUES (_subject) ON CONFLICT DO NOTHING;

@@ -8,9 +8,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.referenced_schemas(_names text[], _
 RETURNS TABLE (name text, schema_text text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _missing jsonb;
+  _missing pg_catalog.jsonb;
 BEGIN
   SELECT to_jsonb(r) INTO _missing
     FROM unnest(_names, _subjects, _versions) AS r (name, subject, version)

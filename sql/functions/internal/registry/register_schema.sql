@@ -22,11 +22,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.register_schema(
   OUT schema_id int, OUT version int, OUT guid text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _current  bigint;
-  _missing  jsonb;
-  _metadata jsonb;
+  _missing  pg_catalog.jsonb;
+  _metadata pg_catalog.jsonb;
 BEGIN
   SELECT l.revision INTO _current FROM lock_subject(_subject, '{READWRITE}') l;
   IF _version IS NULL OR _version = -1 THEN

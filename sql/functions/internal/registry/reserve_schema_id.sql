@@ -9,9 +9,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.reserve_schema_id(_subject text, _s
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _mode CONSTANT text := (SELECT r.mode FROM subject_rules(_subject) r);
+  _mode CONSTANT pg_catalog.text := (SELECT r.mode FROM subject_rules(_subject) r);
 BEGIN
   IF _mode <> 'IMPORT' THEN
     PERFORM raise_error('mode_forbids', jsonb_build_object('subject', _subject, 'mode', _mode));

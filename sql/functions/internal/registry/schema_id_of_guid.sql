@@ -5,6 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.schema_id_of_guid(_guid text)
 RETURNS int
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT min(t.schema_id) FROM schema_texts t WHERE t.guid = _guid
 $$;

@@ -11,6 +11,7 @@ RETURNS TABLE (
   guid text, contract text, live_count int, registered_ms bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN QUERY

@@ -11,7 +11,9 @@ RETURNS TABLE (
   import_texts text[], import_subjects text[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _bytes        bigint := 0::bigint;
   _import_bytes bigint;

@@ -12,9 +12,11 @@ RETURNS TABLE (
   import_texts text[], normalizes boolean, validates boolean)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _rules record;
+  _rules pg_catalog.record;
 BEGIN
   SELECT r.* INTO _rules FROM subject_rules(_subject) r;
   IF _version <> -1 AND NOT EXISTS (SELECT FROM subject_versions v

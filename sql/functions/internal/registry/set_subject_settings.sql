@@ -13,11 +13,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.set_subject_settings(
   OUT compatibility text, OUT mode text, OUT previous text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _changed subject_settings;
-  _mode    text;
-  _other   text;
+  _changed pgcursus_internal.subject_settings;
+  _mode    pg_catalog.text;
+  _other   pg_catalog.text;
 BEGIN
   SELECT l.mode INTO _mode FROM lock_subject(_subject, CASE WHEN _settings - 'mode' <> '{}' THEN '{READWRITE,IMPORT}'::text[] END) l;
   IF _settings ->> 'mode' = 'IMPORT' AND _mode <> 'IMPORT' AND NOT _is_forced THEN

@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.sql_may_read_schema(_caller pgcursu
 RETURNS boolean
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _has_references boolean;
 BEGIN

@@ -22,6 +22,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.compact_batches(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _segment     log_segments := segment_at(_cleaner.log_id, _cleaner.partition, _cleaner.pass_offset);
   _end         bigint := least(_segment.end_offset, _cleaner.pass_end);

@@ -13,15 +13,17 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.compact_logs(
   OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _deadline timestamptz := clock_timestamp() + interval '20 ms';
-  _pass     housekeeping_progress;
-  _topic    topic_definitions;
-  _step     record;
+  _deadline pg_catalog.timestamptz := clock_timestamp() + interval '20 ms';
+  _pass     pgcursus_internal.housekeeping_progress;
+  _topic    pgcursus_internal.topic_definitions;
+  _step     pg_catalog.record;
 BEGIN
   done := 0;
   records := 0;

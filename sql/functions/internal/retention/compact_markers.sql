@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.compact_markers(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   WITH empty AS MATERIALIZED (
     SELECT m.transaction_id, m.base_offset, m.byte_count, x.emptied_at, coalesce(x.emptied_at < _before, false) AS is_due

@@ -16,16 +16,18 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.compact_now(
   OUT segments bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _deadline     timestamptz := clock_timestamp() + interval '20 ms';
-  _requested_at timestamptz := clock_timestamp() - _age_ms * interval '1 millisecond';
-  _topic        topic_definitions;
-  _cleaner      cleaner_states;
-  _step         record;
+  _deadline     pg_catalog.timestamptz := clock_timestamp() + interval '20 ms';
+  _requested_at pg_catalog.timestamptz := clock_timestamp() - _age_ms * interval '1 millisecond';
+  _topic        pgcursus_internal.topic_definitions;
+  _cleaner      pgcursus_internal.cleaner_states;
+  _step         pg_catalog.record;
 BEGIN
   next_log_id := _log_id;
   next_partition := _partition;

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.compaction_status(_topics text[])
 RETURNS TABLE (topic text, partition_count int, cleanup_policy text, segment_count bigint, byte_count bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT t.name, t.partition_count, t.cleanup_policy,
          t.partition_count + (SELECT count(*) FROM log_segments s WHERE s.log_id = t.log_id),

@@ -19,6 +19,7 @@ SET enable_hashjoin = off
 SET enable_mergejoin = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _count CONSTANT int := (_to - _base_offset)::int;
   _cut   record;

@@ -15,15 +15,17 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_producers(_ttl_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _limit CONSTANT int := 500;
-  _deadline timestamptz := clock_timestamp() + interval '20 ms';
-  _before   timestamptz := clock_timestamp() - least(_ttl_ms, 3153600000000) * interval '1 millisecond';
-  _pass     housekeeping_progress;
+  _deadline pg_catalog.timestamptz := clock_timestamp() + interval '20 ms';
+  _before   pg_catalog.timestamptz := clock_timestamp() - least(_ttl_ms, 3153600000000) * interval '1 millisecond';
+  _pass     pgcursus_internal.housekeeping_progress;
   _removed  bigint;
 BEGIN
   done := 0;

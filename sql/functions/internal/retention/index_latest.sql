@@ -15,6 +15,7 @@ RETURNS pgcursus_internal.cleaner_states
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _from    bigint := _cleaner.indexed_offset;
   _segment log_segments := segment_at(_cleaner.log_id, _cleaner.partition, _cleaner.indexed_offset);

@@ -14,6 +14,7 @@ RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _now       CONSTANT timestamptz := clock_timestamp();
   _ratio     CONSTANT double precision := coalesce(_topic.min_cleanable_dirty_ratio, _dirty_ratio);

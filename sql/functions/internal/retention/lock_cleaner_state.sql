@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.lock_cleaner_state(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   SELECT p.earliest_offset INTO earliest
     FROM partition_states p

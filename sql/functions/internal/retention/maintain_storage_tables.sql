@@ -21,10 +21,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.maintain_storage_tables(
   OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET lock_timeout = '100ms'
 AS $$
+#print_strict_params off
 DECLARE
-  _storage       storage_tables;
+  _storage       pgcursus_internal.storage_tables;
   _is_large_move boolean;
   _limit         CONSTANT bigint := (SELECT l.max_storage_bytes FROM broker_limits l);
 BEGIN
@@ -72,7 +74,7 @@ BEGIN
     WHEN 'closed' THEN
       PERFORM assess_storage_table(_storage, 2 * _retention_ms * interval '1 millisecond');
     WHEN 'moving' THEN
-      IF _is_large_move AND to_regclass('disk_reserve') IS NULL THEN
+      IF _is_large_move AND to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
         RAISE disk_full USING MESSAGE = 'the disk reserve is too small';
       END IF;
       done := move_batches(_storage);

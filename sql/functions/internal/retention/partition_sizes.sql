@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.partition_sizes(_topics text[])
 RETURNS TABLE (topic text, partition int, byte_count bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT t.name, p.partition, p.local_bytes
     FROM topic_definitions t

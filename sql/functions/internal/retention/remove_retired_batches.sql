@@ -19,6 +19,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remove_retired_batches(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _end             bigint := _earliest;
   _to              bigint;

@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remove_segments(
   OUT cleaner pgcursus_internal.cleaner_states, OUT earliest bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _removed record;
 BEGIN

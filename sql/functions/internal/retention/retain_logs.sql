@@ -18,28 +18,30 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.retain_logs(
   OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_memoize = off  -- no partition occurs twice
 SET jit = off
 SET plan_cache_mode = force_generic_plan
 AS $$
+#print_strict_params off
 DECLARE
   _group_size CONSTANT int := 100;  -- partitions per statement
-  _now        CONSTANT timestamptz := clock_timestamp();
-  _deadline   CONSTANT timestamptz := _now + interval '20 ms';
+  _now        CONSTANT pg_catalog.timestamptz := clock_timestamp();
+  _deadline   CONSTANT pg_catalog.timestamptz := _now + interval '20 ms';
   _limits     CONSTANT bigint[] := ARRAY[_hours, _bytes, _roll_ms];
   _has_begun  boolean := false;  -- a step always makes progress
-  _pass       housekeeping_progress;
+  _pass       pgcursus_internal.housekeeping_progress;
   _held       bigint[];
-  _targets    retention_schedule[];
-  _target     record;
-  _due_at     timestamptz;
-  _seen_at    timestamptz;
-  _replaced   retention_schedule[] := ARRAY[]::retention_schedule[];
-  _planned    retention_schedule[] := ARRAY[]::retention_schedule[];
-  _topic      topic_definitions;
-  _step       record;
+  _targets    pgcursus_internal.retention_schedule[];
+  _target     pg_catalog.record;
+  _due_at     pg_catalog.timestamptz;
+  _seen_at    pg_catalog.timestamptz;
+  _replaced   pgcursus_internal.retention_schedule[] := ARRAY[]::retention_schedule[];
+  _planned    pgcursus_internal.retention_schedule[] := ARRAY[]::retention_schedule[];
+  _topic      pgcursus_internal.topic_definitions;
+  _step       pg_catalog.record;
 BEGIN
   done := 0;
   records := 0;

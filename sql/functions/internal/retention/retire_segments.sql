@@ -14,6 +14,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.retire_segments(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _rules   record;
   _expired record;

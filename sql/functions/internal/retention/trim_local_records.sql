@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.trim_local_records(_log_id bigint, 
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _cleaner cleaner_states;
   _segment log_segments;

@@ -17,6 +17,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.trim_partition(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _local bigint;
   _end   bigint;

@@ -10,9 +10,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.trim_partitions(_log_ids bigint[], 
 RETURNS TABLE (ordinal int, earliest_offset bigint, is_beyond boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _wanted record;
+  _wanted pg_catalog.record;
 BEGIN
   FOR _wanted IN
     SELECT w.*

@@ -11,6 +11,7 @@ RETURNS pgcursus_internal.cleaner_states
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _bytes bigint;
 BEGIN

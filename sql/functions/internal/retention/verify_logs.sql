@@ -16,13 +16,15 @@ RETURNS TABLE (
   broken_offsets bigint[], broken_bytes bigint[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _deadline timestamptz := clock_timestamp() + interval '50 ms';
-  _target   record;
+  _deadline pg_catalog.timestamptz := clock_timestamp() + interval '50 ms';
+  _target   pg_catalog.record;
   _broken   bigint[];
   _from     bigint;
   _to       bigint;

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_pending_access(_caller pgcurs
 RETURNS bigint
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _found  CONSTANT topic_definitions := writable_topic(_caller, _topic, NULL);
   _role   name;

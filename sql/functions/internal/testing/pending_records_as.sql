@@ -3,13 +3,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.pending_records_as(_ticket text, to
 RETURNS SETOF pgcursus.pending_record
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _caller  CONSTANT sql_caller := verified_caller(_ticket);
-  _xid     CONSTANT xid8 := pg_current_xact_id_if_assigned();
+  _caller  CONSTANT pgcursus_internal.sql_caller := verified_caller(_ticket);
+  _xid     CONSTANT pg_catalog.xid8 := pg_current_xact_id_if_assigned();
   _log_id  bigint;  -- NULL: all topics
-  _checked text[] := '{}'::text[];
-  _record  pending_record;
+  _checked pg_catalog.text[] := '{}'::text[];
+  _record  pgcursus.pending_record;
 BEGIN
   IF pending_records_as.topic IS NOT NULL THEN
     _log_id := check_pending_access(_caller, pending_records_as.topic);

@@ -3,14 +3,15 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.reset_topics_as(_ticket text, topic
 RETURNS int
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET lock_timeout = '5s'
 AS $$
 DECLARE
-  _caller  CONSTANT sql_caller := verified_caller(_ticket);
-  _names   text[];
-  _topic   topic_definitions;
+  _caller  CONSTANT pgcursus_internal.sql_caller := verified_caller(_ticket);
+  _names   pg_catalog.text[];
+  _topic   pgcursus_internal.topic_definitions;
   _count   int := 0;
-  _detail  text;
+  _detail  pg_catalog.text;
 BEGIN
   PERFORM check_test_database('reset_topics');
   IF topics IS NULL THEN

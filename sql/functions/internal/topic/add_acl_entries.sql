@@ -9,11 +9,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.add_acl_entries(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _outboxes CONSTANT oid[] := working_outboxes();
+  _outboxes CONSTANT pg_catalog.oid[] := working_outboxes();
   _added    bigint := 0::bigint;
-  _entry    acl_entries;
+  _entry    pgcursus_internal.acl_entries;
 BEGIN
   FOR _entry IN
     INSERT INTO acl_entries (resource_type, resource_name, pattern_type, principal, host, operation, permission)

@@ -11,11 +11,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.add_partitions(
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _count    int;
   _replicas int;
-  _reason   text;
+  _reason   pg_catalog.text;
 BEGIN
   SELECT t.partition_count, t.replication_factor INTO _count, _replicas FROM topic_definitions t WHERE t.name = _topic;
   IF NOT FOUND THEN

@@ -9,10 +9,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.assign_replicas(_topic text, _assig
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _current topic_definitions;
-  _changed topic_definitions;
+  _current pgcursus_internal.topic_definitions;
+  _changed pgcursus_internal.topic_definitions;
 BEGIN
   SELECT t.* INTO _current FROM topic_definitions t WHERE t.name = _topic FOR NO KEY UPDATE;
   IF NOT FOUND THEN

@@ -13,6 +13,7 @@ RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   -- A partition's lock key has 16 bits for its number.
   _per_topic  bigint := least(_max_partitions_per_topic, 65536);

@@ -10,6 +10,7 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _group          text := group_in_use(_topic);
   _transaction_id text;

@@ -12,11 +12,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.delete_topic(_topic text, _if_exist
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _current   topic_definitions := lock_topic(_topic);
-  _outboxes  CONSTANT oid[] := working_outboxes();
-  _schedules text[];
+  _current   pgcursus_internal.topic_definitions := lock_topic(_topic);
+  _outboxes  CONSTANT pg_catalog.oid[] := working_outboxes();
+  _schedules pg_catalog.text[];
 BEGIN
   IF _current.topic_id IS NULL AND NOT _if_exists THEN
     PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));

@@ -16,6 +16,7 @@ RETURNS TABLE (
   high_watermark bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT t.*, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.log_start_offset, e.end_offset, p.preferred_broker,
          e.high_watermark

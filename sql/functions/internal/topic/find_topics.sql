@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.find_topics(_names text[], _log_ids
 RETURNS TABLE (ordinal bigint, name text)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT w.ordinal, t.name
     FROM unnest(_names, _log_ids) WITH ORDINALITY AS w (name, log_id, ordinal)

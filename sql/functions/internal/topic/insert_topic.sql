@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.insert_topic(_wanted pgcursus_inter
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _stored topic_definitions;
 BEGIN

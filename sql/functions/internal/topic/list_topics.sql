@@ -14,6 +14,7 @@ RETURNS TABLE (
   leader_epochs int[], preferred_leaders text[], replica_assignments int[], salted_log_id bigint, source_policy text[])
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT t.name, t.auth_policy, array_to_string(t.read_acl, ','), t.log_id, t.partition_count,

@@ -12,6 +12,7 @@ RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _found topic_definitions;
 BEGIN

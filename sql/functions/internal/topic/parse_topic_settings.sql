@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.parse_topic_settings(
   _topic text, _settings jsonb, _configs jsonb, _is_new boolean, _keeps_unknown boolean, OUT fields jsonb, OUT configs jsonb)
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _fields  CONSTANT text[] := '{partitions,replication_factor,idempotent,event_sourcing,aggregate_replay,partitioner,
                                 auth_policy,read_acl,write_acl}'::text[];

@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.preferred_leaders(_log_id bigint)
 RETURNS text[]
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT CASE WHEN count(p.preferred_broker) > 0 THEN array_agg(coalesce(p.preferred_broker, '') ORDER BY p.partition) END
     FROM partition_states p

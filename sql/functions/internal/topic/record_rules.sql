@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.record_rules(_log_id bigint)
 RETURNS bigint[]
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT ARRAY[coalesce(t.max_batch_bytes, -1), coalesce((t.configs ->> 'message.timestamp.after.max.ms')::bigint, 3600000),
                t.stamps_on_append::int,

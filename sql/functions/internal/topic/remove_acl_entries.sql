@@ -9,10 +9,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remove_acl_entries(
 RETURNS SETOF int
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _outboxes CONSTANT oid[] := working_outboxes();
-  _removed  record;
+  _outboxes CONSTANT pg_catalog.oid[] := working_outboxes();
+  _removed  pg_catalog.record;
 BEGIN
   FOR _removed IN
     DELETE FROM acl_entries a

@@ -10,9 +10,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.replica_assignments(_log_id bigint)
 RETURNS int[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _topic record;
+  _topic pg_catalog.record;
 BEGIN
   SELECT t.topic_id, t.partition_count, max(cardinality(r.replicas)) AS width INTO _topic
     FROM topic_definitions t JOIN partition_replicas r USING (topic_id)

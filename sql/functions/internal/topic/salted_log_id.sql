@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.salted_log_id(_log_id bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE STRICT SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN _log_id | coalesce((SELECT t.log_salt::bigint << 32 FROM topic_definitions t WHERE t.log_id = _log_id), 0);

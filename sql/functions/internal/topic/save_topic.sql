@@ -21,11 +21,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.save_topic(
 RETURNS SETOF pgcursus_internal.topic_description
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _change  record;
-  _current topic_definitions;
-  _wanted  topic_definitions;
+  _change  pg_catalog.record;
+  _current pgcursus_internal.topic_definitions;
+  _wanted  pgcursus_internal.topic_definitions;
   _is_new  boolean;
 BEGIN
   PERFORM check_initial_rows();

@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.store_topic(
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _fields   CONSTANT jsonb := changed_fields(to_jsonb(_current), to_jsonb(_wanted)) - 'name' - 'configs';
   _outboxes oid[];

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.store_topic_defaults(_defaults json
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   UPDATE topic_defaults d

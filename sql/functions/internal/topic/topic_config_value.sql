@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.topic_config_value(_name text, _giv
 RETURNS text
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _spaces   CONSTANT text := E' \t\n\x0b\f\r';
   _value    text := btrim(_given #>> '{}', _spaces);

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.topic_definition(_topic text)
 RETURNS SETOF pgcursus_internal.topic_description
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT t.name, t.log_id, t.partition_count, t.replication_factor, t.idempotent,
          t.event_sourcing, t.aggregate_replay, t.min_in_sync_replicas, t.cleanup_policy,

@@ -12,9 +12,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.truncate_topic(_topic text, _expect
 RETURNS SETOF pgcursus_internal.topic_description
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _current topic_definitions := lock_topic(_topic);
+  _current pgcursus_internal.topic_definitions := lock_topic(_topic);
   _log_id  bigint;
 BEGIN
   PERFORM check_topic_unused(_topic, _current.log_id);

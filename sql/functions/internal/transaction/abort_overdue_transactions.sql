@@ -15,12 +15,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.abort_overdue_transactions(
   _batch int, OUT done bigint, OUT more boolean, OUT aborted_id text, OUT abort_reason text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _from        transaction_cleanup := (SELECT c FROM latest_cleanup() c);
-  _overdue     record;
-  _transaction transaction_states;
-  _result      transaction_result;
+  _from        pgcursus_internal.transaction_cleanup := (SELECT c FROM latest_cleanup() c);
+  _overdue     pg_catalog.record;
+  _transaction pgcursus_internal.transaction_states;
+  _result      pgcursus_internal.transaction_result;
 BEGIN
   done := 0;
   more := false;

@@ -18,13 +18,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.add_crs2_transaction_offsets(
 RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _transaction transaction_states;
-  _fence       commit_fence;
-  _result      transaction_result;
-  _error       jsonb;
-  _reason      text;
+  _transaction pgcursus_internal.transaction_states;
+  _fence       pgcursus_internal.commit_fence;
+  _result      pgcursus_internal.transaction_result;
+  _error       pg_catalog.jsonb;
+  _reason      pg_catalog.text;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));

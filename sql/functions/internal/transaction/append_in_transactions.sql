@@ -15,24 +15,25 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_in_transactions(_requests pg
 RETURNS pgcursus_internal.append_result[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _results         append_result[];
-  _request         append_request;
+  _results         pgcursus_internal.append_result[];
+  _request         pgcursus_internal.append_request;
   _n               int := 0;
-  _joined          record;
+  _joined          pg_catalog.record;
   -- The producers whose transactions are joined, as "ID epoch transactional ID", and the results.
-  _producers       text[] := ARRAY[]::text[];
+  _producers       pg_catalog.text[] := ARRAY[]::text[];
   _transaction_ids bigint[];
-  _producer_ids    text[];
+  _producer_ids    pg_catalog.text[];
   _epochs          bigint[];
-  _producer        text;
+  _producer        pg_catalog.text;
   _i               int;
   -- The requests that are not rejected here, their positions in _requests, and their results.
-  _accepted        append_request[] := ARRAY[]::append_request[];
+  _accepted        pgcursus_internal.append_request[] := ARRAY[]::append_request[];
   _positions       int[] := ARRAY[]::int[];
-  _appended        append_result[];
-  _skipped         text;
+  _appended        pgcursus_internal.append_result[];
+  _skipped         pg_catalog.text;
 BEGIN
   FOREACH _request IN ARRAY _requests LOOP
     _n := _n + 1;

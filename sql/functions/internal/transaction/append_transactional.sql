@@ -34,13 +34,15 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_transactional(
 RETURNS pgcursus_internal.append_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _known         record;
-  _status        append_status;
+  _known         pg_catalog.record;
+  _status        pgcursus_internal.append_status;
   _current       bigint;
   _sequence      bigint;
-  _result        append_result;
+  _result        pgcursus_internal.append_result;
   _bytes         bigint := (coalesce(octet_length(_payloads[1]), 0)
                             + coalesce(octet_length(_keys[1]), 0))::bigint;
   _total         bigint;

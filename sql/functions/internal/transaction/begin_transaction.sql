@@ -10,9 +10,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.begin_transaction(
 RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _result transaction_result;
+  _result pgcursus_internal.transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, session_epoch, state, deadline)

@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_commit(
 RETURNS text
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _failure text;
 BEGIN

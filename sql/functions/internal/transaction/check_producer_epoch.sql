@@ -11,6 +11,7 @@ RETURNS pgcursus_internal.producers
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _producer_row producers;
 BEGIN

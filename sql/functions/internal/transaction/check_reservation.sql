@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_reservation(
   OUT status pgcursus_internal.append_status, OUT value bigint)
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _last record;
 BEGIN

@@ -19,10 +19,12 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.clean_transactions(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _limit   CONSTANT int := 200;
-  _from    transaction_cleanup;
+  _from    pgcursus_internal.transaction_cleanup;
   _next    bigint;
   _scanned bigint;
   _removed bigint;

@@ -25,6 +25,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.decide_transaction(
 RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _result  transaction_result;
   _pending record;

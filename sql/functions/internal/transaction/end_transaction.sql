@@ -15,11 +15,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.end_transaction(
 RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _transaction transaction_states;
-  _result      transaction_result;
-  _failure     text;
+  _transaction pgcursus_internal.transaction_states;
+  _result      pgcursus_internal.transaction_result;
+  _failure     pg_catalog.text;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   _transaction := transaction_of_epoch(_transactional_id, _producer_id, _producer_epoch);

@@ -11,12 +11,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.expire_transactional_ids(
   _expiration_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _limit CONSTANT int := 50;
-  _before timestamptz := clock_timestamp()
+  _before pg_catalog.timestamptz := clock_timestamp()
                          - least(_expiration_ms, 3153600000000) * interval '1 millisecond';
-  _ids    text[];
+  _ids    pg_catalog.text[];
 BEGIN
   SELECT array_agg(i.transactional_id) INTO _ids
     FROM (SELECT p.transactional_id

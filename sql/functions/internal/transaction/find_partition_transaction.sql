@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.find_partition_transaction(_log_id 
 RETURNS TABLE (transactional_id text, transaction_id bigint, epoch bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT t.transactional_id, t.transaction_id, t.producer_epoch % 32768
     FROM transaction_partitions x

@@ -14,10 +14,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.init_producer_epoch(
 RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _producer_row producers;
-  _result       transaction_result;
+  _producer_row pgcursus_internal.producers;
+  _result       pgcursus_internal.transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   IF _epoch IS NOT NULL AND EXISTS (SELECT FROM current_producer(_transactional_id) p WHERE NOT p.expired) THEN

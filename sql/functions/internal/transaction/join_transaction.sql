@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.join_transaction(
   OUT transaction_id bigint, OUT producer_id text, OUT session_epoch bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 #variable_conflict use_column
 DECLARE
   _id     CONSTANT text := _request.transactional_id;

@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.list_transactional_ids(
 RETURNS TABLE (transactional_id text, producer bigint, state text, epoch bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN QUERY

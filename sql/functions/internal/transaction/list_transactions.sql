@@ -10,6 +10,7 @@ RETURNS TABLE (
   messages bigint, offsets bigint, holds_back bigint, touched text[])
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 10
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT x.transactional_id, x.producer_id, x.producer_epoch, x.state,
          floor(extract(epoch FROM x.age) * 1000)::bigint, x.messages, x.offsets, x.blocked_records,

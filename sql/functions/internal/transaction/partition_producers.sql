@@ -11,9 +11,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.partition_producers(_log_id bigint,
 RETURNS TABLE (producer bigint, epoch bigint, last_sequence bigint, appended_at timestamptz, first_offset bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _producer_id    text := '';
+  _producer_id    pg_catalog.text := '';
   _transaction_id bigint;
 BEGIN
   LOOP

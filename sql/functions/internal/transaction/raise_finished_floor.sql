@@ -15,6 +15,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.raise_finished_floor()
 RETURNS pgcursus_internal.transaction_cleanup
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _seen_id bigint := coalesce((SELECT max(t.transaction_id) FROM transaction_states t), 0);
   _writers text[] := ARRAY(SELECT l.virtualtransaction

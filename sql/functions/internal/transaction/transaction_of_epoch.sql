@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.transaction_of_epoch(
 RETURNS pgcursus_internal.transaction_states
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _transaction   transaction_states;
   _current_epoch bigint;

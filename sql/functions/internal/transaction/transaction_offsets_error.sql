@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.transaction_offsets_error(
 RETURNS text
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _reason text;
 BEGIN

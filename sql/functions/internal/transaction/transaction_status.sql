@@ -9,11 +9,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.transaction_status(_transactional_i
 RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _producer_row producers;
-  _transaction  transaction_states;
-  _result       transaction_result;
+  _producer_row pgcursus_internal.producers;
+  _transaction  pgcursus_internal.transaction_states;
+  _result       pgcursus_internal.transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
   SELECT p.* INTO _producer_row

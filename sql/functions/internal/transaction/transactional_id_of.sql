@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.transactional_id_of(_transaction_id
 RETURNS text
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT t.transactional_id FROM transaction_states t WHERE t.transaction_id = _transaction_id
 $$;

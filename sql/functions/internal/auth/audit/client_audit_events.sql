@@ -7,9 +7,10 @@ RETURNS TABLE (principal text, address text, protocol text, operation text, obje
                details text, outcome text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _client  CONSTANT jsonb := current_client();
+  _client  CONSTANT pg_catalog.jsonb := current_client();
   _omitted CONSTANT bigint := current_setting('pgcursus.audit_omitted')::bigint;
 BEGIN
   RETURN QUERY

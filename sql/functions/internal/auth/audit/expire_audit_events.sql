@@ -7,9 +7,10 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_audit_events(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _before CONSTANT timestamptz := (SELECT now() - s.audit_retention FROM cluster_settings s);
+  _before CONSTANT pg_catalog.timestamptz := (SELECT now() - s.audit_retention FROM cluster_settings s);
 BEGIN
   DELETE FROM audit_events e
    WHERE e.event_id = ANY (ARRAY(SELECT o.event_id FROM audit_events o WHERE o.occurred_at < _before

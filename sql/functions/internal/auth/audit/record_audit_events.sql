@@ -7,10 +7,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.record_audit_events(_events jsonb)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _given jsonb;
-  _event audit_events;
+  _given pg_catalog.jsonb;
+  _event pgcursus_internal.audit_events;
 BEGIN
   PERFORM set_config('synchronous_commit', 'local', true);
   FOR _given IN SELECT jsonb_array_elements(_events) LOOP

@@ -9,11 +9,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.store_broker_limits(_broker_id text
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _current   broker_limits;
-  _strictest jsonb;
-  _changed   jsonb;
+  _current   pgcursus_internal.broker_limits;
+  _strictest pg_catalog.jsonb;
+  _changed   pg_catalog.jsonb;
 BEGIN
   PERFORM set_config('synchronous_commit', 'local', true);
   SELECT l.* INTO _current FROM broker_limits l FOR UPDATE;

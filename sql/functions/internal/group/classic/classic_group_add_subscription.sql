@@ -6,6 +6,7 @@ RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   IF _g.protocol_type = _type AND _g.topics @> coalesce(_topics, '{}') THEN
     RETURN _g;

@@ -10,6 +10,7 @@ RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _is_late boolean := clock_timestamp() >= _g.phase_deadline;
   _joined  bigint;

@@ -9,6 +9,7 @@ RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   IF _first_wait_ms IS NULL THEN
     PERFORM begin_rebalance(_g.name);

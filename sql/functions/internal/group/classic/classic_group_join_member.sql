@@ -22,13 +22,15 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_join_member(
 RETURNS pgcursus_internal.classic_group_response
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _g           group_definitions := lock_group(_group);
-  _m           group_members;
-  _result      classic_group_response;
-  _replaced    text;      -- the previous member ID of a returning static member
-  _has_changed boolean;   -- the member is new or its protocols have changed
+  _g           pgcursus_internal.group_definitions := lock_group(_group);
+  _m           pgcursus_internal.group_members;
+  _result      pgcursus_internal.classic_group_response;
+  _replaced    pg_catalog.text;  -- the previous member ID of a returning static member
+  _has_changed boolean;          -- the member is new or its protocols have changed
 BEGIN
   -- A retry after a lost response.
   IF _member = '' AND EXISTS (SELECT FROM group_members m

@@ -8,6 +8,7 @@ RETURNS pgcursus_internal.classic_group_response
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _result classic_group_response;
 BEGIN

@@ -9,10 +9,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_record_heartbeat(
   OUT generation bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _g group_definitions;
-  _m group_members;
+  _g pgcursus_internal.group_definitions;
+  _m pgcursus_internal.group_members;
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);  -- a lost heartbeat is harmless: see member_expiry_cutoff()
   SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group;

@@ -12,6 +12,7 @@ RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   IF _current.registered IS NOT TRUE THEN
     _current := store_group(_current, _group, 'members', '', '{}');

@@ -6,11 +6,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_remove_members(_group
 RETURNS text[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _g        group_definitions := lock_group(_group);
-  _results  text[] := '{}'::text[];
-  _result   text;
+  _g        pgcursus_internal.group_definitions := lock_group(_group);
+  _results  pg_catalog.text[] := '{}'::text[];
+  _result   pg_catalog.text;
   _has_left boolean := false;
 BEGIN
   FOR _index IN 1 .. cardinality(_members) LOOP

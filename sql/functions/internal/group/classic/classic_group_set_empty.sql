@@ -6,6 +6,7 @@ RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   UPDATE group_definitions g
      SET (generation, phase, phase_deadline, protocol, leader_id, emptied_at) =

@@ -9,11 +9,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_sync_late(
 RETURNS pgcursus_internal.classic_group_response
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _g      group_definitions := lock_group(_group);
-  _m      group_members;
-  _result classic_group_response;
+  _g      pgcursus_internal.group_definitions := lock_group(_group);
+  _m      pgcursus_internal.group_members;
+  _result pgcursus_internal.classic_group_response;
 BEGIN
   IF _g.phase IS DISTINCT FROM 'joining' OR classic_group_member_error(_g, _member, _instance, _generation) IS NOT NULL THEN
     RETURN classic_group_sync_member(_group, _member, _instance, _generation, _type, _protocol, _members, _assignments);

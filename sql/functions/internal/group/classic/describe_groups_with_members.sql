@@ -12,6 +12,7 @@ RETURNS TABLE (
   group_type text, subscription text[])
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT g.name, group_state(g),
          CASE g.selector WHEN 'members' THEN g.protocol_type WHEN 'queue' THEN 'share' ELSE 'consumer' END,

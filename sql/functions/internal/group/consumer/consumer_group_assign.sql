@@ -10,6 +10,7 @@ LANGUAGE plpgsql VOLATILE
 SET jit = off
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _max_passes CONSTANT int := 10;
   _pool       record;

@@ -14,6 +14,7 @@ RETURNS pgcursus_internal.classic_group_response
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _owned       record := decode_classic_partitions(_metadata[1], true);
   _m           group_members;

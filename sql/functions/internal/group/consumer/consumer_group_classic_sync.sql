@@ -9,6 +9,7 @@ RETURNS pgcursus_internal.classic_group_response
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _protocols text[];
   _result    classic_group_response;

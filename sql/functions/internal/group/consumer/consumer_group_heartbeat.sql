@@ -17,13 +17,15 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.consumer_group_heartbeat(
 RETURNS pgcursus_internal.consumer_group_response
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _g      group_definitions := lock_group(_group);
-  _found  record;
-  _m      group_members;
-  _new    group_members;
-  _result consumer_group_response;
+  _g      pgcursus_internal.group_definitions := lock_group(_group);
+  _found  pg_catalog.record;
+  _m      pgcursus_internal.group_members;
+  _new    pgcursus_internal.group_members;
+  _result pgcursus_internal.consumer_group_response;
 BEGIN
   IF _epoch = 0 AND (_regex <> '' AND _regex_topics IS NULL) THEN
     RETURN consumer_group_regex_needed(_regex);

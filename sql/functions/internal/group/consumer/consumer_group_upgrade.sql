@@ -10,6 +10,7 @@ RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   IF (_g.selector = 'members' AND _g.member_format = 'classic' AND _g.protocol_type = 'consumer') IS NOT TRUE
      OR EXISTS (SELECT

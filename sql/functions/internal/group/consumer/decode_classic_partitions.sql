@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.decode_classic_partitions(
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _at        int := 2 + _count_size;  -- after the version and the length of the first array
   _length    int;

@@ -12,6 +12,7 @@ RETURNS TABLE (
   target_log_ids bigint[], target_partitions int[], target_log_names text[])
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   WITH named AS MATERIALIZED (
     SELECT g.*, group_state(g) AS state FROM group_definitions g WHERE g.registered AND g.name = ANY (_groups)

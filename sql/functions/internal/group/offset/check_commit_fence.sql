@@ -17,6 +17,7 @@ RETURNS pgcursus_internal.commit_fence
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _fence     commit_fence;
   _selector  text;

@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_group_offsets(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _current     group_definitions;
   _has_members boolean;

@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.claim_partition(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   IF NOT pg_try_advisory_xact_lock(consumer_lock_key(_group_id, _log_id, _partition)) THEN
     RETURN;

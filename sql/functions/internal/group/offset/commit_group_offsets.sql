@@ -21,9 +21,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.commit_group_offsets(
   OUT status pgcursus_internal.commit_status, OUT error_code text, OUT fields text, OUT unknown int[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _checked record := check_group_offsets(_group, _member, _generation, _force, _log_ids, _partitions, _instance);
+  _checked pg_catalog.record := check_group_offsets(_group, _member, _generation, _force, _log_ids, _partitions, _instance);
 BEGIN
   status := _checked.status;
   error_code := _checked.error_code;

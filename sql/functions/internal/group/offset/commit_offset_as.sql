@@ -4,13 +4,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.commit_offset_as(
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _caller            CONSTANT sql_caller := verified_caller(_ticket);
-  _topic             topic_definitions;
-  _current           group_definitions;
-  _fence             commit_fence;
-  _error             jsonb;
+  _caller            CONSTANT pgcursus_internal.sql_caller := verified_caller(_ticket);
+  _topic             pgcursus_internal.topic_definitions;
+  _current           pgcursus_internal.group_definitions;
+  _fence             pgcursus_internal.commit_fence;
+  _error             pg_catalog.jsonb;
   _is_read_committed CONSTANT boolean := current_setting('transaction_isolation') = 'read committed';
 BEGIN
   PERFORM force_synchronous_commit();

@@ -10,10 +10,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.commit_offsets(
 RETURNS pgcursus_internal.commit_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _fence commit_fence;
-  _error jsonb;
+  _fence pgcursus_internal.commit_fence;
+  _error pg_catalog.jsonb;
 BEGIN
   IF NOT pg_try_advisory_xact_lock_shared(group_lock_key(_group)) THEN
     RETURN ROW('busy', NULL, NULL)::commit_result;

@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.committed_offsets(
 RETURNS SETOF bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 10
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN QUERY

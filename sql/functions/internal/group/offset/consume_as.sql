@@ -4,17 +4,19 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.consume_as(
 RETURNS SETOF pgcursus.log_record
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 -- See read() for these settings.
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_sort = off
 SET jit = off
 AS $$
+#print_strict_params off
 #variable_conflict use_column
 DECLARE
-  _topic        topic_definitions := worker_topic(verified_caller(_ticket), consume_as."group", consume_as.topic);
-  _fence        commit_fence;
-  _setting_name text;  -- name of the transaction-local setting that holds the caller's partition
+  _topic        pgcursus_internal.topic_definitions := worker_topic(verified_caller(_ticket), consume_as."group", consume_as.topic);
+  _fence        pgcursus_internal.commit_fence;
+  _setting_name pg_catalog.text;  -- name of the transaction-local setting that holds the caller's partition
   _partition    int;
   _has_started  boolean;  -- the result of start_partitions()
   _start        bigint;
@@ -23,8 +25,8 @@ DECLARE
   _end          bigint;
   _count        int := 0;
   _bytes        bigint := 0::bigint;
-  _row          record;
-  _record       log_record;
+  _row          pg_catalog.record;
+  _record       pgcursus.log_record;
 BEGIN
   IF coalesce(consume_as.max_records, -1) < 0 OR coalesce(consume_as.max_bytes, -1) < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',

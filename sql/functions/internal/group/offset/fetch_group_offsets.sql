@@ -10,6 +10,7 @@ RETURNS TABLE (
   topic text, log_id bigint, partition int, next_offset bigint, leader_epoch int, metadata text, is_staged boolean)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   WITH the_group AS MATERIALIZED (
     SELECT g.group_id FROM group_definitions g WHERE g.name = _group AND g.registered

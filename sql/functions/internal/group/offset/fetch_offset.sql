@@ -7,10 +7,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_offset(
   _group text, _topic text, _partition int, OUT next_offset bigint, OUT registration_epoch bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _current group_definitions;
-  _name    text;
+  _current pgcursus_internal.group_definitions;
+  _name    pg_catalog.text;
 BEGIN
   SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group AND g.registered;
   IF NOT FOUND THEN

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.offset_fetch_error(_group text, _me
 RETURNS text
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT member_epoch_error(g, _member, _epoch, NULL, NULL)
     FROM group_definitions g

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.start_partitions(
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _lost lost_offsets;
 BEGIN

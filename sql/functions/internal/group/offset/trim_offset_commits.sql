@@ -12,12 +12,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.trim_offset_commits()
 RETURNS TABLE (done bigint, more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _limit CONSTANT int := 4000;
-  _from  offset_trim_progress;
-  _last  record;
-  _ended xid := nullif(current_setting('pgcursus.offsets_trimmed_by', true), '')::xid;
+  _from  pgcursus_internal.offset_trim_progress;
+  _last  pg_catalog.record;
+  _ended pg_catalog.xid := nullif(current_setting('pgcursus.offsets_trimmed_by', true), '')::xid;
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);  -- even the row lock would wait for a missing standby
   SELECT p.* INTO _from FROM offset_trim_progress p FOR UPDATE SKIP LOCKED;

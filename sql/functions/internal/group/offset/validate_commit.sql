@@ -9,10 +9,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.validate_commit(
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _fence commit_fence;
-  _error jsonb;
+  _fence pgcursus_internal.commit_fence;
+  _error pg_catalog.jsonb;
 BEGIN
   _fence := check_commit_fence(_group, _topic, _member, _generation, ARRAY[_partition],
                                _registration_epoch);

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.worker_topic(_caller pgcursus_inter
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _role  name;
   _found topic_definitions;

@@ -10,6 +10,7 @@ RETURNS pgcursus_internal.group_members
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   IF _m.member_id IS NULL THEN
     PERFORM check_group_size(_g);

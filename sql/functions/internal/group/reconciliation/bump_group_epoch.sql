@@ -8,6 +8,7 @@ RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _is_empty CONSTANT boolean := NOT EXISTS (SELECT FROM group_members m WHERE m.group_id = _g.group_id);
 BEGIN

@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.identify_member(
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   IF _instance IS NOT NULL THEN
     SELECT m.* INTO member FROM group_members m WHERE m.group_id = _g.group_id AND m.instance_id = _instance;

@@ -12,6 +12,7 @@ RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _m group_members;
 BEGIN

@@ -15,6 +15,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.reconcile_member(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _holds_revoked boolean;  -- it still owns a partition that it has been told to revoke
   _holds_surplus boolean;  -- it still owns a partition outside its target

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.advance_streams_member(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _m           group_members := update_streams_member(_g, _before, _epoch = 0, _fields);
   _has_moved   CONSTANT boolean := _m.streams_metadata -> 'endpoint' IS DISTINCT FROM _before.streams_metadata -> 'endpoint';

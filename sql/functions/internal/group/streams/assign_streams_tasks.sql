@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.assign_streams_tasks(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _s streams_groups;
 BEGIN

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.decode_streams_tasks(_group_id bigi
 LANGUAGE plpgsql STABLE STRICT
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   SELECT coalesce(array_agg(coalesce(s.source_id, 0)), '{}'), coalesce(array_agg(p.partition::int), '{}') INTO sources, partitions
     FROM jsonb_array_elements(_tasks) AS t (entry)

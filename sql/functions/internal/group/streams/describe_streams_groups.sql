@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.describe_streams_groups(_groups tex
 RETURNS TABLE (name text, state text, description jsonb)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
   SELECT g.name, group_state(g), jsonb_build_object(

@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.reconcile_streams_member(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _process CONSTANT text[] := ARRAY(SELECT m.member_id FROM group_members m
                                      WHERE m.group_id = _g.group_id AND m.process_id = _m.process_id);

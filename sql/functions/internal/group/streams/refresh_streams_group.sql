@@ -7,6 +7,7 @@ RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _hash     CONSTANT bigint := topic_metadata_hash(_g.subscribed_topics);
   _replicas CONSTANT int := group_config(_g.name, 'streams.num.standby.replicas')::int;

@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.register_streams_group(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _epoch         CONSTANT int := (_topology -> 'epoch')::int;
   _known_epoch   int;

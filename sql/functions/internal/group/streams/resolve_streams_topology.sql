@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.resolve_streams_topology(_subtopolo
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _max_tasks CONSTANT int := 20000;  -- bounds the work of the assignor
   _tasks     bigint;

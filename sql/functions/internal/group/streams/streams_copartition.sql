@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.streams_copartition(_subtopologies 
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _flexible CONSTANT jsonb := (SELECT coalesce(jsonb_object_agg(i.name, true), '{}')
                                  FROM streams_internal_topics(_subtopologies) i

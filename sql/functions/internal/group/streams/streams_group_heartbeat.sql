@@ -17,13 +17,15 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.streams_group_heartbeat(
   OUT status text, OUT reason text, OUT group_id bigint, OUT epoch bigint, OUT is_settled boolean, OUT response jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _g     group_definitions := lock_group(_group);
-  _tasks CONSTANT jsonb := _fields -> 'tasks';
-  _m     group_members;
-  _step  record;
+  _g     pgcursus_internal.group_definitions := lock_group(_group);
+  _tasks CONSTANT pg_catalog.jsonb := _fields -> 'tasks';
+  _m     pgcursus_internal.group_members;
+  _step  pg_catalog.record;
 BEGIN
   IF _epoch = 0 THEN
     SELECT r.* INTO _step FROM register_streams_group(_g, _group, _fields -> 'topology') r;

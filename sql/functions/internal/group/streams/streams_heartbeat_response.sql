@@ -12,6 +12,7 @@ RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _s        streams_groups;
   _response jsonb;

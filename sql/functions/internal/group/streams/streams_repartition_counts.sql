@@ -10,6 +10,7 @@ RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   -- The input topics of each subtopology as an array literal; NULL once its sinks have counts.
   _inputs text[] := ARRAY(SELECT streams_input_topics(s.definition)::text

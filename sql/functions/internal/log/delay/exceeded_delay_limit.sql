@@ -14,6 +14,7 @@ LANGUAGE plpgsql VOLATILE
 SET enable_seqscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _window    CONSTANT int := 1000;
   _uncounted bigint := (nullif(current_setting('pgcursus.delayed_counts', true), '')::jsonb ->> _log_id::text)::bigint;

@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remove_delayed_records(
   _log_id bigint, _after_id bigint, OUT removed bigint, OUT last_id bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 BEGIN
   WITH deleted AS (
     DELETE FROM delayed_records d

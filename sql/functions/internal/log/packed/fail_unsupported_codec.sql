@@ -9,6 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.fail_unsupported_codec(_topic text,
 RETURNS boolean
 LANGUAGE plpgsql STABLE PARALLEL SAFE SECURITY DEFINER COST 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   RAISE EXCEPTION USING ERRCODE = 'feature_not_supported',

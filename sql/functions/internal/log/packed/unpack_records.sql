@@ -14,13 +14,14 @@ RETURNS TABLE (
   metadata text, headers bytea, unsupported_codec smallint)
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SECURITY DEFINER ROWS 10
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _data   bytea;
+  _data   pg_catalog.bytea;
   _next   int := 0;  -- the offset of the next record in _data
   _at     int;
   _size   int;       -- in zigzag encoding: twice the length, or 1 for NULL
-  _fields record;
+  _fields pg_catalog.record;
 BEGIN
   IF _compression NOT IN (0, 3) THEN
     unsupported_codec := _compression;

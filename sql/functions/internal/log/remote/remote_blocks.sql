@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remote_blocks(
 RETURNS TABLE (block pgcursus_internal.remote_block, location bytea)
 LANGUAGE plpgsql STABLE ROWS 8
 AS $$
+#print_strict_params off
 DECLARE
   _object record;
 BEGIN

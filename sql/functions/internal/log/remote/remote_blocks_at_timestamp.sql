@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remote_blocks_at_timestamp(
 RETURNS TABLE (base_offset bigint, location bytea)
 LANGUAGE plpgsql STABLE ROWS 2
 AS $$
+#print_strict_params off
 DECLARE
   _ms    CONSTANT bigint := ceil(greatest(least(coalesce(_unix_ms, '-infinity'), 9223372036854775807), -9223372036854775808))::bigint;
   _start bigint;

@@ -14,6 +14,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.set_log_start(
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _state partition_states;
 BEGIN

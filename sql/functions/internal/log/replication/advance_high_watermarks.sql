@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.advance_high_watermarks(
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   -- A row that is locked is being replaced by another transaction.

@@ -14,7 +14,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.await_replication(
   OUT log_ids bigint[], OUT partitions int[], OUT versions bigint[], OUT end_offsets bigint[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 BEGIN
   SELECT array_agg(q.log_id), array_agg(q.partition), array_agg(w.version), array_agg(t.end_offset)
     INTO log_ids, partitions, versions, end_offsets

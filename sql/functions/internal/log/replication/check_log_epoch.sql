@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_log_epoch()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   IF log_epoch_is_over() THEN

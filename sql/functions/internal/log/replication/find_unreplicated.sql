@@ -11,10 +11,12 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_unreplicated(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _last CONSTANT bigint[] := nullif(current_setting('pgcursus.last_watermark', true), '')::bigint[];
-  _row  high_watermarks;
+  _row  pgcursus_internal.high_watermarks;
 BEGIN
   done := 0;
   more := false;

@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.hold_high_watermarks(_pid int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM set_config('synchronous_commit', 'local', true);

@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.leader_epochs(_log_id bigint)
 RETURNS int[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN ARRAY(SELECT ((SELECT log_epoch()) + p.leader_epoch)::int

@@ -17,7 +17,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.log_version(
   OUT database_oid bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 BEGIN
   SELECT CASE WHEN NOT EXISTS (SELECT FROM log_epoch_ends n
                                 WHERE n.log_id = _log_id AND n.partition = _partition AND n.epoch = e.epoch)

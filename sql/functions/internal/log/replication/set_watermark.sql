@@ -16,6 +16,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _no_limit    CONSTANT bigint := 9223372036854775807;
   _needs_limit CONSTANT boolean := current_setting('synchronous_commit') IN ('off', 'local');

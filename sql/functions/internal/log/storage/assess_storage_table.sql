@@ -15,6 +15,7 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _now      timestamptz := clock_timestamp();
   _deadline timestamptz := _now + interval '20 ms';

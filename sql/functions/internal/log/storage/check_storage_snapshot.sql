@@ -14,9 +14,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_storage_snapshot()
 RETURNS boolean
 LANGUAGE plpgsql STABLE SECURITY DEFINER PARALLEL RESTRICTED
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _table name;
+  _table pg_catalog.name;
 BEGIN
   IF NOT pg_is_in_recovery() AND current_setting('transaction_isolation') = 'read committed' THEN
     RETURN true;

@@ -17,7 +17,7 @@ AS $$
 DECLARE
   _role text;
 BEGIN
-  IF to_regclass('disk_reserve') IS NOT NULL THEN
+  IF to_regclass('pgcursus_internal.disk_reserve') IS NOT NULL THEN
     DROP MATERIALIZED VIEW disk_reserve;
   END IF;
   EXECUTE format('CREATE MATERIALIZED VIEW disk_reserve WITH (fillfactor = 10, autovacuum_enabled = off) AS'
@@ -25,7 +25,7 @@ BEGIN
   FOR _role IN  -- undo ALTER DEFAULT PRIVILEGES
     SELECT CASE a.grantee WHEN 0 THEN 'public' ELSE pg_get_userbyid(a.grantee)::text END
       FROM pg_class c, aclexplode(c.relacl) a
-     WHERE c.oid = to_regclass('disk_reserve') AND a.grantee <> c.relowner
+     WHERE c.oid = to_regclass('pgcursus_internal.disk_reserve') AND a.grantee <> c.relowner
   LOOP
     EXECUTE format('REVOKE ALL ON disk_reserve FROM %I', _role);
   END LOOP;

@@ -17,7 +17,7 @@ AS $$
 DECLARE
   _min_gain   CONSTANT bigint := 262144::bigint;
   _now        CONSTANT timestamptz := clock_timestamp();
-  _reserve    CONSTANT bigint := pg_relation_size(to_regclass('disk_reserve'));  -- NULL: released
+  _reserve    CONSTANT bigint := pg_relation_size(to_regclass('pgcursus_internal.disk_reserve'));  -- NULL: released
   _target     CONSTANT bigint := disk_reserve_target();
   _is_pending boolean := EXISTS (SELECT FROM storage_tables s WHERE s.state = 'released');
   _storage    record;

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.join_batches(_batches pgcursus_inte
 RETURNS pgcursus_internal.record_batches
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _row record_batches := _batches[1];
 BEGIN

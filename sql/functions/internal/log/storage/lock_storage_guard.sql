@@ -19,6 +19,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET lock_timeout = '100ms'
 AS $$
+#print_strict_params off
 DECLARE
   _now   CONSTANT timestamptz := clock_timestamp();
   _pass  housekeeping_progress;

@@ -16,6 +16,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.merge_batches(_batches pgcursus_int
 RETURNS SETOF pgcursus_internal.record_batches
 LANGUAGE plpgsql STABLE STRICT
 AS $$
+#print_strict_params off
 DECLARE
   _small_bytes   CONSTANT int := 4096;
   _max_bytes     CONSTANT int := 65536;

@@ -17,6 +17,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _deadline  timestamptz := clock_timestamp() + interval '20 ms';
   _target    record;

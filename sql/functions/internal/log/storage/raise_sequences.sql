@@ -11,11 +11,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.raise_sequences()
 RETURNS text[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _use    record;
+  _use    pg_catalog.record;
   _used   bigint;
-  _raised text[];
+  _raised pg_catalog.text[];
 BEGIN
   PERFORM repoint_newest_batches();
   FOR _use IN

@@ -12,6 +12,7 @@ RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _min_gain CONSTANT bigint := 262144::bigint;
   _storage  record;

@@ -12,11 +12,11 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  IF to_regclass('disk_reserve') IS NULL THEN
+  IF to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
     RETURN false;
   END IF;
   RAISE WARNING 'the disk is full: releasing the reserve of % to free the space of deleted records',
-    pg_size_pretty(pg_relation_size(to_regclass('disk_reserve')));
+    pg_size_pretty(pg_relation_size(to_regclass('pgcursus_internal.disk_reserve')));
   DROP MATERIALIZED VIEW disk_reserve;
   RETURN true;
 END

@@ -14,6 +14,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.release_storage_table(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _table    text := format('record_batches_%s', _storage.table_number);
   _pages    bigint := pg_relation_size(_table::regclass) / current_setting('block_size')::bigint;

@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remove_log_chunk(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _after_partition int := _log.partition + 1;
 BEGIN

@@ -11,10 +11,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remove_old_logs()
 RETURNS TABLE (done bigint, more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _deadline timestamptz := clock_timestamp() + interval '20 ms';
-  _log      removed_logs;
+  _deadline pg_catalog.timestamptz := clock_timestamp() + interval '20 ms';
+  _log      pgcursus_internal.removed_logs;
   _removed  bigint;
 BEGIN
   done := 0;

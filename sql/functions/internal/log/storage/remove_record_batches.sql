@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remove_record_batches(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   SELECT max(c.base_offset) + 1 INTO next_offset
     FROM (SELECT b.base_offset, b.byte_count,

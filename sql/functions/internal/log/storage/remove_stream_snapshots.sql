@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remove_stream_snapshots(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   -- Appending a zero byte gives the next possible key.
   SELECT c.stream_key || E'\\x00'::bytea INTO next_key

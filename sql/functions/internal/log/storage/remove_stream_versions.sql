@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remove_stream_versions(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 BEGIN
   SELECT c.stream_key, c.version + 1 INTO next_key, next_version
     FROM (SELECT v.stream_key, v.version

@@ -13,6 +13,7 @@ RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _shown  int := newest_batches_table();
   _newest storage_tables;

@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.sample_table(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   -- The tuple header and line pointer, and an entry in each index.
   _overhead CONSTANT bigint := 36 + 48 * (SELECT count(*) FROM pg_index i WHERE i.indrelid = _table);

@@ -11,12 +11,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.storage_status(
   OUT used_bytes bigint, OUT file_bytes bigint, OUT limit_bytes bigint, OUT state text, OUT summary text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   limit_bytes := (SELECT l.max_storage_bytes FROM broker_limits l);
   file_bytes := (SELECT sum(z.bytes)::bigint FROM table_file_sizes() z);
   used_bytes := coalesce(nullif(pg_sequence_last_value('storage_used'), 0), file_bytes);
-  state := CASE WHEN to_regclass('disk_reserve') IS NULL OR is_disk_full() THEN 'disk_full'
+  state := CASE WHEN to_regclass('pgcursus_internal.disk_reserve') IS NULL OR is_disk_full() THEN 'disk_full'
                 WHEN pg_sequence_last_value('storage_over_limit') > 0 THEN 'over_limit'
                 WHEN limit_bytes > 0 AND used_bytes > 0.8 * limit_bytes THEN 'near_limit'
                 ELSE 'ok' END;

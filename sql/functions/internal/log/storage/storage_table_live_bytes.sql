@@ -15,6 +15,7 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _row_overhead CONSTANT int := 160;  -- fixed columns and index entries
   _log_id       bigint := 0::bigint;

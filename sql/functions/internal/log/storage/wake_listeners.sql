@@ -12,13 +12,14 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.wake_listeners(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET trace_notify = off
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _listened int[];
-  _before   jsonb;
-  _now      jsonb := '{}'::jsonb;
-  _source   record;
+  _before   pg_catalog.jsonb;
+  _now      pg_catalog.jsonb := '{}'::jsonb;
+  _source   pg_catalog.record;
 BEGIN
   done := 0::bigint;
   more := send_deferred_notifications();

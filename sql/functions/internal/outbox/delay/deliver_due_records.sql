@@ -18,28 +18,30 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.deliver_due_records(OUT record_count int, OUT wait_us bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _max_records CONSTANT int := 1000;
   _max_bytes   CONSTANT int := 524288;
   _max_wait    CONSTANT interval := interval '5 s';
   _retry       CONSTANT interval := interval '100 ms';
   _cost_factor CONSTANT int := 20;
-  _now         CONSTANT timestamptz := clock_timestamp();
-  _saved       CONSTANT jsonb := nullif(current_setting('pgcursus.delivery_position', true), '')::jsonb;
-  _rescan_at   timestamptz := (_saved ->> 'rescan_at')::timestamptz;
+  _now         CONSTANT pg_catalog.timestamptz := clock_timestamp();
+  _saved       CONSTANT pg_catalog.jsonb := nullif(current_setting('pgcursus.delivery_position', true), '')::jsonb;
+  _rescan_at   pg_catalog.timestamptz := (_saved ->> 'rescan_at')::timestamptz;
   -- The second test notices that the clock was set back.
   _is_rescan   CONSTANT boolean := coalesce(_rescan_at <= _now OR (_saved ->> 'at')::timestamptz > _now, true);
-  _after_at    timestamptz := CASE WHEN _is_rescan THEN '-infinity' ELSE (_saved ->> 'at')::timestamptz END;
+  _after_at    pg_catalog.timestamptz := CASE WHEN _is_rescan THEN '-infinity' ELSE (_saved ->> 'at')::timestamptz END;
   _after_id    bigint := CASE WHEN _is_rescan THEN 0 ELSE (_saved ->> 'id')::bigint END;
   _needs_rescan boolean := NOT _is_rescan;
   _ids         bigint[];
   _found_count int;
-  _next_at     timestamptz;
-  _schedules   record;
+  _next_at     pg_catalog.timestamptz;
+  _schedules   pg_catalog.record;
 BEGIN
   record_count := 0;
   IF NOT pg_try_advisory_xact_lock(1885823843, 4) THEN

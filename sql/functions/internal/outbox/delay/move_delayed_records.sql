@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.move_delayed_records(
   _ids bigint[], OUT last_deliver_at timestamptz, OUT last_id bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 BEGIN
   WITH due AS (
     DELETE FROM delayed_records r WHERE r.id = ANY (_ids) RETURNING r.*

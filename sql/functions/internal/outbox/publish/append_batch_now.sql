@@ -8,14 +8,16 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_batch_now(
 RETURNS TABLE (record_partition int, record_offset bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _found   CONSTANT topic_definitions := publishable_topic(verified_caller(_ticket), _topic, _partition);
+  _found   CONSTANT pgcursus_internal.topic_definitions := publishable_topic(verified_caller(_ticket), _topic, _partition);
   _ids     CONSTANT bigint[] := enqueue_records(_found, _keys, _payloads, _partition, _event_types, _metadata, _created_at,
                                               _headers, NULL);
-  _part    record;
+  _part    pg_catalog.record;
   _end     bigint;
-  _status  append_status;
+  _status  pgcursus_internal.append_status;
   _moved   bigint[];
   _parts   int[];
   _offsets bigint[];

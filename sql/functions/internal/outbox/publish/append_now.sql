@@ -9,13 +9,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_now(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
   _is_read_committed CONSTANT boolean := current_setting('transaction_isolation') = 'read committed';
-  _block             CONSTANT bytea := header_block(_headers);
-  _found             topic_definitions;
+  _block             CONSTANT pg_catalog.bytea := header_block(_headers);
+  _found             pgcursus_internal.topic_definitions;
   _chosen            int;
-  _result            append_result;
+  _result            pgcursus_internal.append_result;
 BEGIN
   PERFORM FROM batch_storage_guard;
   LOOP

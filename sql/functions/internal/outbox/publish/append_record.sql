@@ -13,8 +13,7 @@ AS $$
   SELECT a.*
     FROM append(
            _log_id, NULL, _partition, 1, coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0),
-           _payloads => ARRAY[_payload], _keys => nullif(ARRAY[_key], '{NULL}'),
-           _timestamps => nullif(ARRAY[floor(extract(epoch FROM _timestamp) * 1000)::bigint], '{NULL}'),
-           _event_types => nullif(ARRAY[_event_type], '{NULL}'), _metadata => nullif(ARRAY[_metadata], '{NULL}'),
-           _headers => nullif(ARRAY[_headers], '{NULL}')) a
+           _payloads => ARRAY[_payload], _keys => array_of(_key),
+           _timestamps => array_of(floor(extract(epoch FROM _timestamp) * 1000)::bigint),
+           _event_types => array_of(_event_type), _metadata => array_of(_metadata), _headers => array_of(_headers)) a
 $$;

@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_record_size(_bytes int, _topi
 RETURNS void
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 BEGIN
   IF _bytes > 66060288 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',

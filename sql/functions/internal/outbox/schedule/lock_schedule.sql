@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.lock_schedule(_caller pgcursus_inte
 RETURNS pgcursus_internal.schedule_definitions
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _schedule schedule_definitions;
 BEGIN

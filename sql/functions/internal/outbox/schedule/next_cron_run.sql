@@ -5,6 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.next_cron_run(_cron pgcursus_intern
 RETURNS timestamptz
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _date   date := timezone(_zone, _after)::date - 1;  -- a skipped time can move past midnight
   _run_at timestamptz := (SELECT min(r) FROM cron_runs(_cron, _zone, _after, _after + interval '1 hour') r);

@@ -11,6 +11,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.run_due_schedules(_now timestamptz, OUT record_count int, OUT next_at timestamptz)
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _max_schedules CONSTANT int := 50;  -- each takes one of the 64 subtransaction IDs that a backend caches
   _deadline      CONSTANT timestamptz := clock_timestamp() + interval '50 ms';

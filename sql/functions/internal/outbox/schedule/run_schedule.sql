@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.run_schedule(_schedule pgcursus_int
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _until   CONSTANT timestamptz := least(_now, _schedule.next_run_at + interval '168 hours');
   _topic   topic_definitions;

@@ -5,15 +5,17 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.schedule_as(
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _caller CONSTANT sql_caller := verified_caller(_ticket);
-  _found  CONSTANT topic_definitions := publishable_topic(_caller, _topic, NULL);
-  _fields CONSTANT cron_fields := parse_cron(_cron);
+  _caller CONSTANT pgcursus_internal.sql_caller := verified_caller(_ticket);
+  _found  CONSTANT pgcursus_internal.topic_definitions := publishable_topic(_caller, _topic, NULL);
+  _fields CONSTANT pgcursus_internal.cron_fields := parse_cron(_cron);
   _limit  CONSTANT bigint := (SELECT nullif(l.max_schedules, 0) FROM broker_limits l);
-  _old    schedule_definitions;
-  _new    schedule_definitions;
-  _now    timestamptz;
+  _old    pgcursus_internal.schedule_definitions;
+  _new    pgcursus_internal.schedule_definitions;
+  _now    pg_catalog.timestamptz;
 BEGIN
   -- A call that changes nothing, as in every deployment, takes no lock.
   SELECT s.* INTO _old

@@ -3,9 +3,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.unschedule_as(_ticket text, _name t
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _schedule CONSTANT schedule_definitions := lock_schedule(verified_caller(_ticket), _name);
+  _schedule CONSTANT pgcursus_internal.schedule_definitions := lock_schedule(verified_caller(_ticket), _name);
 BEGIN
   IF _schedule.name IS NULL THEN
     PERFORM force_synchronous_commit();

@@ -13,17 +13,19 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.begin_upload(_broker_id text, _url 
 RETURNS TABLE (key text, log_id bigint, partition int, base_offset bigint, end_offset bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _now       CONSTANT timestamptz := clock_timestamp();
-  _lease_end CONSTANT timestamptz := _now + bounded_interval(_lease_ms);
-  _retry_at  CONSTANT timestamptz := _now + interval '2 seconds';
-  _cleaner   cleaner_states;
-  _topic     topic_definitions;
-  _next      record;
+  _now       CONSTANT pg_catalog.timestamptz := clock_timestamp();
+  _lease_end CONSTANT pg_catalog.timestamptz := _now + bounded_interval(_lease_ms);
+  _retry_at  CONSTANT pg_catalog.timestamptz := _now + interval '2 seconds';
+  _cleaner   pgcursus_internal.cleaner_states;
+  _topic     pgcursus_internal.topic_definitions;
+  _next      pg_catalog.record;
 BEGIN
   IF NOT owns_remote_store(_url) THEN
     RETURN;

@@ -16,13 +16,15 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_remote_store(
   _url text, _token text, _age_ms bigint, _interval_ms bigint, OUT state text, OUT reason text, OUT token text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _interval CONSTANT interval := bounded_interval(_interval_ms);
-  _server   CONSTANT record := server_identity();
-  _now      timestamptz := clock_timestamp();
-  _store    remote_store;
-  _newest   remote_owner_tokens;
+  _server   CONSTANT pg_catalog.record := server_identity();
+  _now      pg_catalog.timestamptz := clock_timestamp();
+  _store    pgcursus_internal.remote_store;
+  _newest   pgcursus_internal.remote_owner_tokens;
   _seen     bigint;
   _is_empty boolean;
 BEGIN

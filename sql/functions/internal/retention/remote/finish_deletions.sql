@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.finish_deletions(_keys text[])
 RETURNS void
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   DELETE FROM remote_objects o WHERE o.key = ANY (_keys) AND o.deleting_until IS NOT NULL
 $$;

@@ -9,15 +9,17 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.finish_upload(_key text, _size bigi
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _end       CONSTANT bigint := (_blocks[cardinality(_blocks)]).end_offset;
-  _state     partition_states;
-  _object    remote_objects;
-  _segment   log_segments;
+  _state     pgcursus_internal.partition_states;
+  _object    pgcursus_internal.remote_objects;
+  _segment   pgcursus_internal.log_segments;
   _is_stored boolean;
 BEGIN
   SELECT p.* INTO _state

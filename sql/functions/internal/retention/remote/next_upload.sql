@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.next_upload(
   OUT base_offset bigint, OUT segment pgcursus_internal.log_segments, OUT due_at timestamptz)
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _lag_ms    CONSTANT bigint := coalesce((_topic.configs ->> 'remote.copy.lag.ms')::bigint, 0);
   _lag_bytes CONSTANT bigint := coalesce((_topic.configs ->> 'remote.copy.lag.bytes')::bigint, -1);

@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.offload_segments(
   _is_measured boolean, OUT cleaner pgcursus_internal.cleaner_states, OUT earliest bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _now      CONSTANT timestamptz := clock_timestamp();
   _uploaded CONSTANT bigint := (SELECT coalesce(p.remote_end_offset, _earliest) FROM partition_states p

@@ -6,6 +6,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.remote_work_due(_delay_ms bigint, OUT has_uploads boolean, OUT has_deletions boolean)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.retire_objects(
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _state  partition_states;
   _size   bigint;

@@ -16,16 +16,18 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.aggregate_proof(
 RETURNS pgcursus_internal.stream_proof
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_hashjoin = off
 SET enable_mergejoin = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
-  _proof    stream_proof;
+  _proof    pgcursus_internal.stream_proof;
   _earliest bigint;
-  _event    record;
+  _event    pg_catalog.record;
 BEGIN
   PERFORM check_current_log(_log_id);
   SELECT p.earliest_offset,

@@ -17,6 +17,7 @@ RETURNS TABLE (
   offsets bigint[], event_ids text[], event_types text[], payloads bytea[])
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT p.*, CASE WHEN r.last_version = w.last_sequence THEN r.event_count ELSE 0 END, r.versions,
          r.offsets, r.event_ids, r.event_types, r.payloads

@@ -34,6 +34,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_events(
 RETURNS pgcursus_internal.append_events_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 -- The plan is cached, and may have been made while the tables were small.
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -41,13 +42,14 @@ SET enable_bitmapscan = off
 SET enable_sort = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _count    int := cardinality(_keys);
   _accepted int;
-  _statuses append_status[];
+  _statuses pgcursus_internal.append_status[];
   _values   bigint[];
   _keep     boolean[];
-  _result   append_result;
+  _result   pgcursus_internal.append_result;
   _inserted int;
 BEGIN
   IF _count IS NULL OR _count < 1 OR cardinality(_payloads) IS DISTINCT FROM _count

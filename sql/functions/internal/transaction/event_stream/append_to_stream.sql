@@ -8,12 +8,13 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_to_stream(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _topic     topic_definitions;
+  _topic     pgcursus_internal.topic_definitions;
   _partition int;
   _bytes     int;
-  _result    append_events_result;
+  _result    pgcursus_internal.append_events_result;
 BEGIN
   PERFORM FROM batch_storage_guard;
   _topic := writable_topic(verified_caller(_ticket), _topic_name, NULL);

@@ -15,6 +15,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_replay_event(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
   _current  bigint;
   _earliest bigint;

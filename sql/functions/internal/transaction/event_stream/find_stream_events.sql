@@ -19,6 +19,7 @@ SET enable_bitmapscan = off
 SET enable_sort = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _count  bigint := _last_version - _first_version + 1;
   _first  record;

@@ -6,9 +6,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.lock_stream_partitions(_ticket text
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _topic     topic_definitions;
+  _topic     pgcursus_internal.topic_definitions;
   _partition int;
 BEGIN
   PERFORM FROM batch_storage_guard;

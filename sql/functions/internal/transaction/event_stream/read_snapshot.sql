@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.read_snapshot(_log_id bigint, _key 
 RETURNS TABLE (version bigint, payload bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 #variable_conflict use_column
 BEGIN

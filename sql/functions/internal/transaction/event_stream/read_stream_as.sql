@@ -3,6 +3,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.read_stream_as(_ticket text, topic 
 RETURNS SETOF pgcursus.stream_event
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_hashjoin = off

@@ -30,6 +30,7 @@ RETURNS TABLE (
   event_ids text[], payload_digests text[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 -- Use the indexes even if the statistics say that the tables are small.
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -37,14 +38,15 @@ SET enable_bitmapscan = off
 SET enable_sort = off
 SET jit = off
 AS $$
+#print_strict_params off
 #variable_conflict use_column
 DECLARE
-  _short      bytea := short_key(_key);
+  _short      pg_catalog.bytea := short_key(_key);
   _earliest   bigint;
   _bytes      bigint;
   _first      bigint;
   _last       bigint;
-  _events     stream_events;
+  _events     pgcursus_internal.stream_events;
 BEGIN
   PERFORM check_current_log(_log_id);
   SELECT v.version, v.partition, p.earliest_offset

@@ -19,6 +19,7 @@ SET enable_mergejoin = off
 SET enable_sort = off
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _events stream_events;
 BEGIN

@@ -21,6 +21,7 @@ SET enable_nestloop = off
 SET enable_sort = on
 SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _events stream_events;
 BEGIN

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.stream_version(_log_id bigint, _key
 RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM check_current_log(_log_id);

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.abort_srwv_transaction(_transaction
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   IF srwv_transaction_state(_transaction_id) IN ('open', 'timed_out') THEN

@@ -11,7 +11,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.add_srwv_transaction_write(
   OUT state text, OUT writes int)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
   _byte_total bigint;
 BEGIN

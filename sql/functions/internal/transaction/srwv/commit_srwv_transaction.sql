@@ -15,9 +15,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.commit_srwv_transaction(
   OUT log_ids bigint[], OUT partitions int[], OUT end_offsets bigint[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+#print_strict_params off
 DECLARE
-  _begun_at CONSTANT timestamptz := clock_timestamp();
+  _begun_at CONSTANT pg_catalog.timestamptz := clock_timestamp();
 BEGIN
   state := srwv_transaction_state(_transaction_id);
   IF state IS DISTINCT FROM 'open' THEN

@@ -11,14 +11,15 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_srwv_transactions(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
   _limit     CONSTANT int := 1000;
   _max_locks CONSTANT int := 50;
-  _over      text[];
-  _id        text;
+  _over      pg_catalog.text[];
+  _id        pg_catalog.text;
   _marked    int := 0;
   _removed   bigint;
 BEGIN

@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.lock_srwv_transaction_partitions(_t
 RETURNS text
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
   _max_partitions CONSTANT int := 256;  -- each takes an advisory lock
   _log_ids        bigint[];

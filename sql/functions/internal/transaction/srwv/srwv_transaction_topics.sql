@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.srwv_transaction_topics(_transactio
 RETURNS TABLE (topic text)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
   SELECT t.name
     FROM topic_definitions t

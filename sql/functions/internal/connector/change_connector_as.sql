@@ -1,16 +1,19 @@
--- change_connector_from_sql: change_connector() with the errors of the SQL API.
+-- change_connector_as: implements the functions ACTION_connector() for the role that _ticket proves; see
+-- authorize_administrator().
 --
 -- Errors:    undefined_object, duplicate_object, invalid_parameter_value.
 -- Tables:    as change_connector().
-CREATE OR REPLACE FUNCTION pgcursus_internal.change_connector_from_sql(_action text, _name text, _config jsonb)
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_connector_as(_ticket text, _action text, _name text, _config jsonb)
 RETURNS void
-LANGUAGE plpgsql VOLATILE
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _detail text;
+  _detail pg_catalog.text;
 BEGIN
-  PERFORM change_connector(_action, _name, _config);
+  PERFORM authorize_administrator(_ticket, format('pgcursus.%I', _action || '_connector')::regproc);
+  PERFORM change_connector(replace(_action, 'drop', 'delete'), _name, _config);
 EXCEPTION WHEN SQLSTATE 'PC001' THEN
   GET STACKED DIAGNOSTICS _detail = PG_EXCEPTION_DETAIL;
   RAISE EXCEPTION USING MESSAGE = _detail::jsonb ->> 'reason',

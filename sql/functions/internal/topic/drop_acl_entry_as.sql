@@ -1,0 +1,17 @@
+-- drop_acl_entry_as: implements drop_acl_entry() for the role that _ticket proves; see authorize_administrator().
+CREATE OR REPLACE FUNCTION pgcursus_internal.drop_acl_entry_as(
+  _ticket text, resource_type text, resource_name text, principal text, operation text, permission text,
+  pattern_type text, host text)
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+AS $$
+BEGIN
+  PERFORM authorize_administrator(_ticket, 'pgcursus.drop_acl_entry');
+  RETURN (SELECT count(*) > 0 FROM remove_acl_entries(
+    _resource_types => ARRAY[resource_type], _resource_names => ARRAY[resource_name],
+    _pattern_types => ARRAY[pattern_type], _principals => ARRAY[principal], _hosts => ARRAY[host],
+    _operations => ARRAY[operation], _permissions => ARRAY[permission]));
+END
+$$;
