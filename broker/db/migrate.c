@@ -26,10 +26,11 @@
 #include "db/session_settings.h"
 #include "db/sqlstate.h"
 
-enum { CONNECT_TIMEOUT_MS = 10000, ERROR_SIZE = 2048, LOCK_POLL_MS = 200 };
+enum { CONNECT_TIMEOUT_MS = 10000, ERROR_SIZE = 2048, HOLDER_SIZE = 768, LOCK_POLL_MS = 200 };
 
-/* The migrator's advisory lock; see docs/internals/locking.md. */
+/* The migrator's advisory locks; see docs/internals/locking.md. */
 #define MIGRATION_LOCK "1885823843, 1"
+#define SEQUENCES_LOCK "1885823843, 3"
 
 struct migration {
   PGconn *pg;
@@ -477,6 +478,30 @@ static bool open_connections(struct migration *migration, const char *conninfo) 
   return process != NULL;
 }
 
+/* Describes a holder of one of the migrator's locks. The schema may be missing or outdated, so this
+ * cannot use find_lock_holders(). */
+static void describe_lock_holder(struct migration *migration, const char *lock, char *text,
+                                 size_t size) {
+  PGresult *found = PQexecParams(
+      migration->pg,
+      "SELECT concat_ws(', ', coalesce('process ' || l.pid, 'a prepared transaction'),"
+      "                 'role ' || coalesce(a.usename, x.owner), 'address ' || host(a.client_addr),"
+      "                 'application ' || nullif(a.application_name, ''))"
+      "       || '; to end it: ' || coalesce('SELECT pg_terminate_backend(' || l.pid || ')',"
+      "                                      'ROLLBACK PREPARED ' || quote_literal(x.gid))"
+      "  FROM pg_locks l"
+      "  LEFT JOIN pg_stat_activity a ON a.pid = l.pid"
+      "  LEFT JOIN (pg_locks t JOIN pg_prepared_xacts x ON x.transaction = t.transactionid)"
+      "         ON l.pid IS NULL AND t.granted AND t.virtualtransaction = l.virtualtransaction"
+      " WHERE l.locktype = 'advisory' AND l.granted"
+      "   AND l.objsubid = 2 AND l.classid || ', ' || l.objid = $1"
+      "   AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())"
+      " LIMIT 1",
+      1, NULL, &lock, NULL, NULL, 0);
+  snprintf(text, size, "%s", PQntuples(found) == 1 ? PQgetvalue(found, 0, 0) : "unknown");
+  PQclear(found);
+}
+
 /* Acquires the migration lock. Polls, because a waiting statement would hold a snapshot and keep
  * VACUUM from removing dead rows. */
 static bool acquire_lock(struct migration *migration) {
@@ -487,14 +512,19 @@ static bool acquire_lock(struct migration *migration) {
     migration->has_lock = PQgetvalue(result, 0, 0)[0] == 't';
     PQclear(result);
     if (migration->has_lock) return true;
-    if (clock_monotonic_us() >= migration->deadline_us) {
+    bool is_late = clock_monotonic_us() >= migration->deadline_us;
+    char holder[HOLDER_SIZE] = "";
+    if (is_first || is_late) describe_lock_holder(migration, MIGRATION_LOCK, holder, sizeof holder);
+    if (is_late) {
       return fail(migration,
                   "another session is migrating this database and did not finish within "
-                  "migration_wait_ms; see pg_locks for the holder of advisory lock (" MIGRATION_LOCK
-                  ")");
+                  "migration_wait_ms: the lock is held by %s",
+                  holder);
     }
-    if (is_first)
-      report_event(REPORT_INFO, "waiting for another session to finish migrating", NULL);
+    if (is_first) {
+      report_event(REPORT_INFO, "waiting for another session to finish migrating", "holder", holder,
+                   NULL);
+    }
     service_notify_waiting("waiting for another session to finish migrating the database");
     poll(NULL, 0, LOCK_POLL_MS);
   }
@@ -581,6 +611,11 @@ static bool raise_sequences(struct migration *migration) {
   if (raised && !PQgetisnull(raised, 0, 0)) {
     report_event(REPORT_WARN, "advanced sequences that were behind the values in use", "sequences",
                  PQgetvalue(raised, 0, 0), NULL);
+  }
+  if (raised == NULL && strstr(migration->error, "pg_advisory_xact_lock(" SEQUENCES_LOCK ")")) {
+    char holder[HOLDER_SIZE];
+    describe_lock_holder(migration, SEQUENCES_LOCK, holder, sizeof holder);
+    fail(migration, "could not check the sequences: their lock is held by %s", holder);
   }
   PQclear(raised);
   return raised != NULL;
