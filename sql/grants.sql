@@ -246,8 +246,10 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.change_jobs, pgcursus_internal.pause_queue, pgcursus_internal.scheduled_topics, pgcursus_internal.show_schedules
 '),
 
--- `pgcursus doctor`, and the warnings at startup.
-('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.check_installation, pgcursus_internal.check_server_settings'),
+-- `pgcursus doctor`, and the warnings in the log.
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.check_installation, pgcursus_internal.check_server_settings, pgcursus_internal.find_lock_holders
+'),
 
 -- Users and the audit log in the console and the CLI. The broker admits only administrators.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '

@@ -1,6 +1,7 @@
 /* Owns the connection that holds the registration lock (its session also serves db/listen.c), and
- * also uses it to terminate the backends of frozen brokers. The cached broker list may be stale, so
- * correctness must never depend on it. */
+ * also uses it to terminate the backends of frozen brokers and to log the sessions that block an
+ * object with an advisory lock. The cached broker list may be stale, so correctness must never
+ * depend on it. */
 #include "cluster/broker_registry.h"
 
 #include <ev.h>
@@ -47,7 +48,14 @@ CONTROL_STATEMENT(
         " FROM pgcursus_internal.registered_brokers()",
     .base.types = {DB_TEXT}, .is_read_only = true);
 
-enum { STATEMENT_REGISTER, STATEMENT_LIST, STATEMENT_LEAVE, STATEMENT_TERMINATE, STATEMENT_REPORT };
+enum {
+  STATEMENT_REGISTER,
+  STATEMENT_LIST,
+  STATEMENT_LEAVE,
+  STATEMENT_TERMINATE,
+  STATEMENT_REPORT,
+  STATEMENT_HOLDERS
+};
 
 enum { ACTIVITY_COUNT = 4 }; /* the numbers that report_broker_activity() takes */
 
@@ -78,6 +86,10 @@ static const struct db_statement statements[] = {
         {"report_broker_activity",
          "SELECT pgcursus_internal.report_broker_activity($1, $2, $3::int, $4, $5, $6)",
          {DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT8, DB_INT8}},
+    [STATEMENT_HOLDERS] = {"find_lock_holders",
+                           "SELECT pid::text, role, application, address, objects, remedy"
+                           " FROM pgcursus_internal.find_lock_holders(false)",
+                           {0}},
 };
 
 struct broker_registry {
@@ -92,6 +104,7 @@ struct broker_registry {
   unsigned sent_statement; /* the statement in flight */
   bool is_dirty;           /* the list needs reloading */
   bool is_check_due;       /* for stalled sessions */
+  bool is_search_due;      /* for lock holders */
   bool is_report_due;      /* `activity` is not stored yet */
   bool is_registered;
   bool leaving;
@@ -330,6 +343,9 @@ static void broker_registry_proceed(struct broker_registry *registry) {
   } else if (registry->is_report_due && registry->is_registered) {
     registry->is_report_due = false;
     broker_registry_send_statement(registry, STATEMENT_REPORT);
+  } else if (registry->is_search_due) {
+    registry->is_search_due = false;
+    broker_registry_send_statement(registry, STATEMENT_HOLDERS);
   }
 }
 
@@ -355,6 +371,17 @@ static void report_terminations(const PGresult *rows) {
   }
 }
 
+static void report_lock_holders(const PGresult *rows) {
+  for (int row = 0; row < PQntuples(rows); row++) {
+    const char *values[6];
+    for (int i = 0; i < 6; i++)
+      values[i] = db_is_null(rows, row, i) ? NULL : PQgetvalue(rows, row, i);
+    report_event(REPORT_WARN, "a session that is not a broker's is blocking an object with a lock",
+                 "pid", values[0], "role", values[1], "application", values[2], "address",
+                 values[3], "objects", values[4], "remedy", values[5], NULL);
+  }
+}
+
 static void broker_registry_on_result(struct db_batch *batch, unsigned call,
                                       const PGresult *result) {
   struct broker_registry *registry = container_of(batch, struct broker_registry, batch);
@@ -363,6 +390,8 @@ static void broker_registry_on_result(struct db_batch *batch, unsigned call,
     take_list(registry, result);
   } else if (registry->sent_statement == STATEMENT_TERMINATE) {
     report_terminations(result);
+  } else if (registry->sent_statement == STATEMENT_HOLDERS) {
+    report_lock_holders(result);
   } else if (registry->sent_statement == STATEMENT_REGISTER && PQntuples(result) == 1) {
     note_registration(registry, db_get_bool(result, 0, 0));
   }
@@ -393,6 +422,7 @@ static void broker_registry_on_tick(struct ev_loop *loop, ev_timer *timer, int e
     registry->sent_statement = STATEMENT_LIST; /* allows a failed registration to be retried */
   registry->is_dirty = true;
   registry->is_check_due = true;
+  registry->is_search_due = true;
   broker_registry_proceed(registry);
 }
 

@@ -89,7 +89,7 @@ def test_brokers_do_not_terminate_each_other_after_postgresql_was_paused(make_cl
     dsn = cluster.create_database()
     brokers = [start_broker(dsn) for _ in range(2)]
     checks = (
-        "SELECT max(query_start) FROM pg_stat_activity WHERE query ~ 'registered_brokers' AND pid <> pg_backend_pid()"
+        "SELECT max(query_start) FROM pg_stat_activity WHERE query ~ 'find_lock_holders' AND pid <> pg_backend_pid()"
     )
     cluster.freeze()
     try:
