@@ -175,3 +175,22 @@ def test_gap_any_role_can_take_the_advisory_locks(broker):
         guest.run(f"SET ROLE gap_guest; SELECT pg_advisory_lock({key})")
         with pytest.raises(RuntimeError, match="lock timeout"):
             sql(broker.dsn, "SET lock_timeout = '50ms'; SELECT pgcursus.create_topic('blocked')")
+
+
+@pytest.mark.slow
+def test_gap_one_sql_role_can_use_up_the_shared_limits(start_broker, database):
+    start_broker(database, max_schedules=1, max_delayed_records_per_topic=1, max_groups_per_principal=1)
+    for role in "gap_first", "gap_second":
+        sql(database, f"CREATE ROLE {role} IN ROLE pgcursus_reader, pgcursus_writer")
+    sql(database, "SELECT pgcursus.create_topic('own', 1), pgcursus.create_topic('common', 1)")
+    sql(database, "SELECT pgcursus.add_acl_entry('topic', 'own', 'User:role:gap_first', 'all')")
+    delay = "publish('common', 'k', 'v', deliver_at => now() + '1 day')"
+    for call in "schedule('report', 'own', '@daily')", delay, "take('a', 'own')", "take('b', 'own')":
+        sql(database, f"SET ROLE gap_first; SELECT pgcursus.{call}")
+    for call, error in {
+        "schedule('report', 'common', '@daily')": "permission denied for schedule",
+        "schedule('other', 'common', '@daily')": "the limit of 1 schedules",
+        delay: "delayed",
+    }.items():
+        with pytest.raises(RuntimeError, match=error):
+            sql(database, f"SET ROLE gap_second; SELECT pgcursus.{call}")
