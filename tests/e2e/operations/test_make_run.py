@@ -85,3 +85,34 @@ def test_the_commands_of_make_run_tiered_offload_records_that_survive_a_restart(
             tiering.wait_offloaded(re.search("psql '(.*?)'", output)[1], "hello")
             assert ".parquet" in run_printed_commands(output, "psql")
             assert run_printed_commands(output, "consume") == expected
+
+
+def log_in_as_superuser(host, port, *prefix):
+    """Returns psql's error message, which is empty after a successful login."""
+    command = [*prefix, "psql", "-Xw", f"host={host} port={port} user=postgres dbname=pgcursus", "-c", "SELECT"]
+    return subprocess.run(command, cwd="/", capture_output=True, text=True).stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name, is_upgrade", [("new", False), ("old", True), ("a b&c", True)])
+def test_only_the_account_of_make_run_logs_in_to_its_postgresql(scratch, name, is_upgrade):
+    postgres = scratch / name / "postgres"
+    if is_upgrade:
+        harness.Cluster(postgres).stop()  # trusts every connection, as `make run` did in 0.2.0
+    with make_run(postgres.parent, "Ctrl-C stops it", signal.SIGINT) as output:
+        run_printed_commands(output, "topic create|produce")
+        assert "(3 rows)" in run_printed_commands(output, "psql")
+        dsn = subprocess.check_output([harness.POSTGRES_TOOL, "dsn", postgres], text=True).strip()
+        assert harness.sql(dsn, "SELECT count(*) FROM pgcursus.records") == [["3"]]
+
+        [settings] = re.findall(r"export PATH=.*PGHOST.*", (ROOT / "docs/quickstart.md").read_text())
+        script = settings.replace(".run", '"$0"') + "; psql -XAtc 'SHOW is_superuser'"
+        assert subprocess.check_output(["bash", "-c", script, postgres.parent], text=True) == "on\n"
+
+        sockets, port = ((postgres / file).read_text().strip() for file in ("sockets", "port"))
+        assert "no password supplied" in log_in_as_superuser("127.0.0.1", port)
+        harness.sql(dsn, "CREATE ROLE shop LOGIN PASSWORD 'secret'")
+        assert harness.sql(f"postgresql://shop:secret@127.0.0.1:{port}/pgcursus", "SELECT user") == [["shop"]]
+        if os.getuid() == 0:
+            other_account = "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"
+            assert "Permission denied" in log_in_as_superuser(sockets, port, *other_account)
