@@ -1,6 +1,6 @@
 """Three PostgreSQL servers under Patroni with three etcd members, for `make cluster` and the combined fault checker.
 
-The members run deploy/patroni/patroni.yml, in which only addresses, paths and memory sizes are replaced.
+The members run deploy/patroni/patroni.yml, in which only addresses, certificates, paths and memory sizes are replaced.
 """
 
 import contextlib
@@ -61,10 +61,15 @@ def _with_descendants(pid):
 
 
 class Etcd:
+    """Requires client certificates, because the configuration in etcd can make PostgreSQL run any program."""
+
     def __init__(self, directory, host):
         self.directory, self.host, self.processes = directory, host, []
+        self.authority = CertificateAuthority(directory, "etcd-ca")
+        self.certificate, self.key = self.authority.issue("etcd", alternative=f"IP:{host.address},IP:127.0.0.1")
+        _give_to_server(self.key)
         self.addresses = [f"{host.address}:{free_port()}" for _ in range(3)]
-        self.peer_urls = {f"etcd{number}": f"http://127.0.0.1:{free_port()}" for number in (1, 2, 3)}
+        self.peer_urls = {f"etcd{number}": f"https://127.0.0.1:{free_port()}" for number in (1, 2, 3)}
 
     def start(self):
         peers = ",".join(f"{name}={url}" for name, url in self.peer_urls.items())
@@ -75,9 +80,12 @@ class Etcd:
                 "initial-cluster": peers,
                 "listen-peer-urls": peer_url,
                 "initial-advertise-peer-urls": peer_url,
-                "listen-client-urls": f"http://{address}",
-                "advertise-client-urls": f"http://{address}",
+                "listen-client-urls": f"https://{address}",
+                "advertise-client-urls": f"https://{address}",
             }
+            tls = {"cert-file": self.certificate, "key-file": self.key, "trusted-ca-file": self.authority.certificate}
+            for option, value in (tls | {"client-cert-auth": "true"}).items():
+                options[option] = options[f"peer-{option}"] = value
             command = ["etcd", *(f"--{option}={value}" for option, value in options.items())]
             self.processes.append(_spawn([*self.host.prefix, *command], self.directory / f"{name}.log"))
 
@@ -104,7 +112,9 @@ class Member:
         _give_to_server(self.directory, key)
         config = yaml.safe_load(SHIPPED.read_text())
         config["name"] = self.name
-        config["etcd3"]["hosts"] = ",".join(self.cluster.etcd.addresses)
+        etcd = self.cluster.etcd
+        config["etcd3"].update(hosts=",".join(etcd.addresses), protocol="https", cacert=str(etcd.authority.certificate))
+        config["etcd3"].update(cert=str(etcd.certificate), key=str(etcd.key))
         for section, port in (("restapi", self.rest_port), ("postgresql", self.port)):
             config[section]["listen"] = f"{self.host.listen_address}:{port}"
             config[section]["connect_address"] = f"{self.host.address}:{port}"
@@ -166,6 +176,9 @@ class PatroniCluster:
         self.environment = {"PATRONI_RESTAPI_USERNAME": "patroni"} | {
             f"PATRONI_{user}_PASSWORD": self.password for user in ("SUPERUSER", "REPLICATION", "REWIND", "RESTAPI")
         }
+        self.passfile = self.directory / "pgpass"  # keeps the password out of the process list
+        self.passfile.touch(0o600)
+        self.passfile.write_text(f"*:*:*:*:{self.password}\n")
         self.etcd = Etcd(self.directory, hosts["etcd"])
         self.members = [Member(self, name, hosts[name]) for name in NAMES]
         self.authority = CertificateAuthority(self.directory)
@@ -192,7 +205,7 @@ class PatroniCluster:
         return (
             f"host={','.join(member.host.address for member in self.members)}"
             f" port={','.join(str(member.port) for member in self.members)}"
-            f" dbname={DATABASE} user={ROLE} password={self.password} target_session_attrs=read-write"
+            f" dbname={DATABASE} user={ROLE} passfile='{self.passfile}' target_session_attrs=read-write"
             f" sslmode=verify-full sslrootcert='{self.authority.certificate}'"
         )
 
@@ -202,7 +215,7 @@ class PatroniCluster:
         return (
             f"host={','.join(each.host.admin_address for each in members)}"
             f" port={','.join(str(each.port) for each in members)}"
-            f" dbname={database} user=postgres password={self.password}"
+            f" dbname={database} user=postgres passfile='{self.passfile}'"
             f" target_session_attrs={'any' if member else 'read-write'}"
         )
 

@@ -1,7 +1,10 @@
 """`make cluster`, used as its instructions say. The combined fault checker tests the same topology under load."""
 
+import contextlib
+import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -9,6 +12,7 @@ import tempfile
 
 import harness
 import pytest
+import yaml
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("patroni"), reason="run `make deps-cluster`")]
 
@@ -21,6 +25,16 @@ def directory():
     with tempfile.TemporaryDirectory(prefix="pgcursus-cluster-") as name:
         os.chmod(name, 0o755)  # PostgreSQL may run as another user
         yield pathlib.Path(name)
+
+
+def assert_closed_to_other_accounts(directory):
+    password = json.loads((directory / "state.json").read_text())["environment"]["PATRONI_SUPERUSER_PASSWORD"]
+    for file in [*pathlib.Path("/proc").glob("*/cmdline"), *directory.glob("*"), *directory.glob("db?/*")]:
+        with contextlib.suppress(OSError):  # a directory, or a process that has exited
+            assert password.encode() not in file.read_bytes() or not file.stat().st_mode & 0o044, file
+    etcd = yaml.safe_load((directory / "db1/patroni.yml").read_text())["etcd3"]
+    url = f"{etcd.get('protocol', 'http')}://{etcd['hosts'].split(',')[0]}/version"
+    assert subprocess.run(["curl", "--silent", "--insecure", url], capture_output=True).stdout == b""
 
 
 def test_a_producer_loses_nothing_when_the_primary_is_killed(directory):
@@ -48,6 +62,8 @@ def test_a_producer_loses_nothing_when_the_primary_is_killed(directory):
         cluster = subprocess.Popen([TOOL], env=environment, stdout=output, stderr=output)
     try:
         wait_for_output("Ctrl-C stops the cluster")
+        assert_closed_to_other_accounts(directory / "cluster")
+        run("sh", "-c", re.search('psql ".*"', log.read_text())[0] + " -c 'TABLE pgcursus.brokers'")
         cli("topic", "create", "hello", "--partitions", "1")
         cli("produce", "hello", lines="1\n2\n")
         assert run(TOOL, "ctl", "list").count("Sync Standby") == 2
