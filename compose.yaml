@@ -61,13 +61,15 @@ services:
   broker-login:
     image: postgres:15
     entrypoint: [psql, --file=/broker-login.sql]
+    user: root  # owns the volume
     environment:
       PGHOST: postgres
       PGUSER: pgcursus
       PGPASSWORD: ${PGCURSUS_DB_PASSWORD:-pgcursus}
-      BROKER_PASSWORD: &broker-password ${PGCURSUS_BROKER_DB_PASSWORD:-${PGCURSUS_DB_PASSWORD:-pgcursus}}
+      BROKER_SERVICE_FILE: &service-file /etc/pgcursus/login/pg_service.conf
     volumes:
       - ./deploy/postgres/broker-login.sql:/broker-login.sql:ro
+      - broker-login:/etc/pgcursus/login
     depends_on:
       migrate:
         condition: service_completed_successfully
@@ -79,7 +81,9 @@ services:
     image: pgcursus
     environment:
       PGCURSUS_DATABASE: host=postgres dbname=pgcursus user=pgcursusd
-      PGPASSWORD: *broker-password
+      # The random password that broker-login has generated.
+      PGSERVICEFILE: *service-file
+      PGSERVICE: broker
       PGCURSUS_NO_MIGRATE: "true"
       PGCURSUS_ENABLE_SASL: ${PGCURSUS_ENABLE_SASL:-false}
       # Clients on the host connect through HAProxy, which passes on their addresses. Other containers in this
@@ -91,6 +95,8 @@ services:
         {name: inside, address: "*:9001", advertise: "broker:9001"}]
       # Users reach the console through HAProxy.
       PGCURSUS_CONSOLE_URL: http://localhost:9080
+    volumes:
+      - broker-login:/etc/pgcursus/login:ro
     depends_on:
       broker-login:
         condition: service_completed_successfully
@@ -156,5 +162,6 @@ networks:
           gateway: ${PGCURSUS_NETWORK:-172.29.90}.1
 
 volumes:
+  broker-login:
   postgres-data:
   prometheus-data:

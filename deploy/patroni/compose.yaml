@@ -157,6 +157,7 @@ networks:
           gateway: ${PGCURSUS_NETWORK:-172.29.90}.1
 
 volumes:
+  broker-login:
   certificate:
   key:
   etcd1:

@@ -13,7 +13,7 @@ import urllib.request
 
 import pytest
 import tiering
-from harness import BUILD, CLI, ROOT, SLOWNESS, free_port, sql, wait_until
+from harness import BUILD, CLI, ROOT, SLOWNESS, dsn_with, free_port, sql, wait_until
 
 TIMEOUT = 60 * SLOWNESS  # seconds
 PROJECT = f"test-{os.getpid()}"  # keeps the tests apart from a user's volumes
@@ -48,6 +48,8 @@ def assert_unprivileged_brokers(dsn):
                 WHERE datname = 'pgcursus' AND application_name <> 'psql'"""
     assert sql(dsn, users) == [["pgcursusd", "f", "f", "f"]]
     assert "pgcursus_internal.record_batches" in run("pg_dump", dsn)
+    with pytest.raises(RuntimeError, match="password authentication failed"):
+        sql(dsn_with(dsn, user="pgcursusd"), "SELECT")  # with the owner's password
 
 
 # ---- the standalone image ------------------------------------------------------------------------

@@ -72,7 +72,7 @@ def test_the_brokers_of_compose_have_only_the_broker_role(make_cluster, tmp_path
     if is_upgrade:
         sql(owner, "".join(f"CREATE ROLE pgcursus_{kind};" for kind in ("owner", "broker", "reader", "writer")))
         sql(owner, populated.read_dump())
-        sql(owner, "SELECT pgcursus.waive_authentication()")
+        sql(owner, "SELECT pgcursus.waive_authentication(); CREATE ROLE pgcursusd LOGIN PASSWORD 'pgcursus'")
     rules = cluster.directory / "data/pg_hba.conf"
     rules.write_text("host all pgcursus,pgcursusd all scram-sha-256\n" + rules.read_text())
     sql(cluster.dsn, "SELECT pg_reload_conf()")
@@ -81,7 +81,7 @@ def test_the_brokers_of_compose_have_only_the_broker_role(make_cluster, tmp_path
         while "${" in text:
             text = re.sub(r"\$\{\w+:-([^${}]*)\}", r"\1", text)
         text = re.sub(r"host=\S+", "host=127.0.0.1", re.sub(r" ssl\w+=\S+", "", text))
-        return text.replace("/broker-login.sql", str(LOGIN))
+        return text.replace("/broker-login.sql", str(LOGIN)).replace("/etc/pgcursus/login", str(tmp_path))
 
     def start_of(name):
         found = service(ROOT / file, name)
@@ -89,13 +89,19 @@ def test_the_brokers_of_compose_have_only_the_broker_role(make_cluster, tmp_path
         local = {"PATH": os.environ["PATH"], "PGHOST": "127.0.0.1", "PGPORT": server["port"]}
         return [*map(localize, found.get("entrypoint", []) + found.get("command", []))], environment | local
 
+    passwords = set()
     for _ in range(2):
         arguments, environment = start_of("migrate")
         run(BROKER, *arguments, env=environment)
         command, environment = start_of("broker-login")
         run(*command, env=environment)
+        with pytest.raises(RuntimeError, match="password authentication failed"):
+            sql(dsn_with(owner, user="pgcursusd"), "SELECT")
+        passwords.add(re.search("password=(.*)", (tmp_path / "pg_service.conf").read_text())[1])
+    assert len(passwords) == 1, "running brokers keep their password"
     address = f"127.0.0.1:{free_port()}"
     environment = start_of("broker")[1]
+    assert "PGCURSUS_DB_PASSWORD" not in str(service(ROOT / file, "broker"))
     del environment["PGCURSUS_LISTENERS"]
     with Process([BROKER, "--listen", address, "--http", "off"], tmp_path / "log", env=environment) as broker:
         assert_serves_without_privileges(broker, address, owner)
