@@ -11,6 +11,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#include "auth/decoys.h"
 #include "auth/login_report.h"
 #include "base/clock.h"
 #include "base/memory.h"
@@ -51,7 +52,8 @@ struct user {
   uint8_t fingerprint[PASSWORD_HASH_SIZE];
   bool has_credential[PASSWORD_ALGORITHMS];
   struct credential credentials[PASSWORD_ALGORITHMS];
-  char *owner; /* set for a delegation token */
+  const struct decoy_form *form; /* for a missing credential; NULL for a delegation token */
+  char *owner;                   /* set for a delegation token */
   int64_t expires_ms;
   UT_hash_handle hh;
 };
@@ -61,10 +63,10 @@ struct users {
   struct users_options options;
   struct user *configured;
   struct user *stored;
-  unsigned max_iterations; /* every failed login costs this many */
-  bool is_required;        /* by the database */
-  unsigned delegated;      /* number of delegation tokens in `stored` */
-  unsigned reported;       /* number of database users last logged */
+  unsigned max_iterations[PASSWORD_ALGORITHMS]; /* every failed login costs this many of each */
+  bool is_required;                             /* by the database */
+  unsigned delegated;                           /* number of delegation tokens in `stored` */
+  unsigned reported;                            /* number of database users last logged */
   struct users_wait *waits;
   struct login_queue *queue;
   struct login_throttle *throttle;
@@ -74,9 +76,9 @@ struct users {
   struct metric_series *accepted, *rejected;
   uint8_t digest_key[DIGEST_KEY_SIZE];
   struct credential dummy; /* random keys that unknown principals are compared with */
-  /* Secret from which salts are derived for principals without a stored salt. All brokers share it;
-   * otherwise a client could find out which users exist by comparing two brokers' salts. */
-  uint8_t salt_secret[PASSWORD_HASH_SIZE];
+  /* All brokers share its secret; otherwise a client could find out which users exist by comparing
+   * two brokers' salts. */
+  struct decoys decoys;
   uint8_t signing_key[PASSWORD_HASH_SIZE]; /* also shared; separate, because salts are public */
 };
 
@@ -147,30 +149,21 @@ void users_set_configured(struct users *users, const struct config_users *config
       random_bytes(user->id, sizeof user->id);
     }
     user->permissions = item->permissions;
+    user->form = &decoy_default_form;
     set_password(users, user, slice_text(item->password));
   }
   drop_all(&previous);
   users->options.on_change(users->options.owner);
 }
 
-/* Derives a deterministic salt from the principal. */
-static void make_salt(const struct users *users, struct slice principal,
-                      struct credential_salt *salt) {
-  uint8_t digest[PASSWORD_HASH_SIZE];
-  password_digest(slice_of(users->salt_secret, sizeof users->salt_secret), principal, digest);
-  salt->length = PASSWORD_SALT_SIZE;
-  salt->iterations = PASSWORD_HASH_ITERATIONS;
-  memcpy(salt->bytes, digest, PASSWORD_SALT_SIZE);
-}
-
+/* Does the same work for every name, so that its duration reveals nothing either. */
 void users_find_salt(const struct users *users, struct slice principal,
                      enum password_algorithm algorithm, struct credential_salt *salt) {
   const struct user *user = find(users, principal);
-  if (user && user->has_credential[algorithm]) {
-    *salt = user->credentials[algorithm].salt;
-  } else {
-    make_salt(users, principal, salt);
-  }
+  const struct decoy_form *form = decoys_choose(&users->decoys, principal);
+  if (user && user->form) form = user->form;
+  *salt = decoys_make_salt(&users->decoys, principal, form, algorithm);
+  if (user && user->has_credential[algorithm]) *salt = user->credentials[algorithm].salt;
 }
 
 void users_fingerprint(const struct users *users, struct slice principal,
@@ -243,14 +236,25 @@ static unsigned permissions_of(struct slice names) {
   return permissions;
 }
 
-static void read_credential(struct users *users, struct user *user, struct slice text) {
+static void read_credential(struct user *user, struct slice text) {
   struct credential credential = {0};
   if (!credential_parse(text, &credential)) return; /* NULL: none for this mechanism */
   user->has_credential[credential.algorithm] = true;
   user->credentials[credential.algorithm] = credential;
-  if (credential.salt.iterations > users->max_iterations) {
-    users->max_iterations = credential.salt.iterations;
+}
+
+/* The credential that verifies a database user's plaintext password, or NULL. */
+static const struct credential *plaintext_credential(const struct user *user) {
+  if (user == NULL || user->password) return NULL;
+  for (int algorithm = 0; algorithm < PASSWORD_ALGORITHMS; algorithm++) {
+    if (user->has_credential[algorithm]) return &user->credentials[algorithm];
   }
+  return NULL;
+}
+
+static const struct credential_salt *salt_of(const struct user *user,
+                                             enum password_algorithm algorithm) {
+  return user->has_credential[algorithm] ? &user->credentials[algorithm].salt : NULL;
 }
 
 static void add_row(struct users *users, struct user **set, const PGresult *rows, int row) {
@@ -260,8 +264,12 @@ static void add_row(struct users *users, struct user **set, const PGresult *rows
   struct user *user = add(set, principal);
   user->permissions = permissions_of(db_get_bytes(rows, row, USER_PERMISSIONS));
   memcpy(user->fingerprint, fingerprint.data, fingerprint.length);
-  read_credential(users, user, db_get_bytes(rows, row, USER_SCRAM_SHA256));
-  read_credential(users, user, db_get_bytes(rows, row, USER_SCRAM_SHA512));
+  read_credential(user, db_get_bytes(rows, row, USER_SCRAM_SHA256));
+  read_credential(user, db_get_bytes(rows, row, USER_SCRAM_SHA512));
+  const struct credential *plaintext = plaintext_credential(user);
+  if (plaintext && plaintext->salt.iterations > users->max_iterations[plaintext->algorithm]) {
+    users->max_iterations[plaintext->algorithm] = plaintext->salt.iterations;
+  }
   if (!db_is_null(rows, row, USER_OWNER)) {
     user->owner = memory_copy_slice(db_get_bytes(rows, row, USER_OWNER));
     user->expires_ms = db_get_int8(rows, row, USER_EXPIRES_MS);
@@ -269,6 +277,10 @@ static void add_row(struct users *users, struct user **set, const PGresult *rows
   } else {
     struct slice id = db_get_bytes(rows, row, USER_ID);
     if (id.length == sizeof user->id) memcpy(user->id, id.data, id.length);
+    if (plaintext) {
+      user->form = decoys_add(&users->decoys, salt_of(user, PASSWORD_SHA256),
+                              salt_of(user, PASSWORD_SHA512));
+    }
   }
   const struct user *before = find_in(users->stored, principal);
   if (before && password_hash_equals(before->fingerprint, user->fingerprint)) {
@@ -306,18 +318,30 @@ static void report_users(struct users *users, bool was_required) {
   }
 }
 
+/* A configured user's credentials that were derived before are derived again with the new salt. */
+static void set_salt_secret(struct users *users, struct slice stored) {
+  uint8_t secret[PASSWORD_HASH_SIZE];
+  password_digest(slice_text("salts"), stored, secret);
+  if (password_hash_equals(secret, users->decoys.secret)) return;
+  memcpy(users->decoys.secret, secret, sizeof secret);
+  for (struct user *user = users->configured; user; user = user->hh.next) {
+    memset(user->has_credential, 0, sizeof user->has_credential);
+  }
+}
+
 static void replace_table(struct users *users, const PGresult *rows) {
   struct user *set = NULL;
   bool was_required = users->is_required;
-  users->max_iterations = PASSWORD_HASH_ITERATIONS;
+  users->max_iterations[PASSWORD_SHA256] = PASSWORD_HASH_ITERATIONS;
+  users->max_iterations[PASSWORD_SHA512] = 0;
   users->delegated = 0;
+  decoys_clear(&users->decoys);
   for (int row = 0; row < PQntuples(rows); row++) add_row(users, &set, rows, row);
   drop_all(&users->stored);
   users->stored = set;
   if (PQntuples(rows) > 0) {
     users->is_required = db_get_bool(rows, 0, USER_IS_REQUIRED);
-    password_digest(slice_text("salts"), db_get_bytes(rows, 0, USER_SALT_SECRET),
-                    users->salt_secret);
+    set_salt_secret(users, db_get_bytes(rows, 0, USER_SALT_SECRET));
     password_digest(slice_text("signatures"), db_get_bytes(rows, 0, USER_SALT_SECRET),
                     users->signing_key);
   }
@@ -417,18 +441,10 @@ static bool finish_at_once(struct user_login *login) {
   return true;
 }
 
-/* The credential that verifies a database user's plaintext password, or NULL. */
-static const struct credential *plaintext_credential(const struct user *user) {
-  if (user == NULL || user->password) return NULL;
-  for (int algorithm = 0; algorithm < PASSWORD_ALGORITHMS; algorithm++) {
-    if (user->has_credential[algorithm]) return &user->credentials[algorithm];
-  }
-  return NULL;
-}
-
 /* Chooses the credential to compute: that of the presented password, with a database user's salt,
  * or that of a configured user on its first SCRAM login. All other logins compute one that is
- * discarded. The cost is always padded to the highest iteration count. */
+ * discarded. The cost is always padded to the highest iteration count of each algorithm,
+ * because their speeds differ. */
 static void prepare_hash(const struct users *users, struct user_login *login,
                          const struct user *user) {
   const struct credential *stored = login->proof ? NULL : plaintext_credential(user);
@@ -437,12 +453,15 @@ static void prepare_hash(const struct users *users, struct user_login *login,
     *computed = (struct credential){.algorithm = stored->algorithm, .salt = stored->salt};
   } else {
     computed->algorithm = login->proof ? login->proof->algorithm : PASSWORD_SHA256;
-    make_salt(users, login->principal, &computed->salt);
+    computed->salt = decoys_make_salt(&users->decoys, login->principal, &decoy_default_form,
+                                      computed->algorithm);
   }
   bool needs_own =
       login->proof && user && user->password && !user->has_credential[computed->algorithm];
   login->own_password = needs_own ? memory_copy_text(user->password) : NULL;
-  login->padding = users->max_iterations - computed->salt.iterations;
+  memcpy(login->padding, users->max_iterations, sizeof login->padding);
+  unsigned *rest = &login->padding[computed->algorithm];
+  *rest = *rest > computed->salt.iterations ? *rest - computed->salt.iterations : 0;
 }
 
 static void choose_next(struct users *users);
@@ -453,12 +472,13 @@ static struct user_login *of_job(struct worker_job *job) {
 
 static void run_hash(struct worker_job *job) {
   struct user_login *login = of_job(job);
-  uint8_t unused[PASSWORD_HASH_SIZE];
+  uint8_t unused[PASSWORD_SHA512_SIZE];
   credential_derive(&login->computed,
                     login->own_password ? slice_text(login->own_password) : login->password);
-  if (login->padding) {
-    password_hash_sha256(login->password, slice_text("padding"), login->padding, unused);
-  }
+  /* One more iteration, because PBKDF2 needs at least one. */
+  struct slice salt = slice_text("padding");
+  password_hash_sha256(login->password, salt, login->padding[PASSWORD_SHA256] + 1, unused);
+  password_hash_sha512(login->password, salt, login->padding[PASSWORD_SHA512] + 1, unused);
 }
 
 /* The user may have been changed or removed while the hash was computed. */
@@ -560,11 +580,11 @@ struct users *users_open(const struct users_options *options) {
                                       .statement = &login_users,
                                       .value = db_number(options->is_enabled),
                                       .on_read = on_table_read};
-  users->max_iterations = PASSWORD_HASH_ITERATIONS;
+  users->max_iterations[PASSWORD_SHA256] = PASSWORD_HASH_ITERATIONS;
   users->reported = UINT_MAX;
   random_bytes(users->digest_key, sizeof users->digest_key);
   random_bytes(users->dummy.stored_key, sizeof users->dummy.stored_key);
-  random_bytes(users->salt_secret, sizeof users->salt_secret);
+  random_bytes(users->decoys.secret, sizeof users->decoys.secret);
   random_bytes(users->signing_key, sizeof users->signing_key);
   users->queue = login_queue_create();
   users->throttle = login_throttle_create();
@@ -586,6 +606,7 @@ void users_close(struct users *users) {
   if (users == NULL) return;
   drop_all(&users->configured);
   drop_all(&users->stored);
+  decoys_clear(&users->decoys);
   explicit_bzero(users->digest_key, sizeof users->digest_key);
   login_queue_free(users->queue);
   login_throttle_free(users->throttle);

@@ -105,7 +105,7 @@ bool users_password_has_changed(const struct users *users, const struct identity
 /* True if the configuration defines this user. */
 bool users_is_configured(const struct users *users, struct slice principal);
 
-/* SCRAM salt and iteration count. Unknown principals get one too, to prevent user enumeration. */
+/* SCRAM salt and iteration count. Unknown principals get a decoy (auth/decoys.h). */
 void users_find_salt(const struct users *users, struct slice principal,
                      enum password_algorithm algorithm, struct credential_salt *salt);
 
@@ -132,7 +132,7 @@ struct user_login {
   struct login_origin origin;
   struct credential computed;
   char *own_password; /* a configured user's password, hashed to verify a proof */
-  unsigned padding;   /* further iterations */
+  unsigned padding[PASSWORD_ALGORITHMS]; /* further iterations */
   uint8_t digest[PASSWORD_HASH_SIZE];
 };
 

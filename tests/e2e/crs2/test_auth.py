@@ -9,6 +9,7 @@ import pytest
 
 import crs2client as crs2
 from cli_command import ENVIRONMENT, EXIT_TIMEOUT
+from credentials import credential
 from fleet import Fleet
 from harness import BROKER, CLI, SANITIZER_REPORT, sql, wait_until
 from rejection import rejected
@@ -399,8 +400,9 @@ def min_rejection_seconds(broker, principals, min_attempts=20, max_attempts=400)
 def test_login_timing_does_not_reveal_whether_a_user_exists(start_broker, database, users_file, manage):
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file)
     assert manage(database, "add", "tim", "--permissions", "*")[0] == 0
-    wait_until(lambda: any(e.get("users") == "1" for e in broker.events()))
-    times = min_rejection_seconds(broker, ("tim", "alice", "unknown_user"))
+    sql(database, f"SELECT pgcursus.set_user('sha512', NULL, NULL, '{credential('x', 512, iterations=40000)}')")
+    wait_until(lambda: any(e.get("users") == "2" for e in broker.events()))
+    times = min_rejection_seconds(broker, ("tim", "sha512", "alice", "unknown_user"))
     assert max(times) < 2 * min(times), times
     assert min(times) > 0.001, "a rejection computes a hash"
 

@@ -1,10 +1,12 @@
 """Stored credentials, password guessing, and users that Kafka's admin API creates and deletes."""
 
 import base64
+import contextlib
 import hashlib
 import hmac
 import json
 import pathlib
+import random
 import re
 import select
 import socket
@@ -18,7 +20,7 @@ import kafka_wire
 import srwv_wire
 from api_client import Api
 from credentials import begin_scram, credential, log_in, set_user
-from harness import CLI, SLOWNESS, dsn_with, metric_of, migrate, sql, wait_until
+from harness import CLI, SEED, SLOWNESS, dsn_with, metric_of, migrate, sql, wait_until
 
 USERS = [
     {"principal": "root", "password": "root-password", "permissions": ["*"]},
@@ -303,3 +305,58 @@ def test_a_kafka_admin_client_creates_and_deletes_a_user(secure, new_name):
     assert alter(api.UserScramCredentialDeletion(user, sha512)) == ["PLAIN", "SCRAM-SHA-256"]
     assert alter(api.UserScramCredentialDeletion(user, sha256)) == []
     assert [user] not in sql(secure.dsn, "SELECT principal FROM pgcursus.list_users()")
+
+
+# ---- user enumeration ----------------------------------------------------------------------------
+
+
+def challenges(broker, user):
+    """Returns the salt and the iteration count that each SCRAM mechanism discloses for a name."""
+    found = []
+    for mechanism in MECHANISMS[1:]:
+        with contextlib.closing(kafka_wire.Client(broker.listen)) as client:
+            client.call("sasl_handshake", 1, mechanism=mechanism)
+            response = client.call("sasl_authenticate", 2, auth_bytes=f"n,,n={user},r=nonce".encode().hex())
+        _, salt, iterations = (part[2:] for part in bytes.fromhex(response["auth_bytes"]).decode().split(","))
+        found.append((base64.b64decode(salt), int(iterations)))
+    return found
+
+
+def form_of(challenges):
+    """The properties by which a client could tell a user's challenges from those of an unknown name."""
+
+    def kind(salt):
+        if re.fullmatch(b"[1-9a-z][0-9a-z]{20,25}", salt) and int(salt, 36) < 2**130:
+            return "Apache Kafka's"
+        return len(salt), bool(re.fullmatch(b"[0-9a-f]+", salt))
+
+    return *((kind(salt), iterations) for salt, iterations in challenges), challenges[0][0] == challenges[1][0]
+
+
+def test_a_scram_challenge_does_not_reveal_whether_a_user_exists(start_broker, database):
+    generator = random.Random(SEED)
+    stored = {  # the salts and iteration counts for SCRAM-SHA-256 and SCRAM-SHA-512
+        "java": [(b"1bq3lkx0f9zt7m2c8vh5ydw4rn", 8192), (b"v8n2k5qz0x7c4m1b9l6j3hgfd", 4096)],
+        "java-512": [None, (b"k5qz0x7c4m1b9l6j3hgfdv8n2", 4096)],
+        "librdkafka": [(generator.randbytes(64), 8192), None],
+        "script": [(generator.randbytes(20).hex().encode(), 10000)] * 2,
+    }
+
+    def store(user, salts):
+        texts = [f"'{credential('x', bits, *salt)}'" if salt else "NULL" for bits, salt in zip((256, 512), salts)]
+        sql(database, f"SELECT pgcursus.set_user('{user}', NULL, {', '.join(texts)})")
+
+    for user, salts in stored.items():
+        store(user, salts)
+    broker = start_broker(database, enable_sasl=True, sasl_users=json.dumps(USERS))
+    user_add(broker, "cli", "password")
+    unknown = {f"unknown-{number}": challenges(broker, f"unknown-{number}") for number in range(120)}
+    users = {user: challenges(broker, user) for user in [*stored, "cli", "root"]}
+    assert set(map(form_of, users.values())) == set(map(form_of, unknown.values()))
+    salts = [salt for pair in (users | unknown).values() for salt in {salt for salt, _ in pair}]
+    assert len(salts) == len(set(salts))
+    assert all(accepts(broker, "root", "root-password", mechanism) for mechanism in MECHANISMS)
+
+    store("second-java", [(salt[:-1] + b"0", iterations) for salt, iterations in stored["java"]])
+    other = start_broker(database, enable_sasl=True, sasl_users=json.dumps(USERS))
+    assert {name: challenges(other, name) for name in users | unknown} == users | unknown
