@@ -30,11 +30,12 @@ migration:
 
 auth:
   # Whether clients must authenticate. Without it, every client is an administrator.
+  # This is also the default of config.require_metrics_auth.
   enabled: true
   # A Secret whose key users.yaml is a list for the setting sasl_users.
-  # Empty: the chart generates one with the user admin.
+  # Empty: the chart generates one with the users admin and metrics-scraper.
   # Supply one if a tool renders the chart without cluster access (helm template, Argo CD): each rendering would
-  # generate a new password.
+  # generate new passwords.
   existingSecret: ""
 
 tls:
@@ -104,8 +105,9 @@ networkPolicy:
 serviceMonitor:
   enabled: false
   interval: 15s
-  # More fields of the endpoint, such as basicAuth for require_metrics_auth. With tls.existingSecret, the default
-  # tlsConfig trusts that Secret's certificate and expects the Service's name, RELEASE-pgcursus.NAMESPACE.svc.
+  # More fields of the endpoint. The default basicAuth is that of the generated user metrics-scraper, so
+  # auth.existingSecret requires your own. With tls.existingSecret, the default tlsConfig trusts that Secret's
+  # certificate and expects the Service's name, RELEASE-pgcursus.NAMESPACE.svc.
   endpoint: {}
   labels: {}
 

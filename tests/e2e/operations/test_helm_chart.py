@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import http.client
 import json
 import os
 import re
@@ -187,12 +188,12 @@ def test_the_job_migrates_for_unprivileged_brokers_with_their_own_addresses(serv
         as_admin(pods[0], 9000, *tls, "produce", "t", data="one\n")
         assert as_admin(pods[1], 9001, *tls, "consume", "t", "-e") == "one\n"
         [container] = template_of(objects)["spec"]["containers"]
-        context, http = ssl.create_default_context(cafile=authority.certificate), f"127.0.0.1:{pods[0].ports[9080]}"
+        context, address = ssl.create_default_context(cafile=authority.certificate), f"127.0.0.1:{pods[0].ports[9080]}"
         for probe in (container[f"{kind}Probe"]["httpGet"] for kind in ("startup", "liveness", "readiness")):
             assert probe["scheme"] == "HTTPS"
-            urllib.request.urlopen(f"https://{http}{probe['path']}", context=context).close()
+            urllib.request.urlopen(f"https://{address}{probe['path']}", context=context).close()
         with pytest.raises(urllib.request.HTTPError, match="400"):
-            urllib.request.urlopen(f"http://{http}/subjects")
+            urllib.request.urlopen(f"http://{address}/subjects")
         rows = sql(owner, "SELECT listeners FROM pgcursus.brokers ORDER BY broker_id")
         assert [json.loads(listeners) for [listeners] in rows] == [
             {
@@ -217,6 +218,41 @@ def test_a_broker_offloads_with_the_keys_of_a_secret(server, bucket, tmp_path):
         as_admin(pod, 9000, "produce", "t", data="one\n")
         tiering.wait_offloaded(dsn, "t")
         assert as_admin(pod, 9000, "consume", "t", "-e") == "one\n"
+
+
+def test_only_the_service_monitor_reads_the_metrics_if_authentication_is_on(server, tmp_path):
+    def start(name, values):
+        objects = render(values | {"serviceMonitor": {"enabled": True}})
+        data = data_of(objects) | {"pgcursus-database": {"dsn": server.create_database()}}
+        [monitor] = of_kind(objects, "ServiceMonitor")
+        return Pod(template_of(objects), data, tmp_path / name), monitor["spec"]["endpoints"][0]
+
+    def status_of(pod, path, **headers):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", pod.ports[9080])) as connection:
+            connection.request("GET", path, headers=headers)
+            return connection.getresponse().status
+
+    pod, endpoint = start("default", {})
+    with pod.serving():
+        assert [status_of(pod, path) for path in ("/metrics", "/health", "/live", "/ready")] == [401, 401, 200, 200]
+        keys = (endpoint["basicAuth"][field] for field in ("username", "password"))
+        login = ":".join(pod.data[key["name"]][key["key"]] for key in keys)
+        assert pod.data["demo-pgcursus-users"]["password"] not in login
+        scraper = {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}", "Host": "10.0.0.7:9080"}
+        assert status_of(pod, endpoint["path"], **scraper) == 200
+    for name, values in {"auth": {"enabled": False}, "config": {"require_metrics_auth": False}}.items():
+        pod, endpoint = start(name, {name: values})
+        with pod.serving():
+            assert "basicAuth" not in endpoint and status_of(pod, endpoint["path"]) == 200
+
+
+@pytest.mark.parametrize("field", ["basicAuth", "authorization", "oauth2"])
+@pytest.mark.parametrize("users", ["", "users"])
+def test_the_service_monitor_keeps_its_own_credentials(field, users):
+    own = {field: {"name": "own"}}
+    objects = render({"auth": {"existingSecret": users}, "serviceMonitor": {"enabled": True, "endpoint": own}})
+    [monitor] = of_kind(objects, "ServiceMonitor")
+    assert monitor["spec"]["endpoints"] == [{"port": "http", "path": "/metrics", "interval": "15s"} | own]
 
 
 def test_only_the_brokers_get_the_service_account_of_a_web_identity():
@@ -319,6 +355,7 @@ def test_an_existing_secret_replaces_the_generated_user():
         ({"tieredStorage": {"existingSecret": "s3"}}, "require tieredStorage.url"),
         ({"tieredStorage": WEB_IDENTITY | {"existingSecret": "s3"}}, "existingSecret cannot be combined"),
         ({"tieredStorage": WEB_IDENTITY, "serviceAccountName": "events"}, "annotate that ServiceAccount"),
+        ({"auth": {"existingSecret": "users"}, "serviceMonitor": {"enabled": True}}, "endpoint.basicAuth"),
         ({"external": {"enabled": True}}, "requires external.advertise"),
         ({"external": EXTERNAL["external"]}, "requires networkPolicy.externalFrom"),
         (EXTERNAL | {"perBrokerAddresses": True}, "must contain {index}"),

@@ -31,6 +31,11 @@ app.kubernetes.io/component: migration
 {{ include "pgcursus.name" . }}.{{ .Release.Namespace }}.svc:{{ .Values.service.port }}
 {{- end }}
 
+{{- /* "true" or "false": the value of the setting require_metrics_auth. */}}
+{{- define "pgcursus.requireMetricsAuth" -}}
+{{ dig "require_metrics_auth" .Values.auth.enabled .Values.config }}
+{{- end }}
+
 {{- /* The value of the setting `listeners`. Kubernetes expands $(POD_NAME) and $(POD_INDEX). */}}
 {{- define "pgcursus.listeners" -}}
 {{- $advertise := include "pgcursus.serviceAddress" . }}

@@ -83,6 +83,8 @@ spec:
               value: "true"
             - name: PGCURSUS_SASL_USERS
               value: /etc/pgcursus-users/users.yaml
+            - name: PGCURSUS_REQUIRE_METRICS_AUTH
+              value: {{ include "pgcursus.requireMetricsAuth" . | quote }}
             {{- end }}
             {{- if .Values.tls.existingSecret }}
             - name: PGCURSUS_USE_TLS

@@ -1,8 +1,11 @@
 {{- if and .Values.auth.enabled (not .Values.auth.existingSecret) }}
 {{- $name := printf "%s-users" (include "pgcursus.name" .) }}
-{{- /* An upgrade keeps the password that the installation generated. */}}
-{{- $kept := dig "data" "password" "" (lookup "v1" "Secret" .Release.Namespace $name) | b64dec }}
-{{- $password := $kept | default (randAlphaNum 32) }}
+{{- /* An upgrade keeps the passwords that the installation generated. */}}
+{{- $kept := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- $password := dig "data" "password" "" $kept | b64dec | default (randAlphaNum 32) }}
+{{- $metricsPassword := dig "data" "metrics-password" "" $kept | b64dec | default (randAlphaNum 32) }}
+{{- $admin := dict "principal" "admin" "password" $password "permissions" (list "*") }}
+{{- $scraper := dict "principal" "metrics-scraper" "password" $metricsPassword "permissions" (list "topic.read") }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -12,5 +15,7 @@ metadata:
 type: Opaque
 data:
   password: {{ $password | b64enc }}
-  users.yaml: {{ list (dict "principal" "admin" "password" $password "permissions" (list "*")) | toJson | b64enc }}
+  metrics-username: {{ $scraper.principal | b64enc }}
+  metrics-password: {{ $metricsPassword | b64enc }}
+  users.yaml: {{ list $admin $scraper | toJson | b64enc }}
 {{- end }}

@@ -26,6 +26,15 @@ spec:
       {{- $tls := dict "serverName" $name "ca" (dict "secret" (dict "name" . "key" "tls.crt")) }}
       {{- $_ := set $endpoint "tlsConfig" ($endpoint.tlsConfig | default $tls) }}
       {{- end }}
+      {{- $hasLogin := or $endpoint.basicAuth $endpoint.authorization $endpoint.oauth2 }}
+      {{- if and (eq (include "pgcursus.requireMetricsAuth" .) "true") (not $hasLogin) }}
+      {{- if .Values.auth.existingSecret }}
+      {{- fail "serviceMonitor.enabled with auth.existingSecret requires serviceMonitor.endpoint.basicAuth, for a user with topic.read" }}
+      {{- end }}
+      {{- $secret := printf "%s-users" (include "pgcursus.name" .) }}
+      {{- $username := dict "name" $secret "key" "metrics-username" }}
+      {{- $_ := set $endpoint "basicAuth" (dict "username" $username "password" (dict "name" $secret "key" "metrics-password")) }}
+      {{- end }}
       {{- with $endpoint }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
