@@ -3,16 +3,17 @@
 import { h } from './dom.js';
 import { ago, bytes, duration, number, plural, secondsSince } from './format.js';
 import { copyButton, head } from './parts.js';
-import { endSession } from './sql.js';
+import { dropSlot, endSession, vacuum } from './sql.js';
 
 const since = (time) => duration(secondsSince(time));
 const describe = (row) => [row.user, row.application && `(${row.application})`, row.address && `from ${row.address}`].filter(Boolean).join(' ') || 'a session';
 const doing = (state) => state === 'active' ? 'Running' : state?.startsWith('idle in transaction') ? 'Idle in transaction. Last query' : 'Last query';
+const copyable = (statement) => [h('code', null, statement), copyButton(statement)];
 
 function session(row, message, advice) {
   return h('li', { key: `${row.pid} ${row.topic || ''} ${row.partition ?? ''}` }, h('p', null, message),
     row.query && [h('p', { class: 'muted' }, `${doing(row.state)}:`), h('pre', null, row.query)],
-    h('div', { class: 'do' }, h('span', null, advice), h('code', null, endSession(row.pid)), copyButton(endSession(row.pid))));
+    h('div', { class: 'do' }, h('span', null, advice), copyable(endSession(row.pid))));
 }
 
 const ending = 'To terminate the session and roll back its transaction:';
@@ -58,7 +59,7 @@ const checks = [
     title: (rows) => `${plural(rows.length, 'table')} with many dead rows`,
     why: 'Autovacuum removes them, unless a long transaction prevents it.',
     item: (row) => h('li', { key: row.table }, h('p', null, h('strong', null, row.table), ` has ${number(row.dead)} dead and ${number(row.live)} live rows. Vacuumed `, ago(row.vacuumed_at), '.'),
-      h('div', { class: 'do' }, 'End long transactions first, then:', h('code', null, `VACUUM pgcursus_internal.${row.table};`), copyButton(`VACUUM pgcursus_internal.${row.table};`))),
+      h('div', { class: 'do' }, 'End long transactions first, then:', copyable(vacuum(row.table)))),
   },
   {
     found: (all) => all.slots, isMild: true,
@@ -66,7 +67,7 @@ const checks = [
     title: (rows) => `${plural(rows.length, 'inactive replication slot')}`,
     why: 'An inactive slot retains WAL and can fill the disk.',
     item: (row) => h('li', { key: row.slot }, h('p', null, h('strong', null, row.slot), ' retains ', bytes(row.retained_bytes), '.'),
-      h('div', { class: 'do' }, 'Restart its consumer, or drop the slot:', h('code', null, `SELECT pg_drop_replication_slot('${row.slot}');`), copyButton(`SELECT pg_drop_replication_slot('${row.slot}');`))),
+      h('div', { class: 'do' }, 'Restart its consumer, or drop the slot:', copyable(dropSlot(row.slot)))),
   },
   {
     found: (all) => all.leader ? [] : [{}],

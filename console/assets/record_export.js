@@ -3,6 +3,7 @@
 import { h } from './dom.js';
 import { plural } from './format.js';
 import { dialog, field, select } from './parts.js';
+import { shellWord } from './sql.js';
 import { isBinary, readable } from './record_details.js';
 
 // The members for a key or payload, as `pgcursus consume --json --decode` names them.
@@ -43,7 +44,7 @@ export function exportRecords(topic, records, whole) {
     render: () => [
       field('Format', select({ name: 'format' }, Object.entries(formats).map(([ending, { name }]) => [ending, name]), 'jsonl')),
       h('p', { class: 'muted' }, 'The file has the records that are listed now. To export a whole topic, run:'),
-      h('pre', null, `pgcursus consume ${topic} -e --decode --json`),
+      h('pre', null, `pgcursus consume ${shellWord(topic)} -e --decode --json`),
     ],
     async act(form) {
       const format = formats[form.format.value];

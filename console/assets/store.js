@@ -6,6 +6,7 @@ import { h } from './dom.js';
 import { ago, bytes } from './format.js';
 import { may } from './main.js';
 import { dialog, empty, head, muted, table, tell } from './parts.js';
+import { shellWord } from './sql.js';
 
 // Fetches the object in parts, which must all belong to one version.
 async function fetchObject(path, name) {
@@ -63,7 +64,7 @@ export function open(view) {
   pagedList(view, `${path}/objects`, (found, list) => view.show(view.store,
     head(view.store, 'Objects by name', null, { href: '/console/stores', text: 'Object stores' }),
     !found.objects.length && list.isUnfiltered()
-      ? empty('No objects yet', 'Upload a file from a terminal:', h('pre', null, `pgcursus object put ${view.store} FILE`)) : [
+      ? empty('No objects yet', 'Upload a file from a terminal:', h('pre', null, `pgcursus object put ${shellWord(view.store)} FILE`)) : [
         list.filter('Name prefix'),
         list.card(found, found.objects.length ? objectTable(path, found.objects, list.refresh) : h('p', { class: 'inside muted' }, 'No matching objects.')),
       ]));

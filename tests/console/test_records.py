@@ -2,14 +2,18 @@
 
 import csv
 import json
+import re
+import subprocess
 import urllib.parse
 
 import pytest
 
 import serialized_records
 from api_client import Api
-from harness import sql, wait_until
+from harness import ROOT, sql, wait_until
 from serialized_records import AVRO, BIG, PAYLOADS
+
+SQL_JS = ROOT / "console/assets/sql.js"
 
 
 @pytest.fixture
@@ -28,11 +32,43 @@ def download(browser, folder, name, form):
     return wait_until(lambda: (folder / name).exists() and (folder / name).read_text(), what=name).splitlines()
 
 
-def copied_offsets(browser, broker):
-    query = browser.run(
+def copied_query(browser):
+    return browser.run(
         "return [...document.querySelectorAll('button')].find((b) => b.textContent === 'Copy as SQL').title"
     )
-    return sorted(int(row[1]) for row in sql(broker.dsn, query))
+
+
+def copied_offsets(browser, broker):
+    return sorted(int(row[1]) for row in sql(broker.dsn, copied_query(browser)))
+
+
+@pytest.mark.parametrize("name", ["partition", "at", "key", "contains", "header", "field"])
+def test_a_link_cannot_add_a_statement_to_the_copied_query(browser, broker, topic, name):
+    attack = "; SELECT 6 * 7 + 1000; --"
+    start = "1 Jan 2020 (((" if name == "at" else ""  # a browser ignores the part of a date in parentheses
+    for value in f"0{attack}", f"'){attack}", f"\\')){attack}", f"\\'{attack}", f"\x1b[201~\x03{attack}\r":
+        browser.open(broker, "records?" + urllib.parse.urlencode({"topic": topic, name: start + value}))
+        browser.see("Copy as SQL")
+        query = copied_query(browser)
+        assert query.replace("\n", "").isprintable(), "a terminal interprets control characters"
+        for conforms in "on", "off":
+            script = f"SET standard_conforming_strings = {conforms};\n{query}"
+            done = subprocess.run(["psql", "-XAtq", broker.dsn], input=script, capture_output=True, text=True)
+            assert "1042" not in done.stdout and "syntax error" not in done.stderr, query
+    browser.logged_errors()  # the broker has rejected some of the values
+
+
+def test_the_commands_to_copy_quote_their_values(broker):
+    """The broker and PostgreSQL restrict these names, so the test calls the module directly."""
+    value = "it's \\ $(echo a) `echo b`; \"ü😀"
+    script = f"""import * as commands from 'data:text/javascript,{urllib.parse.quote(SQL_JS.read_text())}';
+        const value = process.argv[1];
+        console.log(JSON.stringify(['shellWord', 'dropSlot', 'vacuum', 'endSession'].map((f) => commands[f](value))));"""
+    word, *statements = json.loads(subprocess.check_output(["node", "--input-type=module", "-e", script, value]))
+    assert subprocess.check_output(["sh", "-c", f"printf %s {word}"], text=True) == value
+    for statement in statements:
+        with pytest.raises(RuntimeError, match=re.escape(value)):
+            sql(broker.dsn, statement)
 
 
 def test_the_copied_query_returns_the_records_of_the_page(browser, broker, topic):
