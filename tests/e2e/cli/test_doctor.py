@@ -229,7 +229,7 @@ def test_a_snapshot_and_a_queue_that_block_retention(start_broker, database):
         in find(broker, "queue_holds_retention", "notice")["message"]
     )
     sql(database, "UPDATE pgcursus_internal.queue_holds SET held_since = now() - interval '2 hours'")
-    find(broker, "queue_holds_retention", "warning")
+    assert "delete idle" not in str(find(broker, "queue_holds_retention", "warning")), "a name may be shell syntax"
 
     def truncation_is_blocked():
         return sql(

@@ -16,7 +16,8 @@ AS $$
  (SELECT 'queue_holds_retention', CASE WHEN min(h.held_since) < now() - interval '1 hour' THEN 'warning' ELSE 'notice' END,
          format('Unsettled jobs of queue %s have held back the %s of topic %s for %s minutes.',
                 g.name, h.cleanup, t.name, floor(extract(epoch FROM now() - min(h.held_since)) / 60)),
-         format('Start or add workers. If the queue is abandoned: pgcursus group delete %s', g.name)
+         -- The command omits the name, which a client has chosen and which may contain shell syntax.
+         'Start or add workers. If the queue is abandoned: pgcursus group delete NAME'
     FROM queue_holds h
     JOIN group_definitions g USING (group_id)
     JOIN topic_definitions t ON t.log_id = h.log_id
