@@ -17,13 +17,15 @@
 #define ERROR_PAUSE_MS 1000       /* after a failure outside the connector's own work */
 #define RESPONSE_TIMEOUT_MS 90000 /* above the maximum of timeout.ms and its grace period */
 
-enum statement { CLAIM, RUN, STATEMENTS };
+enum statement { CLAIM, RUN, CLEAN_UP, STATEMENTS };
 static const struct db_statement statements[STATEMENTS] = {
     [CLAIM] = {"connector_claim", "SELECT pgcursus_internal.claim_connector()", {0}},
     [RUN] = {"connector_run",
              "SELECT connector, records, skipped, error, has_failed "
              "FROM pgcursus_internal.run_connector_step($1)",
              {DB_TEXT}},
+    /* A step can create temporary types, which the next owner's code would find first. */
+    [CLEAN_UP] = {"connector_clean_up", "DISCARD TEMP", {0}},
 };
 enum column { COLUMN_CONNECTOR, COLUMN_RECORDS, COLUMN_SKIPPED, COLUMN_ERROR, COLUMN_HAS_FAILED };
 
@@ -164,6 +166,7 @@ struct connector_runner *connector_runner_open(const struct database *database,
   runner->broker_id = db_bytes(slice_text(broker_id));
   runner->calls[CLAIM] = (struct db_call){.statement = CLAIM};
   runner->calls[RUN] = (struct db_call){.statement = RUN, .parameters = &runner->broker_id};
+  runner->calls[CLEAN_UP] = (struct db_call){.statement = CLEAN_UP};
   runner->records =
       counter("pgcursus_connector_records_total", "Records that connectors moved on this broker.");
   runner->skipped = counter("pgcursus_connector_skipped_offsets_total",

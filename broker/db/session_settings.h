@@ -6,19 +6,19 @@
 
 /* The settings that change the meaning of SQL text or of values converted to text, as
  * X(name, value). tools/schema-script reads these lines. */
-#define SESSION_SYNTAX_SETTINGS(X)       \
-  X("search_path", "pg_catalog")         \
-  X("client_encoding", "UTF8")           \
-  X("standard_conforming_strings", "on") \
-  X("array_nulls", "on")                 \
-  X("transform_null_equals", "off")      \
-  X("quote_all_identifiers", "off")      \
-  X("DateStyle", "'ISO, MDY'")           \
-  X("IntervalStyle", "postgres")         \
-  X("TimeZone", "'UTC'")                 \
-  X("bytea_output", "hex")               \
-  X("extra_float_digits", "1")           \
-  X("plpgsql.extra_errors", "'none'")    \
+#define SESSION_SYNTAX_SETTINGS(X)        \
+  X("search_path", "pg_catalog, pg_temp") \
+  X("client_encoding", "UTF8")            \
+  X("standard_conforming_strings", "on")  \
+  X("array_nulls", "on")                  \
+  X("transform_null_equals", "off")       \
+  X("quote_all_identifiers", "off")       \
+  X("DateStyle", "'ISO, MDY'")            \
+  X("IntervalStyle", "postgres")          \
+  X("TimeZone", "'UTC'")                  \
+  X("bytea_output", "hex")                \
+  X("extra_float_digits", "1")            \
+  X("plpgsql.extra_errors", "'none'")     \
   X("plpgsql.extra_warnings", "'none'")
 
 /* Pins the settings for the session and disables all timeouts. Run it as one simple query, outside

@@ -18,16 +18,18 @@ SELECT t.name AS topic,
        d.deliver_at,
        d.staged_at AS published_at,
        d.partition,
-       d.key,
-       d.payload,
-       d.event_type,
-       d.metadata,
+       c.key,
+       c.payload,
+       c.event_type,
+       c.metadata,
        pgcursus_internal.other_headers(d.headers, d.event_type, d.schema_version, d.aggregate_version, d.metadata) AS headers,
-       d.idempotency_key
+       c.idempotency_key
   FROM pgcursus_internal.topic_definitions t
  -- OFFSET 0 keeps the caller's conditions from being applied before the access check.
  CROSS JOIN LATERAL (
     SELECT r.*
       FROM pgcursus_internal.delayed_records r
      WHERE r.log_id = t.log_id AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
-    OFFSET 0) d;
+    OFFSET 0) d
+ -- This hides the statistics of the content from the planner. Its estimates would reveal values.
+ CROSS JOIN LATERAL (SELECT d.key, d.payload, d.event_type, d.metadata, d.idempotency_key OFFSET 0) c;

@@ -1,7 +1,7 @@
 -- dead_letters: the failed jobs of all work queues that have not been redriven or discarded.
 --
 -- It reads the dead-letter topics that the role may read. A condition on dead_letter_topic avoids scanning the others.
--- Records that a client has written to such a topic are omitted, whatever their headers say.
+-- Records that a client has written to such a topic are omitted, unless they are exact copies of its dead letters.
 --
 -- Columns:
 --   group               queue in which the job failed

@@ -91,6 +91,44 @@ def test_a_sink_function_leaves_no_setting_or_lock_behind(app, first, topic):
     assert sql(app.dsn, "SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND objid = 424242") == []
 
 
+def test_a_sinks_temporary_types_run_in_neither_the_brokers_statements_nor_another_sink(app, other, first, topic):
+    app.run(
+        f"""GRANT ALL ON received, received_id_seq TO PUBLIC;
+            CREATE FUNCTION witness() RETURNS boolean
+            BEGIN ATOMIC INSERT INTO received (payload) VALUES (current_user); SELECT true; END"""
+    )
+    domain = f"CREATE DOMAIN pg_temp.%s AS pg_catalog.%s CHECK ({app.name}.witness());"
+    body = "".join(domain % (name, name) for name in ("text", "jsonb", "bytea"))
+    app.publish(topic, "a")
+    app.sink(first, topic, body=f"IF pg_catalog.to_regtype('pg_temp.text') IS NULL THEN {body} END IF; {STORE}")
+    wait_until(app.received, every=0.2)
+    other.sink(first, topic, body=f"SET search_path = {other.name}; PERFORM 'x'::text; {STORE}")
+    app.publish(topic, "b")
+    wait_until(lambda: "b" in app.received() and "b" in other.received(), every=0.2)
+    assert app.received() == ["a", "b"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_revoked", [False, True])
+def test_gap_a_sink_can_compile_another_owners_sink_unless_execute_is_revoked(app, other, first, topic, is_revoked):
+    other.run("CREATE FUNCTION helper() RETURNS void LANGUAGE plpgsql AS 'DECLARE t text; BEGIN END'")
+    if is_revoked:
+        other.run("REVOKE EXECUTE ON FUNCTION helper FROM PUBLIC")
+    app.run(
+        """GRANT ALL ON received, received_id_seq TO PUBLIC;
+           CREATE FUNCTION witness() RETURNS boolean
+           BEGIN ATOMIC INSERT INTO received (payload) VALUES (current_user); SELECT true; END;
+           CREATE DOMAIN text AS text CHECK (witness())"""
+    )
+    app.publish(topic, "a")
+    attack = f"SET search_path = {app.name}, pg_catalog; PERFORM plpgsql_validator('{other.name}.helper'::regproc)"
+    app.sink(first, topic, body=f"{STORE}; BEGIN {attack}; EXCEPTION WHEN insufficient_privilege THEN END")
+    wait_until(app.received, every=0.2)
+    other.sink(first, topic, body=f"PERFORM {other.name}.helper(); {STORE}")
+    wait_until(other.received, every=0.2)
+    assert (other.name in app.received()) != is_revoked
+
+
 def test_the_code_of_a_table_runs_as_its_owner(app, first, topic):
     app.run(
         """CREATE FUNCTION note(what text) RETURNS boolean

@@ -140,7 +140,7 @@ FUNCTIONS = f"""
 
 def argument(name, schema, type_name):
     if type_name.startswith("any"):
-        return "ARRAY[1]" if type_name.endswith("array") else "1"
+        return "'{k}'::pg_catalog.text[]" if type_name.endswith("array") else "'k'::pg_catalog.text"
     return f"({BY_NAME.get(name) or BY_TYPE.get(type_name, 'NULL')})::{schema}.{type_name}"
 
 
@@ -311,6 +311,51 @@ def test_a_writers_types_do_not_run_in_an_applications_function_that_publishes(w
     assert hostile.witnessed() == []
 
 
+@pytest.mark.slow
+def test_no_function_shows_what_an_applications_function_passes_to_it(world):
+    calls = [
+        statement.replace("'k'", "k").replace("'{k}'", "ARRAY[k]")
+        for statement in surface_of(world.database, "user").statements
+        if statement.startswith("SELECT * FROM pgcursus.") and re.search("'k'|'{k}'", statement)
+    ]
+    setup = f"""CREATE TABLE payroll.secrets AS SELECT '{SECRET}' AS k; GRANT SELECT ON payroll.secrets TO PUBLIC;
+                GRANT USAGE ON SCHEMA payroll TO "user"; GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA pgcursus TO payroll;"""
+    for number, call in enumerate(calls):
+        setup += f"""CREATE FUNCTION payroll.call_{number}() RETURNS void LANGUAGE plpgsql SECURITY DEFINER
+                     SET search_path = pg_catalog, pg_temp AS $$ BEGIN PERFORM FROM payroll.secrets, LATERAL ({call}) c; END $$;
+                     ALTER FUNCTION payroll.call_{number} OWNER TO payroll;"""
+    sql(world.database, setup)
+    with Session(world.database, "user") as hostile:
+        hostile.become_hostile()
+        outcomes = [hostile.attempt(f"SELECT payroll.call_{number}()") for number in range(len(calls))]
+    plans = [message for message in hostile.messages if message[0] == "LOG"]
+    assert {context.splitlines()[1] for _, text, context in plans if shown([SECRET.encode()], text)} == set()
+    assert outcomes.count("ok") > 20
+
+
+def test_the_planners_estimates_for_a_view_do_not_depend_on_content(world):
+    sql(
+        world.database,
+        f"""SET search_path = pgcursus;
+            SELECT publish_now('inbox', p, p, event_type => p, metadata => p),
+                   publish('inbox', p, p, event_type => p, metadata => p, idempotency_key => p || i, deliver_at => '3000-01-01'),
+                   schedule('s' || i, 'inbox', '@daily', key => p, payload => p, event_type => p), kv_put('inbox', p, p)
+              FROM generate_series(1, 60) i, concat('{SECRET}') p;
+            ANALYZE""",
+    )
+    columns = """SELECT attrelid::regclass, quote_ident(attname) FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
+                  WHERE relnamespace = 'pgcursus'::regnamespace AND atttypid IN ('text'::regtype, 'bytea'::regtype)
+                    AND has_table_privilege('user', c.oid, 'SELECT') AND relkind = 'v'"""
+    with Session(world.database, "user") as session:
+
+        def estimates(view, column, value):
+            plan = session.connection.execute(f"EXPLAIN SELECT FROM {view} WHERE {column} >= '{value}'").fetchall()
+            return re.findall(r"rows=\d+", str(plan))
+
+        leaks = [c for c in sql(world.database, columns) if estimates(*c, SECRET) != estimates(*c, "pin-4712")]
+    assert leaks == []
+
+
 DEFENCES = """SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
               SET client_min_messages = warning SET debug_print_plan = off"""
 # (options, body, a part of the message). The functions are public, and so an administrator may grant them.
@@ -333,6 +378,15 @@ CARELESS = [
     ("", "BEGIN PERFORM CASE 1 WHEN 1 THEN 1 END; END", '"case" depends'),
     ("", "BEGIN PERFORM 'a'::text; END", '"text" depends'),
     ("", "BEGIN PERFORM date 'epoch'; END", '"date" depends'),
+    ("", "BEGIN EXECUTE 'SELECT 1'; END", '"execute" depends'),
+    ("", "BEGIN TRUNCATE users; END", '"truncate" depends'),
+    ("", "BEGIN PERFORM pg_catalog.nextval('ids'); END", '"nextval" depends'),
+    ("", "BEGIN PERFORM 'users'::pg_catalog.regclass; END", '"regclass" depends'),
+    ("", "BEGIN PERFORM (SELECT -1); END", '"-" depends'),
+    ("", "BEGIN RAISE NOTICE '% %', 1, a = 1; END", '"=" depends'),
+    ("", "DECLARE _a int; BEGIN PERFORM _a; END", "needs SET debug_print_plan"),
+    ("", "BEGIN END $$ SECURITY DEFINER; --", "exactly one function"),
+    ("", "BEGIN END $$; CREATE FUNCTION f() RETURNS int LANGUAGE sql SECURITY DEFINER AS $$ SELECT 1", "exactly one"),
     ("", "BEGIN PERFORM FROM pg_class; END", '"pg_class" depends'),
     ("", "BEGIN PERFORM FROM pgcursus.topics t, pg_type; END", '"pg_type" depends'),
 ]
@@ -360,6 +414,20 @@ def test_an_old_snapshot_shows_no_record_from_after_the_loss_of_access(database)
             "SELECT pgcursus.add_acl_entry('topic', 't', 'User:x', 'all'), pgcursus.publish_now('t', 'k', 'v')",
         )
         assert session.run("SELECT FROM pgcursus.read('t', 0) UNION ALL SELECT FROM pgcursus.records").ntuples == 0
+
+
+@pytest.mark.slow
+def test_gap_a_writer_can_lift_the_high_watermark(make_cluster):
+    database = make_cluster(synchronous_standby_names="absent", synchronous_commit="local").create_database()
+    sql(database, "CREATE ROLE w LOGIN IN ROLE pgcursus_reader, pgcursus_writer; SELECT pgcursus.create_topic('t', 1)")
+    with Session(database, "w") as session:
+        session.run("SELECT pgcursus.publish_now('t', 'k', 'v')")
+        assert session.run("SELECT FROM pgcursus.read('t', 0)").ntuples == 0
+        session.run(
+            """BEGIN; SET LOCAL synchronous_commit = on; SELECT pgcursus.publish_now('t', 'k', 'v');
+               SET LOCAL synchronous_commit = local; COMMIT"""
+        )
+        assert session.run("SELECT FROM pgcursus.read('t', 0)").ntuples == 2
 
 
 def test_the_guides_grants_let_a_role_call_one_administrative_function_and_nothing_else(database):

@@ -9,6 +9,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.set_audit_retention(retention interval)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.set_audit_retention_as(pgcursus_internal.caller_ticket(), retention);

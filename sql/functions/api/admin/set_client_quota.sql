@@ -10,6 +10,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.set_client_quota(principal text, client_id text, rates jsonb)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.set_client_quota_as(pgcursus_internal.caller_ticket(), principal, client_id, rates);

@@ -8,6 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.set_quota_config(enforces boolean, rates jsonb)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.set_quota_config_as(pgcursus_internal.caller_ticket(), enforces, rates);

@@ -13,6 +13,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.alter_connector(name text, config jsonb)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.change_connector_as(pgcursus_internal.caller_ticket(), 'alter', name, config);

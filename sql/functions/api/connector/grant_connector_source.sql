@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus.grant_connector_source(source regclass)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.set_connector_gateway('pg_class'::regclass, source::oid, true);

@@ -10,6 +10,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.resume_connector(name text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.change_connector_as(pgcursus_internal.caller_ticket(), 'resume', name, NULL);

@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus.revoke_connector_sink(sink regproc)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.set_connector_gateway('pg_proc'::regclass, sink::oid, false);

@@ -21,6 +21,7 @@ CREATE OR REPLACE FUNCTION pgcursus.commit_offset(
   generation bigint DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.commit_offset_as(

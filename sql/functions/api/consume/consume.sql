@@ -31,6 +31,7 @@ CREATE OR REPLACE FUNCTION pgcursus.consume(
   "group" text, topic text, max_records int DEFAULT 100, max_bytes bigint DEFAULT 16777216)
 RETURNS SETOF pgcursus.log_record
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN QUERY SELECT * FROM pgcursus_internal.consume_as(

@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus.read_text(
 RETURNS TABLE ("offset" bigint, "timestamp" timestamptz, key text, payload text, event_type text, headers jsonb, raw bytea)
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN QUERY

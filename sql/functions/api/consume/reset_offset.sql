@@ -28,6 +28,7 @@ CREATE OR REPLACE FUNCTION pgcursus.reset_offset(
   preview boolean DEFAULT false, create_group boolean DEFAULT false)
 RETURNS SETOF pgcursus.offset_reset
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN QUERY SELECT * FROM pgcursus_internal.reset_offset_as(

@@ -16,6 +16,7 @@ CREATE OR REPLACE FUNCTION pgcursus.create_bucket(
   if_not_exists boolean DEFAULT false)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.create_bucket_as(

@@ -10,6 +10,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.drop_bucket(bucket text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.drop_bucket_as(pgcursus_internal.caller_ticket(), bucket);

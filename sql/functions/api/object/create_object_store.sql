@@ -10,6 +10,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.create_object_store(store text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.create_object_store_as(pgcursus_internal.caller_ticket(), store);

@@ -8,6 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.object_delete(store text, name text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.object_delete_as(pgcursus_internal.caller_ticket(), store, name);

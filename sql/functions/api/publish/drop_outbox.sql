@@ -12,6 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus.drop_outbox(source regclass, topic text DEFA
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET debug_print_plan = off
 AS $$
 DECLARE
   _trigger pg_catalog.record;

@@ -27,6 +27,7 @@ CREATE OR REPLACE FUNCTION pgcursus.outbox(
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET debug_print_plan = off
 AS $$
 DECLARE
   _prefix CONSTANT pg_catalog.text := format('pgcursus_outbox_%s_', left(md5(outbox.topic), 8));

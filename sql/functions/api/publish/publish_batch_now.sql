@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus.publish_batch_now(
   metadata text[] DEFAULT NULL, created_at timestamptz[] DEFAULT NULL, headers jsonb[] DEFAULT NULL)
 RETURNS TABLE (record_partition int, record_offset bigint)
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN QUERY

@@ -12,6 +12,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.acknowledge(VARIADIC receipts text[])
 RETURNS int
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 DECLARE
   _rest CONSTANT pg_catalog.text[] := pgcursus_internal.accept_deliveries(NULL, receipts);

@@ -25,6 +25,7 @@ CREATE OR REPLACE FUNCTION pgcursus.take(
   max_bytes bigint DEFAULT 16777216)
 RETURNS SETOF pgcursus.queued_record
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN QUERY SELECT * FROM pgcursus_internal.take_as(

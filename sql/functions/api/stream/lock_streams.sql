@@ -11,6 +11,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.lock_streams(topic text, keys anyarray)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.lock_stream_partitions(

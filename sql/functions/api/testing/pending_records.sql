@@ -12,6 +12,7 @@
 CREATE OR REPLACE FUNCTION pgcursus.pending_records(topic text DEFAULT NULL)
 RETURNS SETOF pgcursus.pending_record
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 BEGIN
   RETURN QUERY SELECT * FROM pgcursus_internal.pending_records_as(pgcursus_internal.caller_ticket(), topic);

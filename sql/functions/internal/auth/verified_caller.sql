@@ -29,7 +29,7 @@ BEGIN
   -- These settings tell prepare_append() that a broker does part of its work, and any role can set them.
   IF concat(current_setting('pgcursus.log_epoch', true), current_setting('pgcursus.busy_partition', true)) <> '' THEN
     PERFORM set_config('pgcursus.log_epoch', '', true), set_config('pgcursus.busy_partition', '', true)
-      WHERE NOT has_function_privilege(_role, 'pgcursus_internal.check_log_epoch'::regproc, 'EXECUTE');
+       FROM unnest(_roles) r WHERE NOT has_function_privilege(r, 'pgcursus_internal.check_log_epoch'::regproc, 'EXECUTE');
   END IF;
   RETURN ROW(_roles, _may_have_acls)::sql_caller;
 END

@@ -20,6 +20,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.terminate_stalled_sessions()
 RETURNS TABLE (pid int, application_name text, error text)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET debug_print_plan = off
 AS $$
 #print_strict_params off
 DECLARE

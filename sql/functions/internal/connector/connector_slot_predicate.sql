@@ -7,6 +7,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.connector_slot_predicate(_only_row boolean)
 RETURNS boolean
 LANGUAGE plpgsql IMMUTABLE
+SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.fetch_gateway_result();

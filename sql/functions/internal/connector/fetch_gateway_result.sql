@@ -8,6 +8,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_gateway_result()
 RETURNS void
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 #print_strict_params off
 DECLARE

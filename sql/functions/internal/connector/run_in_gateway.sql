@@ -6,7 +6,7 @@
 -- Tables:    connector_steps (the step's row is deleted), connector_slot_N (analyzed).
 --
 -- SECURITY DEFINER alone does not confine code in the broker's session. It could leave behind a deferred trigger, a
--- cursor WITH HOLD, a prepared statement, a temporary object or a setting, and so run later as the broker. PostgreSQL
+-- cursor WITH HOLD, a prepared statement, a temporary table or a setting, and so run later as the broker. PostgreSQL
 -- forbids or undoes all of these in a security-restricted operation. ANALYZE is one that is not DDL: it fires no event
 -- trigger, and need not change a catalog. It evaluates the predicate of the slot's index for the slot's only row, and
 -- that predicate executes the cursor, which has the slot's name.

@@ -14,6 +14,7 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 SET quote_all_identifiers = off
+SET debug_print_plan = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -10,6 +10,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.take_table_rows(_table regclass, _key text, _payload text, _max_rows int)
 RETURNS bytea[]
 LANGUAGE plpgsql VOLATILE
+SET debug_print_plan = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -7,6 +7,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.terminate_overdue_connectors(OUT done bigint, OUT more boolean, OUT connector text)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET debug_print_plan = off
 AS $$
 DECLARE
   _step pg_catalog.record;

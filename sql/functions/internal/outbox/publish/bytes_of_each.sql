@@ -2,6 +2,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.bytes_of_each(_values anyarray)
 RETURNS bytea[]
 LANGUAGE plpgsql STABLE STRICT
+SET debug_print_plan = off
 AS $$
 BEGIN
   -- In FROM, unnest() would expand composite values into columns.
