@@ -72,7 +72,7 @@ SELECT is(pg_temp.fail('slow', '2 min'), 2::numeric, 'a_delay_may_be_shorter_tha
 SELECT is((SELECT min("offset") FROM take('slow', 'one', 200)), 2::bigint, 'a_delayed_job_is_not_delivered');
 SELECT ok((SELECT next_lease_expiry > now() + interval '179 min' FROM queues WHERE "group" = 'slow'), 'take_uses_the_configured_lease');
 SELECT ok((SELECT wait_ms BETWEEN 60000 AND 120001
-             FROM take_records((SELECT group_id FROM group_definitions WHERE name = 'slow'),
+             FROM acquire_across_partitions((SELECT group_id FROM group_definitions WHERE name = 'slow'),
                                ARRAY[(SELECT log_id FROM topic_definition('one'))], '{0}', 'w', 1, 1, 1, false, 0, (SELECT p FROM queue_policy('slow') p))),
           'a_waiting_share_consumer_polls_when_the_delay_ends');
 SELECT ok(count(DISTINCT backoff_ms(n, 1000, 60000)) > 50 AND max(backoff_ms(n, 1000, 60000)) <= 60000, 'capped_delays_have_jitter')

@@ -52,10 +52,10 @@ BEGIN
   IF configure_queue_as.topic IS NOT NULL THEN  -- taking no records sets the start offsets
     PERFORM
        FROM queue_policy(configure_queue_as."group") p,
-            take_records(lock_queue(configure_queue_as."group", ARRAY[_topic.name]),
-                         array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
-                         ARRAY(SELECT generate_series(0, _topic.partition_count - 1)),
-                         '', 0, 0, p.lease_ms, false, 0, p);
+            acquire_across_partitions(lock_queue(configure_queue_as."group", ARRAY[_topic.name]),
+                                      array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
+                                      ARRAY(SELECT generate_series(0, _topic.partition_count - 1)),
+                                      '', 0, 0, p.lease_ms, false, 0, p);
     DELETE FROM lost_offsets l WHERE l.group_name = configure_queue_as."group" AND l.log_id = _topic.log_id;
   END IF;
   RETURN configure_queue_as."group";

@@ -82,8 +82,8 @@ BEGIN
 
   FOR offsets, delivery_count, is_redriven, byte_count, room IN
     SELECT a.*
-      FROM reacquire_records(_group_id, _log_id, _partition, _holder, _max_count, _max_bytes, _until, _policy, _taken,
-                             _new.keyed_from) a
+      FROM lease_returned_jobs(_group_id, _log_id, _partition, _holder, _max_count, _max_bytes, _until, _policy, _taken,
+                               _new.keyed_from) a
      WHERE EXISTS (SELECT FROM queue_deliveries d  -- usually saves the call
                     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
                       AND d.leased_until IS NULL AND NOT d.is_prefetched AND d.available_at <= _now)

@@ -24,7 +24,7 @@ BEGIN
      WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.first_offset = _row.first_offset;
     _offsets := _row.offsets;
     _row := without_record_copy(_row);
-    FOR _row.first_offset, _key IN  -- deleted records stay, for reacquire_records() to report
+    FOR _row.first_offset, _key IN  -- deleted records stay, for lease_returned_jobs() to report
       SELECT n.n, j.key
         FROM unnest(_offsets) AS u (r)
        CROSS JOIN generate_series(lower(u.r), upper(u.r) - 1) AS n (n)

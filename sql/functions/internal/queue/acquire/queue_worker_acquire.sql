@@ -3,8 +3,8 @@
 -- Arguments: as in share_member_acquire(); _holder is random, and becomes part of the receipts;
 --            _lease_ms  0: the queue's lease.
 -- Returns:   as share_member_acquire(), with the group ID for the receipts.
--- Errors:    PC001 not_a_queue {group}, position_lost {reason}; and as lock_queue() and take_records().
--- Tables:    topic_definitions, group_configs (read), and as lock_queue() and take_records().
+-- Errors:    PC001 not_a_queue {group}, position_lost {reason}; and as lock_queue() and acquire_across_partitions().
+-- Tables:    topic_definitions, group_configs (read), and as lock_queue() and acquire_across_partitions().
 --
 -- The commit is asynchronous. If a crash loses the lease, the records are redelivered and the acknowledgement fails.
 CREATE OR REPLACE FUNCTION pgcursus_internal.queue_worker_acquire(
@@ -42,8 +42,8 @@ BEGIN
   SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.is_redriven, t.wait_ms, p.lease_ms,
          _group_id
     FROM queue_policy(_group) p
-   CROSS JOIN LATERAL take_records(_group_id, _log_ids, _partitions, _holder, _max_count, _max_bytes,
-                                   coalesce(nullif(_lease_ms, 0), p.lease_ms), _from_end, _timeout_ms, p) t
+   CROSS JOIN LATERAL acquire_across_partitions(_group_id, _log_ids, _partitions, _holder, _max_count, _max_bytes,
+                                                coalesce(nullif(_lease_ms, 0), p.lease_ms), _from_end, _timeout_ms, p) t
     LEFT JOIN LATERAL unnest(t.offsets) AS r (r) ON true;
 END
 $$;

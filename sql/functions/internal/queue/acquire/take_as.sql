@@ -1,7 +1,7 @@
 -- take_as: implements take() for the role that _ticket proves; see verified_caller().
 --
 -- Workers call it for every job, and starting a statement costs more than running it. If a window is open (see
--- open_window()), or the queue is empty, one statement after the lookup suffices. take_jobs() handles all other cases.
+-- open_window()), or the queue is empty, one statement after the lookup suffices. take_without_window() does the rest.
 CREATE OR REPLACE FUNCTION pgcursus_internal.take_as(
   _ticket text, "group" text, topic text, max_records int, lease interval, max_bytes bigint)
 RETURNS SETOF pgcursus.queued_record
@@ -97,7 +97,7 @@ BEGIN
       RETURN;
     END IF;
   END IF;
-  RETURN QUERY SELECT * FROM take_jobs(verified_caller(_ticket), take_as."group", take_as.topic, coalesce(_holder, new_holder()),
-                                       take_as.max_records, _lease_ms, take_as.max_bytes, _count);
+  RETURN QUERY SELECT * FROM take_without_window(verified_caller(_ticket), take_as."group", take_as.topic,
+                                                 coalesce(_holder, new_holder()), take_as.max_records, _lease_ms, take_as.max_bytes, _count);
 END
 $$;

@@ -1,4 +1,4 @@
--- take_records: leases records from several partitions to a worker.
+-- acquire_across_partitions: leases records from several partitions to a worker.
 --
 -- Arguments: _log_ids, _partitions  parallel arrays;
 --            _timeout_ms  how long to wait for a locked partition if no other has records;
@@ -14,7 +14,7 @@
 -- redeliveries come first, and otherwise the order is random, to reduce contention. The first call sets the queue's
 -- position in all of them, even if it needs no more records: a worker with another _from_end could otherwise skip the
 -- backlog of the remaining ones.
-CREATE OR REPLACE FUNCTION pgcursus_internal.take_records(
+CREATE OR REPLACE FUNCTION pgcursus_internal.acquire_across_partitions(
   _group_id bigint, _log_ids bigint[], _partitions int[], _holder text, _max_count bigint, _max_bytes bigint,
   _lease_ms bigint, _from_end boolean, _timeout_ms int, _policy pgcursus_internal.queue_settings, _taken bigint DEFAULT 0)
 RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, is_redriven boolean, wait_ms bigint)
@@ -100,8 +100,8 @@ BEGIN
   END IF;
   IF _taken = 1 AND _attempt >= _policy.max_attempts THEN
     UPDATE queue_deliveries d SET is_isolated = true
-     WHERE d.log_id = take_records.log_id AND d.partition = take_records.partition AND d.group_id = _group_id
-       AND d.first_offset = lower(_last);
+     WHERE d.log_id = acquire_across_partitions.log_id AND d.partition = acquire_across_partitions.partition
+       AND d.group_id = _group_id AND d.first_offset = lower(_last);
   END IF;
   IF _taken > 0 THEN
     RETURN;

@@ -1,4 +1,4 @@
--- reacquire_records: leases released, expired and redriven records to a worker. Arguments and result are those of
+-- lease_returned_jobs: leases released, expired and redriven records to a worker. Arguments and result are those of
 -- acquire_records(), and _keyed_from is that of an ordered queue's position.
 --
 -- Errors:    as dead_letter_records().
@@ -7,7 +7,7 @@
 -- Records whose last attempt has failed are dead-lettered instead, a limited number per call, so that they cannot stall
 -- the queue. If that attempt was shared with other records, each gets one more on its own. Records that an
 -- administrator has deleted are dropped. So are aborted ones, if the queue has been switched to read_committed.
-CREATE OR REPLACE FUNCTION pgcursus_internal.reacquire_records(
+CREATE OR REPLACE FUNCTION pgcursus_internal.lease_returned_jobs(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
   _policy pgcursus_internal.queue_settings, _taken bigint, _keyed_from bigint)
 RETURNS TABLE (offsets int8multirange, delivery_count int, is_redriven boolean, byte_count bigint, room bigint)

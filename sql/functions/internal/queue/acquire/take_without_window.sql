@@ -1,11 +1,11 @@
--- take_jobs: the general case of take(), which also opens a window for the following calls if there is a backlog.
+-- take_without_window: the general case of take(), which also opens a window for the following calls if there is a backlog.
 --
 -- Arguments: _caller, _group; _name  the topic; _lease_ms  NULL: the queue's lease;
 --            _taken  the jobs that the call has from a window, which count against _max_count; the others as in
---            take_records().
+--            acquire_across_partitions().
 -- Errors:    as take().
--- Tables:    as lock_queue(), take_records() and open_window().
-CREATE OR REPLACE FUNCTION pgcursus_internal.take_jobs(
+-- Tables:    as lock_queue(), acquire_across_partitions() and open_window().
+CREATE OR REPLACE FUNCTION pgcursus_internal.take_without_window(
   _caller pgcursus_internal.sql_caller, _group text, _name text, _holder text, _max_count int,
   _lease_ms bigint, _max_bytes bigint, _taken int)
 RETURNS SETOF pgcursus.queued_record
@@ -38,10 +38,10 @@ BEGIN
   SELECT p.* INTO _policy FROM queue_policy(_group) p;
   FOR _run IN
     SELECT t.*
-      FROM take_records(_group_id, array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
-                        ARRAY(SELECT generate_series(0, _topic.partition_count - 1)), _holder, _max_count - _taken,
-                        _max_bytes - CASE WHEN _taken > 0 THEN 1048576 ELSE 0 END, coalesce(_lease_ms, _policy.lease_ms),
-                        false, CASE WHEN _taken > 0 THEN 0 ELSE 500 END, _policy, _taken) t
+      FROM acquire_across_partitions(_group_id, array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
+                                     ARRAY(SELECT generate_series(0, _topic.partition_count - 1)), _holder, _max_count - _taken,
+                                     _max_bytes - CASE WHEN _taken > 0 THEN 1048576 ELSE 0 END, coalesce(_lease_ms, _policy.lease_ms),
+                                     false, CASE WHEN _taken > 0 THEN 0 ELSE 500 END, _policy, _taken) t
      WHERE t.partition IS NOT NULL
   LOOP
     RETURN QUERY
