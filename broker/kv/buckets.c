@@ -35,8 +35,8 @@ static CONTROL_STATEMENT(
     put_long_value,
     .base.sql =
         "SELECT status, bucket_id, first_revision, created_at, max_value_bytes"
-        "  FROM pgcursus_internal.change_bucket($1, ARRAY[$2], ARRAY[$3], ARRAY[0], 20)",
-    .base.types = {DB_TEXT, DB_BYTEA, DB_BYTEA}, .isolation = CONTROL_READ_COMMITTED,
+        "  FROM pgcursus_internal.change_bucket($1, ARRAY[$2], ARRAY[$3], ARRAY[$4], 20)",
+    .base.types = {DB_TEXT, DB_BYTEA, DB_BYTEA, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
     .is_exclusive = true);
 
 /* Exclusive, so that concurrent listings of a large bucket cannot occupy all connections. */
@@ -129,7 +129,8 @@ static void send_long_put(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)events;
   request_query(request, &put_long_value,
-                DB_VALUES(db_text(change->bucket), db_text(change->key), db_text(change->value)),
+                DB_VALUES(db_text(change->bucket), db_text(change->key), db_text(change->value),
+                          db_number(BUCKET_PUT)),
                 on_long_put);
 }
 

@@ -17,7 +17,7 @@ struct notifier;
 struct bucket_changes;
 struct database;
 
-/* The values match change_bucket(). */
+/* The values match kv_operation(). */
 enum bucket_operation { BUCKET_PUT, BUCKET_DELETE, BUCKET_PURGE };
 
 /* The caller zeroes and fills it, and keeps it and its data valid until `on_done`, which is called

@@ -19,6 +19,7 @@
 #include "log/columns.h"
 #include "log/record.h"
 
+/* The values match batch_kind() in SQL, and are stored in remote objects. */
 enum batch_kind { BATCH_DATA = 0, BATCH_COMMIT_MARKER = 1, BATCH_ABORT_MARKER = 2 };
 
 /* The outcome of a batch's transaction, as far as this broker knows it. A decision is final. */

@@ -25,7 +25,7 @@ SELECT b.name AS bucket,
    SELECT CASE WHEN b.bucket_id = e.bucket_id THEN coalesce(e.whole_key, e.key) END AS key,
           CASE WHEN b.bucket_id = e.bucket_id THEN e.value END AS value) c
  WHERE pgcursus_internal.is_authorized(current_user, 'read_bucket', 'bucket', b.name)
-   AND e.operation = 0
+   AND e.operation = 0  -- kv_operation('put'), which every query would have to evaluate
    AND (b.ttl IS NULL OR e.created_at > statement_timestamp() - b.ttl)
    AND NOT EXISTS (SELECT
                      FROM pgcursus_internal.kv_entries n

@@ -33,7 +33,7 @@ SELECT b.log_id,
             WHEN x.state IN ('committed', 'aborted') THEN x.state
             ELSE 'open'
        END AS transaction_state,
-       b.kind <> 0 AS is_control,
+       b.kind <> 0 AS is_control,  -- batch_kind('data'), which every query would have to evaluate
        r.event_type,
        CASE WHEN r.schema_version <= 2147483647 THEN r.schema_version::int END AS schema_version,
        r.aggregate_version,

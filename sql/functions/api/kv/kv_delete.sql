@@ -10,6 +10,7 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN pgcursus_internal.change_key(pgcursus_internal.caller_ticket(), bucket, key, '', 1);
+  RETURN pgcursus_internal.change_key(
+    pgcursus_internal.caller_ticket(), bucket, key, '', pgcursus_internal.kv_operation('delete'));
 END
 $$;

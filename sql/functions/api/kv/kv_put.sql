@@ -16,6 +16,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN pgcursus_internal.change_key(
-    pgcursus_internal.caller_ticket(), bucket, key, pgcursus_internal.bytes_of(value), 0, expected_revision);
+    pgcursus_internal.caller_ticket(), bucket, key, pgcursus_internal.bytes_of(value),
+    pgcursus_internal.kv_operation('put'), expected_revision);
 END
 $$;

@@ -60,7 +60,7 @@ AS $$
                           FROM record_batches b
                          WHERE b.log_id = t.log_id AND b.partition = l.partition AND b.last_offset >= f.from_offset
                            AND b.base_offset >= (SELECT coalesce(batch_start(t.log_id, l.partition, f.from_offset), f.from_offset))
-                           AND b.kind = 0 AND b.record_count > 0
+                           AND b.kind = batch_kind('data') AND b.record_count > 0
                            AND (b.transaction_id IS NULL
                                 OR (SELECT x.state <> 'aborted' FROM transaction_states x WHERE x.transaction_id = b.transaction_id))
                          ORDER BY b.base_offset

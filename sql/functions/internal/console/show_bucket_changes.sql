@@ -17,7 +17,7 @@ AS $$
          coalesce(json_agg(json_build_object(
            'revision', c.revision, 'operation', (ARRAY['put', 'delete', 'purge'])[c.operation + 1],
            'key', convert_from(c.key, 'UTF8'),
-           'base64', CASE c.operation WHEN 0 THEN replace(encode(c.value, 'base64'), E'\n', '') END)
+           'base64', CASE c.operation WHEN kv_operation('put') THEN replace(encode(c.value, 'base64'), E'\n', '') END)
            ORDER BY c.revision) FILTER (WHERE c.operation IS NOT NULL), '[]'),
          max(c.revision)
     FROM watch_start(_bucket) b,

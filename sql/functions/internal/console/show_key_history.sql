@@ -9,9 +9,9 @@ LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 AS $$
-  SELECT e.revision, e.created_at, CASE e.operation WHEN 0 THEN 'put' ELSE 'delete' END,
-         CASE e.operation WHEN 0 THEN octet_length(e.value) END,
-         CASE e.operation WHEN 0 THEN prefix_to_json(e.value, 131072) END
+  SELECT e.revision, e.created_at, CASE e.operation WHEN kv_operation('put') THEN 'put' ELSE 'delete' END,
+         CASE e.operation WHEN kv_operation('put') THEN octet_length(e.value) END,
+         CASE e.operation WHEN kv_operation('put') THEN prefix_to_json(e.value, 131072) END
     FROM entries_of_key(_bucket, convert_to(_key, 'UTF8'), 4194304) e
    ORDER BY e.revision DESC
    LIMIT 100

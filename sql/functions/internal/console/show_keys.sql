@@ -38,7 +38,7 @@ BEGIN
            WHERE e.bucket_id = _found.bucket_id
              AND e.key >= _start AND e.key < _indexed || decode('ff', 'hex')  -- UTF-8 has no such byte
              AND substr(coalesce(e.whole_key, e.key), 1, octet_length(_wanted)) = _wanted
-             AND e.operation = 0
+             AND e.operation = kv_operation('put')
              AND (_found.ttl IS NULL OR e.created_at > statement_timestamp() - _found.ttl)
              AND NOT EXISTS (SELECT FROM kv_entries l
                               WHERE l.bucket_id = e.bucket_id AND l.key = e.key AND l.revision > e.revision)

@@ -1,7 +1,7 @@
 -- change_bucket: applies a batch of changes to a bucket and assigns consecutive revisions.
 --
--- Arguments: _keys, _values, _operations  parallel arrays; an operation is 0 (put), 1 (delete) or 2 (purge), and the
---              last two have an empty value;
+-- Arguments: _keys, _values, _operations  parallel arrays; an operation is a kv_operation(), and a delete or a
+--              purge has an empty value;
 --            _timeout_ms  as in lock_bucket().
 -- Returns:   status  applied (a value larger than max_value_bytes is skipped and gets no revision); no_bucket; or busy
 --              if the lock wait timed out;
@@ -42,12 +42,12 @@ BEGIN
   IF _max_bytes IS NULL THEN  -- deleted concurrently
     RETURN ROW('no_bucket', NULL, NULL, NULL, NULL)::kv_change;
   END IF;
-  IF pg_sequence_last_value('storage_over_limit') > 0 AND 0 = ANY (_operations) THEN
+  IF pg_sequence_last_value('storage_over_limit') > 0 AND kv_operation('put') = ANY (_operations) THEN
     PERFORM check_storage_limit();
   END IF;
   INSERT INTO kv_entries (bucket_id, revision, created_at, operation, key, whole_key, value)
   SELECT _bucket_id, _last + row_number() OVER (ORDER BY c.ordinal), _created_at, c.operation, short_key(c.key),
-         CASE WHEN octet_length(c.key) >= 1000 THEN c.key END, CASE WHEN c.operation = 0 THEN c.value END
+         CASE WHEN octet_length(c.key) >= 1000 THEN c.key END, CASE WHEN c.operation = kv_operation('put') THEN c.value END
     FROM unnest(_keys, _values, _operations) WITH ORDINALITY AS c (key, value, operation, ordinal)
    WHERE octet_length(c.value) <= _max_bytes;
   PERFORM nextval('unnotified_writes');

@@ -18,7 +18,8 @@ DECLARE
   _found  pgcursus_internal.kv_buckets := bucket_for_role(verified_caller(_ticket), 'write_bucket', _bucket);
   _change pgcursus_internal.kv_change;
 BEGIN
-  IF (_operation = 0 OR (_operation IN (1, 2) AND _value = '')) IS NOT TRUE THEN
+  IF (_operation = kv_operation('put')
+      OR (_operation IN (kv_operation('delete'), kv_operation('purge')) AND _value = '')) IS NOT TRUE THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid operation %s', _operation);
   ELSIF coalesce(_key, '') = '' OR octet_length(_bytes) > 32767 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'key must have 1 to 32767 bytes';

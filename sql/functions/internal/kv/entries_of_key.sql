@@ -2,7 +2,7 @@
 --
 -- Arguments: _max_bytes  the maximum total size of the values. Older entries are omitted to fit; the newest is always
 --            returned.
--- Returns:   operation is 0 for a put and 1 for a delete.
+-- Returns:   operation is the kv_operation() of a put or a delete.
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets, kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.entries_of_key(_bucket text, _key bytea, _max_bytes bigint)
@@ -19,7 +19,7 @@ DECLARE
 BEGIN
   RETURN QUERY
   SELECT h.revision, h.created_at, h.operation, h.value
-    FROM (SELECT e.*, max(e.revision) FILTER (WHERE e.operation = 2) OVER () AS purged_revision,
+    FROM (SELECT e.*, max(e.revision) FILTER (WHERE e.operation = kv_operation('purge')) OVER () AS purged_revision,
                  coalesce(sum(octet_length(e.value)) OVER (ORDER BY e.revision DESC), 0)
                    - coalesce(octet_length(e.value), 0) AS bytes_after
             FROM (SELECT n.revision, n.created_at, n.operation, n.value

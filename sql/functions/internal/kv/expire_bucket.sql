@@ -17,11 +17,11 @@ DECLARE
   _deleted bigint;
 BEGIN
   INSERT INTO kv_entries (bucket_id, revision, created_at, operation, key, whole_key)
-  SELECT _bucket_id, t.revision + row_number() OVER (ORDER BY e.revision), greatest(clock_timestamp(), t.created_at), 1, e.key,
-         e.whole_key
+  SELECT _bucket_id, t.revision + row_number() OVER (ORDER BY e.revision), greatest(clock_timestamp(), t.created_at),
+         kv_operation('delete'), e.key, e.whole_key
     FROM kv_entries e
    CROSS JOIN kv_tail(_bucket_id) t
-   WHERE e.bucket_id = _bucket_id AND e.revision > _from AND e.revision <= _upto AND e.operation = 0
+   WHERE e.bucket_id = _bucket_id AND e.revision > _from AND e.revision <= _upto AND e.operation = kv_operation('put')
      AND NOT EXISTS (SELECT
                        FROM kv_entries n
                       WHERE n.bucket_id = _bucket_id AND n.key = e.key AND n.revision > e.revision);

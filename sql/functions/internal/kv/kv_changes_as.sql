@@ -20,7 +20,7 @@ BEGIN
   END IF;
   RETURN QUERY
   SELECT e.revision, convert_from(coalesce(e.whole_key, e.key), 'UTF8'),
-         CASE e.operation WHEN 0 THEN 'put' ELSE 'delete' END, e.value, e.created_at
+         CASE e.operation WHEN kv_operation('put') THEN 'put' ELSE 'delete' END, e.value, e.created_at
     FROM kv_entries e
    WHERE e.bucket_id = _found.bucket_id AND e.revision > kv_changes_as.after
    ORDER BY e.revision

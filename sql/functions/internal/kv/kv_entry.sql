@@ -11,5 +11,5 @@ AS $$
            WHERE n.bucket_id = _bucket_id AND n.key = _key
            ORDER BY n.revision DESC
            LIMIT 1) e
-   WHERE e.operation = 0 AND (_ttl IS NULL OR e.created_at > statement_timestamp() - _ttl)
+   WHERE e.operation = pgcursus_internal.kv_operation('put') AND (_ttl IS NULL OR e.created_at > statement_timestamp() - _ttl)
 $$;

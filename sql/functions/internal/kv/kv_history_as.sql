@@ -9,7 +9,7 @@ DECLARE
   _found pgcursus_internal.kv_buckets := bucket_for_role(verified_caller(_ticket), 'read_bucket', kv_history_as.bucket);
 BEGIN
   RETURN QUERY
-  SELECT h.revision, CASE h.operation WHEN 0 THEN 'put' ELSE 'delete' END, h.value, h.created_at
+  SELECT h.revision, CASE h.operation WHEN kv_operation('put') THEN 'put' ELSE 'delete' END, h.value, h.created_at
     FROM entries_of_key(_found.name, convert_to(kv_history_as.key, 'UTF8'), 9223372036854775807) h;
 END
 $$;

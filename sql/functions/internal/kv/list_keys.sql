@@ -18,7 +18,8 @@ BEGIN
                     FROM kv_entries e
                    WHERE e.bucket_id = _found.bucket_id
                    ORDER BY e.key, e.revision DESC) k
-           WHERE k.operation = 0 AND (_found.ttl IS NULL OR k.created_at > statement_timestamp() - _found.ttl)) l
+           WHERE k.operation = kv_operation('put')
+             AND (_found.ttl IS NULL OR k.created_at > statement_timestamp() - _found.ttl)) l
    WHERE l.bytes_before <= _max_bytes
    ORDER BY l.key;
 END

@@ -19,7 +19,7 @@ DECLARE
 BEGIN
   DELETE FROM kv_entries e
    USING kv_entries d
-   WHERE d.bucket_id = _bucket_id AND d.revision > _from AND d.revision <= _upto AND d.operation = 1
+   WHERE d.bucket_id = _bucket_id AND d.revision > _from AND d.revision <= _upto AND d.operation = kv_operation('delete')
      AND e.bucket_id = _bucket_id AND e.key = d.key
      AND NOT EXISTS (SELECT
                        FROM kv_entries n

@@ -27,7 +27,8 @@ BEGIN
                              LIMIT 1),
                            (SELECT e.revision + 1
                               FROM kv_entries e
-                             WHERE e.bucket_id = _bucket_id AND e.key = k.key AND e.revision <= _upto AND e.operation = 2
+                             WHERE e.bucket_id = _bucket_id AND e.key = k.key AND e.revision <= _upto
+                               AND e.operation = kv_operation('purge')
                              ORDER BY e.revision DESC
                              LIMIT 1)) AS from_revision
       FROM (SELECT DISTINCT e.key

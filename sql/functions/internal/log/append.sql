@@ -258,7 +258,7 @@ BEGIN
     aggregate_versions, metadata, event_ids, payload_digests, transaction_id, headers,
     max_timestamp, peak_timestamp, compression, packed, packed_timestamp, packed_skip, timestamp_starts, end_position)
   VALUES (
-    _log_id, _base_offset, _last_offset, _appended_at, _partition, _record_count, _byte_count, 0,
+    _log_id, _base_offset, _last_offset, _appended_at, _partition, _record_count, _byte_count, batch_kind('data'),
     _idempotent, _producer_epoch, _first_sequence, _last_sequence, _producer_id, _payloads, _keys,
     _timestamps, _sequences, _producer_ids, _producer_epochs, _event_types, _schema_versions,
     _aggregate_versions, _metadata, _event_ids, _payload_digests, _transaction_id, _headers,

@@ -66,8 +66,8 @@ BEGIN
     peak_timestamp, timestamp_starts, packed, packed_timestamp, compression, end_position)
   VALUES (
     _log_id, _partition, _base_offset, _base_offset + coalesce(_offset_deltas[_count], _count - 1), _offset_deltas,
-    _appended_at, _count, _byte_count, _is_marker::int, false, _payloads, _keys, _timestamps,
-    _headers, _event_types, _schema_versions, _aggregate_versions, _metadata, _max_timestamp,
+    _appended_at, _count, _byte_count, CASE WHEN _is_marker THEN batch_kind('commit_marker') ELSE batch_kind('data') END, false,
+    _payloads, _keys, _timestamps, _headers, _event_types, _schema_versions, _aggregate_versions, _metadata, _max_timestamp,
     greatest(_tail.peak_timestamp, _max_timestamp), _timestamp_starts, _packed, _packed_timestamp, _compression::smallint,
     _tail.end_position + _byte_count);
   RETURN _appended_at;

@@ -134,9 +134,9 @@ BEGIN
     aggregate_versions, metadata, event_ids, payload_digests, transaction_id, headers,
     max_timestamp, peak_timestamp, compression, packed, packed_timestamp, timestamp_starts, end_position)
   SELECT r.log_id, _base_offsets[r.ordinality::int], _base_offsets[r.ordinality::int] + r.record_count - 1, _now, r.partition,
-         r.record_count, r.byte_count, 0, r.idempotent, r.producer_epoch, r.first_sequence, r.last_sequence, r.producer_id,
-         r.payloads, r.keys, r.timestamps, r.sequences, r.producer_ids, r.producer_epochs, r.event_types, r.schema_versions,
-         r.aggregate_versions, r.metadata, r.event_ids, r.payload_digests, r.transaction_id, r.headers,
+         r.record_count, r.byte_count, batch_kind('data'), r.idempotent, r.producer_epoch, r.first_sequence, r.last_sequence,
+         r.producer_id, r.payloads, r.keys, r.timestamps, r.sequences, r.producer_ids, r.producer_epochs, r.event_types,
+         r.schema_versions, r.aggregate_versions, r.metadata, r.event_ids, r.payload_digests, r.transaction_id, r.headers,
          _max_timestamps[r.ordinality::int], _peaks[r.ordinality::int], r.compression::smallint, r.packed, r.packed_timestamp,
          r.timestamp_starts, _positions[r.ordinality::int]
     FROM unnest(_requests) WITH ORDINALITY r

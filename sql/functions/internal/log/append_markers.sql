@@ -49,7 +49,7 @@ BEGIN
       idempotent, producer_epoch, first_sequence, last_sequence, transaction_id, producer_id, payloads,
       headers, max_timestamp, peak_timestamp, end_position)
     SELECT e.log_id, e.marker_offset, e.marker_offset, e.appended_at, e.partition, 1,
-           octet_length(_payload), CASE WHEN _commit THEN 1 ELSE 2 END, false,
+           octet_length(_payload), CASE WHEN _commit THEN batch_kind('commit_marker') ELSE batch_kind('abort_marker') END, false,
            _transaction.producer_epoch, 1, 1, _transaction.transaction_id, _producer_id,
            ARRAY[_payload], NULL, m.max_timestamp, greatest(e.peak_timestamp, m.max_timestamp),
            e.end_position + octet_length(_payload)

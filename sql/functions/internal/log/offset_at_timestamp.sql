@@ -61,7 +61,7 @@ BEGIN
               LIMIT 1) r
        WHERE b.log_id = _log_id AND b.partition = _partition
          AND b.base_offset >= _from AND b.base_offset < _next
-         AND (b.max_timestamp >= _ms - 1) IS NOT FALSE AND b.kind = 0 AND b.record_count > 0
+         AND (b.max_timestamp >= _ms - 1) IS NOT FALSE AND b.kind = batch_kind('data') AND b.record_count > 0
        ORDER BY b.base_offset
        LIMIT 1;
       IF FOUND THEN

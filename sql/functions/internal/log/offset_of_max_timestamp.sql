@@ -55,7 +55,7 @@ BEGIN
               ORDER BY 2 DESC, 1
               LIMIT 1) r
        WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset >= _from AND b.base_offset < _end
-         AND (b.max_timestamp >= _latest) IS NOT FALSE AND b.kind = 0 AND b.record_count > 0
+         AND (b.max_timestamp >= _latest) IS NOT FALSE AND b.kind = batch_kind('data') AND b.record_count > 0
        ORDER BY r.unix_ms DESC, 2
        LIMIT 1;
       IF FOUND AND (_time >= _latest) IS NOT FALSE THEN

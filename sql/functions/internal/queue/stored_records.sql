@@ -21,7 +21,7 @@ AS $$
              unnest(b.event_types) AS event_type, unnest(b.metadata) AS metadata, unnest(b.headers) AS headers,
              unnest(b.schema_versions) AS schema_version, unnest(b.aggregate_versions) AS aggregate_version,
              unnest(b.event_ids) AS event_id, unnest(b.payload_digests) AS payload_digest) r
-   WHERE b.log_id = _log_id AND b.partition = _partition AND b.kind = 0
+   WHERE b.log_id = _log_id AND b.partition = _partition AND b.kind = pgcursus_internal.batch_kind('data')
      AND b.base_offset < upper(_offsets)
      AND b.base_offset >= (SELECT p.earliest_offset
                              FROM pgcursus_internal.partition_states p

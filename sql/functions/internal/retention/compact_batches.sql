@@ -91,7 +91,7 @@ BEGIN
                                  ELSE e.producer_id END, 'UTF8'))) r) j
      WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
        AND b.base_offset >= _cleaner.pass_offset AND b.base_offset < _to
-       AND b.kind = 0 AND (b.transaction_id IS NULL OR b.idempotent) AND b.keys IS NOT NULL
+       AND b.kind = batch_kind('data') AND (b.transaction_id IS NULL OR b.idempotent) AND b.keys IS NOT NULL
        AND (j.removed_count > 0 OR j.deleted_since IS NOT NULL OR j.last_deleted_at IS NOT NULL)
   LOOP
     cleaner.pass_deleted_since := least(cleaner.pass_deleted_since, _batch.deleted_since);

@@ -20,7 +20,7 @@ BEGIN
       FROM record_batches m
       JOIN transaction_partitions x USING (transaction_id, log_id, partition)
      WHERE m.log_id = _log_id AND m.partition = _partition AND m.base_offset >= _from AND m.base_offset < _to
-       AND m.kind <> 0 AND x.resolved
+       AND m.kind <> batch_kind('data') AND x.resolved
        AND NOT EXISTS (SELECT
                          FROM record_batches b
                         WHERE b.log_id = _log_id AND b.partition = _partition AND b.transaction_id = m.transaction_id

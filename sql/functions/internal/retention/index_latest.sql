@@ -39,7 +39,7 @@ BEGIN
      CROSS JOIN LATERAL unnest(b.payloads, b.keys, b.offset_deltas, b.producer_ids)
            WITH ORDINALITY AS r (payload, key, offset_delta, producer_id, n)
      WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
-       AND b.base_offset >= _from AND b.base_offset < _cleaner.indexed_offset AND b.kind = 0
+       AND b.base_offset >= _from AND b.base_offset < _cleaner.indexed_offset AND b.kind = batch_kind('data')
   ), newest AS MATERIALIZED (
     SELECT DISTINCT ON (r.record_key) r.record_key, r.record_offset, r.byte_count,
            CASE WHEN r.is_deletion THEN clock_timestamp() END AS deleted_at

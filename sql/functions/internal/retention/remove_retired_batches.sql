@@ -55,7 +55,7 @@ BEGIN
   cleaner := unindex_latest(cleaner, cleaner.removed_offset, _to);
   PERFORM unindex_events(cleaner.log_id, cleaner.partition, cleaner.removed_offset, _to);
   SELECT array_agg(b.base_offset), count(*), sum(b.record_count), sum(b.byte_count),
-         array_agg(DISTINCT b.transaction_id) FILTER (WHERE b.kind <> 0 AND b.transaction_id IS NOT NULL)
+         array_agg(DISTINCT b.transaction_id) FILTER (WHERE b.kind <> batch_kind('data') AND b.transaction_id IS NOT NULL)
     INTO _bases, done, records, bytes, _transaction_ids
     FROM record_batches b
    WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition

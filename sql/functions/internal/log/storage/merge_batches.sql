@@ -48,9 +48,9 @@ BEGIN
     _bytes := greatest(pg_column_size(_next),
                        _next.byte_count + coalesce(pg_column_size(_next.headers[:]), 0)
                        + coalesce(pg_column_size(_next.metadata[:]), 0) + coalesce(pg_column_size(_next.event_types[:]), 0));
-    _is_mergeable := _bytes <= _small_bytes AND _next.last_offset < _measured AND _next.record_count > 0 AND _next.kind = 0
-               AND _next.transaction_id IS NULL AND _next.offset_deltas IS NULL AND _next.peak_timestamp IS NOT NULL
-               AND _next.packed IS NULL;
+    _is_mergeable := _bytes <= _small_bytes AND _next.last_offset < _measured AND _next.record_count > 0
+               AND _next.kind = batch_kind('data') AND _next.transaction_id IS NULL AND _next.offset_deltas IS NULL
+               AND _next.peak_timestamp IS NOT NULL AND _next.packed IS NULL;
     IF _run IS NOT NULL AND (
          _was_mergeable AND _is_mergeable AND _run_bytes + _bytes <= _max_bytes
          AND _next.base_offset = _last.last_offset + 1 AND _next.base_offset <> ALL (_boundaries)

@@ -36,7 +36,7 @@ BEGIN
          FOR KEY SHARE
     ), transactions AS (
       INSERT INTO removable_transactions (transaction_id)
-      SELECT DISTINCT r.transaction_id FROM rows r WHERE r.kind <> 0 AND r.transaction_id IS NOT NULL
+      SELECT DISTINCT r.transaction_id FROM rows r WHERE r.kind <> batch_kind('data') AND r.transaction_id IS NOT NULL
           ON CONFLICT DO NOTHING
     )
     SELECT count(*), coalesce(sum(r.record_count), 0), coalesce(sum(r.byte_count), 0),

@@ -40,7 +40,7 @@ BEGIN
     SELECT * FROM old UNION ALL SELECT * FROM new
   ), removable AS (
     INSERT INTO removable_transactions (transaction_id)
-    SELECT DISTINCT g.transaction_id FROM gone g WHERE g.kind <> 0 AND g.transaction_id IS NOT NULL
+    SELECT DISTINCT g.transaction_id FROM gone g WHERE g.kind <> batch_kind('data') AND g.transaction_id IS NOT NULL
         ON CONFLICT DO NOTHING
   )
   SELECT count(*) INTO removed FROM gone;

@@ -34,7 +34,8 @@ BEGIN
   byte_count := 0::bigint;
   FOR _batch IN
     SELECT b.base_offset, b.last_offset, b.record_count, b.byte_count,
-           b.kind = 0 AND b.record_count > 0 AND (_uncommitted OR b.transaction_id IS NULL OR x.state = 'committed') AS is_visible,
+           b.kind = batch_kind('data') AND b.record_count > 0
+             AND (_uncommitted OR b.transaction_id IS NULL OR x.state = 'committed') AS is_visible,
            NOT _uncommitted AND x.state NOT IN ('committed', 'aborted') AS is_open,
            CASE WHEN b.record_count <= b.last_offset - b.base_offset THEN b.offset_deltas END AS offset_deltas
       FROM record_batches b
