@@ -263,15 +263,6 @@ void login_begin(struct api_call *call) {
                on_login);
 }
 
-static void on_session_deleted(struct request *request, const struct control_result *result) {
-  struct api_call *call = api_call_of(request);
-  if (result->status == CONTROL_OK) {
-    api_respond(call);
-  } else {
-    api_reject_result(call, result);
-  }
-}
-
 void login_end(struct api_call *call) {
   set_cookie(call, "", 0);
   if (api_principal(call) == NULL || !read_cookie(call) || !is_signed(call, call->cookie)) {
@@ -280,5 +271,5 @@ void login_end(struct api_call *call) {
   }
   if (!take_query_slot(call)) return;
   request_query(&call->request, &end_session,
-                DB_VALUES(db_text(cookie_verifier(call, call->cookie))), on_session_deleted);
+                DB_VALUES(db_text(cookie_verifier(call, call->cookie))), api_respond_empty);
 }

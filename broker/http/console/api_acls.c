@@ -33,15 +33,6 @@ static void reject_entry(struct api_call *call, const char *problem) {
   api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "%s.", problem);
 }
 
-static void on_stored(struct request *request, const struct control_result *result) {
-  struct api_call *call = api_call_of(request);
-  if (result->status == CONTROL_OK) {
-    api_respond(call);
-  } else {
-    api_reject_result(call, result);
-  }
-}
-
 /* ------------------------------------------------------------------ creating */
 
 static void set_default(struct acl_entry *entry, enum acl_part part, const char *value) {
@@ -67,7 +58,7 @@ static void create_acls(struct api_call *call) {
     acl_change_discard(change);
     reject_entry(call, problem);
   } else {
-    acl_change_store(change, false, on_stored);
+    acl_change_store(change, false, api_respond_empty);
   }
 }
 
@@ -128,7 +119,7 @@ static void delete_on_rows(struct request *request, const struct control_result 
     if (!api_number(call, "preview")) acl_change_add_entry(change, &entries.items[i]);
   }
   buffer_append_text(&call->reply.body, "]}");
-  acl_change_store(change, true, on_stored);
+  acl_change_store(change, true, api_respond_empty);
 }
 
 static void delete_acls(struct api_call *call) {

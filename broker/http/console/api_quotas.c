@@ -102,15 +102,6 @@ static const char *read_values(struct api_call *call, struct client_quota *quota
   return NULL;
 }
 
-static void on_stored(struct request *request, const struct control_result *result) {
-  struct api_call *call = api_call_of(request);
-  if (result->status == CONTROL_OK) {
-    api_respond(call);
-  } else {
-    api_reject_result(call, result);
-  }
-}
-
 /* An omitted part of the entity is stored as an empty name. */
 static struct slice read_name(const struct api_call *call, const char *parameter) {
   struct slice name = api_text(call, parameter);
@@ -133,7 +124,7 @@ static void store_quota(struct api_call *call, bool removes_all) {
   if (problem) {
     api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "%s.", problem);
   } else {
-    client_quotas_set(&call->request, &quota, on_stored);
+    client_quotas_set(&call->request, &quota, api_respond_empty);
   }
 }
 

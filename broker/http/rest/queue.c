@@ -118,18 +118,9 @@ void rest_take(struct api_call *call) {
 
 /* ------------------------------------------------------------------ settling */
 
-static void on_settled(struct request *request, const struct control_result *result) {
-  struct api_call *call = api_call_of(request);
-  if (result->status == CONTROL_OK) {
-    api_respond(call);
-  } else {
-    api_reject_result(call, result);
-  }
-}
-
 static void settle_in_topic(struct api_call *call, struct topic *topic) {
   (void)topic;
-  queue_worker_settle(&call->request, call->request.state, on_settled);
+  queue_worker_settle(&call->request, call->request.state, api_respond_empty);
 }
 
 /* `duration` names the parameter that has the new lease or the delay, if there is one. */
