@@ -86,3 +86,12 @@ void srwv_fail_with(struct srwv_call *call, const struct control_result *result)
   enum srwv_error error = srwv_error_of(call, result, &text);
   srwv_fail(call, error, "%s", text);
 }
+
+void srwv_respond_result(struct request *request, const struct control_result *result) {
+  struct srwv_call *call = srwv_call_of(request);
+  if (result->status == CONTROL_OK) {
+    srwv_respond(call);
+  } else {
+    srwv_fail_with(call, result);
+  }
+}

@@ -25,15 +25,6 @@ static bool connector_name_is_text(struct srwv_call *call, enum srwv_error error
 
 /* ------------------------------------------------------------------ changing */
 
-static void change_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = srwv_call_of(request);
-  if (result->status == CONTROL_OK) {
-    srwv_respond(call);
-  } else {
-    srwv_fail_with(call, result);
-  }
-}
-
 /* Every response starts with the name too. */
 static void change(struct srwv_call *call, enum connector_action action,
                    const struct connector_config *config) {
@@ -41,7 +32,7 @@ static void change(struct srwv_call *call, enum connector_action action,
       action == CONNECTOR_CREATE ? SRWV_INVALID_CONNECTOR_CONFIG : SRWV_CONNECTOR_NOT_FOUND;
   if (!connector_name_is_text(call, error)) return;
   *(struct slice *)call->response = connector_name(call);
-  connectors_change(&call->request, action, connector_name(call), config, change_on_done);
+  connectors_change(&call->request, action, connector_name(call), config, srwv_respond_result);
 }
 
 static void change_config(struct srwv_call *call, enum connector_action action) {

@@ -184,20 +184,11 @@ void srwv_handle_cross_topic_txn_commit(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ Abort */
 
-static void abort_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = srwv_call_of(request);
-  if (result->status == CONTROL_OK) {
-    srwv_respond(call);
-  } else {
-    srwv_fail_with(call, result);
-  }
-}
-
 /* Aborting an unknown or finished transaction succeeds. */
 void srwv_handle_cross_topic_txn_abort(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_abort_request *request = call->body;
   if (cross_id_is_valid(request->transaction_id)) {
-    cross_topic_abort(&call->request, request->transaction_id, abort_on_done);
+    cross_topic_abort(&call->request, request->transaction_id, srwv_respond_result);
   } else {
     srwv_respond(call);
   }

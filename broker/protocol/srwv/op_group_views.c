@@ -106,20 +106,11 @@ void srwv_handle_describe_group(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ DeleteGroup */
 
-static void delete_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = srwv_call_of(request);
-  if (result->status == CONTROL_OK) {
-    srwv_respond(call);
-  } else {
-    srwv_fail_with(call, result);
-  }
-}
-
 static void delete_on_checked(struct request *base, const struct access_result *result) {
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_delete_group_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
-  group_views_delete(base, request->group_id, delete_on_done);
+  group_views_delete(base, request->group_id, srwv_respond_result);
 }
 
 void srwv_handle_delete_group(struct srwv_call *call) {

@@ -32,15 +32,6 @@ bool srwv_kv_check(struct srwv_call *call, struct slice bucket, struct slice key
 
 /* ------------------------------------------------------------------ buckets */
 
-static void kv_on_changed(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = srwv_call_of(request);
-  if (result->status == CONTROL_OK) {
-    srwv_respond(call);
-  } else {
-    srwv_fail_with(call, result);
-  }
-}
-
 void srwv_handle_kv_create_bucket(struct srwv_call *call) {
   const struct srwv_kv_create_bucket_request *request = call->body;
   struct srwv_kv_create_bucket_response *response = call->response;
@@ -52,7 +43,7 @@ void srwv_handle_kv_create_bucket(struct srwv_call *call) {
   int64_t ttl_ms = request->ttl_ms < LONGEST_TTL_MS ? request->ttl_ms : 0;
   response->name = request->name;
   buckets_create(&call->request, request->name, request->max_history, request->max_value_bytes,
-                 ttl_ms, kv_on_changed);
+                 ttl_ms, srwv_respond_result);
 }
 
 void srwv_handle_kv_delete_bucket(struct srwv_call *call) {
@@ -60,7 +51,7 @@ void srwv_handle_kv_delete_bucket(struct srwv_call *call) {
   if (!srwv_is_text(request->name)) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "invalid bucket name: expected non-empty UTF-8 text");
   } else if (srwv_authorize(call, ON_BUCKET, request->name)) {
-    buckets_delete(&call->request, request->name, kv_on_changed);
+    buckets_delete(&call->request, request->name, srwv_respond_result);
   }
 }
 

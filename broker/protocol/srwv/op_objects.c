@@ -36,15 +36,6 @@ static int32_t object_chunks(int64_t size) {
   return size > CHUNK_BYTES ? (int32_t)((size - 1) / CHUNK_BYTES) + 1 : 1;
 }
 
-static void object_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = srwv_call_of(request);
-  if (result->status == CONTROL_OK) {
-    srwv_respond(call);
-  } else {
-    srwv_fail_with(call, result);
-  }
-}
-
 /* ------------------------------------------------------ ObjCreateStore, ObjDeleteObject */
 
 void srwv_handle_obj_create_store(struct srwv_call *call) {
@@ -57,13 +48,13 @@ void srwv_handle_obj_create_store(struct srwv_call *call) {
   }
   if (!srwv_authorize(call, ON_STORE, request->store)) return;
   response->store = request->store;
-  objects_create_store(&call->request, request->store, object_on_done);
+  objects_create_store(&call->request, request->store, srwv_respond_result);
 }
 
 void srwv_handle_obj_delete_object(struct srwv_call *call) {
   const struct srwv_obj_delete_object_request *request = call->body;
   if (!object_check(call, request->store, request->name)) return;
-  objects_delete(&call->request, request->store, request->name, object_on_done);
+  objects_delete(&call->request, request->store, request->name, srwv_respond_result);
 }
 
 /* ------------------------------------------------------------------ ObjPutObject */

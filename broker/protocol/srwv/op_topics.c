@@ -10,15 +10,6 @@
 #include "server/brokers.h"
 #include "server/save_topic.h"
 
-static void topic_on_changed(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = srwv_call_of(request);
-  if (result->status == CONTROL_OK) {
-    srwv_respond(call);
-  } else {
-    srwv_fail_with(call, result);
-  }
-}
-
 /* ------------------------------------------------------------------ CreateTopic */
 
 void srwv_handle_create_topic(struct srwv_call *call) {
@@ -52,7 +43,7 @@ void srwv_handle_create_topic(struct srwv_call *call) {
                                      .replication_factor = request->replication_factor,
                                      .configs = configs.object,
                                      .keeps_unknown = true};
-  save_topic(&call->request, &topic, topic_on_changed);
+  save_topic(&call->request, &topic, srwv_respond_result);
 }
 
 /* ------------------------------------------------------------------ DeleteTopic */
@@ -60,7 +51,7 @@ void srwv_handle_create_topic(struct srwv_call *call) {
 static void delete_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   topics_forget(call->request.front_end->services.topics, call->topics.items->name);
-  topic_on_changed(request, result);
+  srwv_respond_result(request, result);
 }
 
 static void delete_on_topic(struct srwv_call *call, struct topic *topic) {

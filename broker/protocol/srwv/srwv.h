@@ -179,6 +179,9 @@ enum srwv_error srwv_error_of(struct srwv_call *call, const struct control_resul
                               const char **text);
 void srwv_fail_with(struct srwv_call *call, const struct control_result *result);
 
+/* A request_callback for a change that returns nothing: sends the response or the error. */
+void srwv_respond_result(struct request *request, const struct control_result *result);
+
 /* The error code for a database outage. */
 enum srwv_error srwv_unavailable_error(const struct srwv_call *call);
 
