@@ -451,7 +451,6 @@ static void fetcher_query_bounds(struct fetcher *fetcher, unsigned count,
     *next++ =
         (struct partition_bounds){.log_id = source->topic->log_id, .partition = source->partition};
   }
-  fetcher->state = FETCHER_READING;
   read_submit_bounds(fetcher->services->reads, &fetcher->bounds);
 }
 
@@ -486,7 +485,7 @@ static void fetcher_on_bounds(struct bounds_request *request, enum read_status s
   struct fetcher *fetcher = container_of(request, struct fetcher, bounds);
   const struct partition_bounds *next = request->partitions;
   bool is_complete = true;
-  assert(fetcher->state == FETCHER_READING);
+  assert(fetcher->state == FETCHER_FINISHING);
   for (unsigned i = 0; i < fetcher->source_count && status == READ_OK; i++) {
     struct fetcher_source *source = &fetcher->sources[i];
     if (fetcher_lacks_bounds(source) && !fetcher_apply_bounds(source, next++)) is_complete = false;
@@ -513,6 +512,7 @@ static void fetcher_finish(struct fetcher *fetcher) {
   if (count == 0) {
     fetcher_deliver(fetcher);
   } else {
+    fetcher->state = FETCHER_FINISHING;
     fetcher_query_bounds(fetcher, count, fetcher_lacks_bounds, fetcher_on_bounds);
   }
 }
@@ -604,7 +604,7 @@ static void fetcher_on_probe(struct bounds_request *request, enum read_status st
                              const char *reason) {
   struct fetcher *fetcher = container_of(request, struct fetcher, bounds);
   const struct partition_bounds *next = request->partitions;
-  assert(fetcher->state == FETCHER_READING);
+  assert(fetcher->state == FETCHER_PROBING);
   for (unsigned i = 0; i < fetcher->source_count; i++) {
     struct fetcher_source *source = &fetcher->sources[i];
     if (!fetcher_is_in_probe(source)) continue;
@@ -640,6 +640,7 @@ static bool fetcher_probe(struct fetcher *fetcher) {
     fetcher_watch(source); /* before the query, so that no append is missed */
   }
   if (count < MIN_PROBE_SOURCES) return false;
+  fetcher->state = FETCHER_PROBING;
   fetcher_query_bounds(fetcher, count, fetcher_is_in_probe, fetcher_on_probe);
   return true;
 }
@@ -701,7 +702,7 @@ static void fetcher_resume(struct fetcher *fetcher) {
 /* A notification arrives after the producer's acknowledgement. A fetch that does not wait therefore
  * cannot rely on notifications, and checks the end of every partition. */
 void fetcher_next(struct fetcher *fetcher) {
-  assert(fetcher->state != FETCHER_READING && fetcher->state != FETCHER_LOADING_TOPIC);
+  assert(fetcher->state == FETCHER_IDLE || fetcher->state == FETCHER_WAITING);
   fetcher->waited_us = 0;
   fetcher->began_us = clock_monotonic_us();
   for (unsigned i = 0; i < fetcher->source_count; i++) {
@@ -819,7 +820,7 @@ void fetcher_stop_waiting(struct fetcher *fetcher) {
 }
 
 void fetcher_end(struct fetcher *fetcher) {
-  assert(fetcher->state != FETCHER_READING && fetcher->state != FETCHER_LOADING_TOPIC);
+  assert(fetcher->state == FETCHER_IDLE || fetcher->state == FETCHER_WAITING);
   for (unsigned i = 0; i < fetcher->source_count; i++) {
     wake_remove(fetcher->services->wake, &fetcher->sources[i].waiter);
     block_cache_cancel(&fetcher->sources[i].block_waiter);

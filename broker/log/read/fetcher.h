@@ -105,6 +105,37 @@ struct fetcher_source {
 
 #define FETCHER_FOREVER INT64_MAX
 
+/* A fetcher has at most one request in flight. Its state names that request, and the request's
+ * callback asserts the state. fetcher_next() and fetcher_end() assert that there is none.
+ *
+ *   state          waits for                       next state
+ *   IDLE           fetcher_next()                  WAITING or resume
+ *   WAITING        a wake-up, a block, the timer   resume
+ *   PROBING        the bounds of many sources      resume
+ *   LOADING_TOPIC  the current source's topic      READING; resume if it is gone or denied
+ *   READING        the current source's records    resume; finish after fetcher_stop_waiting()
+ *   FINISHING      the bounds that sources lack    IDLE; resume if cached records are gone
+ *
+ * "Resume" is PROBING, LOADING_TOPIC or READING if the result has room and a source is due.
+ * Otherwise it is "finish" if the fetch can end, and WAITING if not. "Finish" is FINISHING if
+ * bounds are lacking, and otherwise IDLE. A failed request leads to IDLE, or to WAITING if the
+ * fetcher retries it. Every change to IDLE calls on_ready().
+ *
+ * A source is in the first of these states that applies:
+ *
+ *   failed     `status` is not FETCHER_OK  it is not read again, and the fetch ends without waiting
+ *   set aside  `block_waiter` has a block  it is skipped until the block's state changes
+ *   due        `is_behind` or `was_woken`  it is read; a wake-up counts only until the wait ends
+ *   caught up  otherwise                   a wake-up makes it due */
+enum fetcher_state {
+  FETCHER_IDLE,
+  FETCHER_WAITING,
+  FETCHER_PROBING,
+  FETCHER_LOADING_TOPIC,
+  FETCHER_READING,
+  FETCHER_FINISHING,
+};
+
 /* Set the public members and zero the rest. The struct and its sources must not move until
  * fetcher_end(). */
 struct fetcher {
@@ -144,12 +175,7 @@ struct fetcher {
 
   /* private to log/read/fetcher.c */
   struct identity *identity;
-  enum fetcher_state {
-    FETCHER_IDLE,
-    FETCHER_LOADING_TOPIC,
-    FETCHER_READING, /* records or bounds */
-    FETCHER_WAITING
-  } state;
+  enum fetcher_state state;
   unsigned current; /* index into sources */
   size_t promised;  /* bytes reserved in the memory budget */
   size_t charged;   /* bytes by which reads have exceeded their reservations */
