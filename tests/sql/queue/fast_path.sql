@@ -46,6 +46,21 @@ SELECT is(pg_temp.drain('fast' || name, size, bytes, '{}'), :'expected', 'take_r
 SELECT is(pg_temp.drain('general' || name, size, bytes, '{"share.partition.max.record.locks": "1000"}'), :'expected',
           'the_general_path_returns_the_log_' || name) FROM cases;
 
+CREATE FUNCTION pg_temp.prefetches(_group text, _configs jsonb) RETURNS boolean LANGUAGE sql AS $$
+  INSERT INTO group_configs VALUES (_group, _configs);
+  SELECT FROM pgcursus.take(_group, 't');
+  SELECT EXISTS (SELECT FROM queue_positions JOIN group_definitions g USING (group_id) WHERE g.name = _group AND window_until IS NOT NULL)
+$$;
+SELECT is(pg_temp.prefetches('unknown', '{"share.new.option": "1"}'), false, 'an_unknown_config_disables_windows');
+SELECT is(pg_temp.prefetches('once', '{"share.delivery.count.limit": "1"}'), false, 'a_single_attempt_disables_windows');
+SELECT is(pg_temp.prefetches('dirty', '{"share.isolation.level": "read_uncommitted"}'), false, 'read_uncommitted_disables_windows');
+SELECT is(ARRAY(SELECT r.name
+                  FROM group_config_rules() r
+                 WHERE CASE WHEN r.name LIKE 'share.%'
+                            THEN NOT pg_temp.prefetches(r.name, jsonb_build_object(r.name, r.initial) || '{"share.auto.offset.reset": "earliest"}')
+                       END),
+          '{share.partition.max.record.locks}', 'windows_support_the_defaults_of_the_other_configs');
+
 -- With a window open
 SELECT pg_temp.create_topic('w', 1) \g /dev/null
 SELECT pg_temp.publish('w', string_agg('j' || n, ' ')), relay_outbox() FROM generate_series(0, 59) n \g /dev/null
@@ -62,6 +77,7 @@ SELECT is(pg_temp.take('g', 'w', 1), 'j7', 'cancelled_and_deleted_jobs_are_not_d
 SELECT configure_queue('g', paused => true) \g /dev/null
 SELECT is(pg_temp.take('g', 'w', 1), '', 'a_pause_applies_at_once');
 SELECT configure_queue('g', paused => false) \g /dev/null
+SELECT is((SELECT uses_windows FROM queue_policy('g')), true, 'a_resumed_queue_uses_windows_again');
 SELECT count(*), pg_sleep(0.002) FROM take('g', 'w', 1, '1 ms') \g /dev/null
 SELECT is(pg_temp.take('g', 'w', 1), 'j8', 'a_shorter_lease_expires_in_time');
 SELECT is((SELECT (first_offset, last_offset)::text

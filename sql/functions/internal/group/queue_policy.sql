@@ -1,7 +1,8 @@
 -- queue_policy: returns a queue's settings with their defaults, as one row, even if the queue does not exist.
 --
 -- Returns:   from_end and backoff_ms are NULL unless they are set, because their defaults differ between SQL workers and
---            share consumers. from_age and max_leased are NULL if they do not apply.
+--            share consumers. from_age and max_leased are NULL if they do not apply. uses_windows is false if the queue
+--            has a config that is not listed below, so take() cannot bypass a new one.
 -- Tables:    group_configs (read).
 --
 -- There is no SET clause, so that it can be inlined.
@@ -26,9 +27,13 @@ AS $$
          (btrim(c.configs ->> 'share.isolation.level') COLLATE "C" ILIKE 'read_uncommitted') IS TRUE,
          (c.configs ->> 'share.ordered')::boolean IS TRUE,
          (c.configs ->> 'share.paused')::boolean IS TRUE,
-         ((c.configs ->> 'share.ordered')::boolean OR (c.configs ->> 'share.paused')::boolean
-          OR c.configs ? 'share.partition.max.record.locks' OR (c.configs ->> 'share.delivery.count.limit')::int = 1
-          OR btrim(c.configs ->> 'share.isolation.level') COLLATE "C" ILIKE 'read_uncommitted') IS NOT TRUE
+         -- Windows support any value of the configs in the array, and only the given value of those in the object.
+         (c.configs - '{share.assignment.interval.ms, share.auto.offset.reset, share.delivery.count.limit,
+                        share.heartbeat.interval.ms, share.record.lock.duration.ms, share.renew.acknowledge.enable,
+                        share.retention.hold.max.ms, share.retry.backoff.max.ms, share.retry.backoff.ms,
+                        share.session.timeout.ms}'::text[]
+            <@ '{"share.isolation.level": "read_committed", "share.ordered": "false", "share.paused": "false"}'
+          AND (c.configs ->> 'share.delivery.count.limit')::int IS DISTINCT FROM 1) IS NOT FALSE
     FROM (SELECT) one
     LEFT JOIN pgcursus_internal.group_configs c ON c.group_name = _group
 $$;
