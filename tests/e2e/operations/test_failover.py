@@ -132,6 +132,23 @@ def test_no_consumer_reads_a_record_before_the_synchronous_standby_has_it(replic
     assert values(waiting.finish_fetch()) == ["acks=1", "local"]
 
 
+@pytest.mark.parametrize("config", ["{}", '{"share.ordered": "true"}', '{"share.isolation.level": "read_uncommitted"}'])
+def test_a_queue_with_a_backlog_stops_at_the_high_watermark(replicated, start_broker, config):
+    """Without a job below the high watermark, take() would return before it reads the log."""
+    dsn = replicated.create_database()
+    producer = create(start_broker(dsn, high_watermark_check_interval_ms=200))
+    sql(dsn, f"SELECT pgcursus_internal.set_group_configs('workers', '{config}', false, false)")
+    producer.produce("backlog")
+    replicated.standby.stop()
+    producer.produce("unreplicated", acks=1)
+    assert sql(dsn, "SELECT high_watermark, end_offset FROM pgcursus.partitions") == [["1", "2"]]
+
+    take = "SET synchronous_commit = local; SELECT pgcursus.text_of(payload) FROM pgcursus.take('workers', 't', 10)"
+    assert sql(dsn, take) == [["backlog"]]
+    replicated.standby.start()
+    wait_until(lambda: sql(dsn, take) == [["unreplicated"]], what="the replicated job")
+
+
 def test_a_broker_advances_the_high_watermark_of_its_own_appends(replicated, start_broker):
     dsn = replicated.create_database()
     producer = create(start_broker(dsn, high_watermark_check_interval_ms=3600000))
