@@ -37,7 +37,8 @@ EXAMPLE_PACKAGES = $(NODE_PACKAGES)
 BENCH_PACKAGES := python3-matplotlib python3-psutil python3-psycopg python3-yaml
 # For `make cluster` and its fault checker.
 CLUSTER_PACKAGES := patroni etcd-server python3-etcd python3-yaml haproxy openssl iproute2 nftables
-LINT_PACKAGES := clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml
+# For `make lint`, with npm to download ESLint.
+LINT_PACKAGES = clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml $(NODE_PACKAGES)
 # For `make site`, with npm to download Mermaid.
 SITE_PACKAGES = git python3 python3-venv $(NODE_PACKAGES)
 DIST_PACKAGES := debhelper lintian git python3 python3-build python3-setuptools python3-wheel
@@ -332,6 +333,11 @@ deps-bench:
 deps-lint:
 	@tools/install-packages $(LINT_PACKAGES)
 
+# Debian's ESLint is too old to parse the console.
+.PHONY: deps-eslint
+deps-eslint: deps-lint
+	@tools/eslint/install build/eslint
+
 # Debian's MkDocs is too old to check anchors, and Debian has no Mermaid.
 .PHONY: deps-site
 deps-site:
@@ -456,7 +462,7 @@ fmt: deps-lint ## format the C and Python sources
 LISTERS := $(patsubst tools/list_%.c,$(BUILD)/list-%,$(wildcard tools/list_*.c)) $(BUILD)/pgcursus
 
 .PHONY: lint
-lint: deps deps-lint ## formatting, static analysis, terminology, and generated pages
+lint: deps deps-eslint ## formatting, static analysis, terminology, and generated pages
 	+@$(call build-quietly,$(LISTERS))
 	@tools/lint
 
@@ -466,7 +472,7 @@ analyze: deps deps-lint ## the static analyzer at full depth, on FILES or (for h
 	@tools/lint --analyze $(FILES)
 
 .PHONY: docs
-docs: $(LISTERS) ## regenerate the reference pages in docs/reference
+docs: $(LISTERS) ## regenerate the pages in docs/reference, and docs/internals/schema.sql; needs PostgreSQL
 	@tools/docs
 
 .PHONY: site
