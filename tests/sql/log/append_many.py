@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """append_many() has the same results and writes the same rows as append() for each request in turn."""
 
+import collections
 import json
 import random
 
@@ -13,6 +14,19 @@ RESULT = "status, base_offset, last_offset, appended_count, current_value, expec
 ROWS = """
 SELECT to_jsonb(b) - '{log_id, appended_at}'::text[] FROM record_batches b JOIN topic_definitions t USING (log_id)
  WHERE t.name = '%s' ORDER BY b.partition, b.base_offset"""
+# The statuses that append() never returns. The comparison must provoke every other value of append_status.
+OF_TRANSACTIONS = (
+    "no_transaction fenced not_open transaction_timed_out content_differs over_capacity transaction_locked"
+)
+OF_EVENT_STREAMS = "stream_reserved other_partition version_conflict version_taken event_id_taken original_removed"
+# The statements that begin and end a condition, which lasts for some rounds.
+CONDITIONS = [
+    ("UPDATE topic_definitions SET is_importing = true", "UPDATE topic_definitions SET is_importing = false"),
+    ("SET pgcursus.standby_is_missing = on", "RESET pgcursus.standby_is_missing"),
+    ("SELECT setval('storage_over_limit', 1)", "SELECT setval('storage_over_limit', 0)"),
+]
+LOCK_PARTITION = "BEGIN; SELECT pg_advisory_xact_lock(partition_lock_key(log_id, 1)) FROM topic_definitions"
+FAR_FUTURE_MS = 1 << 45
 
 chance = random.Random(1)
 known = {}  # (partition, producer): the epoch and the last sequence that were sent in order
@@ -42,11 +56,47 @@ def request(partition):
     fields = dict(partition=partition, record_count=count, byte_count=count, payloads=["v"] * count, timestamps=times)
     fields.update(max_timestamp=chance.choice([max(times), None]), keys=chance.choice([None, ["k"] * count]))
     fields.update(idempotent=chance.random() < 0.8, is_kafka_batch=chance.random() < 0.7, follows_failure=False)
-    fields.update(require_isr=True, min_insync=1, is_strict=False, compression=3)
-    rare = [{"revision": -1}, {"min_insync": 2}, {"packed": "v"}, {"follows_failure": True}]
+    fields.update(
+        require_isr=chance.random() < 0.8, min_insync=1, is_strict=False, compression=chance.choice([None, 3])
+    )
+    for name in ("event_types", "metadata", "event_ids", "payload_digests", "headers", "producer_ids"):
+        fields[name] = chance.choice([None, [name] * count])
+    for name in ("schema_versions", "aggregate_versions", "producer_epochs"):
+        fields[name] = chance.choice([None, chance.sample(range(1, 1000), count)])
+    fields.update(transaction_id=chance.choice([None, 7]), transactional_id=chance.choice([None, "ignored"]))
+    fields.update(may_begin=chance.random() < 0.5)
     if chance.random() < 0.04:
-        return {**fields, "idempotent": False, **chance.choice(rare)}
+        return {**fields, "idempotent": False, **chance.choice(rare_fields(count))}
     return {**fields, **(numbering(partition, count) if fields["idempotent"] else {})}
+
+
+def rare_fields(count):
+    return [
+        {"revision": -1},
+        {"revision": None},
+        {"min_insync": 2},
+        {"min_insync": 2, "require_isr": False},
+        {"packed": "v", "payloads": None, "packed_timestamp": 5, "timestamps": [5], "timestamp_starts": [0]},
+        {"follows_failure": True},
+        {"sequences": list(range(1, count + 1))},
+        {"deliver_times": [1] * count},
+        {"deliver_times": [FAR_FUTURE_MS] * count},
+    ]
+
+
+def random_requests():
+    return [request(p) for p in sorted(chance.choices([0, 1, 2, 3], [9, 9, 9, 1], k=chance.randrange(1, 25)))]
+
+
+def rare_requests():
+    """Each case is a call of its own, because append_many() leaves the rest of a partition to append() after one."""
+    base = dict(partition=0, record_count=1, byte_count=1, payloads=["v"], timestamps=[1], idempotent=False)
+    base.update(require_isr=True, min_insync=1, is_strict=False, is_kafka_batch=True, follows_failure=False)
+    late = dict(base, idempotent=True, producer_id="late", producer_epoch=1, first_sequence=9, last_sequence=9)
+    cases = [{**base, **fields} for fields in [*rare_fields(1), {"log_id": 0}, {"is_strict": True}]]
+    cases += [{**late, "follows_failure": True}, late]
+    cases.append(dict(late, producer_id="unknown", is_kafka_batch=False, first_sequence=0, last_sequence=0))
+    return [[case, base] for case in cases]
 
 
 def results(topic, requests, call):
@@ -56,34 +106,66 @@ def results(topic, requests, call):
     return session.run(f"SELECT {RESULT} FROM {call % array}").splitlines()
 
 
+def compare(requests):
+    """Sends the requests both ways, and returns how many of them append_many() has left to append()."""
+    singly.extend(results("one", requests, "unnest(%s) r, append_requested(r)"))
+    session.run("BEGIN")
+    count = "SELECT coalesce(sum(calls), 0) FROM pg_stat_xact_user_functions WHERE funcname = 'append'"
+    before = int(session.run(count))
+    lines = results("many", requests, "unnest(append_many(%s))")
+    calls = int(session.run(count)) - before
+    session.run("COMMIT")
+    together.extend(lines)
+    for fields, line in zip(requests, lines, strict=True):
+        for name in attributes:  # a value shows a difference only if it is stored, but there is no other log
+            if line.startswith("appended|") or name == "log_id":
+                values[name].add(json.dumps(fields.get(name, "default" if name in ("log_id", "revision") else None)))
+    return calls
+
+
 with Session() as session, Session() as other:
     for name in ("one", "many"):
         session.run(f"SELECT pgcursus.create_topic('{name}', 3)")
     # Partition 1 crosses a block of peak timestamps.
     session.run("UPDATE partition_states SET earliest_offset = 65400, end_offset = 65400 WHERE partition = 1")
     session.run("SET pgcursus.busy_partition = 'none'; SET track_functions = 'pl'")
-    singly, together, slow_calls = [], [], 0
+    attributes = session.run(
+        "SELECT json_object_keys(to_json(json_populate_record(NULL::append_request, '{}')))"
+    ).split()
+    singly, together, values, slow_calls = [], [], collections.defaultdict(set), 0
     for number in range(ROUNDS):
-        requests = [request(p) for p in sorted(chance.choices([0, 1, 2, 3], [9, 9, 9, 1], k=chance.randrange(1, 25)))]
-        singly += results("one", requests, "unnest(%s) r, append_requested(r)")
-        session.run("BEGIN")
-        count = "SELECT coalesce(sum(calls), 0) FROM pg_stat_xact_user_functions WHERE funcname = 'append'"
-        before = int(session.run(count))
-        together += results("many", requests, "unnest(append_many(%s))")
-        slow_calls += int(session.run(count)) - before
-        session.run("COMMIT")
+        slow_calls += compare(random_requests())
         if number == ROUNDS // 2:  # the producers' state must then be found in an older table
             view = "CREATE OR REPLACE VIEW newest_batches AS TABLE record_batches_2"
             assert session.run(view) == ""
-    equal([pair for pair in zip(singly, together, strict=True) if pair[0] != pair[1]], [], "the_results_are_the_same")
-    ok(session.run(ROWS % "one") == session.run(ROWS % "many") != "", "the_rows_are_the_same")
-    statuses = (
-        "appended duplicate no_partition sequence_gap stale_epoch stale_topic too_few_replicas wrong_first_sequence"
-    )
-    equal(set(statuses.split()) - {line.split("|")[0] for line in together}, set(), "every_rejection_has_occurred")
     ok(0 < slow_calls < len(together) / 2, "most_batches_need_no_call_of_append", slow_calls, len(together))
 
-    other.run("BEGIN; SELECT pg_advisory_xact_lock(partition_lock_key(log_id, 1)) FROM topic_definitions")
+    for begin, end in CONDITIONS:
+        session.run(begin)
+        for _ in range(3):
+            compare(random_requests())
+        session.run(end)
+    # The first pass has no packed topics. The second has no room for delayed records.
+    for change in (
+        "",
+        "UPDATE topic_definitions SET is_packed = true; UPDATE broker_limits SET max_delayed_records_per_topic = 1",
+    ):
+        assert session.run(change) == ""
+        for requests in rare_requests():
+            compare(requests)
+    other.run(LOCK_PARTITION)
+    compare([request(partition) for partition in (0, 1, 1, 2)])
+
+    equal([pair for pair in zip(singly, together, strict=True) if pair[0] != pair[1]], [], "the_results_are_the_same")
+    ok(session.run(ROWS % "one") == session.run(ROWS % "many") != "", "the_rows_are_the_same")
+    statuses = set(session.run("SELECT unnest(enum_range(NULL::append_status))").split())
+    equal(
+        sorted(statuses - {line.split("|")[0] for line in together}),
+        sorted(f"{OF_TRANSACTIONS} {OF_EVENT_STREAMS}".split()),
+        "every_status_has_occurred_or_is_excluded",
+    )
+    equal([name for name in attributes if len(values[name]) < 2], [], "every_attribute_of_a_request_has_varied")
+
     plain = [dict(partition=p, record_count=1, byte_count=1, payloads=["v"], idempotent=False) for p in (0, 1, 1, 2)]
     equal(
         [line.split("|")[0] for line in results("many", plain, "unnest(append_many(%s))")],
