@@ -122,10 +122,12 @@ static enum produce_verdict push_check(struct produce *produce, const struct top
   struct telemetry_push *push = container_of(produce, struct telemetry_push, produce);
   struct slice id = slice_of(push->instance_id.bytes, sizeof push->instance_id);
   produce->item.partition = (int32_t)(hash_fnv1a64(id) % (uint32_t)topic->partition_count);
-  if (!topic->aggregate_replay) return PRODUCE_PASSED;
-  if (!produce->is_fresh) return PRODUCE_RELOAD_TOPIC;
-  push_end(push, TELEMETRY_WRONG_TOPIC);
-  return PRODUCE_REJECTED;
+  return PRODUCE_PASSED;
+}
+
+static void push_on_violation(struct produce *produce, struct record_violation violation) {
+  push_end(container_of(produce, struct telemetry_push, produce),
+           violation.rule == RULE_SIZE ? TELEMETRY_TOO_LARGE : TELEMETRY_WRONG_TOPIC);
 }
 
 static void push_add_header(struct buffer *headers, const char *name, int number) {
@@ -137,7 +139,6 @@ static void push_add_header(struct buffer *headers, const char *name, int number
 
 static void push_build(struct produce *produce) {
   struct telemetry_push *push = container_of(produce, struct telemetry_push, produce);
-  if (produce->item.rows) return;
   buffer_append_u32(&push->headers, 3);
   push_add_header(&push->headers, "subscription", push->subscription_id);
   push_add_header(&push->headers, "compression", push->compression);
@@ -180,9 +181,11 @@ static void push_store(struct telemetry_push *push) {
                                    .topics = request->front_end->services.topics,
                                    .append = request->front_end->services.append,
                                    .workers = request->front_end->services.workers,
+                                   .sender.max_message_bytes = -1,
                                    .check = push_check,
                                    .build = push_build,
                                    .on_built = push_on_built,
+                                   .on_violation = push_on_violation,
                                    .on_no_topic = push_on_no_topic};
   produce_submit(&push->produce);
 }

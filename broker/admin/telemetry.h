@@ -31,7 +31,7 @@ enum telemetry_outcome {
   TELEMETRY_THROTTLED,
   TELEMETRY_MALFORMED,
   TELEMETRY_UNAVAILABLE,
-  TELEMETRY_WRONG_TOPIC, /* the topic takes only events */
+  TELEMETRY_WRONG_TOPIC, /* the topic's rules reject the record */
 };
 
 struct telemetry_push {

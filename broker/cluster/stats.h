@@ -47,7 +47,7 @@ struct stats_dead_letters {
 struct stats_topic {
   const char *topic;
   int64_t records; /* upper bound */
-  int64_t bytes;   /* payloads and keys */
+  int64_t bytes;   /* of the records */
   int32_t partitions;
   int64_t appended, appended_bytes;            /* totals for the current log */
   double records_per_second, bytes_per_second; /* since the previous collection; NAN: unknown */

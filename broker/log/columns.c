@@ -45,7 +45,7 @@ bool columns_have_room(const struct columns *columns, size_t record_bytes) {
   if (columns->record_count == 0) return true;
   size_t max_bytes = columns->compression ? COLUMNS_COMPRESSED_ROW_BYTES : COLUMNS_ROW_BYTES;
   return columns->record_count < COLUMNS_ROW_RECORDS &&
-         columns->stored_bytes + record_bytes <= max_bytes;
+         columns->byte_count + record_bytes <= max_bytes;
 }
 
 /* ------------------------------------------------------------------ elements */
@@ -191,6 +191,13 @@ static void add_deliver_time(struct columns *columns, int64_t deliver_at) {
   }
 }
 
+static void count_record(struct columns *columns, const struct log_record *record) {
+  add_sequence(columns, record->sequence);
+  columns->record_count++;
+  columns->byte_count += log_record_bytes(record);
+  record_summary_add(&columns->summary, record_summary_of(record));
+}
+
 void columns_add(struct columns *columns, const struct log_record *record) {
   if (columns->record_count == 0 && !is_used(columns, COLUMN_PAYLOADS)) {
     begin_column(columns, COLUMN_PAYLOADS, 0);
@@ -212,11 +219,7 @@ void columns_add(struct columns *columns, const struct log_record *record) {
   add_optional_bytes(columns, COLUMN_HEADERS, record->headers);
   add_deliver_time(columns, record->deliver_at);
   add_producer(columns, record->producer_id, record->producer_epoch);
-  add_sequence(columns, record->sequence);
-  columns->record_count++;
-  columns->byte_count += record->payload.length + record->key.length;
-  columns->stored_bytes += log_record_bytes(record);
-  if (is_used(columns, COLUMN_PRODUCER_IDS)) columns->stored_bytes += record->producer_id.length;
+  count_record(columns, record);
 }
 
 void columns_count_packed(struct columns *columns, const struct log_record *record) {
@@ -231,10 +234,7 @@ void columns_count_packed(struct columns *columns, const struct log_record *reco
   raise_max_timestamp(columns, record->timestamp);
   columns->lacks_timestamp = !record->has_timestamp;
   if (is_first) add_producer(columns, record->producer_id, record->producer_epoch);
-  add_sequence(columns, record->sequence);
-  columns->record_count++;
-  columns->byte_count += record->payload.length + record->key.length;
-  columns->stored_bytes += log_record_bytes(record);
+  count_record(columns, record);
 }
 
 /* ------------------------------------------------------------------ merging */
@@ -319,7 +319,6 @@ static void copy_all(struct columns *columns, const struct columns *other) {
   columns->lacks_timestamp = other->lacks_timestamp;
   columns->record_count = other->record_count;
   columns->byte_count = other->byte_count;
-  columns->stored_bytes = other->stored_bytes;
   columns->has_compression = other->has_compression;
   columns->compression = other->compression;
 }
@@ -350,7 +349,6 @@ void columns_merge(struct columns *columns, const struct columns *other) {
   columns->lacks_timestamp = columns->lacks_timestamp || other->lacks_timestamp;
   columns->record_count += other->record_count;
   columns->byte_count += other->byte_count;
-  columns->stored_bytes += other->stored_bytes;
 }
 
 /* ------------------------------------------------------------------ finishing */

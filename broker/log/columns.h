@@ -12,7 +12,7 @@
 #include "db/array.h"
 #include "log/record.h"
 
-/* Soft limit on a row's payload and key bytes. A larger record gets a row of its own. */
+/* Soft limit on a row's `byte_count`. A larger record gets a row of its own. */
 #define COLUMNS_ROW_BYTES (256u * 1024u)
 /* The same for a compressed batch, whose packed records are usable only if it stays in one row. */
 #define COLUMNS_COMPRESSED_ROW_BYTES (1024u * 1024u)
@@ -46,8 +46,8 @@ struct columns {
   struct columns *next; /* for the owner's lists */
   bool idempotent;      /* one producer and epoch, sequences >= 1; checked for duplicates */
   uint32_t record_count;
-  size_t byte_count;                  /* payload and key bytes */
-  size_t stored_bytes;                /* including the other variable-length fields */
+  size_t byte_count;                  /* the sum of log_record_bytes() */
+  struct record_summary summary;      /* not maintained by columns_merge() */
   int64_t max_timestamp;              /* maximum of COLUMN_TIMESTAMPS, unless `lacks_timestamp` */
   bool lacks_timestamp;               /* some record has none and uses the append time */
   bool has_payload;                   /* some record in `arrays` is not a tombstone */

@@ -20,8 +20,8 @@ bool packed_row_is_packable(const struct columns *row) {
   /* append() can remove duplicates only from the start of packed records. */
   if (row->idempotent && row->sequence_form != SEQUENCE_RUN) return false;
   if (row->lacks_timestamp && has_column(row, COLUMN_TIMESTAMPS)) return false;
-  return !row->is_packed && row->deliver_times.length == 0 &&
-         row->stored_bytes >= SMALL_ROW_BYTES && row->stored_bytes <= PACKED_ROW_MAX_PLAIN;
+  return !row->is_packed && row->deliver_times.length == 0 && row->byte_count >= SMALL_ROW_BYTES &&
+         row->byte_count <= PACKED_ROW_MAX_PLAIN;
 }
 
 /* Gives `row` the content of `other`, and frees `other`. */

@@ -10,6 +10,7 @@
  * readers of other protocols decompress a whole row at a time. */
 #define PACKED_ROW_MAX_PLAIN (8u << 20)
 #define PACKED_ROW_MAX_RECORDS 50000
+#define PACKED_ROW_MAX_HEADERS 131072
 
 /* Whether packed_row_pack() accepts the row. A small row stays in arrays, where it can be merged
  * with others, and so does one with fields that packed records lack. */

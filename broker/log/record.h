@@ -4,7 +4,9 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/param.h>
 
+#include "base/cursor.h"
 #include "base/slice.h"
 
 /* The header that delays a record (docs/guides/delayed-delivery.md). */
@@ -33,12 +35,54 @@ struct log_record {
   int64_t deliver_at;   /* Unix milliseconds, or DELIVER_AT_INVALID; only used when producing */
 };
 
-/* The variable-length bytes of a record, excluding the producer id, which is usually stored once
- * per row. */
+/* admit_record.sql has the same limits. */
+#define RECORD_MAX_BYTES (64 << 20)
+#define RECORD_MAX_HEADERS 1024
+
+/* The size of a record, for every limit and metric, as in record_size.sql. A producer id of
+ * ordinary length is omitted, because the client may not have chosen it, and a row usually stores
+ * it once. */
 static inline size_t log_record_bytes(const struct log_record *record) {
   return record->payload.length + record->key.length + record->event_type.length +
          record->metadata.length + record->event_id.length + record->payload_digest.length +
-         record->headers.length;
+         record->headers.length +
+         (record->producer_id.length > 64 ? record->producer_id.length : 0);
+}
+
+/* What log/append/record_rules.h needs to know of a set of records. All zero: the empty set. */
+struct record_summary {
+  /* The protocol's size of the whole batch, for max.message.bytes. 0: it limits each record. */
+  int64_t batch_bytes;
+  int64_t max_decompressed_bytes; /* the encoded size of a record in a compressed Kafka batch */
+  int64_t max_bytes, max_headers, max_deliver_at;
+  int64_t min_timestamp, max_timestamp; /* if `has_timestamp` */
+  bool has_timestamp, lacks_key, has_invalid_delay;
+};
+
+static inline struct record_summary record_summary_of(const struct log_record *record) {
+  struct cursor headers = cursor_over(record->headers);
+  return (struct record_summary){
+      .max_bytes = (int64_t)log_record_bytes(record),
+      .max_headers = record->headers.length ? cursor_u32(&headers) : 0,
+      .max_deliver_at = record->deliver_at,
+      .min_timestamp = record->timestamp,
+      .max_timestamp = record->timestamp,
+      .has_timestamp = record->has_timestamp && record->timestamp != -1, /* Kafka's "none" */
+      .lacks_key = record->key.data == NULL,
+      .has_invalid_delay = record->deliver_at == DELIVER_AT_INVALID};
+}
+
+static inline void record_summary_add(struct record_summary *all, struct record_summary more) {
+  all->max_decompressed_bytes = MAX(all->max_decompressed_bytes, more.max_decompressed_bytes);
+  all->max_bytes = MAX(all->max_bytes, more.max_bytes);
+  all->max_headers = MAX(all->max_headers, more.max_headers);
+  all->max_deliver_at = MAX(all->max_deliver_at, more.max_deliver_at);
+  all->lacks_key |= more.lacks_key;
+  all->has_invalid_delay |= more.has_invalid_delay;
+  if (!more.has_timestamp) return;
+  all->min_timestamp = MIN(all->has_timestamp ? all->min_timestamp : INT64_MAX, more.min_timestamp);
+  all->max_timestamp = MAX(all->has_timestamp ? all->max_timestamp : INT64_MIN, more.max_timestamp);
+  all->has_timestamp = true;
 }
 
 #endif

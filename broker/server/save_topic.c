@@ -4,12 +4,12 @@
 #include "topic/topics.h"
 
 #define SAVE_TOPIC(operation)                                                                      \
-  .base.sql =                                                                                      \
-      "SELECT " TOPIC_COLUMNS                                                                      \
-      " FROM pgcursus_internal.save_topic($1, $2,"                                                 \
+  .base.sql = TOPIC_SELECT(                                                                        \
+      "",                                                                                          \
+      "pgcursus_internal.save_topic($1, $2,"                                                       \
       " _settings => jsonb_build_object('partitions', $3, 'replication_factor', $4) || $5::jsonb," \
       " _configs => $6::jsonb, _defaults => $7::jsonb, _assignments => $8::jsonb,"                 \
-      " _keeps_unknown => $9, _validate_only => $10)",                                             \
+      " _keeps_unknown => $9, _validate_only => $10)"),                                            \
   .base.types = {DB_TEXT, DB_TEXT, DB_INT4, DB_INT4, DB_TEXT,                                      \
                  DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL},                                     \
   .audit = {operation, "topic", 1}

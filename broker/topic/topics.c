@@ -56,8 +56,7 @@ struct topics {
 /* ------------------------------------------------------------------ statements */
 
 CONTROL_STATEMENT(topic_truncate,
-                  .base.sql = "SELECT " TOPIC_COLUMNS
-                              " FROM pgcursus_internal.truncate_topic($1,$2::numeric)",
+                  .base.sql = TOPIC_SELECT("", "pgcursus_internal.truncate_topic($1,$2::numeric)"),
                   .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                   .audit = {"truncate_topic", "topic", 1});
 CONTROL_STATEMENT(topic_delete, .base.sql = "SELECT pgcursus_internal.delete_topic($1,$2)",
@@ -74,13 +73,12 @@ CONTROL_STATEMENT(
         " write_acl, leader_epochs, replication_factor, preferred_leaders, replica_assignments,"
         " salted_log_id, source_policy FROM pgcursus_internal.list_topics()",
     .is_read_only = true);
-static CONTROL_STATEMENT(topic_definitions,
-                         .base.sql =
-                             "SELECT " TOPIC_COLUMNS
-                             ", f.ordinal"
-                             " FROM pgcursus_internal.find_topics($1, $2) f,"
-                             " pgcursus_internal.topic_definition(f.name) ORDER BY f.ordinal",
-                         .base.types = {DB_TEXT_ARRAY, DB_INT8_ARRAY}, .is_read_only = true);
+static CONTROL_STATEMENT(
+    topic_definitions,
+    .base.sql = TOPIC_SELECT(", f.ordinal",
+                             "pgcursus_internal.find_topics($1, $2) f,"
+                             " pgcursus_internal.topic_definition(f.name)") " ORDER BY f.ordinal",
+    .base.types = {DB_TEXT_ARRAY, DB_INT8_ARRAY}, .is_read_only = true);
 
 /* Prefixes a log id that is used instead of a name. No topic name starts with it. */
 #define LOG_MARK '#'
@@ -125,19 +123,17 @@ struct topic *topic_from_row(const PGresult *rows, int row) {
   topic->source = source_from_policy(db_get_bytes(rows, row, TOPIC_SOURCE_POLICY));
   topic->revision = db_get_int8(rows, row, TOPIC_REVISION);
   topic->lifecycle_epoch = db_get_int8(rows, row, TOPIC_LIFECYCLE_EPOCH);
-  struct cursor rules;
-  db_array_open(&rules, db_get_bytes(rows, row, TOPIC_RULES));
-  topic->max_batch_bytes = (int32_t)db_array_next_int8(&rules);
-  topic->max_ahead_ms = db_array_next_int8(&rules);
-  topic->stamps_on_append = db_array_next_int8(&rules) != 0;
-  topic->max_behind_ms = db_array_next_int8(&rules);
-  topic->max_record_bytes = (int32_t)db_array_next_int8(&rules);
-  int64_t codec = db_array_next_int8(&rules);
+  topic->max_batch_bytes = db_get_int4(rows, row, TOPIC_MAX_BATCH_BYTES);
+  topic->max_ahead_ms = db_get_int8(rows, row, TOPIC_MAX_AHEAD_MS);
+  topic->max_behind_ms = db_get_int8(rows, row, TOPIC_MAX_BEHIND_MS);
+  topic->max_record_bytes = db_get_int4(rows, row, TOPIC_MAX_RECORD_BYTES);
+  topic->stamps_on_append = db_get_bool(rows, row, TOPIC_STAMPS_ON_APPEND);
+  int32_t codec = db_get_int4(rows, row, TOPIC_CODEC);
   topic->sets_compression = codec >= 0;
   topic->compression.codec = codec >= 0 ? (enum compression)codec : COMPRESSION_NONE;
-  topic->compression.level = (int)db_array_next_int8(&rules);
-  topic->is_packed = db_array_next_int8(&rules) != 0;
-  topic->is_tiered = db_array_next_int8(&rules) != 0;
+  topic->compression.level = db_get_int4(rows, row, TOPIC_LEVEL);
+  topic->is_packed = db_get_bool(rows, row, TOPIC_IS_PACKED);
+  topic->is_tiered = db_get_bool(rows, row, TOPIC_IS_TIERED);
   buffer_append_slice(&topic->preferred, db_get_bytes(rows, row, TOPIC_PREFERRED_BROKERS));
   buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LEADER_EPOCHS));
   buffer_append_slice(&topic->assignments, db_get_bytes(rows, row, TOPIC_ASSIGNMENTS));

@@ -23,19 +23,22 @@ extern const struct control_statement topic_truncate, topic_describe, topic_list
   "topic, log_id, partition_count, replication_factor, idempotent, event_sourcing, "           \
   "aggregate_replay, min_in_sync_replicas, cleanup_policy, retention_hours, retention_bytes, " \
   "partitioner, auth_policy, read_acl, write_acl, revision, lifecycle_epoch, "
-#define TOPIC_COLUMNS                                                                        \
-  TOPIC_BASE_COLUMNS                                                                         \
-  "pgcursus_internal.record_rules(log_id), pgcursus_internal.preferred_leaders(log_id), "    \
-  "pgcursus_internal.leader_epochs(log_id), pgcursus_internal.replica_assignments(log_id), " \
-  "pgcursus_internal.salted_log_id(log_id), pgcursus_internal.source_policy(topic)"
-/* Omits the arrays, which would be repeated for every partition. Such a topic must not be
- * cached. */
-#define TOPIC_DESCRIBE_COLUMNS                                        \
-  TOPIC_BASE_COLUMNS                                                  \
-  "NULL, NULL, NULL, NULL, pgcursus_internal.salted_log_id(log_id), " \
-  "pgcursus_internal.source_policy(topic), "                          \
-  "partition, leader_epoch, earliest_offset, end_offset, "            \
-  "preferred_broker, high_watermark"
+/* Selects a definition from `source`, which has the columns of topic_definition.sql. */
+#define TOPIC_SELECT(more_columns, source)                                                       \
+  "SELECT " TOPIC_BASE_COLUMNS                                                                   \
+  "max_batch_bytes, max_ahead_ms, max_behind_ms, max_record_bytes, stamps_on_append, codec, "    \
+  "level,"                                                                                       \
+  " is_packed, is_tiered, pgcursus_internal.preferred_leaders(log_id), "                         \
+  "pgcursus_internal.leader_epochs(log_id), pgcursus_internal.replica_assignments(log_id), "     \
+  "pgcursus_internal.salted_log_id(log_id), pgcursus_internal.source_policy(topic)" more_columns \
+  " FROM " source ", pgcursus_internal.record_rules(log_id)"
+/* Omits the rules and the arrays, which would be repeated for every partition. Such a topic must
+ * not be cached. */
+#define TOPIC_DESCRIBE_COLUMNS                                                        \
+  TOPIC_BASE_COLUMNS                                                                  \
+  "NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, "          \
+  "pgcursus_internal.salted_log_id(log_id), pgcursus_internal.source_policy(topic), " \
+  "partition, leader_epoch, earliest_offset, end_offset, preferred_broker, high_watermark"
 
 enum topic_column {
   TOPIC_NAME,
@@ -55,7 +58,15 @@ enum topic_column {
   TOPIC_WRITE_ACL,
   TOPIC_REVISION,
   TOPIC_LIFECYCLE_EPOCH,
-  TOPIC_RULES, /* see record_rules.sql */
+  TOPIC_MAX_BATCH_BYTES, /* from here: record_rules.sql */
+  TOPIC_MAX_AHEAD_MS,
+  TOPIC_MAX_BEHIND_MS,
+  TOPIC_MAX_RECORD_BYTES,
+  TOPIC_STAMPS_ON_APPEND,
+  TOPIC_CODEC,
+  TOPIC_LEVEL,
+  TOPIC_IS_PACKED,
+  TOPIC_IS_TIERED,
   TOPIC_PREFERRED_BROKERS,
   TOPIC_LEADER_EPOCHS,
   TOPIC_ASSIGNMENTS,
@@ -109,7 +120,7 @@ struct topic {
   struct topic *source;
   int64_t revision;
   int64_t lifecycle_epoch;
-  int32_t max_batch_bytes;  /* -1: unset; see topic_max_message_bytes() */
+  int32_t max_batch_bytes;  /* max.message.bytes; -1: unset */
   int32_t max_record_bytes; /* of one record of a compressed batch, after decompression */
   int64_t max_behind_ms;    /* maximum age of a record timestamp */
   int64_t max_ahead_ms;     /* maximum lead of a record timestamp */
@@ -124,12 +135,6 @@ struct topic {
   bool partitions_by_key;                /* partitioner hash_key or murmur2 */
   bool partitions_by_murmur2;
 };
-
-/* The topic's max.message.bytes, or else the broker's setting. -1: neither is set. */
-static inline int64_t topic_max_message_bytes(const struct topic *topic,
-                                              int64_t message_max_bytes) {
-  return topic->max_batch_bytes >= 0 ? topic->max_batch_bytes : message_max_bytes;
-}
 
 /* Decodes a row with the columns of enum topic_column. The caller owns one reference. */
 struct topic *topic_from_row(const PGresult *rows, int row)

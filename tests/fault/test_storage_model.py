@@ -47,16 +47,14 @@ APPENDED, DUPLICATE, STALE_EPOCH, GAP = "appended", "duplicate", "stale_epoch", 
 
 APPEND_ARGUMENTS = """
     _log_id => %(log_id)s, _revision => NULL, _partition => %(partition)s, _record_count => %(count)s,
-    _byte_count => pgcursus_internal.byte_count_of(%(payloads)s::bytea[], %(keys)s::bytea[]), _idempotent => %(producer)s::text IS NOT NULL,
+    _byte_count => NULL, _idempotent => %(producer)s::text IS NOT NULL,
     _require_isr => false, _min_insync => 1, _strict => false, _producer_id => %(producer)s::text, _producer_epoch => %(epoch)s::bigint,
     _first_sequence => %(first)s::bigint, _last_sequence => %(first)s::bigint + %(count)s - 1, _payloads => %(payloads)s::bytea[],
     _keys => %(keys)s::bytea[], _timestamps => %(timestamps)s::bigint[], _sequences => NULL, _producer_ids => NULL,
     _producer_epochs => NULL, _event_types => NULL, _schema_versions => NULL, _aggregate_versions => NULL, _metadata => NULL,
     _event_ids => NULL, _payload_digests => NULL, _headers => NULL, _max_timestamp => NULL, _is_kafka_batch => %(whole)s"""
 PACKED_ARGUMENTS = (
-    APPEND_ARGUMENTS.replace(
-        "pgcursus_internal.byte_count_of(%(payloads)s::bytea[], %(keys)s::bytea[])", "length(%(packed)s)"
-    )
+    APPEND_ARGUMENTS.replace("_byte_count => NULL", "_byte_count => length(%(packed)s)")
     .replace("%(payloads)s", "NULL")
     .replace("%(keys)s", "NULL")
     .replace("%(timestamps)s", "%(runs)s")
@@ -289,7 +287,8 @@ class Storage(stateful.RuleBasedStateMachine):
         offsets = [log.end + n + sum(gaps[: n + 1]) for n in range(len(batch))]
         appended_at = self.row(
             "SELECT append_at(%(log_id)s, %(partition)s, %(base)s, %(deltas)s::int[],"
-            " byte_count_of(%(payloads)s::bytea[], %(keys)s::bytea[]), %(greatest)s, false, %(payloads)s, %(keys)s,"
+            " (SELECT sum(record_size(k, p))::int FROM unnest(%(keys)s::bytea[], %(payloads)s::bytea[]) AS r (k, p)),"
+            " %(greatest)s, false, %(payloads)s, %(keys)s,"
             " %(timestamps)s::bigint[])",
             **dict(arguments, timestamps=timestamps),
             base=offsets[0],

@@ -24,7 +24,7 @@ static void check_again(const struct log_batch *stored, const struct log_record 
   struct log_record record;
   const char *reason;
   record_batch_encode(stored, &out);
-  FUZZ_CHECK(!record_batch_open(buffer_slice(&out), 9, out.length, &batch, &arena, &reason));
+  FUZZ_CHECK(!record_batch_open(buffer_slice(&out), 9, &batch, &arena, &reason));
   FUZZ_CHECK(batch.record_count == count);
   record_batch_read(&reader, &batch, &arena);
   for (int32_t i = 0; i < count; i++) {
@@ -73,7 +73,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     buffer_patch_u32(&bytes, 17, crc32c(slice_of(data + 21, size - 21)));
   }
   struct compress_budget budget = compress_budget_for(PACKED_MAX_PLAIN);
-  if (!record_batch_open(buffer_slice(&bytes), 9, size, &batch, &arena, &reason) &&
+  if (!record_batch_open(buffer_slice(&bytes), 9, &batch, &arena, &reason) &&
       !record_batch_decompress(&batch, &budget, &plain, &reason)) {
     check_records(&batch);
   }

@@ -59,8 +59,7 @@ LANGUAGE sql AS $$
   SELECT a.*
     FROM pgcursus_internal.append(
            coalesce(_log_id, (SELECT t.log_id FROM pgcursus_internal.topic_definition(_topic) t)), _revision,
-           _partition, cardinality(_payloads),
-           (SELECT coalesce(sum(octet_length(p)), 0)::int FROM unnest(_payloads || _keys) p),
+           _partition, cardinality(_payloads), NULL,
            coalesce(_idempotent, _producer IS NOT NULL), _require_isr, _min_insync, _strict,
            _producer, _epoch, coalesce(_first, _sequences[1]),
            coalesce(_last, _sequences[cardinality(_sequences)], _first + (cardinality(_payloads) - 1)),
@@ -211,7 +210,7 @@ LANGUAGE sql AS $$
          LATERAL pgcursus_internal.append_events(
            coalesce(_log_id, t.log_id), _revision,
            coalesce(_partition, pgcursus_internal.partition_of_key(e.keys[1], t.partition_count)),
-           pgcursus_internal.byte_count_of(e.payloads, e.keys), _require_isr, _min_insync, e.keys, _versions,
+           _require_isr, _min_insync, e.keys, _versions,
            e.payloads, _event_types, NULL, _metadata,
            CASE WHEN _event_id IS NOT NULL THEN ARRAY[_event_id] END,
            CASE WHEN _event_id IS NOT NULL THEN ARRAY[encode(sha256(e.payloads[1]), 'hex')] END,

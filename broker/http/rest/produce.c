@@ -4,10 +4,8 @@
  * partition, each of which is atomic. If the topic has changed meanwhile, the parts that were not
  * appended go into another round, which validates and partitions their records again. */
 #include <inttypes.h>
-#include <string.h>
 #include <utlist.h>
 
-#include "base/clock.h"
 #include "base/text.h"
 #include "http/rest/rest.h"
 #include "log/append/produce.h"
@@ -26,7 +24,6 @@ struct part {
   struct produce produce;
   struct batch *batch;
   enum part_state state;
-  size_t bytes;
   int64_t count;
   int64_t next_offset; /* if stored: of its first record that is not yet in the response */
   struct part *next;   /* utlist */
@@ -159,6 +156,26 @@ static void on_no_topic(struct produce *produce, enum control_status status, con
   end_part(part->batch);
 }
 
+static struct failure describe_violation(struct batch *batch, struct record_violation violation,
+                                         const char *where) {
+  struct arena *arena = &batch->call->request.arena;
+  const char *message =
+      arena_format(arena, "%s: %s.", where, record_violation_describe(violation, arena));
+  if (violation.rule == RULE_SIZE) {
+    return (struct failure){MHD_HTTP_CONTENT_TOO_LARGE, "records_too_large", message};
+  }
+  return (struct failure){MHD_HTTP_BAD_REQUEST,
+                          violation.rule == RULE_TOPIC ? "topic_rejected" : "invalid_record",
+                          message};
+}
+
+static void on_violation(struct produce *produce, struct record_violation violation) {
+  struct part *part = container_of(produce, struct part, produce);
+  part->state = PART_FAILED;
+  note_failure(part->batch, describe_violation(part->batch, violation, "records"));
+  end_part(part->batch);
+}
+
 /* A part that meets another definition stays pending for the next round. */
 static enum produce_verdict check_part(struct produce *produce, const struct topic *topic) {
   struct batch *batch = container_of(produce, struct part, produce)->batch;
@@ -207,9 +224,11 @@ static struct part *find_part(struct batch *batch, int32_t partition) {
                                    .topics = services->topics,
                                    .append = services->append,
                                    .workers = services->workers,
+                                   .sender.max_message_bytes = request->config->message_max_bytes,
                                    .check = check_part,
                                    .build = build_rows,
                                    .on_built = on_built,
+                                   .on_violation = on_violation,
                                    .on_no_topic = on_no_topic};
   LL_PREPEND(batch->parts, part);
   return part;
@@ -230,24 +249,6 @@ static void drop_pending_parts(struct batch *batch) {
 
 /* ------------------------------------------------------------------ rounds */
 
-/* Applies the rules of Kafka's Produce. Returns NULL, or the end of a sentence. */
-static const char *check_record(const struct log_record *record, const struct topic *topic,
-                                int64_t now_ms) {
-  if (record->key.data == NULL && strstr(topic->cleanup_policy, "compact")) {
-    return "has no key, which a compacted topic requires";
-  }
-  if (record->deliver_at == DELIVER_AT_INVALID) {
-    return "has a header " DELIVER_AT_HEADER " that is not a Unix time in milliseconds";
-  }
-  if (!record->has_timestamp || topic->stamps_on_append) return NULL;
-  if (record->timestamp - now_ms > topic->max_ahead_ms) {
-    return "has a later timestamp than message.timestamp.after.max.ms allows";
-  }
-  return now_ms - record->timestamp > topic->max_behind_ms
-             ? "has an earlier timestamp than message.timestamp.before.max.ms allows"
-             : NULL;
-}
-
 /* Validates the pending records and assigns them to parts. The status is 0 on success. */
 static struct failure plan_round(struct batch *batch, const struct topic *topic) {
   struct request *request = &batch->call->request;
@@ -257,21 +258,13 @@ static struct failure plan_round(struct batch *batch, const struct topic *topic)
         MHD_HTTP_FORBIDDEN, "topic_access_denied",
         arena_format(arena, "The access policy of topic \"%s\" denies write access.", topic->name)};
   }
-  if (topic->aggregate_replay) {
-    return (struct failure){
-        MHD_HTTP_BAD_REQUEST, "topic_rejected",
-        arena_format(arena, "Topic \"%s\" accepts only stream events.", topic->name)};
-  }
-  int64_t now_ms = clock_wall_us() / 1000;
+  struct record_rules rules = record_rules_for(
+      topic, (struct record_sender){.max_message_bytes = request->config->message_max_bytes,
+                                    .may_delay = true});
   int32_t shared = -1; /* the records that have no partition of their own stay together */
   for (unsigned i = 0; i < batch->records.count; i++) {
     const struct new_record *new = &batch->records.items[i];
     if (batch->part_of[i]) continue;
-    const char *problem = check_record(&new->record, topic, now_ms);
-    if (problem) {
-      return (struct failure){MHD_HTTP_BAD_REQUEST, "invalid_record",
-                              arena_format(arena, "records[%u] %s.", i, problem)};
-    }
     int32_t partition = new->partition;
     if (partition >= topic->partition_count) {
       return (struct failure){MHD_HTTP_NOT_FOUND, "partition_not_found",
@@ -284,13 +277,11 @@ static struct failure plan_round(struct batch *batch, const struct topic *topic)
     }
     struct part *part = batch->part_of[i] = find_part(batch, partition < 0 ? shared : partition);
     part->count++;
-    part->bytes += log_record_bytes(&new->record);
-    int64_t limit = topic_max_message_bytes(topic, request->config->message_max_bytes);
-    if (limit >= 0 && part->bytes > (size_t)limit) {
-      return (struct failure){
-          MHD_HTTP_CONTENT_TOO_LARGE, "records_too_large",
-          arena_format(arena, "The records for partition %d exceed max.message.bytes (%d).",
-                       part->produce.item.partition, (int)limit)};
+    struct record_summary record = record_summary_of(&new->record);
+    record.batch_bytes = part->produce.records.batch_bytes += record.max_bytes;
+    struct record_violation violation = record_rules_check(&rules, &record);
+    if (violation.rule) {
+      return describe_violation(batch, violation, arena_format(arena, "records[%u]", i));
     }
   }
   return (struct failure){0};

@@ -426,7 +426,7 @@ static void register_metrics(struct append *append) {
                   NULL, NULL);
   append->bytes_total =
       metric_with(metric_counter("pgcursus_bytes_appended_total",
-                                 "Payload and key bytes appended by this broker.", NULL, NULL),
+                                 "Bytes of the records appended by this broker.", NULL, NULL),
                   NULL, NULL);
   append->out_of_space_total = metric_with(
       metric_counter("pgcursus_appends_out_of_space_total",

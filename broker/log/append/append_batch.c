@@ -63,20 +63,19 @@ static bool may_merge(struct append_item *const *row, unsigned count,
   if (!compression_allows_merge(first->rows, item->rows)) return false;
   return !first->rows->idempotent && !item->rows->idempotent && item->row_count == 1 &&
          item->log_id == first->log_id && item->partition == first->partition &&
-         item->revision == first->revision &&
-         bytes + item->rows->stored_bytes <= COLUMNS_ROW_BYTES &&
+         item->revision == first->revision && bytes + item->rows->byte_count <= COLUMNS_ROW_BYTES &&
          records + item->rows->record_count <= COLUMNS_ROW_RECORDS;
 }
 
 /* Adds the row for items[start] and those that merge with it; returns the index after the last. */
 static unsigned add_merged_row(struct append_batch *batch, unsigned start) {
   struct append_item *first = batch->items[start];
-  size_t bytes = first->rows->stored_bytes;
+  size_t bytes = first->rows->byte_count;
   unsigned records = first->rows->record_count;
   unsigned end = start + 1;
   while (end < batch->item_count &&
          may_merge(batch->items + start, end - start, batch->items[end], bytes, records)) {
-    bytes += batch->items[end]->rows->stored_bytes;
+    bytes += batch->items[end]->rows->byte_count;
     records += batch->items[end]->rows->record_count;
     end++;
   }

@@ -106,7 +106,7 @@ static inline bool append_item_is_undecided(const struct append_item *item) {
 
 /* The size of a row as it is sent to PostgreSQL. */
 static inline size_t append_row_bytes(const struct columns *columns) {
-  return columns->is_packed ? columns->packed.length : columns->stored_bytes;
+  return columns->is_packed ? columns->packed.length : columns->byte_count;
 }
 
 /* The last step of append_batch_encode(): fills `calls` from the rows. */

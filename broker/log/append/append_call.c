@@ -66,16 +66,15 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
          .sql = RESULT(
              "event_statuses, event_values") "pgcursus_internal.append_events(_log_id => $1, "
                                              "_revision => $2, _partition => $3,"
-                                             " _byte_count => $4, _require_isr => $5, _min_insync "
-                                             "=> $6, _keys => $7, _versions => $8,"
-                                             " _payloads => $9, _event_types => $10, "
-                                             "_schema_versions => $11, _metadata => $12,"
-                                             " _event_ids => $13, _payload_digests => $14, "
-                                             "_producer_id => $15,"
-                                             " _producer_epoch => $16, _sequence => $17)",
-         .types = {DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_BOOL, DB_INT4, DB_BYTEA_ARRAY,
-                   DB_INT8_ARRAY, DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY,
-                   DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT, DB_INT8, DB_INT8}},
+                                             " _require_isr => $4, _min_insync => $5, _keys => $6, "
+                                             "_versions => $7, _payloads => $8,"
+                                             " _event_types => $9, _schema_versions => $10, "
+                                             "_metadata => $11, _event_ids => $12,"
+                                             " _payload_digests => $13, _producer_id => $14, "
+                                             "_producer_epoch => $15, _sequence => $16)",
+         .types = {DB_INT8, DB_INT8, DB_INT4, DB_BOOL, DB_INT4, DB_BYTEA_ARRAY, DB_INT8_ARRAY,
+                   DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
+                   DB_TEXT_ARRAY, DB_TEXT, DB_INT8, DB_INT8}},
     [STATEMENT_AWAIT_PARTITION] = {.name = "await_partition",
                                    .sql = "SELECT pgcursus_internal.await_partition($1,$2)",
                                    .types = {DB_INT8, DB_INT4}},

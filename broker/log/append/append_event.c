@@ -24,7 +24,7 @@ bool append_event_may_merge(struct append_item *const *row, unsigned count,
   if (!append_item_is_event(first) || !append_item_is_event(item) ||
       first->log_id != item->log_id || first->partition != item->partition ||
       first->revision != item->revision || has_identity(first) || has_identity(item) ||
-      bytes + item->rows->stored_bytes > SHARED_ROW_BYTES) {
+      bytes + item->rows->byte_count > SHARED_ROW_BYTES) {
     return false;
   }
   for (unsigned i = 0; i < count; i++) {
@@ -53,7 +53,6 @@ void append_event_encode(struct append_row *row, const struct append_item *item,
   *p++ = db_int8(s++, item->log_id);
   *p++ = db_int8(s++, item->revision);
   *p++ = db_int4(s++, item->partition);
-  *p++ = db_int4(s++, (int32_t)columns->byte_count);
   *p++ = db_bool(s++, item->wait_for_replicas);
   *p++ = db_int4(s++, min_insync_replicas);
   for (size_t i = 0; i < sizeof arrays / sizeof *arrays; i++) {

@@ -4,34 +4,45 @@
 #include <stddef.h>
 
 #include "base/arena.h"
-#include "base/clock.h"
 #include "log/packed_row.h"
 
 /* Rows are packed on a worker thread above this compression_cost(). */
 #define LARGE_PACKING_COST (1u << 20)
 
-/* Runs the protocol's checks and records the topic revision that they used. */
+static enum produce_verdict produce_apply_rules(struct produce *produce) {
+  struct record_violation violation = record_rules_check(&produce->rules, &produce->records);
+  if (violation.rule == RULE_NONE) return PRODUCE_PASSED;
+  if (!produce->is_fresh) return PRODUCE_RELOAD_TOPIC;
+  produce->on_violation(produce, violation);
+  return PRODUCE_REJECTED;
+}
+
+enum produce_verdict produce_admit(struct produce *produce, const struct topic *topic) {
+  const struct append_item *item = &produce->item;
+  bool is_transactional = item->transaction || item->transactional_id.length;
+  produce->sender.is_event = !is_transactional && item->stream_key.length;
+  produce->sender.may_delay = !is_transactional && !item->stream_key.length;
+  produce->rules = record_rules_for(topic, produce->sender);
+  return produce_apply_rules(produce);
+}
+
+/* Runs all checks and records the topic revision that they used. */
 static enum produce_verdict produce_check_topic(struct produce *produce,
                                                 const struct topic *topic) {
   enum produce_verdict verdict = produce->check(produce, topic);
-  if (verdict == PRODUCE_PASSED) {
-    produce->item.log_id = topic->log_id;
-    produce->item.revision = topic->revision;
+  if (verdict == PRODUCE_PASSED) verdict = produce_admit(produce, topic);
+  if (verdict != PRODUCE_PASSED) return verdict;
+  produce->item.log_id = topic->log_id;
+  produce->item.revision = topic->revision;
+  for (struct columns *row = produce->item.rows; row; row = row->next) {
+    if (row->is_packed && !topic->is_packed) packed_row_unpack(row); /* the topic was replaced */
   }
-  return verdict;
-}
-
-/* The topic has been replaced by one that is not packed. */
-static void produce_unpack_rows(struct append_item *item) {
-  for (struct columns *row = item->rows; row; row = row->next) {
-    if (row->is_packed) packed_row_unpack(row);
-  }
+  return PRODUCE_PASSED;
 }
 
 static bool produce_check_again(struct append_item *item, const struct topic *topic) {
   struct produce *produce = container_of(item, struct produce, item);
   produce->is_fresh = true;
-  if (topic && !topic->is_packed) produce_unpack_rows(item);
   if (topic) return produce_check_topic(produce, topic) == PRODUCE_PASSED;
   produce->on_no_topic(produce, CONTROL_OK, NULL);
   return false;
@@ -43,9 +54,10 @@ static struct produce *produce_of_job(struct worker_job *job) {
 
 static void produce_build_rows(struct worker_job *job) {
   struct produce *produce = produce_of_job(job);
-  produce->build(produce);
+  if (!produce->is_built) produce->build(produce); /* otherwise the topic was reloaded */
+  produce->is_built = true;
   for (struct columns *row = produce->item.rows; row; row = row->next) {
-    if (produce->drops_timestamps) columns_drop_timestamps(row);
+    record_summary_add(&produce->records, row->summary);
   }
 }
 
@@ -84,8 +96,16 @@ static void produce_run(struct produce *produce, bool on_worker, void (*run)(str
   }
 }
 
+static void produce_load_topic(struct produce *produce);
+
 static void produce_on_rows_built(struct worker_job *job) {
   struct produce *produce = produce_of_job(job);
+  enum produce_verdict verdict = produce_apply_rules(produce);
+  if (verdict == PRODUCE_RELOAD_TOPIC) produce_load_topic(produce);
+  if (verdict != PRODUCE_PASSED) return;
+  for (struct columns *row = produce->item.rows; row; row = row->next) {
+    if (produce->drops_timestamps) columns_drop_timestamps(row);
+  }
   /* append_transactional() and append_events() take only arrays. */
   if (!produce->packs_rows || produce->item.transaction || produce->item.stream_key.length) {
     produce_append_rows(job);
@@ -96,15 +116,12 @@ static void produce_on_rows_built(struct worker_job *job) {
     if (!packed_row_is_packable(row)) continue;
     struct compression_choice choice = produce_compression(produce, row);
     /* A level can make any codec slow. */
-    cost +=
-        choice.level ? LARGE_PACKING_COST + 1 : compression_cost(choice.codec, row->stored_bytes);
+    cost += choice.level ? LARGE_PACKING_COST + 1 : compression_cost(choice.codec, row->byte_count);
   }
   /* A request can have many items, and the protocol limits only those that are not large. */
   bool on_worker = cost > LARGE_PACKING_COST || (cost > 0 && produce->is_large);
   produce_run(produce, on_worker, produce_pack_rows, produce_append_rows);
 }
-
-static void produce_load_topic(struct produce *produce);
 
 static void produce_build_and_append(struct produce *produce, const struct topic *topic) {
   enum produce_verdict verdict = produce_check_topic(produce, topic);
@@ -144,17 +161,6 @@ void produce_submit(struct produce *produce) {
 }
 
 /* ------------------------------------------------------------------ error messages */
-
-const char *produce_check_delay(const struct log_record *record, bool may_delay) {
-  if (record->deliver_at == DELIVER_AT_INVALID) {
-    return "invalid " DELIVER_AT_HEADER ": expected a Unix time in milliseconds, as decimal digits";
-  }
-  if (record->deliver_at && !may_delay && record->deliver_at > clock_wall_us() / 1000) {
-    return DELIVER_AT_HEADER
-        " is in the future, but a record of a transaction or an event stream cannot be delayed";
-  }
-  return NULL;
-}
 
 static const char *describe_not_open(int64_t state) {
   switch (state) {

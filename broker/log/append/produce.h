@@ -1,13 +1,13 @@
 /* Produces to a topic by name: looks up the topic, calls the protocol to validate the request and
- * build the rows, and appends them. Validation is repeated if the topic changes meanwhile. The
- * protocol defines the checks and the error responses. */
+ * build the rows, applies the rules for records, and appends them. All checks are repeated if the
+ * topic changes meanwhile. The protocol defines the error responses. */
 #ifndef PGCURSUS_LOG_APPEND_PRODUCE_H
 #define PGCURSUS_LOG_APPEND_PRODUCE_H
 
 #include "base/worker.h"
 #include "db/control.h"
 #include "log/append/append.h"
-#include "topic/topics.h"
+#include "log/append/record_rules.h"
 
 struct arena;
 
@@ -25,17 +25,23 @@ struct produce {
   struct topics *topics;
   struct append *append;
   struct worker_pool *workers;
-  bool is_large; /* build the rows on a worker thread */
+  bool is_large;                 /* build the rows on a worker thread */
+  struct record_sender sender;   /* `may_delay` and `is_event` are derived from the item */
+  struct record_summary records; /* the protocol may set the first two members */
   /* Validates the request against the topic and chooses the item's partition. */
   enum produce_verdict (*check)(struct produce *produce, const struct topic *topic);
   /* Builds the item's rows. Called once, possibly on a worker thread. */
   void (*build)(struct produce *produce);
   /* Called after build(). Returns false if building failed and the request was rejected. */
   bool (*on_built)(struct produce *produce);
+  /* The records violate a rule. This can happen before build(), and after on_built(). */
+  void (*on_violation)(struct produce *produce, struct record_violation violation);
   /* The topic does not exist (CONTROL_OK) or could not be loaded. */
   void (*on_no_topic)(struct produce *produce, enum control_status status, const char *reason);
-  bool is_fresh; /* the definition was loaded for this item */
+  bool is_fresh;             /* the definition was loaded for this item */
+  struct record_rules rules; /* of that definition; build() may read them */
   /* private to log/append/produce.c */
+  bool is_built;
   bool drops_timestamps; /* message.timestamp.type is LogAppendTime */
   bool packs_rows;       /* the topic is packed */
   bool sets_compression; /* these two as in struct topic */
@@ -46,9 +52,9 @@ struct produce {
 
 void produce_submit(struct produce *produce);
 
-/* Validates the record's delivery time. Returns NULL, or a constant error message. `may_delay` is
- * false for transactions and events, whose append functions ignore the time. Thread-safe. */
-const char *produce_check_delay(const struct log_record *record, bool may_delay);
+/* Applies the topic's rules to the records that are known so far. `check` may call it, if the
+ * protocol specifies an order of errors. */
+enum produce_verdict produce_admit(struct produce *produce, const struct topic *topic);
 
 /* The error message for a failed append. Call it from the item's `on_done`; the text is valid
  * during that callback, and may be allocated in `arena`. */

@@ -70,7 +70,7 @@ static enum produce_verdict check_in_transaction(struct publish *publish,
     PUBLISH_REJECT(publish, "event_sourcing_not_enabled",
                    FIELD_SLICE("topic", publish->produce.item.topic));
   }
-  enum produce_verdict verdict = publish_check_replay_topic(publish, topic);
+  enum produce_verdict verdict = produce_admit(&publish->produce, topic);
   if (verdict == PRODUCE_PASSED) verdict = publish_check_write_access(publish, topic);
   if (verdict != PRODUCE_PASSED) return verdict;
   if (publish->produce.item.rows == NULL &&

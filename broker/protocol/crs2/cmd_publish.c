@@ -35,7 +35,7 @@ bool publish_acks_are_none(struct slice acks, bool is_batch) {
 const char publish_too_large[] = "the record is too large to be delivered in one frame";
 
 bool publish_fits_frame(const struct log_record *record) {
-  size_t size = log_record_bytes(record) + record->producer_id.length + DELIVERY_OVERHEAD;
+  size_t size = log_record_bytes(record) + MIN(record->producer_id.length, 64) + DELIVERY_OVERHEAD;
   return size <= FRAME_MAX_PAYLOAD;
 }
 
@@ -100,13 +100,6 @@ enum produce_verdict publish_check_write_access(struct publish *publish,
                  FIELD_SLICE("topic", publish->produce.item.topic));
 }
 
-enum produce_verdict publish_check_replay_topic(struct publish *publish,
-                                                const struct topic *topic) {
-  if (!topic->aggregate_replay) return PRODUCE_PASSED;
-  PUBLISH_REJECT(publish, "aggregate_publish_requires_append_stream",
-                 FIELD_SLICE("topic", publish->produce.item.topic));
-}
-
 enum produce_verdict publish_check_idempotent_acks(struct publish *publish) {
   if (!publish->is_idempotent || publish->produce.item.wait_for_replicas) return PRODUCE_PASSED;
   PUBLISH_REJECT(publish, "invalid_acks",
@@ -136,17 +129,19 @@ static enum produce_verdict publish_check_topic(struct produce *produce,
   publish->is_idempotent = publish->wants_idempotence ||
                            publish->call->request.front_end->services.config->enable_idempotence ||
                            topic->idempotent;
-  enum produce_verdict verdict = publish->check(publish, topic);
-  if (verdict != PRODUCE_PASSED) return verdict; /* a rejection may have freed the call */
-  struct request *request = &publish->call->request;
-  int64_t limit = topic_max_message_bytes(topic, request->config->message_max_bytes);
-  if (limit < 0 || publish->largest_record_bytes <= (size_t)limit) return PRODUCE_PASSED;
-  PUBLISH_REJECT(
-      publish, "broker_error",
-      FIELD_TEXT("reason",
-                 arena_format(&request->arena,
-                              "record size %zu exceeds max.message.bytes (%d) of topic %s",
-                              publish->largest_record_bytes, (int)limit, topic->name)));
+  return publish->check(publish, topic);
+}
+
+static void publish_on_violation(struct produce *produce, struct record_violation violation) {
+  struct call *call = container_of(produce, struct publish, produce)->call;
+  call->is_rejected = true;
+  if (violation.rule == RULE_TOPIC) {
+    call_fail(call, "aggregate_publish_requires_append_stream",
+              FIELD_SLICE("topic", produce->item.topic));
+  } else {
+    call_fail(call, violation.rule == RULE_DELAY ? "invalid_metadata" : "broker_error",
+              FIELD_TEXT("reason", record_violation_describe(violation, &call->request.arena)));
+  }
 }
 
 /* The form that init_producer_id.sql generates. */
@@ -208,17 +203,20 @@ struct publish *publish_create(struct call *call, struct slice topic, struct sli
   struct publish *publish = arena_allocate_zeroed(&call->request.arena, sizeof *publish);
   publish->call = call;
   publish->producer_id = publish_keep(call, producer_id);
-  publish->produce = (struct produce){.item = {.topic = publish_keep(call, topic),
-                                               .deadline_us = call->request.deadline_us,
-                                               .on_done = publish_on_appended},
-                                      .topics = call->request.front_end->services.topics,
-                                      .append = call_crs2(call)->base.services.append,
-                                      .workers = call_crs2(call)->base.services.workers,
-                                      .is_large = payload_memory(call) > LARGE_PAYLOAD_BYTES,
-                                      .check = publish_check_topic,
-                                      .build = publish_build_rows,
-                                      .on_built = publish_on_built,
-                                      .on_no_topic = publish_on_no_topic};
+  publish->produce = (struct produce){
+      .item = {.topic = publish_keep(call, topic),
+               .deadline_us = call->request.deadline_us,
+               .on_done = publish_on_appended},
+      .topics = call->request.front_end->services.topics,
+      .append = call_crs2(call)->base.services.append,
+      .workers = call_crs2(call)->base.services.workers,
+      .is_large = payload_memory(call) > LARGE_PAYLOAD_BYTES,
+      .sender = {.max_message_bytes = call->request.config->message_max_bytes, .is_lenient = true},
+      .check = publish_check_topic,
+      .build = publish_build_rows,
+      .on_built = publish_on_built,
+      .on_violation = publish_on_violation,
+      .on_no_topic = publish_on_no_topic};
   call->request.state = publish;
   call->on_free = publish_free_rows;
   return publish;
@@ -258,16 +256,11 @@ bool publish_take_record(struct publish *publish) {
                                         .metadata = given->metadata,
                                         .event_id = given->event_id};
   delay_read_metadata(&publish->record);
-  const char *reason =
-      take_header_block(given->header_block, &publish->record)
-          ? produce_check_delay(&publish->record, call->command->id == COMMAND_PUBLISH)
-          : "header_block is malformed";
-  if (reason) {
+  if (!take_header_block(given->header_block, &publish->record)) {
     call->is_rejected = true;
-    call_fail(call, "invalid_metadata", FIELD_TEXT("reason", reason));
+    call_fail(call, "invalid_metadata", FIELD_TEXT("reason", "header_block is malformed"));
     return false;
   }
-  publish->largest_record_bytes = log_record_bytes(&publish->record);
   if (publish_fits_frame(&publish->record)) return true;
   call->is_rejected = true;
   call_fail(call, "broker_error", FIELD_TEXT("reason", publish_too_large));
@@ -299,7 +292,7 @@ static int32_t choose_partition(const struct publish *publish, const struct topi
 /* The order of these checks is in docs/reference/crs2.md#publish. */
 static enum produce_verdict check_record(struct publish *publish, const struct topic *topic) {
   const struct arguments *given = &publish->call->arguments;
-  enum produce_verdict verdict = publish_check_replay_topic(publish, topic);
+  enum produce_verdict verdict = produce_admit(&publish->produce, topic);
   if (verdict != PRODUCE_PASSED) return verdict;
   if (given->internal_txn_publish) {
     call_fail_command(publish->call, "internal_txn_publish_forbidden");

@@ -25,24 +25,11 @@ static bool has_transaction_fields(const struct batch *batch) {
   return false;
 }
 
-/* Measures like log_record_bytes(). */
-static size_t largest_record_bytes(const struct batch *batch) {
-  size_t largest = 0;
-  for (uint32_t i = 0; i < batch->record_count; i++) {
-    const struct record *record = &batch->records[i];
-    size_t bytes = record->payload.length + record->key.length + record->event_type.length +
-                   record->metadata.length + record->event_id.length +
-                   record->payload_digest.length + record->headers.length;
-    if (bytes > largest) largest = bytes;
-  }
-  return largest;
-}
-
 /* The order of these checks is in docs/reference/crs2.md#publish. */
 static enum produce_verdict batch_check_topic(struct publish *publish, const struct topic *topic) {
   const struct batch *batch = &publish->call->batch; /* its records may be freed */
   enum produce_verdict verdict = publish_check_write_access(publish, topic);
-  if (verdict == PRODUCE_PASSED) verdict = publish_check_replay_topic(publish, topic);
+  if (verdict == PRODUCE_PASSED) verdict = produce_admit(&publish->produce, topic);
   if (verdict != PRODUCE_PASSED) return verdict;
   if (batch->partition < 0 || batch->partition >= topic->partition_count) {
     return publish_fail_partition(publish, batch->partition);
@@ -96,8 +83,6 @@ static const char *convert_record(struct publish *publish, const struct record *
   if (record->headers.length && !publish_take_headers(record->headers, out)) {
     return batch_reject(publish, "batch_decode_failed", "the headers of a record are malformed");
   }
-  const char *reason = produce_check_delay(out, true);
-  if (reason) return batch_reject(publish, "invalid_metadata", reason);
   if (publish_fits_frame(out)) return NULL;
   return batch_reject(publish, "broker_error", publish_too_large);
 }
@@ -151,7 +136,6 @@ void handle_publish_batch(struct call *call) {
   struct slice producer_id = batch->record_count ? last->producer_id : slice_of(NULL, 0);
   struct publish *publish = publish_create(call, batch->topic, producer_id);
   publish->has_transaction_fields = has_transaction_fields(batch);
-  publish->largest_record_bytes = largest_record_bytes(batch);
   publish->produce.item.wait_for_replicas =
       slice_equals_text(batch->acks, "-1") || slice_equals_text(batch->acks, "all");
   publish->wants_idempotence = batch->idempotent;

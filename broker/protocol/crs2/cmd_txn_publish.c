@@ -64,7 +64,7 @@ static int32_t choose_partition(const struct publish *publish, const struct topi
 
 static enum produce_verdict txn_publish_check_topic(struct publish *publish,
                                                     const struct topic *topic) {
-  enum produce_verdict verdict = publish_check_replay_topic(publish, topic);
+  enum produce_verdict verdict = produce_admit(&publish->produce, topic);
   if (verdict == PRODUCE_PASSED) verdict = publish_check_write_access(publish, topic);
   if (verdict != PRODUCE_PASSED) return verdict;
   if (publish->transaction.requested_partition >= topic->partition_count) {

@@ -14,7 +14,6 @@ struct publish {
   bool wants_idempotence; /* isIdempotent, or the batch's flag */
   bool is_idempotent;     /* requested, or required by topic or broker */
   bool has_transaction_fields;
-  size_t largest_record_bytes; /* for max.message.bytes */
   /* Runs the checks that need the topic, and chooses the partition. */
   enum produce_verdict (*check)(struct publish *publish, const struct topic *topic);
   /* Builds the rows. Returns NULL, or a reason after setting the error code below. May run on a
@@ -83,7 +82,6 @@ extern const char publish_too_large[]; /* the error reason if it cannot */
 
 /* Shared checks. Each command applies them in its own order. */
 enum produce_verdict publish_check_write_access(struct publish *publish, const struct topic *topic);
-enum produce_verdict publish_check_replay_topic(struct publish *publish, const struct topic *topic);
 enum produce_verdict publish_check_idempotent_acks(struct publish *publish);
 enum produce_verdict publish_fail_partition(struct publish *publish, int64_t partition);
 enum produce_verdict publish_check_transaction_fields(struct publish *publish);

@@ -37,10 +37,7 @@
 #define ROW_COPIES 3
 
 /* Applies if neither max.message.bytes nor message_max_bytes is set. */
-#define DEFAULT_MAX_BATCH_BYTES 1048588u
-
-/* This value means no timestamp, and is exempt from timestamp validation. */
-#define NO_TIMESTAMP (-1)
+#define DEFAULT_MAX_BATCH_BYTES 1048588
 
 /* First version that supports KAFKA_STORAGE_ERROR (KIP-112). */
 #define KNOWS_STORAGE_ERROR 4
@@ -64,19 +61,15 @@ struct produced {
   struct batch_source source; /* if `is_idempotent` */
   enum compression sent_codec;
   struct compression_choice compression; /* with which consumers receive the batch */
-  size_t max_batch_bytes;                /* max.message.bytes */
   struct arena arena;                    /* used by one thread at a time */
   struct buffer plain;                   /* decompressed records; likewise */
   size_t debited;                        /* from of->row_room */
   size_t reserved;                       /* in the budget's `building` */
   bool is_packed;                        /* the topic is packed */
-  bool needs_keys;                       /* the topic is compacted */
-  int32_t max_record_errors;             /* capacity of row->record_errors */
-  size_t max_record_bytes;               /* max.decompressed.message.bytes */
-  int64_t earliest_time;                 /* minimum allowed timestamp, in Unix ms */
-  int64_t latest_time;                   /* maximum allowed timestamp, in Unix ms */
-  bool is_stamped;                       /* message.timestamp.type is LogAppendTime */
-  enum kafka_error build_error;          /* set by produce_build() */
+  bool is_enqueued;
+  int32_t max_record_errors;    /* capacity of row->record_errors */
+  bool is_stamped;              /* message.timestamp.type is LogAppendTime */
+  enum kafka_error build_error; /* set by produce_build() */
   const char *reason;
 };
 
@@ -164,11 +157,10 @@ static void produce_part_enqueued(struct produce_call *produce) {
   if (--produce->unenqueued == 0) produce->call->request.is_enqueued = true;
 }
 
-/* Fails a part that has not been enqueued. */
 static void produce_reject(struct produced *part, enum kafka_error error, const char *reason) {
   struct produce_call *produce = part->of;
   produce_fail(part, error, reason);
-  produce_part_enqueued(produce);
+  if (!part->is_enqueued) produce_part_enqueued(produce);
   produce_part_done(produce);
 }
 
@@ -241,13 +233,7 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
     error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     reason = arena_format(&call->request.arena, "partition %d of topic \"%s\" does not exist",
                           part->row->index, topic->name);
-  } else if (topic->aggregate_replay) {
-    error = KAFKA_POLICY_VIOLATION;
-    reason = arena_format(&call->request.arena, "topic \"%s\" accepts only event stream appends",
-                          topic->name);
   }
-  int64_t now_ms = clock_wall_us() / 1000;
-  part->needs_keys = strstr(topic->cleanup_policy, "compact") != NULL;
   part->is_packed = topic->is_packed;
   part->is_stamped = topic->stamps_on_append;
   part->compression = topic->sets_compression
@@ -256,19 +242,9 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
   if (part->compression.codec && part->compression.codec != part->sent_codec) {
     produce->is_large = true; /* compression can be slow, depending on the level */
   }
-  part->max_record_bytes = (size_t)topic->max_record_bytes;
-  part->earliest_time =
-      topic->max_behind_ms < INT64_MAX ? now_ms - topic->max_behind_ms : INT64_MIN;
-  part->latest_time =
-      topic->max_ahead_ms < INT64_MAX - now_ms ? now_ms + topic->max_ahead_ms : INT64_MAX;
   if (error == KAFKA_NONE) return PRODUCE_PASSED;
   if (!part->base.is_fresh) return PRODUCE_RELOAD_TOPIC;
-  if (part->base.item.rows) { /* already enqueued; the topic has changed since */
-    produce_fail(part, error, reason);
-    produce_part_done(part->of);
-  } else {
-    produce_reject(part, error, reason);
-  }
+  produce_reject(part, error, reason);
   return PRODUCE_REJECTED;
 }
 
@@ -277,22 +253,20 @@ static void produce_on_no_topic(struct produce *produce, enum control_status sta
   struct produced *part = container_of(produce, struct produced, base);
   enum kafka_error error = status == CONTROL_OK ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION
                                                 : produce_error(part->of->call, APPEND_UNAVAILABLE);
-  if (status == CONTROL_OK) reason = "topic does not exist";
-  if (part->base.item.rows) {
-    produce_fail(part, error, reason);
-    produce_part_done(part->of);
-  } else {
-    produce_reject(part, error, reason);
-  }
+  produce_reject(part, error, status == CONTROL_OK ? "topic does not exist" : reason);
 }
 
-/* Returns the batch's error message: `text`, with the index and the offending value of the record.
- * Only the first invalid record gets one, since a batch may have millions. */
-static const char *produce_record_reason(struct produced *part, int32_t index, const char *text,
-                                         const char *field, int64_t value) {
-  return field ? arena_format(&part->arena, "%s (record %d, %s %lld)", text, index, field,
-                              (long long)value)
-               : arena_format(&part->arena, "%s (record %d)", text, index);
+static enum kafka_error produce_rule_error(enum record_rule rule) {
+  return rule == RULE_TOPIC       ? KAFKA_POLICY_VIOLATION
+         : rule == RULE_SIZE      ? KAFKA_MESSAGE_TOO_LARGE
+         : rule == RULE_TIMESTAMP ? KAFKA_INVALID_TIMESTAMP
+                                  : KAFKA_INVALID_RECORD;
+}
+
+static void produce_on_violation(struct produce *produce, struct record_violation violation) {
+  struct produced *part = container_of(produce, struct produced, base);
+  produce_reject(part, produce_rule_error(violation.rule),
+                 record_violation_describe(violation, &part->arena));
 }
 
 /* A compressed request can have millions of invalid records. */
@@ -306,48 +280,31 @@ static int32_t produce_reserve_record_errors(struct produced *part) {
   return (int32_t)(wanted < room ? wanted : room);
 }
 
-/* Validates one record. Invalid records are reported (KIP-467), and the batch is rejected. */
+/* Applies the rules to each record, because the response names the invalid ones (KIP-467). */
 static void produce_validate_record(struct produced *part, int32_t index,
-                                    const struct log_record *record, size_t encoded_bytes) {
-  const char *text = NULL, *field = NULL;
-  int64_t value = record->timestamp;
-  enum kafka_error error = KAFKA_NONE;
-  if (part->needs_keys && record->key.data == NULL) {
-    error = KAFKA_INVALID_RECORD;
-    text = "compacted topic cannot accept a record without a key";
-  } else if (record->has_timestamp && record->timestamp > part->latest_time) {
-    error = KAFKA_INVALID_TIMESTAMP;
-    text = "record timestamp is later than message.timestamp.after.max.ms allows";
-    field = "timestamp";
-  } else if (record->has_timestamp && record->timestamp != NO_TIMESTAMP &&
-             record->timestamp < part->earliest_time) {
-    error = KAFKA_INVALID_TIMESTAMP;
-    text = "record timestamp is earlier than message.timestamp.before.max.ms allows";
-    field = "timestamp";
-  } else if (part->plain.length > 0 && encoded_bytes > part->max_record_bytes) {
-    error = KAFKA_INVALID_RECORD;
-    text = "the decompressed record is larger than max.decompressed.message.bytes";
-    field = "size";
-    value = (int64_t)encoded_bytes;
-  } else if (record->deliver_at) {
-    text = produce_check_delay(record, part->base.item.transactional_id.length == 0);
-    if (text) error = KAFKA_INVALID_RECORD;
+                                    struct record_summary record, size_t encoded_bytes) {
+  record.batch_bytes = part->base.records.batch_bytes;
+  if (part->plain.length > 0) record.max_decompressed_bytes = (int64_t)encoded_bytes;
+  struct record_violation violation = record_rules_check(&part->base.rules, &record);
+  if (violation.rule == RULE_NONE) {
+    record_summary_add(&part->base.records, record);
+    return;
   }
-  if (error == KAFKA_NONE) return;
   if (part->build_error == KAFKA_NONE) {
     part->max_record_errors = produce_reserve_record_errors(part);
     part->row->record_errors.items = message_try_allocate(
         &part->arena, &produce_response_responses_partition_responses_record_errors_layout,
         part->max_record_errors);
     part->row->record_errors.count = 0;
-    part->build_error = error;
-    part->reason = produce_record_reason(part, index, text, field, value);
+    part->build_error = produce_rule_error(violation.rule);
+    part->reason = arena_format(&part->arena, "record %d: %s", index,
+                                record_violation_describe(violation, &part->arena));
   }
   if (part->row->record_errors.count == part->max_record_errors) return;
   struct produce_response_responses_partition_responses_record_errors *row =
       &part->row->record_errors.items[part->row->record_errors.count++];
   row->batch_index = index;
-  row->batch_index_error_message = slice_text(text);
+  row->batch_index_error_message = slice_text(violation.text);
 }
 
 /* Starts another row for the batch. produce_read_records() fills it and converts the sequence
@@ -380,13 +337,7 @@ static void produce_pack_records(struct produced *part, bool is_dense) {
     bytes = row->packed.length;
   }
   if (!is_usable) buffer_release(&row->packed);
-  if (RECORD_BATCH_HEADER_SIZE + bytes > part->max_batch_bytes) {
-    part->build_error = KAFKA_MESSAGE_TOO_LARGE;
-    part->reason = arena_format(
-        &part->arena,
-        "batch of %zu bytes after applying compression.type is larger than max.message.bytes (%zu)",
-        RECORD_BATCH_HEADER_SIZE + bytes, part->max_batch_bytes);
-  }
+  part->base.records.batch_bytes = (int64_t)(RECORD_BATCH_HEADER_SIZE + bytes);
 }
 
 /* Whether the header allows the batch to be stored in one packed row, without arrays. Such a row
@@ -440,6 +391,7 @@ static bool produce_read_records(struct produced *part, bool as_sent, struct are
   struct log_record record;
   struct columns **last = &part->base.item.rows;
   size_t due = sizeof(struct columns);
+  int64_t header_count = 0;
   long long room = atomic_load(&part->of->row_room);
   record_batch_read(&reader, batch, headers);
   reader.max_header_bytes = room > 0 ? (size_t)room : 0;
@@ -450,8 +402,11 @@ static bool produce_read_records(struct produced *part, bool as_sent, struct are
       record.sequence = ((batch->base_sequence + (int64_t)reader.index - 1) & INT32_MAX) + 1;
     }
     if (part->is_stamped) record.has_timestamp = false;
-    if (as_sent && !part->build_error && (record.deliver_at || !reader.is_dense)) return false;
-    produce_validate_record(part, reader.index - 1, &record, reader.record_bytes);
+    struct record_summary summary = record_summary_of(&record);
+    header_count += summary.max_headers;
+    bool fits = !record.deliver_at && reader.is_dense && header_count <= PACKED_ROW_MAX_HEADERS;
+    if (as_sent && !part->build_error && !fits) return false;
+    produce_validate_record(part, reader.index - 1, summary, reader.record_bytes);
     due += log_record_bytes(&record) + ROW_BYTES_PER_RECORD;
     if (due >= DEBIT_STEP_BYTES || reader.index == batch->record_count) {
       reader.is_too_large = !produce_debit(part, due);
@@ -526,13 +481,13 @@ static bool produce_on_built(struct produce *produce) {
     return false;
   }
   part->base.item.may_repeat = part->is_idempotent;
+  part->is_enqueued = true;
   produce_part_enqueued(part->of);
   return true;
 }
 
 /* Validates the batch header and the request-level fields. */
-static enum kafka_error produce_validate_batch(struct produced *part, const struct topic *topic,
-                                               const char **reason) {
+static enum kafka_error produce_validate_batch(struct produced *part, const char **reason) {
   struct kafka_call *call = part->of->call;
   const struct produce_request *request = call->body;
   if (request->acks < -1 || request->acks > 1) {
@@ -540,13 +495,9 @@ static enum kafka_error produce_validate_batch(struct produced *part, const stru
         arena_format(&call->request.arena, "invalid acks %d: expected -1, 0 or 1", request->acks);
     return KAFKA_INVALID_REQUIRED_ACKS;
   }
-  int64_t limit = call->request.config->message_max_bytes;
-  if (topic) limit = topic_max_message_bytes(topic, limit);
-  size_t max_bytes = limit >= 0 ? (size_t)limit : DEFAULT_MAX_BATCH_BYTES;
-  enum kafka_error error = record_batch_open(part->bytes, call->version, max_bytes, &part->batch,
-                                             &call->request.arena, reason);
+  enum kafka_error error =
+      record_batch_open(part->bytes, call->version, &part->batch, &call->request.arena, reason);
   if (error) return error;
-  part->max_batch_bytes = max_bytes;
   part->sent_codec = (enum compression)(part->batch.attributes & RECORD_BATCH_CODEC);
   if (!(part->batch.attributes & RECORD_BATCH_TRANSACTIONAL)) return KAFKA_NONE;
   if (request->transactional_id.length == 0 || !kafka_text_is_valid(request->transactional_id)) {
@@ -616,11 +567,12 @@ static void produce_begin_part(struct produced *part, const struct topic_set_ite
   produce_find_source(part, topic);
   enum kafka_error error = topic->error;
   const char *reason = error ? produce_lookup_reason(call, topic) : NULL;
-  if (error == KAFKA_NONE) error = produce_validate_batch(part, topic->topic, &reason);
+  if (error == KAFKA_NONE) error = produce_validate_batch(part, &reason);
   if (error) {
     produce_reject(part, error, reason);
     return;
   }
+  int64_t limit = call->request.config->message_max_bytes;
   part->base = (struct produce){
       .item = {.topic = topic->name,
                .partition = part->row->index,
@@ -633,9 +585,12 @@ static void produce_begin_part(struct produced *part, const struct topic_set_ite
       .append = call->request.front_end->services.append,
       .workers = call->request.front_end->services.workers,
       .is_large = produce_is_large(part),
+      .sender.max_message_bytes = limit >= 0 ? limit : DEFAULT_MAX_BATCH_BYTES,
+      .records.batch_bytes = (int64_t)part->bytes.length,
       .check = produce_check,
       .build = produce_build,
       .on_built = produce_on_built,
+      .on_violation = produce_on_violation,
       .on_no_topic = produce_on_no_topic,
   };
   if (part->batch.attributes & RECORD_BATCH_TRANSACTIONAL) {

@@ -71,8 +71,15 @@ static void write_on_done(struct request *request, const struct control_result *
 static void write_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_cross_topic_txn_add_write_request *request = call->body;
   const char *reason;
-  enum srwv_error error = srwv_check_append(call, topic, request->partition,
-                                            request->key.length + request->value.length, &reason);
+  enum srwv_error error = srwv_check_append(call, topic, request->partition, &reason);
+  struct record_rules rules = record_rules_for(topic, srwv_sender(call));
+  struct record_summary record =
+      record_summary_of(&(struct log_record){.key = request->key, .payload = request->value});
+  struct record_violation violation = record_rules_check(&rules, &record);
+  if (error == SRWV_NONE && violation.rule) {
+    error = srwv_rule_error(violation.rule);
+    reason = record_violation_describe(violation, &call->request.arena);
+  }
   if (error) {
     srwv_fail(call, error, "%s", reason);
     return;

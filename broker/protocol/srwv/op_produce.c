@@ -97,27 +97,28 @@ static void produce_on_appended(struct append_item *item, const struct append_re
 /* ------------------------------------------------------------------ appending */
 
 enum srwv_error srwv_check_append(const struct srwv_call *call, const struct topic *topic,
-                                  int32_t partition, size_t bytes, const char **reason) {
+                                  int32_t partition, const char **reason) {
   *reason = "permission denied to write to the topic";
   if (!access_allows_topic(&call->request, topic)) {
     audit_note_refusal(&call->request, "topic", slice_text(topic->name), true);
     return SRWV_AUTHORIZATION_FAILED;
   }
   *reason = "partition does not exist";
-  if (partition < 0 || partition >= topic->partition_count) return SRWV_PARTITION_NOT_FOUND;
-  *reason = "topic accepts only event stream appends";
-  if (topic->aggregate_replay) return SRWV_INVALID_REQUEST;
-  *reason = "the records are larger than the topic's max.message.bytes";
-  int64_t limit = topic_max_message_bytes(topic, call->request.config->message_max_bytes);
-  return limit >= 0 && bytes > (size_t)limit ? SRWV_MESSAGE_TOO_LARGE : SRWV_NONE;
+  return partition < 0 || partition >= topic->partition_count ? SRWV_PARTITION_NOT_FOUND
+                                                              : SRWV_NONE;
+}
+
+static void produce_on_violation(struct produce *produce, struct record_violation violation) {
+  struct srwv_call *call = container_of(produce, struct produced, base)->call;
+  produce_fail(call, srwv_rule_error(violation.rule),
+               record_violation_describe(violation, &call->request.arena));
 }
 
 static enum produce_verdict produce_check(struct produce *produce, const struct topic *topic) {
   struct srwv_call *call = container_of(produce, struct produced, base)->call;
   const struct srwv_produce_request *request = call->body;
   const char *reason;
-  enum srwv_error error =
-      srwv_check_append(call, topic, request->partition, request->records.length, &reason);
+  enum srwv_error error = srwv_check_append(call, topic, request->partition, &reason);
   if (error == SRWV_NONE) return PRODUCE_PASSED;
   if (!produce->is_fresh) return PRODUCE_RELOAD_TOPIC;
   produce_fail(call, error, reason);
@@ -148,11 +149,6 @@ static void produce_build(struct produce *produce) {
     if (!srwv_record_read(&cursor, &record)) {
       produced->build_error = "the payload is too short for its records";
       return;
-    }
-    if (record.deliver_at) {
-      produced->build_error =
-          produce_check_delay(&record, produced->base.item.transactional_id.length == 0);
-      if (produced->build_error) return;
     }
     if (produced->base.item.transactional_id.length) {
       record.producer_id = slice_text(producer);
@@ -206,9 +202,12 @@ static void produce_on_topic(struct srwv_call *call, struct topic *topic) {
   produced->base.append = call->request.front_end->services.append;
   produced->base.workers = call->request.front_end->services.workers;
   produced->base.is_large = request->records.length > SRWV_LARGE_BYTES;
+  produced->base.sender = srwv_sender(call);
+  produced->base.records.batch_bytes = (int64_t)request->records.length;
   produced->base.check = produce_check;
   produced->base.build = produce_build;
   produced->base.on_built = produce_on_built;
+  produced->base.on_violation = produce_on_violation;
   produced->base.on_no_topic = produce_on_no_topic;
   call->request.state = produced;
   call->on_free = produce_free;

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "admin/telemetry.h"
+#include "log/append/record_rules.h"
 #include "protocol/srwv/wire/error.h"
 #include "protocol/srwv/wire/frame.h"
 #include "server/client.h"
@@ -162,9 +163,18 @@ static inline __attribute__((warn_unused_result)) bool srwv_check_allocation(str
 
 /* op_produce.c */
 
-/* Authorizes and validates an append of `bytes`. On error, `*reason` is a static message. */
+/* Authorizes an append and checks its partition. On error, `*reason` is a static message. */
 enum srwv_error srwv_check_append(const struct srwv_call *call, const struct topic *topic,
-                                  int32_t partition, size_t bytes, const char **reason);
+                                  int32_t partition, const char **reason);
+
+static inline struct record_sender srwv_sender(const struct srwv_call *call) {
+  return (struct record_sender){.max_message_bytes = call->request.config->message_max_bytes,
+                                .is_lenient = true};
+}
+
+static inline enum srwv_error srwv_rule_error(enum record_rule rule) {
+  return rule == RULE_SIZE ? SRWV_MESSAGE_TOO_LARGE : SRWV_INVALID_REQUEST;
+}
 
 /* op_transactions.c */
 

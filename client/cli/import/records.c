@@ -159,7 +159,7 @@ static void note_stored(struct pending *pending) {
   struct import_topic *topic = pending->partition->topic;
   for (const struct row *row = pending->first; row; row = row->next) {
     topic->records += row->columns->record_count;
-    topic->bytes += (int64_t)row->columns->stored_bytes;
+    topic->bytes += (int64_t)row->columns->byte_count;
   }
   pending->partition->end_offset = pending->end_offset;
 }

@@ -103,7 +103,7 @@ int import_load_positions(struct import *import, struct import_topic *topic) {
   PGresult *rows;
   int status =
       import_query(import, &rows,
-                   "SELECT *, greatest((pgcursus_internal.record_rules(log_id))[6], 0) AS codec"
+                   "SELECT *, greatest((pgcursus_internal.record_rules(log_id)).codec, 0) AS codec"
                    "  FROM pgcursus_internal.import_positions($1, $2)",
                    IMPORT_VALUES(topic->name, import->source.cluster_id));
   if (status != EXIT_DONE) return status;

@@ -145,7 +145,7 @@ def test_the_level_changes_the_size(tail, other, new_name, name, fast, small):
 def test_max_message_bytes_applies_after_recompression(tail, new_name):
     topic = tail.create(new_name(), {"compression.type": "uncompressed", "max.message.bytes": "500"})
     response = tail.produce_batch(topic, {"records": [(None, "x" * 500)], "codec": GZIP})
-    assert response["error_code"] == MESSAGE_TOO_LARGE and "max.message.bytes (500)" in response["error_message"]
+    assert response["error_code"] == MESSAGE_TOO_LARGE and "limit 500" in response["error_message"]
 
 
 def test_limits_count_compressed_bytes(tail, new_name):

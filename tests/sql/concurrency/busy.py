@@ -16,7 +16,7 @@ def add(partition, payload="x"):
 
 def add_event():
     return (
-        f"SELECT status FROM append_events({log_id}, NULL, 0, 2, false, 1, '{{k}}', '{{1}}', '{{x}}',"
+        f"SELECT status FROM append_events({log_id}, NULL, 0, false, 1, '{{k}}', '{{1}}', '{{x}}',"
         " NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)"
     )
 

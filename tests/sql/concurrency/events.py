@@ -10,7 +10,7 @@ psql(create_topic("t", "_partitions => 2; _event_sourcing => true"))
 def append(key, version, partition=0):
     return (
         "SELECT status, event_statuses, event_values, base_offset FROM append_events((SELECT log_id FROM"
-        f" topic_definition('t')), NULL, {partition}, 2, false, 1, ARRAY['{key}'::bytea], ARRAY[{version}::bigint],"
+        f" topic_definition('t')), NULL, {partition}, false, 1, ARRAY['{key}'::bytea], ARRAY[{version}::bigint],"
         " ARRAY['x'::bytea], NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)"
     )
 

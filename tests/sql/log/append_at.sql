@@ -14,7 +14,7 @@ CREATE FUNCTION pg_temp.put(
 RETURNS timestamptz
 LANGUAGE sql AS $$
   SELECT append_at(pg_temp.log(_topic), 0, _offsets[1], CASE WHEN count(*) > 1 THEN array_agg((o - _offsets[1])::int) END,
-                   byte_count_of(array_agg(p), array_agg(_key)), max(ms), _is_stamped, array_agg(p), array_agg(_key),
+                   sum(record_size(_key, p))::int, max(ms), _is_stamped, array_agg(p), array_agg(_key),
                    array_agg(ms))
     FROM unnest(_offsets) o, convert_to('v' || o, 'UTF8') p, unix_ms(now() - _age) ms
 $$;

@@ -123,17 +123,17 @@ SELECT pg_temp.append('w', '{1,2,3,4}', _keys => '{a,b,NULL,a}', _timestamps => 
                       _headers => ARRAY['{"h": "1"}', '{"h": "2"}', '{"h": "3"}', '{"h": "4"}']::jsonb[]) \g /dev/null
 SELECT pg_temp.append('w', '{5}', _keys => '{b}') \g /dev/null
 SELECT pg_temp.close('w') \g /dev/null
-SELECT is(pg_temp.compacted(0.01, 900), '1 2 4', 'some_records_of_a_wide_batch_are_removed');
+SELECT is(pg_temp.compacted(0.01, 900), '1 2 38', 'some_records_of_a_wide_batch_are_removed');
 SELECT is((SELECT array_agg((r."offset", convert_from(r.payload, 'UTF8'), convert_from(r.key, 'UTF8'),
                              (extract(epoch FROM r."timestamp") * 1000)::int, r.producer_id, r.producer_epoch,
                              r.sequence, r.schema_version, r.metadata, r.headers ->> 'h')::text ORDER BY r."offset")
              FROM records r WHERE r.topic = 'w' AND r."offset" < 4),
           ARRAY['(2,3,,30,q,2,7,3,o,3)', '(3,4,a,40,,3,6,4,p,4)'], 'all_of_the_others_stays');
 SELECT is((SELECT (b.event_ids, b.payload_digests, b.byte_count)::text FROM record_batches b
-            WHERE b.metadata IS NOT NULL), '("{g,h}","{d,d}",3)', 'every_column_of_a_row_is_compacted');
+            WHERE b.metadata IS NOT NULL), '("{g,h}","{d,d}",37)', 'every_column_of_a_row_is_compacted');
 SELECT pg_temp.append('w', '{6}', _keys => '{a}') \g /dev/null
 SELECT pg_temp.close('w') \g /dev/null
-SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'a_row_may_be_compacted_again');
+SELECT is(pg_temp.compacted(0.001, 900), '1 1 19', 'a_row_may_be_compacted_again');
 SELECT is(pg_temp.shown('w'), '2:-=3 4:b=5 6:a=6', 'a_row_compacted_twice_keeps_its_offsets');
 
 -- Null payloads.
@@ -267,7 +267,7 @@ CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$
     (SELECT 'segment at ' || min(s.base_offset)
        FROM log_segments s
       CROSS JOIN LATERAL (SELECT coalesce(sum(b.byte_count), 0) AS stored,
-                                 coalesce(sum(byte_count_of(b.payloads, b.keys)), 0) AS real
+                                 coalesce(sum((SELECT sum(s) FROM unnest(record_sizes(b)) s)), 0) AS real
                             FROM record_batches b
                            WHERE b.log_id = s.log_id AND b.partition = s.partition
                              AND b.base_offset >= s.base_offset AND b.base_offset < s.end_offset) b

@@ -157,7 +157,7 @@ SELECT is(pg_temp.status('id'), 'committed 2 1 0', 'the_transaction_decision_is_
 -- Event streams.
 SELECT count(*) FROM pg_temp.create_topic('e', 1, _event_sourcing => true, _retention_bytes => 61) \g /dev/null
 SELECT count(append_stream('e', 'k', n, 'T', convert_to(repeat('e', 60), 'UTF8'))) FROM generate_series(1, 3) n \g /dev/null
-SELECT is(pg_temp.retained(), '2 2 122', 'events_are_removed_like_records');
+SELECT is(pg_temp.retained(), '2 2 124', 'events_are_removed_like_records');
 SELECT is((SELECT array_agg(s.version) FROM read_stream('e', 'k', 3) s), '{3}', 'the_retained_event_is_read');
 SELECT is((SELECT s.version FROM streams s WHERE s.topic = 'e'), 3::bigint, 'the_version_stays');
 SELECT is(append_stream('e', 'k', 4, NULL, 'x'), 3::bigint, 'the_stream_continues_from_its_version');

@@ -63,7 +63,7 @@ SELECT is((SELECT array_agg(c.relname::text) FROM pg_class c
               AND NOT EXISTS (SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indisprimary)), NULL,
           'every_table_can_be_published');
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o JOIN pg_proc p USING (oid)
-            WHERE p.prosrc ~ '<< *16' AND o.proname <> 'partition_lock_key'), NULL,
+            WHERE p.prosrc ~ '<< *16' AND o.proname NOT IN ('partition_lock_key', 'int_at')), NULL,
           'only_partition_lock_key_makes_keys_of_partitions');  -- the two key forms do not conflict
 -- A scan that is disabled but unavoidable has a cost at which PostgreSQL compiles the statement for each execution.
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o JOIN pg_proc p USING (oid)

@@ -55,13 +55,13 @@ SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{z}', '{1}', _requi
                                                        _min_insync => 2)),
           'call too_few_replicas 1/2', 'too_few_replicas_are_rejected');
 SELECT is(pg_temp.stream('t', 'z'), NULL, 'a_rejected_call_leaves_nothing');
-SELECT throws_ok($$SELECT append_events(1, NULL, 0, 1, false, 1, '{a,b}', '{1,1}', '{x}', NULL, NULL, NULL,
+SELECT throws_ok($$SELECT append_events(1, NULL, 0, false, 1, '{a,b}', '{1,1}', '{x}', NULL, NULL, NULL,
                                         NULL, NULL, NULL, NULL, NULL)$$,
                  '22023', NULL, 'arrays_of_different_lengths_are_an_error');
-SELECT throws_ok($$SELECT append_events(1, NULL, 0, 1, false, 1, '{a,b}', '{1,1}', '{x,y}', NULL, NULL, NULL,
+SELECT throws_ok($$SELECT append_events(1, NULL, 0, false, 1, '{a,b}', '{1,1}', '{x,y}', NULL, NULL, NULL,
                                         '{i,j}', '{d,e}', 'p', 0, 1)$$,
                  '22023', NULL, 'events_with_identities_come_one_by_one');
-SELECT throws_ok($$SELECT append_events(1, NULL, NULL, 1, false, 1, '{a}', '{1}', '{x}', NULL, NULL, NULL,
+SELECT throws_ok($$SELECT append_events(1, NULL, NULL, false, 1, '{a}', '{1}', '{x}', NULL, NULL, NULL,
                                         NULL, NULL, NULL, NULL, NULL)$$,
                  '22023', NULL, 'a_missing_partition_is_an_error');
 

@@ -25,7 +25,7 @@ CREATE FUNCTION pg_temp.plain(_key text, _version bigint) RETURNS text LANGUAGE 
            WHEN 'version_conflict' THEN format('conflict, at %s', a.event_values[1])
            WHEN 'stream_reserved' THEN format('reserved by %s', transactional_id_of(a.event_values[1]))
            ELSE format('appended %s', a.base_offset) END
-    FROM append_events((SELECT log_id FROM topic_definition('e')), NULL, 0, 2, false, 1,
+    FROM append_events((SELECT log_id FROM topic_definition('e')), NULL, 0, false, 1,
                        ARRAY[convert_to(_key, 'UTF8')], ARRAY[_version], ARRAY['x'::bytea], NULL, NULL, NULL,
                        NULL, NULL, NULL, NULL, NULL) a
 $$;

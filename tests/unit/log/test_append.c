@@ -237,7 +237,7 @@ static int open_four(void **state) {
 /* A publish large enough to get its own transaction. */
 static struct publish *large(int32_t partition) {
   struct publish *publish = plain(partition);
-  publish->item.rows->stored_bytes = 1 << 18;
+  publish->item.rows->byte_count = 1 << 18;
   return publish;
 }
 

@@ -346,7 +346,7 @@ static void invalid_results_are_ignored(void **state) {
 
 /* ---- events ---- */
 
-enum { EVENT_KEYS = 6, EVENT_VERSIONS, EVENT_IDS = 12, EVENT_PRODUCER = 14 };
+enum { EVENT_KEYS = 5, EVENT_VERSIONS, EVENT_IDS = 11, EVENT_PRODUCER = 13 };
 
 static struct append_item *add_event(int32_t partition, const char *key, int64_t version) {
   struct log_record record = plain_record(key);
@@ -369,7 +369,7 @@ static void events_of_different_streams_share_a_call(void **state) {
   assert_int_equal(current_batch.calls[1].statement, STATEMENT_APPEND);
   assert_int_equal(current_batch.rows[0].item_count, 2);
   assert_int_equal(current_batch.rows[0].columns->record_count, 2);
-  static const int64_t want[] = {1, 1, 0, 4, 0, 2};
+  static const int64_t want[] = {1, 1, 0, 0, 2};
   for (unsigned i = 0; i < EVENT_KEYS; i++) assert_int_equal(number(0, i), want[i]);
   struct sent view = sent();
   assert_slices(db_fixture_bytes(&view, 0, EVENT_VERSIONS),
@@ -377,7 +377,7 @@ static void events_of_different_streams_share_a_call(void **state) {
   for (unsigned i = EVENT_IDS; i < count_parameters(STATEMENT_APPEND_EVENTS); i++) {
     assert_true(db_fixture_is_null(&view, 0, i));
   }
-  assert_int_equal(count_parameters(STATEMENT_APPEND_EVENTS), 17);
+  assert_int_equal(count_parameters(STATEMENT_APPEND_EVENTS), 16);
 }
 
 static void a_call_has_no_stream_twice_and_events_keep_their_order(void **state) {
@@ -416,7 +416,7 @@ static void events_that_share_a_row_stay_small(void **state) {
   append_batch_encode(&current_batch, NULL, false, 1);
   assert_in_range(current_batch.row_count, 14, 20);
   for (unsigned i = 0; i < current_batch.row_count; i++) {
-    assert_in_range(current_batch.rows[i].columns->stored_bytes, 1, 1536);
+    assert_in_range(current_batch.rows[i].columns->byte_count, 1, 1536);
   }
 }
 

@@ -441,7 +441,7 @@ static void submit_and_check_order(unsigned connections) {
       struct publish *publish = renewable(partition);
       publish->item.rows->first_sequence = ++sequences[partition];
       publish->item.revision = model.revision - (int64_t)noise_below(&model.noise, 2);
-      if (noise_below(&model.noise, 8) == 0) publish->item.rows->stored_bytes = 1 << 18;
+      if (noise_below(&model.noise, 8) == 0) publish->item.rows->byte_count = 1 << 18;
       submit(publish);
     }
     if (inject_fault(&model, 6)) model.revision++;

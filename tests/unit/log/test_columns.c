@@ -57,7 +57,7 @@ static void every_column_round_trips(void **state) {
   (void)state;
   struct columns *columns = row_of(&full, 1);
   assert_int_equal(columns->record_count, 1);
-  assert_int_equal(columns->byte_count, 10);
+  assert_int_equal(columns->byte_count, 39);
   for (size_t i = 0; i < OPTIONAL; i++)
     assert_int_not_equal(columns->arrays[optional[i]].length, 0);
   check_round_trip(columns, &full, 1);
@@ -353,7 +353,7 @@ static void the_row_limit_counts_all_variable_length_fields(void **state) {
   columns_add(columns, &record);
   assert_true(columns_have_room(columns, 10));
   assert_false(columns_have_room(columns, 11));
-  assert_int_equal(columns->byte_count, 0); /* payload and key only */
+  assert_int_equal(columns->byte_count, COLUMNS_ROW_BYTES - 10);
   columns_free(columns);
 
   columns = row_of_size(COLUMNS_ROW_RECORDS, 0);

@@ -47,7 +47,7 @@ bool record_batch_peek_producer(struct slice bytes, struct record_batch *batch) 
   return batch->producer_id >= 0;
 }
 
-enum kafka_error record_batch_open(struct slice bytes, int produce_version, size_t max_bytes,
+enum kafka_error record_batch_open(struct slice bytes, int produce_version,
                                    struct record_batch *batch, struct arena *arena,
                                    const char **reason) {
   struct cursor cursor = cursor_over(bytes);
@@ -85,11 +85,6 @@ enum kafka_error record_batch_open(struct slice bytes, int produce_version, size
   if (base_offset != 0) {
     *reason = arena_format(arena, "invalid base offset %lld: expected 0", (long long)base_offset);
     return KAFKA_INVALID_RECORD;
-  }
-  if (bytes.length > max_bytes) {
-    *reason = arena_format(arena, "batch of %zu bytes is larger than max.message.bytes (%zu)",
-                           bytes.length, max_bytes);
-    return KAFKA_MESSAGE_TOO_LARGE;
   }
   uint32_t actual = crc32c(slice_of(bytes.data + BATCH_SUMMED_AT, bytes.length - BATCH_SUMMED_AT));
   if (actual != crc) {

@@ -33,9 +33,9 @@ struct record_batch {
 };
 
 /* Parses and validates the header. `bytes` must be exactly one batch. `produce_version` is the
- * request's version, and `max_bytes` the topic's max.message.bytes. On error, `*reason` is a
+ * request's version. On error, `*reason` is a
  * message that lives as long as `arena`. */
-enum kafka_error record_batch_open(struct slice bytes, int produce_version, size_t max_bytes,
+enum kafka_error record_batch_open(struct slice bytes, int produce_version,
                                    struct record_batch *batch, struct arena *arena,
                                    const char **reason) __attribute__((warn_unused_result));
 

@@ -3,7 +3,7 @@
 -- Arguments: "group"      the consumer group; an unknown group is registered and starts at the earliest offset;
 --            topic;
 --            max_records  the maximum number of records; 0 only registers the group;
---            max_bytes    the maximum total size of keys and payloads; the first record is always returned.
+--            max_bytes    the maximum total size of the records; the first record is always returned.
 -- Returns:   committed records of one partition, in offset order; no rows if every partition is consumed or locked by
 --            another worker.
 -- Example:   INSERT INTO bills SELECT ... FROM pgcursus.consume('billing', 'orders');

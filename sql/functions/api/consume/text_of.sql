@@ -12,7 +12,25 @@ RETURNS text
 LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+  _start int := 0;
+  _end   int;
 BEGIN
+  -- The tests below need eight times the size of their input, so a large value is tested in pieces of whole characters.
+  IF length(_bytes) > 1048576 THEN
+    _bytes := _bytes || bytea '';  -- decompresses a stored value once
+    WHILE _start < length(_bytes) LOOP
+      _end := least(_start + 65536, length(_bytes));
+      WHILE _end < least(_start + 65539, length(_bytes)) AND get_byte(_bytes, least(_end, length(_bytes) - 1)) >> 6 = 2 LOOP
+        _end := _end + 1;
+      END LOOP;
+      IF pgcursus.text_of(substr(_bytes, _start + 1, _end - _start)) IS NULL THEN
+        RETURN NULL;
+      END IF;
+      _start := _end;
+    END LOOP;
+    RETURN convert_from(_bytes, 'UTF8');
+  END IF;
   -- The first test recognizes ASCII quickly: the escape format doubles a backslash, and has a single one only for NUL
   -- and bytes above 127.
   RETURN CASE WHEN strpos(replace(encode(_bytes, 'escape'), E'\\\\', ''), E'\\') = 0

@@ -5,7 +5,7 @@
 --            max_records  the maximum number of records;
 --            lease        the time after which unacknowledged records are delivered again; NULL: the queue's lease,
 --              30 seconds unless configure_queue() has changed it;
---            max_bytes    the approximate maximum size of keys and payloads; the first record is always returned.
+--            max_bytes    the approximate maximum size of the records; the first record is always returned.
 -- Returns:   committed records, each with its ID, its delivery count and a receipt for acknowledge(), retry(),
 --            release(), reject() and extend(); no rows if no job is available or the queue is paused.
 -- Example:   SELECT id, payload, receipt FROM pgcursus.take('mailers', 'mails', 10);

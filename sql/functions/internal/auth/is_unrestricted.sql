@@ -1,7 +1,5 @@
 -- is_unrestricted: tests whether a topic's own settings let every caller read it.
---
--- While sql_caller.may_have_acls is false, find_denial() then allows that. The hot paths of work queues test the same two
--- conditions inside their first statement, and leave every other case to the authorizer.
+-- While sql_caller.may_have_acls is false, find_denial() then allows that.
 CREATE OR REPLACE FUNCTION pgcursus_internal.is_unrestricted(_topic text, _auth_policy text)
 RETURNS boolean
 LANGUAGE sql IMMUTABLE

@@ -8,7 +8,7 @@ AS $$
 DECLARE
   _found CONSTANT topic_definitions := authorized_topic(_caller, 'produce', _topic, _partition);
 BEGIN
-  IF _found.is_importing THEN
+  IF append_rejection(_found) IS NOT NULL THEN
     PERFORM fail_importing(_found.name);
   END IF;
   RETURN _found;

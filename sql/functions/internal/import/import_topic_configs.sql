@@ -27,7 +27,7 @@ BEGIN
     LEFT JOIN topic_config_rules() r ON r.name = c.key
    WHERE c.value ->> 'origin' = 'topic'
       OR c.key IN ('cleanup.policy', 'retention.ms', 'retention.bytes')
-      OR (c.key = 'message.timestamp.after.max.ms' AND c.value ->> 'value' <> '3600000')  -- unlimited before Kafka 4.0
+      OR (c.key = 'message.timestamp.after.max.ms' AND c.value ->> 'value' <> topic_config_default(c.key)::text)  -- unlimited before 4.0
       OR (c.value ->> 'origin' = 'broker' AND r.effect = 'enforced' AND c.key !~ '^(min[.]insync|compression)');
   IF _wanted = _import.source_configs THEN
     RETURN _dropped;

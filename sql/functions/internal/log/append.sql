@@ -2,7 +2,8 @@
 --
 -- Arguments: _log_id         the topic's log, as the caller has cached it;
 --            _revision       the expected topic revision; NULL: any;
---            _partition, _record_count, _byte_count (payloads and keys);
+--            _partition, _record_count;
+--            _byte_count     the sum of record_size(), or the length of _packed; NULL: compute it;
 --            _idempotent     whether to deduplicate. All records must then have the same producer and epoch, and
 --              sequences of at least 1;
 --            _require_isr    reject the batch unless enough replicas are in sync (acks=all);
@@ -81,7 +82,7 @@ DECLARE
   _earliest_offset  bigint;
   _log_start_offset bigint;
   _is_stamped       boolean;
-  _is_importing     boolean;
+  _rejection        pgcursus_internal.append_status;
   _first_epoch      int;
   _delayed_count    int;
   _packed_skip      int;
@@ -106,9 +107,9 @@ BEGIN
 
   SELECT t.revision, t.partition_count, t.replication_factor,
          minimum_replicas(t.min_in_sync_replicas, t.has_strict_minimum, t.replication_factor, _min_insync),
-         t.stamps_on_append, t.is_importing, l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset,
+         t.stamps_on_append, append_rejection(t), l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset,
          l.log_start_offset, l.first_epoch, l.end_position
-    INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped, _is_importing, _base_offset, _peak_timestamp,
+    INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped, _rejection, _base_offset, _peak_timestamp,
          _last_at, _earliest_offset, _log_start_offset, _first_epoch, _position
     FROM topic_definitions t
     LEFT JOIN partition_tail(_log_id, _partition) l ON true
@@ -118,8 +119,8 @@ BEGIN
     _status := 'stale_topic';
   ELSIF _partition < 0 OR _partition >= _partitions THEN
     _status := 'no_partition';
-  ELSIF _is_importing THEN
-    _status := 'importing';
+  ELSIF _rejection IS NOT NULL THEN
+    _status := _rejection;
   ELSIF _require_isr AND _minimum > 1 THEN
     _current_value := least(in_sync_replicas(), _replicas)::bigint;
     IF _current_value < _minimum THEN
@@ -195,7 +196,7 @@ BEGIN
           _deliver_times := keep_elements(_deliver_times, _keep);
           _max_timestamp := NULL;
           _record_count := _appended_count;
-          _byte_count := byte_count_of(_payloads, _keys);
+          _byte_count := NULL;
         END IF;
       END IF;
     END IF;
@@ -236,6 +237,13 @@ BEGIN
       _payloads => _payloads, _keys => _keys, _timestamps => _timestamps, _event_types => _event_types,
       _schema_versions => _schema_versions, _aggregate_versions => _aggregate_versions, _metadata => _metadata,
       _event_ids => _event_ids, _payload_digests => _payload_digests, _headers => _headers);
+  END IF;
+  IF _byte_count IS NULL THEN
+    SELECT sum(record_size(r.key, r.payload, r.headers, r.event_type, r.metadata, r.event_id, r.digest,
+                           coalesce(r.producer_id, _producer_id)))::int
+      INTO _byte_count
+      FROM unnest(_keys, _payloads, _headers, _event_types, _metadata, _event_ids, _payload_digests, _producer_ids)
+           AS r (key, payload, headers, event_type, metadata, event_id, digest, producer_id);
   END IF;
   _is_above := prepare_append(_log_id, _partition, _base_offset, _earliest_offset, _last_at);
   _last_offset := _base_offset + _record_count - 1;

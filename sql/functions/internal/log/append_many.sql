@@ -72,7 +72,7 @@ BEGIN
                t.has_strict_minimum, l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch,
                l.log_start_offset, l.end_position
           FROM topic_definitions t, partition_tail(r.log_id, r.partition) l
-         WHERE _are_first[r.ordinality::int] AND t.log_id = r.log_id AND NOT t.is_importing
+         WHERE _are_first[r.ordinality::int] AND t.log_id = r.log_id AND append_rejection(t) IS NULL
         OFFSET 0) p ON true
       LEFT JOIN LATERAL (
         SELECT s.* FROM newest_sequence(r.log_id, r.partition, r.producer_id) s WHERE r.idempotent OFFSET 0) b ON true

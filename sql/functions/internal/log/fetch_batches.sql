@@ -2,7 +2,7 @@
 --
 -- Arguments: _log_id, _partition, _from_offset;
 --            _max_records   stop after this many records at or after _from_offset; 0: return only the bounds;
---            _max_bytes     limit on the sum of byte_count; the first batch is always returned;
+--            _max_bytes     limit on the sum of sized_batches.full_size; the first batch is always returned;
 --            _known_stable  a last stable offset that the caller has seen, or 0;
 --            _committed     return only batches below the last stable offset;
 --            _known_epoch   the leader epoch in which the caller reached _from_offset; negative: unknown.
@@ -60,6 +60,7 @@ DECLARE
   _last_base  bigint;
   _records    bigint := 0::bigint;
   _bytes      bigint := 0::bigint;
+  _overhead   bigint := 0::bigint;  -- even empty records take memory in a broker
   _limit      bigint;
   _batch      pg_catalog.record;
   _batches    pg_catalog.refcursor;
@@ -98,26 +99,27 @@ BEGIN
     remote_blocks := ARRAY(SELECT r.location FROM remote_blocks(_log_id, _partition, _from_offset, local_start_offset, 40) r);
   ELSIF _max_records > 0 AND _from_offset >= local_start_offset AND _from_offset < _limit THEN
     -- A consumer at the tail usually lacks only this row, and needs no loop.
-    SELECT b.base_offset, CASE WHEN b.last_offset + 1 >= _limit THEN b.base_offset END INTO _first_base, _last_base
+    SELECT b.base_offset, CASE WHEN b.last_offset + 1 >= _limit THEN b.base_offset END, b.counts_all_columns
+      INTO _first_base, _last_base, _is_newest
       FROM newest_batches b
      WHERE b.log_id = _log_id AND b.partition = _partition
        AND b.base_offset BETWEEN local_start_offset AND _from_offset
      ORDER BY b.base_offset DESC
      LIMIT 1;
-    _is_newest := FOUND;
+    _is_newest := _is_newest IS TRUE;
   END IF;
   IF _is_newest IS NOT NULL AND _last_base IS NULL THEN
     IF _is_newest THEN
       OPEN _batches FOR
-      SELECT b.base_offset, b.last_offset, b.record_count, b.byte_count
+      SELECT b.base_offset, b.last_offset, b.record_count, b.byte_count::bigint
         FROM newest_batches b
        WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset >= _first_base
          AND b.base_offset < _limit
        ORDER BY b.base_offset;
     ELSE
       OPEN _batches FOR
-      SELECT b.base_offset, b.last_offset, b.record_count, b.byte_count
-        FROM record_batches b
+      SELECT b.base_offset, b.last_offset, b.record_count, b.full_size AS byte_count
+        FROM sized_batches b
        WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset < _limit
          AND b.base_offset >= coalesce((SELECT f.base_offset
                                           FROM record_batches f
@@ -132,7 +134,8 @@ BEGIN
       EXIT WHEN NOT FOUND;
       CONTINUE WHEN _batch.last_offset < _from_offset;
       _bytes := _bytes + _batch.byte_count;
-      EXIT WHEN _last_base IS NOT NULL AND _bytes > _max_bytes;
+      _overhead := _overhead + 256 + 8 * _batch.record_count;
+      EXIT WHEN _last_base IS NOT NULL AND (_bytes > _max_bytes OR _overhead > greatest(_max_bytes, 1048576));
       IF _last_base IS NULL THEN
         _first_base := _batch.base_offset;
         -- Records before _from_offset do not count towards the limit.

@@ -10,8 +10,6 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
   SELECT CASE WHEN _headers IS NULL THEN _more
               WHEN _more IS NULL THEN _headers
-              ELSE int4send(('x' || encode(substr(_headers, 1, 4), 'hex'))::bit(32)::int
-                            + ('x' || encode(substr(_more, 1, 4), 'hex'))::bit(32)::int)
-                   || substr(_headers, 5) || substr(_more, 5)
+              ELSE int4send(int_at(_headers, 1) + int_at(_more, 1)) || substr(_headers, 5) || substr(_more, 5)
          END
 $$;

@@ -31,7 +31,7 @@ BEGIN
     SELECT t.log_id, t.partition, t.batch = 0 AS is_first, count(*)::int AS record_count,
            min(t.topic) AS topic, min(t.staged_at) AS staged_at,
            array_agg(t.key_state_id) FILTER (WHERE t.key_state_id IS NOT NULL) AS key_state_ids,
-           sum(coalesce(octet_length(t.payload), 0) + coalesce(octet_length(t.key), 0))::int AS byte_count,
+           sum(record_size(t.key, t.payload, t.headers, t.event_type, t.metadata, t.event_id, t.payload_digest))::int AS byte_count,
            array_agg(t.id) AS ids, array_agg(coalesce(t.delayed_id, t.id)) AS published_ids,
            array_agg(t.byte_count) AS sizes, array_agg(t.payload) AS payloads,
            CASE WHEN count(t.key) > 0 THEN array_agg(t.key) END AS keys,

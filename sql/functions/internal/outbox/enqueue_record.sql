@@ -28,10 +28,8 @@ DECLARE
 BEGIN
   IF _ticket IS NULL THEN
     SELECT t.log_id, t.partitioner, t.partition_count, t.max_batch_bytes INTO _log_id, _partitioner, _partitions, _max_bytes
-      FROM topic_definitions t
-     WHERE t.name = _topic AND t.auth_policy = 'open' AND NOT t.aggregate_replay AND NOT t.is_importing
-       AND NOT (EXISTS (SELECT FROM acl_entries) AND has_acl_entries(_topic))
-       AND NOT (SELECT s.requires_acls FROM cluster_settings s);
+      FROM topic_definitions t, open_to_all(t.name, t.auth_policy, false)
+     WHERE t.name = _topic AND is_publishable(t);
     IF NOT FOUND OR _partition < 0 OR _partition >= _partitions THEN
       RETURN NULL;
     END IF;
@@ -48,14 +46,8 @@ BEGIN
   IF _headers IS NOT NULL THEN
     _block := header_block(_headers);
   END IF;
-  _bytes := coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0)
-            + coalesce(octet_length(_event_type), 0) + coalesce(octet_length(_metadata), 0)
-            + coalesce(octet_length(_block), 0);
-  PERFORM check_record_size(_bytes, _topic, _max_bytes);
-  IF octet_length(_idempotency_key) > 255 THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'idempotency_key must not be longer than 255 bytes';
-  END IF;
+  _bytes := record_size(_key, _payload, _block, _event_type, _metadata);
+  PERFORM admit_record(_topic, _max_bytes, _bytes, int_at(_block, 1), octet_length(_idempotency_key));
   _partition := choose_partition(_partitioner, _partitions, _partition, _key);
   IF is_delayed(_deliver_at) THEN
     _limit := exceeded_delay_limit(_log_id, 1);

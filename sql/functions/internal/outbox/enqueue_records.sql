@@ -13,10 +13,8 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _count       CONSTANT int := coalesce(cardinality(_payloads), 0);
-  _ids         bigint[];
-  _max_size    int;
-  _longest_key int;
+  _count  CONSTANT int := coalesce(cardinality(_payloads), 0);
+  _staged record;
 BEGIN
   IF EXISTS (SELECT FROM unnest(ARRAY[
                cardinality(_keys), cardinality(_event_types), cardinality(_metadata), cardinality(_created_at),
@@ -33,23 +31,19 @@ BEGIN
       xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key, topic)
     SELECT pg_current_xact_id(), _found.log_id,
            choose_partition(_found.partitioner, _found.partition_count, _partition, r.key),
-           coalesce(octet_length(r.payload), 0) + coalesce(octet_length(r.key), 0)
-             + coalesce(octet_length(r.event_type), 0) + coalesce(octet_length(r.metadata), 0)
-             + coalesce(octet_length(r.block), 0),
+           record_size(r.key, r.payload, r.block, r.event_type, r.metadata),
            floor(extract(epoch FROM r.created_at) * 1000)::bigint, r.key, r.payload, r.event_type, r.metadata, r.block,
            r.idempotency_key, _found.name
       FROM (SELECT u.*, header_block(u.headers) AS block
               FROM unnest(_keys, _payloads, _event_types, _metadata, _created_at, _headers, _idempotency_keys)
                    WITH ORDINALITY AS u (key, payload, event_type, metadata, created_at, headers, idempotency_key, ordinal)
              ORDER BY u.ordinal) r
-    RETURNING id, byte_count, octet_length(idempotency_key) AS key_length
+    RETURNING id, byte_count, int_at(headers, 1) AS header_count, octet_length(idempotency_key) AS key_bytes
   )
-  SELECT array_agg(s.id ORDER BY s.id), max(s.byte_count), max(s.key_length) INTO _ids, _max_size, _longest_key FROM staged s;
-  PERFORM check_record_size(_max_size, _found.name, _found.max_batch_bytes);
-  IF _longest_key > 255 THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'idempotency_key must not be longer than 255 bytes';
-  END IF;
-  RETURN _ids;
+  SELECT array_agg(s.id ORDER BY s.id) AS ids,
+         admit_record(_found.name, _found.max_batch_bytes, max(s.byte_count), max(s.header_count), max(s.key_bytes))
+    INTO _staged
+    FROM staged s;
+  RETURN _staged.ids;
 END
 $$;

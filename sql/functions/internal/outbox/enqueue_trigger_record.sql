@@ -4,7 +4,7 @@
 --            _id            an id of outbox_records that the caller has reserved; NULL: the next one;
 --            _key_state_id  the row of outbox_key_states that the relay deletes with the record, or NULL.
 -- Returns:   the record's id.
--- Errors:    as check_record_size().
+-- Errors:    as admit_record().
 -- Tables:    outbox_records (written).
 --
 -- All records of a key go to one partition, even with the round_robin partitioner or an empty key.
@@ -14,13 +14,12 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _bytes     CONSTANT int := coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0)
-                             + coalesce(octet_length(_headers), 0);
+  _bytes     CONSTANT int := record_size(_key, _payload, _headers);
   _partition CONSTANT int := choose_partition(
     _topic.partitioner, _topic.partition_count,
     CASE WHEN _topic.partitioner <> 'murmur2' THEN partition_of_key(_key, _topic.partition_count) END, _key);
 BEGIN
-  PERFORM check_record_size(_bytes, _topic.name, _topic.max_batch_bytes);
+  PERFORM admit_record(_topic.name, _topic.max_batch_bytes, _bytes, int_at(_headers, 1));
   _id := coalesce(_id, nextval('outbox_records_id_seq'));
   INSERT INTO outbox_records (id, xid, log_id, partition, byte_count, key, payload, headers, topic, key_state_id)
   OVERRIDING SYSTEM VALUE

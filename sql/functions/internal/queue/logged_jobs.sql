@@ -7,14 +7,15 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.logged_jobs(_log_id bigint, _partition int, _offsets int8multirange)
 RETURNS TABLE (
   record_offset bigint, id bigint, key bytea, payload bytea, created_at timestamptz, event_type text, metadata text,
-  headers jsonb)
+  headers jsonb, byte_count int)
 LANGUAGE sql STABLE
 AS $$
   SELECT o.record_offset, j.id, r.key, r.payload,
          coalesce(pgcursus_internal.record_timestamp(r.unix_ms), r.appended_at + r.delay * interval '1 microsecond', r.appended_at),
          r.event_type, r.metadata,
          CASE WHEN r.headers IS NOT NULL
-              THEN pgcursus_internal.other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata) END
+              THEN pgcursus_internal.other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata) END,
+         pgcursus_internal.record_size(r.key, r.payload, r.headers, r.event_type, r.metadata)
     FROM (SELECT s.base_offset, s.appended_at, generate_series(s.low, s.high) AS n,
                  unnest(s.offset_deltas[s.low:s.high]) AS offset_delta, unnest(s.keys[s.low:s.high]) AS key,
                  unnest(s.payloads[s.low:s.high]) AS payload, unnest(s.timestamps[s.low:s.high]) AS unix_ms,

@@ -5,7 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.queued_jobs(
   _group_id bigint, _log_id bigint, _partition int, _offsets int8multirange, _is_redriven boolean)
 RETURNS TABLE (
   record_offset bigint, id bigint, key bytea, payload bytea, created_at timestamptz, event_type text, metadata text,
-  headers jsonb)
+  headers jsonb, byte_count int)
 LANGUAGE plpgsql STABLE ROWS 1
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -20,7 +20,7 @@ BEGIN
     RETURN QUERY
     SELECT r.record_offset, coalesce(r.job_id, offset_job_id(r.partition, r.record_offset)), r.key, r.payload,
            coalesce(record_timestamp(r.unix_ms), now()), r.event_type, r.metadata,
-           other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata)
+           other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata), r.byte_count
       FROM redriven_records r
      WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
        AND r.record_offset >= lower(_offsets) AND r.record_offset < upper(_offsets) AND _offsets @> r.record_offset

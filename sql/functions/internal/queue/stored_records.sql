@@ -1,6 +1,6 @@
 -- stored_records: returns the records at some offsets of a partition, with their columns as stored.
 --
--- Returns:   unix_ms  the record's timestamp or else its append time; byte_count  the size of the payload and key.
+-- Returns:   unix_ms  the record's timestamp or else its append time; byte_count  its record_size().
 -- Tables:    record_batches, partition_states (read).
 --
 -- There is no SET clause, so that it can be inlined.
@@ -12,8 +12,8 @@ LANGUAGE sql STABLE
 AS $$
   SELECT b.base_offset + coalesce(r.offset_delta, r.n - 1),
          pgcursus_internal.record_time(r.unix_ms, pgcursus_internal.append_time(b.appended_at, r.delay)),
-         coalesce(octet_length(r.payload), 0) + coalesce(octet_length(r.key), 0), r.key, r.payload, r.event_type,
-         r.metadata, r.headers, r.schema_version, r.aggregate_version, r.event_id, r.payload_digest
+         pgcursus_internal.record_size(r.key, r.payload, r.headers, r.event_type, r.metadata, r.event_id, r.payload_digest),
+         r.key, r.payload, r.event_type, r.metadata, r.headers, r.schema_version, r.aggregate_version, r.event_id, r.payload_digest
     FROM pgcursus_internal.record_batches b
    CROSS JOIN LATERAL (
       SELECT generate_series(1, b.record_count) AS n, unnest(b.payloads) AS payload, unnest(b.keys) AS key,

@@ -12,7 +12,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT _batch.record_count > 0
      AND CASE WHEN _batch.packed IS NULL
-              THEN _batch.payloads IS NOT NULL AND byte_count_of(_batch.payloads, _batch.keys) = _batch.byte_count
+              THEN _batch.payloads IS NOT NULL AND (SELECT sum(s) FROM unnest(record_sizes(_batch)) s) = _batch.byte_count
                    AND coalesce(cardinality(_batch.timestamps), _batch.record_count) = _batch.record_count
               -- octet_length() alone would not read the value.
               ELSE octet_length(_batch.packed || bytea '') = _batch.byte_count AND _batch.payloads IS NULL

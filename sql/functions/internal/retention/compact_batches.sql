@@ -65,8 +65,7 @@ BEGIN
                   array_agg(r.record_key) FILTER (WHERE r.is_removed AND r.is_newest) AS removed_keys,
                   min(r.deleted_at) FILTER (WHERE r.is_newest AND NOT r.is_last AND r.deleted_at >= _before) AS deleted_since,
                   min(r.deleted_at) FILTER (WHERE r.is_newest AND r.is_last) AS last_deleted_at
-             FROM (SELECT e.n, coalesce(octet_length(e.payload), 0) + octet_length(e.key) AS byte_count,
-                          k.record_key, k.deleted_at, k.record_offset = o.record_offset AS is_newest,
+             FROM (SELECT e.n, e.byte_count, k.record_key, k.deleted_at, k.record_offset = o.record_offset AS is_newest,
                           o.record_offset = _last AS is_last,
                           coalesce(e.key IS NOT NULL AND o.record_offset <> _last
                                    AND p.record_offset IS DISTINCT FROM o.record_offset
@@ -78,8 +77,8 @@ BEGIN
                                                               FROM latest_producers a
                                                              WHERE a.log_id = k.log_id AND a.partition = k.partition
                                                                AND a.record_key = k.record_key))), false) AS is_removed
-                     FROM unnest(b.payloads, b.keys, b.offset_deltas, b.producer_ids)
-                          WITH ORDINALITY AS e (payload, key, offset_delta, producer_id, n)
+                     FROM unnest(record_sizes(b), b.keys, b.offset_deltas, b.producer_ids)
+                          WITH ORDINALITY AS e (byte_count, key, offset_delta, producer_id, n)
                     CROSS JOIN LATERAL (SELECT b.base_offset + coalesce(e.offset_delta, e.n - 1) AS record_offset) o
                      LEFT JOIN latest_keys k
                        ON k.log_id = _cleaner.log_id AND k.partition = _cleaner.partition

@@ -22,7 +22,7 @@ DECLARE
   _log_id           CONSTANT bigint := _topic.log_id;
   _cleaner          cleaner_states;
   _now              CONSTANT timestamptz := clock_timestamp();
-  _delete_retention CONSTANT interval := bounded_interval(coalesce(_topic.delete_retention_ms, 86400000));
+  _delete_retention CONSTANT interval := bounded_interval(coalesce(_topic.delete_retention_ms, topic_config_default('delete.retention.ms')));
   _stable           bigint;
   _earliest         bigint;
   _step             record;

@@ -40,11 +40,9 @@ BEGIN
   SELECT array_agg(r.stays ORDER BY r.n) AS keep, bool_or(r.stays) AS keeps_any,
          coalesce(sum(r.byte_count) FILTER (WHERE NOT r.stays), 0) AS removed_bytes
     INTO _cut
-    FROM (SELECT e.n, b.base_offset + coalesce(e.offset_delta, e.n - 1) >= _to AS stays,
-                 coalesce(octet_length(e.payload), 0) + coalesce(octet_length(e.key), 0) AS byte_count
+    FROM (SELECT e.n, b.base_offset + coalesce(e.offset_delta, e.n - 1) >= _to AS stays, e.byte_count
             FROM record_batches b
-           CROSS JOIN LATERAL unnest(b.payloads, b.keys, b.offset_deltas)
-                 WITH ORDINALITY AS e (payload, key, offset_delta, n)
+           CROSS JOIN LATERAL unnest(record_sizes(b), b.offset_deltas) WITH ORDINALITY AS e (byte_count, offset_delta, n)
            WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset) r;
   IF _cut.keeps_any IS NOT TRUE THEN
     RETURN;

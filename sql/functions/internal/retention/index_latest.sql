@@ -25,8 +25,7 @@ DECLARE
 BEGIN
   _cleaner.indexed_offset := coalesce(_to, _end);
   WITH records AS MATERIALIZED (
-    SELECT b.base_offset + coalesce(r.offset_delta, r.n - 1) AS record_offset,
-           coalesce(octet_length(r.payload), 0) + coalesce(octet_length(r.key), 0) AS byte_count,
+    SELECT b.base_offset + coalesce(r.offset_delta, r.n - 1) AS record_offset, r.byte_count,
            CASE WHEN (b.transaction_id IS NULL OR b.idempotent) THEN short_key(r.key) END AS record_key,
            coalesce(x.state, '') NOT IN ('prepare_abort', 'aborted') AS is_valid,
            r.payload IS NULL AS is_deletion,
@@ -36,8 +35,8 @@ BEGIN
                                                       ELSE r.producer_id END, ''), 'UTF8')) END AS producer_key
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
-     CROSS JOIN LATERAL unnest(b.payloads, b.keys, b.offset_deltas, b.producer_ids)
-           WITH ORDINALITY AS r (payload, key, offset_delta, producer_id, n)
+     CROSS JOIN LATERAL unnest(record_sizes(b), b.payloads, b.keys, b.offset_deltas, b.producer_ids)
+           WITH ORDINALITY AS r (byte_count, payload, key, offset_delta, producer_id, n)
      WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
        AND b.base_offset >= _from AND b.base_offset < _cleaner.indexed_offset AND b.kind = batch_kind('data')
   ), newest AS MATERIALIZED (

@@ -1,7 +1,7 @@
 -- keep_records: rewrites a row of record_batches with a subset of its records.
 --
 -- Arguments: _log_id, _partition, _base_offset  the row;
---            _keep  true for each record to keep, at least one; _removed_bytes  payload and key bytes of the others.
+--            _keep  true for each record to keep, at least one; _removed_bytes  the record_sizes() of the others.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    record_batches (written).

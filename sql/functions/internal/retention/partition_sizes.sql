@@ -1,7 +1,7 @@
 -- partition_sizes: the sizes of partitions, computed as in the view topics.
 --
 -- Arguments: _topics  the topic names; NULL: every topic.
--- Returns:   one row per partition; byte_count  uncompressed payloads and keys, or compressed packed records.
+-- Returns:   one row per partition; byte_count  uncompressed records, or compressed packed records.
 -- Errors:    none.
 -- Tables:    topic_definitions, partition_states, cleaner_states, record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.partition_sizes(_topics text[])

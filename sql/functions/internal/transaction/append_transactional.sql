@@ -43,8 +43,7 @@ DECLARE
   _current       bigint;
   _sequence      bigint;
   _result        pgcursus_internal.append_result;
-  _bytes         bigint := (coalesce(octet_length(_payloads[1]), 0)
-                            + coalesce(octet_length(_keys[1]), 0))::bigint;
+  _bytes         bigint := record_size(_keys[1], _payloads[1], _headers[1], _event_types[1], _metadata[1])::bigint;
   _total         bigint;
   _other_records bigint := 0::bigint;
   _other_bytes   bigint := 0::bigint;
@@ -160,7 +159,7 @@ BEGIN
       log_id, stream_key, version, transaction_id, partition, record_offset, byte_count)
     VALUES (
       _log_id, short_key(_keys[1]), _aggregate_versions[1], _known.transaction_id, _partition, _result.base_offset,
-      (_bytes + coalesce(octet_length(_event_types[1]), 0) + coalesce(octet_length(_metadata[1]), 0))::int);
+      _bytes::int);
   END IF;
   IF _sequence = 1 THEN
     INSERT INTO transaction_partitions (transaction_id, log_id, partition, first_offset, transactional_id)

@@ -89,7 +89,7 @@ static void producer_batches_are_decoded(void **state) {
     struct record_batch batch;
     const char *name = vectors_name(vector), *reason;
     struct slice bytes = vectors_hex(vector, "hex", &arena);
-    CHECK(name, record_batch_open(bytes, 9, 1 << 20, &batch, &arena, &reason) == KAFKA_NONE);
+    CHECK(name, record_batch_open(bytes, 9, &batch, &arena, &reason) == KAFKA_NONE);
     struct compress_budget budget = compress_budget_for(PACKED_MAX_PLAIN);
     CHECK(name, record_batch_decompress(&batch, &budget, &plain, &reason) == KAFKA_NONE);
     check_records(name, records, &batch, attributes & RECORD_BATCH_LOG_TIME);
@@ -100,14 +100,14 @@ static void producer_batches_are_decoded(void **state) {
   assert_true(checked >= 25);
 }
 
-static enum kafka_error read_whole(struct slice bytes, int version, size_t max_bytes) {
+static enum kafka_error read_whole(struct slice bytes, int version) {
   struct arena arena = {0};
   struct buffer plain = {0};
   struct record_batch batch;
   struct packed_reader reader;
   struct log_record record;
   const char *reason;
-  enum kafka_error error = record_batch_open(bytes, version, max_bytes, &batch, &arena, &reason);
+  enum kafka_error error = record_batch_open(bytes, version, &batch, &arena, &reason);
   struct compress_budget budget = compress_budget_for(PACKED_MAX_PLAIN);
   if (!error) error = record_batch_decompress(&batch, &budget, &plain, &reason);
   if (!error) {
@@ -129,7 +129,7 @@ static void malformed_batches_are_rejected(void **state) {
     struct arena arena = {0};
     struct slice bytes = vectors_hex(vector, "hex", &arena);
     int version = (int)vectors_number(vector, "version");
-    int error = read_whole(bytes, version, 1 << 20);
+    int error = read_whole(bytes, version);
     if (error != (int)vectors_number(vector, "error_code")) {
       fail_msg("%s: %d", vectors_name(vector), error);
     }
@@ -165,8 +165,7 @@ static void stored_records_are_encoded_for_consumers(void **state) {
   struct record_batch batch;
   const char *reason;
   record_batch_encode(stored, &out);
-  assert_int_equal(record_batch_open(buffer_slice(&out), 9, out.length, &batch, &arena, &reason),
-                   KAFKA_NONE);
+  assert_int_equal(record_batch_open(buffer_slice(&out), 9, &batch, &arena, &reason), KAFKA_NONE);
   assert_int_equal(batch.producer_id, -1);
   struct packed_reader reader;
   struct log_record record;
@@ -190,8 +189,7 @@ static void stored_records_are_encoded_for_consumers(void **state) {
   struct cursor begin = cursor_over(buffer_slice(&out));
   assert_int_equal(cursor_u64(&begin), 1);
   buffer_patch_u32(&out, 4, 0); /* producers must send base offset 0 */
-  assert_int_equal(record_batch_open(buffer_slice(&out), 9, out.length, &batch, &arena, &reason),
-                   KAFKA_NONE);
+  assert_int_equal(record_batch_open(buffer_slice(&out), 9, &batch, &arena, &reason), KAFKA_NONE);
   record_batch_read(&reader, &batch, &arena);
   assert_true(packed_reader_next(&reader, &record));
   assert_true(same_bytes(record.payload, records[1].payload));

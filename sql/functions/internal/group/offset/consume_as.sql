@@ -62,7 +62,7 @@ BEGIN
       SELECT ROW(_topic.name, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at,
                  r.producer_id, r.producer_epoch, r.sequence, r.transaction_state, r.is_control,
                  r.event_type, r.schema_version, r.aggregate_version, r.metadata, r.headers)::log_record AS log_record,
-             r.unsupported_codec
+             r.unsupported_codec, record_size(r.key, r.payload, r.header_block, r.event_type, r.metadata) AS byte_count
         FROM record_rows r
        WHERE r.log_id = _fence.log_id AND r.partition = _partition AND r.base_offset < _end
          AND r.base_offset >= coalesce((SELECT b.base_offset
@@ -76,7 +76,7 @@ BEGIN
        ORDER BY r.base_offset, r."offset"
     LOOP
       _record := _row.log_record;
-      _bytes := _bytes + coalesce(octet_length(_record.payload), 0) + coalesce(octet_length(_record.key), 0);
+      _bytes := _bytes + _row.byte_count;
       IF _count = consume_as.max_records OR _record.transaction_state = 'open'
          OR (_count > 0 AND (_bytes > consume_as.max_bytes OR _row.unsupported_codec IS NOT NULL)) THEN
         _end := _record."offset";

@@ -31,8 +31,7 @@ BEGIN
     deliver_at, log_id, partition, topic, byte_count, created_at, key, payload, event_type, metadata, headers,
     schema_version, aggregate_version, event_id, payload_digest)
   SELECT to_timestamp(r.deliver_time / 1000) + r.deliver_time % 1000 * interval '1 millisecond', _log_id, _partition, _topic,
-         coalesce(octet_length(r.payload), 0) + coalesce(octet_length(r.key), 0) + coalesce(octet_length(r.event_type), 0)
-           + coalesce(octet_length(r.metadata), 0) + coalesce(octet_length(r.headers), 0),
+         record_size(r.key, r.payload, r.headers, r.event_type, r.metadata, r.event_id, r.payload_digest),
          r.created_at, r.key, r.payload, r.event_type, r.metadata, r.headers, r.schema_version, r.aggregate_version,
          r.event_id, r.payload_digest
     FROM unnest(_deliver_times, _timestamps, _keys, _payloads, _event_types, _metadata, _headers, _schema_versions,
@@ -52,11 +51,10 @@ BEGIN
            (_producer_epoch, _last_sequence, -1, now(), least(s.first_delayed_sequence, _first_sequence));
   END IF;
   IF _count < cardinality(_payloads) THEN
-    _payloads := keep_elements(_payloads, _is_due);
-    _keys := keep_elements(_keys, _is_due);
     _result := append(
-      _log_id, _revision, _partition, cardinality(_payloads), byte_count_of(_payloads, _keys), _strict => true,
-      _payloads => _payloads, _keys => _keys, _timestamps => keep_elements(_timestamps, _is_due),
+      _log_id, _revision, _partition, cardinality(_payloads) - _count, NULL, _strict => true,
+      _payloads => keep_elements(_payloads, _is_due), _keys => keep_elements(_keys, _is_due),
+      _timestamps => keep_elements(_timestamps, _is_due),
       _event_types => keep_elements(_event_types, _is_due), _schema_versions => keep_elements(_schema_versions, _is_due),
       _aggregate_versions => keep_elements(_aggregate_versions, _is_due), _metadata => keep_elements(_metadata, _is_due),
       _event_ids => keep_elements(_event_ids, _is_due), _payload_digests => keep_elements(_payload_digests, _is_due),

@@ -17,6 +17,10 @@ DECLARE
   _text   text;
   _number numeric;
 BEGIN
+  IF decodable_headers(_parts[1]) <> _parts[1] THEN
+    headers := decodable_headers(_parts[1]);
+    RETURN;
+  END IF;
   _at := after_varint(_data, _at);
   FOR _ IN 1 .. _count LOOP
     _size := varint_at(_data, _at);

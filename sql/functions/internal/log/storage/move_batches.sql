@@ -48,9 +48,8 @@ BEGIN
                                     sum(s.byte_count) OVER (ORDER BY b.base_offset) AS bytes
                                FROM %1$I b
                               CROSS JOIN LATERAL (
-                                    SELECT b.byte_count::bigint + coalesce(pg_column_size(b.headers), 0)
-                                           + coalesce(pg_column_size(b.metadata), 0)
-                                           + coalesce(pg_column_size(b.event_types), 0) AS byte_count) s
+                                    SELECT greatest(b.byte_count, pg_column_size(b.headers), pg_column_size(b.metadata),
+                                                    pg_column_size(b.event_types)) AS byte_count) s
                               WHERE b.log_id = $1 AND b.partition = $2 AND b.base_offset >= $3
                               ORDER BY b.base_offset
                               LIMIT 500) c

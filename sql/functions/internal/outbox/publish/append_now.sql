@@ -21,9 +21,8 @@ BEGIN
   PERFORM FROM batch_storage_guard;
   LOOP
     _found := publishable_topic(verified_caller(_ticket), _topic, _partition);
-    PERFORM check_record_size(
-      coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0) + coalesce(octet_length(_event_type), 0)
-      + coalesce(octet_length(_metadata), 0) + coalesce(octet_length(_block), 0), _found.name, _found.max_batch_bytes);
+    PERFORM admit_record(_found.name, _found.max_batch_bytes, record_size(_key, _payload, _block, _event_type, _metadata),
+                         int_at(_block, 1));
     IF pg_sequence_last_value('storage_over_limit') > 0 THEN
       PERFORM check_storage_limit() WHERE NOT is_exempt_from_storage_limit(_found.log_id, ARRAY[_key], ARRAY[_payload]);
     END IF;

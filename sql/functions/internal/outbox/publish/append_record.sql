@@ -12,7 +12,7 @@ AS $$
   SELECT flush_outbox(_log_id, _partition);
   SELECT a.*
     FROM append(
-           _log_id, NULL, _partition, 1, coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0),
+           _log_id, NULL, _partition, 1, record_size(_key, _payload, _headers, _event_type, _metadata),
            _payloads => ARRAY[_payload], _keys => array_of(_key),
            _timestamps => array_of(floor(extract(epoch FROM _timestamp) * 1000)::bigint),
            _event_types => array_of(_event_type), _metadata => array_of(_metadata), _headers => array_of(_headers)) a

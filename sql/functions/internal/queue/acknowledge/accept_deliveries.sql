@@ -49,8 +49,8 @@ BEGIN
        AND d.first_offset >= _ids[4] AND d.first_offset < _end
        AND d.holder = _parts[5] AND upper(d.offsets) <= _end AND NOT d.is_redriven
        AND EXISTS (SELECT
-                     FROM topic_definitions t, access_settings() s
-                    WHERE t.log_id = _ids[2] AND (_is_authorized OR is_unrestricted(t.name, t.auth_policy) AND NOT s.may_have_acls))
+                     FROM topic_definitions t
+                    WHERE t.log_id = _ids[2] AND (_is_authorized OR EXISTS (SELECT FROM open_to_all(t.name, t.auth_policy, true))))
        AND (SELECT pg_advisory_xact_lock_shared(group_lock_key(g.name))  -- evaluated before the scan
               FROM group_definitions g
              WHERE g.group_id = _ids[1]) IS NOT NULL

@@ -19,7 +19,7 @@ BEGIN
     order_key, key, payload, event_type, metadata, headers)
   SELECT _position.log_id, _position.partition, _position.group_id, j.record_offset, 0,
          int8multirange(int8range(j.record_offset, j.record_offset + 1)), true,
-         coalesce(octet_length(j.key), 0) + coalesce(octet_length(j.payload), 0), j.id, j.created_at,
+         j.byte_count, j.id, j.created_at,
          CASE WHEN _is_ordered
               THEN order_key_of(_position.group_id, _position.log_id, _position.partition, j.record_offset, j.key) END,
          CASE WHEN NOT _is_ordered THEN j.key END, CASE WHEN NOT _is_ordered THEN j.payload END,

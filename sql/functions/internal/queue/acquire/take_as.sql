@@ -34,9 +34,7 @@ BEGIN
            (SELECT _now + coalesce(_lease_ms, p.lease_ms) * interval '1 millisecond'
               FROM queue_policy(g.name) p
              WHERE p.uses_windows) AS until,
-           is_unrestricted(t.name, t.auth_policy)
-             AND EXISTS (SELECT FROM access_settings() s WHERE NOT s.may_have_acls AND ticket_for(_role, s.signing_secret) = _ticket)
-             AS is_open
+           EXISTS (SELECT FROM open_to_all(t.name, t.auth_policy, true) s WHERE ticket_for(_role, s.signing_secret) = _ticket) AS is_open
       INTO _queue
       FROM group_definitions g
       JOIN topic_definitions t ON t.name = take_as.topic
@@ -61,7 +59,7 @@ BEGIN
                SELECT c.ctid
                  FROM queue_deliveries c
                 WHERE c.log_id = _queue.log_id AND c.partition = _queue.partition AND c.group_id = _queue.group_id
-                  AND c.is_prefetched AND c.order_key IS NULL
+                  AND c.is_prefetched AND c.order_key IS NULL AND (c.headers ? 'pgcursus-undecoded-headers') IS NOT TRUE
                   AND c.first_offset >= (SELECT greatest(_queue.prefetched_from, p.earliest_offset)
                                            FROM partition_states p
                                           WHERE p.log_id = _queue.log_id AND p.partition = _queue.partition)

@@ -19,6 +19,7 @@ DECLARE
   _policy           queue_settings;
   _loss             text;
   _run              record;
+  _count            bigint;
 BEGIN
   IF _topic.is_packed THEN
     PERFORM fail_packed_queue(_topic.name);
@@ -47,7 +48,15 @@ BEGIN
     RETURN QUERY
     SELECT _topic.name, _run.partition, j.record_offset, j.key, j.payload, j.created_at, j.event_type, j.metadata, j.headers,
            _run.delivery_count, format_receipt(_group_id, _topic.log_id, _run.partition, j.record_offset, _holder), j.id
-      FROM queued_jobs(_group_id, _topic.log_id, _run.partition, _run.offsets, _run.is_redriven) j;
+      FROM queued_jobs(_group_id, _topic.log_id, _run.partition, _run.offsets, _run.is_redriven) j
+     WHERE (j.headers ? 'pgcursus-undecoded-headers') IS NOT TRUE;
+    GET DIAGNOSTICS _count = ROW_COUNT;
+    IF _count < count_offsets(_run.offsets) THEN
+      PERFORM acknowledge_records(_group_id, _topic.log_id, _run.partition, _holder, ARRAY[j.record_offset], ARRAY[j.record_offset],
+                                  '{reject}', NULL, 'the job has too many headers to be decoded')
+         FROM queued_jobs(_group_id, _topic.log_id, _run.partition, _run.offsets, _run.is_redriven) j
+        WHERE j.headers ? 'pgcursus-undecoded-headers';
+    END IF;
   END LOOP;
   IF FOUND AND _max_count <= _max_window_batch AND _policy.uses_windows THEN
     PERFORM open_window(_group_id, _topic, _run.partition, _max_count);

@@ -33,12 +33,12 @@ BEGIN
   next_offset := _from;
   byte_count := 0::bigint;
   FOR _batch IN
-    SELECT b.base_offset, b.last_offset, b.record_count, b.byte_count,
+    SELECT b.base_offset, b.last_offset, b.record_count, b.full_size AS byte_count,
            b.kind = batch_kind('data') AND b.record_count > 0
              AND (_uncommitted OR b.transaction_id IS NULL OR x.state = 'committed') AS is_visible,
            NOT _uncommitted AND x.state NOT IN ('committed', 'aborted') AS is_open,
            CASE WHEN b.record_count <= b.last_offset - b.base_offset THEN b.offset_deltas END AS offset_deltas
-      FROM record_batches b
+      FROM sized_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset < _end
        -- Expired rows stay in their storage table until it is truncated.

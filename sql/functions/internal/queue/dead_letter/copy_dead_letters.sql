@@ -50,7 +50,7 @@ BEGIN
        AND r.record_offset >= lower(_offsets) AND r.record_offset < upper(_offsets) AND _offsets @> r.record_offset
      ORDER BY 1
   LOOP
-    _letter.headers := join_headers(_letter.headers, _headers);
+    _letter.headers := join_headers(decodable_headers(_letter.headers, int_at(_headers, 1) + 3), _headers);
     IF _is_redrivable THEN
       _letter.headers := join_headers(_letter.headers, header_block(jsonb_build_object(
         '__dlq.errors.offset', _letter.record_offset, '__dlq.job.id', _letter.job_id)));
@@ -60,7 +60,7 @@ BEGIN
     END IF;
     IF _is_now THEN
       _result := append(
-        _target, NULL, 0, 1, _letter.byte_count, _payloads => ARRAY[_letter.payload], _headers => ARRAY[_letter.headers],
+        _target, NULL, 0, 1, NULL, _payloads => ARRAY[_letter.payload], _headers => ARRAY[_letter.headers],
         _keys => array_of(_letter.key), _timestamps => ARRAY[_letter.unix_ms],
         _event_types => array_of(_letter.event_type), _metadata => array_of(_letter.metadata),
         _schema_versions => array_of(_letter.schema_version), _aggregate_versions => array_of(_letter.aggregate_version),
@@ -73,8 +73,8 @@ BEGIN
         aggregate_version, event_id, payload_digest, topic)
       VALUES (
         pg_current_xact_id(), _target, 0,
-        _letter.byte_count + coalesce(octet_length(_letter.event_type), 0) + coalesce(octet_length(_letter.metadata), 0)
-          + octet_length(_letter.headers),
+        record_size(_letter.key, _letter.payload, _letter.headers, _letter.event_type, _letter.metadata, _letter.event_id,
+                    _letter.payload_digest),
         _letter.unix_ms, _letter.key, _letter.payload, _letter.event_type, _letter.metadata, _letter.headers,
         _letter.schema_version, _letter.aggregate_version, _letter.event_id, _letter.payload_digest, _name);
     END IF;

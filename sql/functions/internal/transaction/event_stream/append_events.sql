@@ -1,6 +1,6 @@
 -- append_events: appends events of several streams to one partition, checking each stream's version.
 --
--- Arguments: _log_id, _revision, _partition, _byte_count, _require_isr, _min_insync  as append();
+-- Arguments: _log_id, _revision, _partition, _require_isr, _min_insync  as append();
 --            _keys      the streams, each at most once;
 --            _versions  the new version of each stream; 0 or NULL is always a conflict;
 --            _payloads, _event_types, _schema_versions, _metadata  the events;
@@ -27,7 +27,7 @@
 -- A rejected event does not affect the others. Versions are checked under the partition lock. Conflicts between two
 -- partitions are caught by the primary key of stream_versions.
 CREATE OR REPLACE FUNCTION pgcursus_internal.append_events(
-  _log_id bigint, _revision bigint, _partition int, _byte_count int, _require_isr boolean,
+  _log_id bigint, _revision bigint, _partition int, _require_isr boolean,
   _min_insync int, _keys bytea[], _versions bigint[], _payloads bytea[], _event_types text[],
   _schema_versions bigint[], _metadata text[], _event_ids text[], _payload_digests text[],
   _producer_id text, _producer_epoch bigint, _sequence bigint)
@@ -113,11 +113,10 @@ BEGIN
     _event_types := keep_elements(_event_types, _keep);
     _schema_versions := keep_elements(_schema_versions, _keep);
     _metadata := keep_elements(_metadata, _keep);
-    _byte_count := byte_count_of(_payloads, _keys);
   END IF;
 
   _result := append(
-    _log_id, _revision, _partition, _accepted, _byte_count, _idempotent => _event_ids IS NOT NULL,
+    _log_id, _revision, _partition, _accepted, NULL, _idempotent => _event_ids IS NOT NULL,
     _require_isr => _require_isr, _min_insync => _min_insync, _producer_id => _producer_id, _producer_epoch => _producer_epoch,
     _first_sequence => _sequence, _last_sequence => _sequence, _payloads => _payloads, _keys => _keys,
     _event_types => _event_types, _schema_versions => _schema_versions, _aggregate_versions => _versions,
@@ -132,8 +131,7 @@ BEGIN
   INSERT INTO stream_versions (
     log_id, version, record_offset, base_offset, partition, byte_count, stream_key, event_key)
   SELECT _log_id, e.version, _result.base_offset + e.n - 1, _result.base_offset, _partition,
-         octet_length(e.payload) + octet_length(e.key) + coalesce(octet_length(e.event_type), 0)
-         + coalesce(octet_length(e.metadata), 0),
+         record_size(e.key, e.payload, NULL, e.event_type, e.metadata, e.event_id),
          short_key(e.key), short_key(convert_to(e.event_id, 'UTF8'))
     FROM unnest(_keys, _versions, _payloads, _event_types, _metadata, _event_ids)
          WITH ORDINALITY AS e (key, version, payload, event_type, metadata, event_id, n)

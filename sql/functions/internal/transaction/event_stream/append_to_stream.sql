@@ -13,7 +13,6 @@ AS $$
 DECLARE
   _topic     pgcursus_internal.topic_definitions;
   _partition int;
-  _bytes     int;
   _result    pgcursus_internal.append_events_result;
 BEGIN
   PERFORM FROM batch_storage_guard;
@@ -22,7 +21,6 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
       MESSAGE = format('topic "%s" does not have event_sourcing enabled', _topic.name);
   END IF;
-  _bytes := octet_length(_payload) + octet_length(_key);
   IF coalesce(octet_length(_key), 0) NOT BETWEEN 1 AND 65535
      OR coalesce(octet_length(_payload), 0) = 0
      OR _expected_version IS NULL
@@ -31,8 +29,8 @@ BEGIN
       MESSAGE = 'key, expected_version and payload must be given, and schema_version must be 0 to 4294967295',
       HINT = 'The key must have 1 to 65535 bytes, and the payload must not be empty.';
   END IF;
-  PERFORM check_record_size(_bytes + coalesce(octet_length(_event_type), 0)
-                            + coalesce(octet_length(_metadata), 0), _topic.name, _topic.max_batch_bytes);
+  PERFORM admit_record(_topic.name, _topic.max_batch_bytes,
+                       record_size(_key, _payload, NULL, _event_type, _metadata, _event_id, NULL, _producer_id), NULL);
   IF _topic.aggregate_replay
      AND (coalesce(octet_length(_event_id), 0) NOT BETWEEN 1 AND 65535
           OR coalesce(_producer_id, '') = '' OR coalesce(_sequence, 0) < 1
@@ -46,7 +44,7 @@ BEGIN
   PERFORM check_snapshot(_topic.log_id, _partition);
   PERFORM flush_outbox(_topic.log_id, _partition);
   _result := append_events(
-    _topic.log_id, _topic.revision, _partition, _bytes, false, 1, ARRAY[_key],
+    _topic.log_id, _topic.revision, _partition, false, 1, ARRAY[_key],
     ARRAY[_expected_version], ARRAY[_payload],
     CASE WHEN _event_type <> '' THEN ARRAY[_event_type] END,
     ARRAY[_schema_version],

@@ -24,7 +24,7 @@ BEGIN
    ORDER BY w.number DESC
    LIMIT 1;
   writes := coalesce(writes, 0);
-  _byte_total := coalesce(_byte_total, 0) + octet_length(_payload) + coalesce(octet_length(_key), 0);
+  _byte_total := coalesce(_byte_total, 0) + record_size(_key, _payload);
   IF state = 'open' AND (writes >= _max_writes OR _byte_total > _max_bytes) THEN
     state := 'full';
   ELSIF state = 'open' THEN

@@ -27,7 +27,7 @@ BEGIN
      ORDER BY t.log_id, t.partition, t.byte_total / 262144
   LOOP
     _result := append(
-      _batch.log_id, NULL, _batch.partition, _batch.record_count, byte_count_of(_batch.payloads, _batch.keys),
+      _batch.log_id, NULL, _batch.partition, _batch.record_count, NULL,
       _require_isr => true, _min_insync => _min_insync, _payloads => _batch.payloads, _keys => _batch.keys);
     IF _result.status IN ('too_few_replicas', 'standby_missing') THEN
       RAISE EXCEPTION USING ERRCODE = 'lock_not_available', MESSAGE = 'too few replicas are in sync';

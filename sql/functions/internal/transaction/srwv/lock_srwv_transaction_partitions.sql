@@ -27,11 +27,11 @@ BEGIN
   FOR _i IN 1 .. coalesce(cardinality(_partitions), 0) LOOP
     PERFORM pg_advisory_xact_lock(partition_lock_key(_log_ids[_i], _partitions[_i]));
   END LOOP;
-  RETURN (SELECT CASE WHEN t.is_importing THEN format('topic "%s" is read-only until the cut-over of its import', t.name)
+  RETURN (SELECT CASE WHEN t.name IS NOT NULL THEN format('topic "%s" is read-only until the cut-over of its import', t.name)
                       ELSE 'a topic was truncated or deleted after it was written to' END
             FROM unnest(_log_ids) AS l (log_id)
             LEFT JOIN topic_definitions t USING (log_id)
-           WHERE t.is_importing IS NOT FALSE
+           WHERE t.name IS NULL OR append_rejection(t) IS NOT NULL
            LIMIT 1);
 END
 $$;
