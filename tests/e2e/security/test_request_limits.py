@@ -4,7 +4,6 @@ import contextlib
 import json
 import os
 import pathlib
-import re
 import socket
 import struct
 import time
@@ -19,8 +18,9 @@ import kafka_wire
 import srwv_wire
 from api_client import Api
 from fleet import Fleet
-from harness import COST, SANITIZED, SEED, SqlSession, metric_of, sql, wait_until
+from harness import COST, SEED, SqlSession, metric_of, sql, wait_until
 from kafka_wire import MINUTES
+from peak_memory import growth_below
 from registry_client import Registry
 from request_generator import CaseGenerator, Generator, headers_batch, payload_batch, zeros_batch
 from rights_clients import send_http
@@ -105,17 +105,6 @@ def guarded(brokers):
 
 def metric(broker, series):
     return metric_of(broker, series) or 0
-
-
-@contextlib.contextmanager
-def growth_below(broker, limit, what=""):
-    """Asserts that the broker's peak resident memory grows by less than `limit` bytes."""
-    process = pathlib.Path(f"/proc/{broker.pid}")
-    (process / "clear_refs").write_text("5")  # resets the peak
-    before = broker.resident_bytes()
-    yield
-    grown = (int(re.search(r"VmHWM:\s+(\d+)", (process / "status").read_text())[1]) << 10) - before
-    assert SANITIZED or grown < limit, f"{what} grew by {grown >> 20} MiB"
 
 
 @contextlib.contextmanager
