@@ -19,7 +19,8 @@ struct object_writer {
   struct buffer object;
   struct parquet_footer footer;
   ZSTD_CCtx *zstd;
-  /* The current block. The buffers are reused. */
+  /* The current block. Each buffer is released once the next has its contents, because a single
+   * record can take 64 MiB. */
   size_t block_position;
   struct page_writer pages[PARQUET_COLUMN_COUNT];
   struct buffer directory;
@@ -73,7 +74,6 @@ static uint64_t add_batch(struct object_writer *writer, struct directory_base *b
 static const char *compress_section(struct object_writer *writer, struct slice plain) {
   size_t room = ZSTD_compressBound(plain.length);
   if (room > INT32_MAX) return too_large; /* Parquet's page sizes are signed 32-bit numbers */
-  writer->compressed.length = 0;
   size_t length = ZSTD_compressCCtx(writer->zstd, buffer_reserve(&writer->compressed, room), room,
                                     plain.data, plain.length, ZSTD_LEVEL);
   if (ZSTD_isError(length)) return "zstd compression failed";
@@ -88,14 +88,15 @@ static void append_section(struct object_writer *writer, int section, size_t pla
                              .length = (uint32_t)writer->compressed.length,
                              .plain_length = (uint32_t)plain_length};
   buffer_append_slice(&writer->object, buffer_slice(&writer->compressed));
+  buffer_release(&writer->compressed);
 }
 
 static const char *append_row_group(struct object_writer *writer) {
   struct parquet_chunk chunks[PARQUET_COLUMN_COUNT];
   for (int i = 0; i < PARQUET_COLUMN_COUNT; i++) {
     struct page_writer *page = &writer->pages[i];
-    writer->plain.length = 0;
     page_writer_finish(page, &writer->plain);
+    page_writer_release(page);
     const char *error = compress_section(writer, buffer_slice(&writer->plain));
     if (error) return error;
     chunks[i] = (struct parquet_chunk){.plain_length = (int32_t)writer->plain.length,
@@ -103,8 +104,9 @@ static const char *append_row_group(struct object_writer *writer) {
                                        .entry_count = (int32_t)page->count,
                                        .min = page->min,
                                        .max = page->max};
+    buffer_release(&writer->plain);
     parquet_append_page_header(&writer->object, &chunks[i]);
-    append_section(writer, i, writer->plain.length);
+    append_section(writer, i, (size_t)chunks[i].plain_length);
   }
   parquet_add_row_group(&writer->footer, chunks);
   return NULL;
@@ -117,7 +119,9 @@ static const char *append_block(struct object_writer *writer) {
   const char *error = writer->pages[PARQUET_OFFSET].count ? append_row_group(writer) : NULL;
   if (!error) error = compress_section(writer, buffer_slice(&writer->directory));
   if (error) return error;
-  append_section(writer, BLOCK_DIRECTORY, writer->directory.length);
+  size_t plain_length = writer->directory.length;
+  buffer_release(&writer->directory);
+  append_section(writer, BLOCK_DIRECTORY, plain_length);
   block_append_trailer(&writer->object, writer->sections);
   return writer->object.length - writer->block_position > UINT32_MAX ? too_large : NULL;
 }
@@ -157,7 +161,6 @@ const char *object_writer_add_block(struct object_writer *writer, struct log_bat
   for (enum parquet_column i = 0; i < PARQUET_COLUMN_COUNT; i++) {
     page_writer_begin(&writer->pages[i], i);
   }
-  writer->directory.length = 0;
   buffer_append_u32(&writer->directory, count);
   struct directory_base base = {0};
   uint64_t memory = 0;

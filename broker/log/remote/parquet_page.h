@@ -61,7 +61,7 @@ struct page_writer {
   int64_t min, max; /* of the numbers */
 };
 
-/* Starts an empty page, reusing the buffers. */
+/* Starts an empty page. */
 void page_writer_begin(struct page_writer *page, enum parquet_column column);
 
 /* Adds an entry. If `definition` is the column's maximum, add its value next. */
@@ -79,6 +79,7 @@ bool page_writer_add_bytes(struct page_writer *page, struct slice value);
 /* Appends the page's contents to `out`. */
 void page_writer_finish(struct page_writer *page, struct buffer *out);
 
+/* Frees the buffers. The count and the statistics remain. */
 void page_writer_release(struct page_writer *page);
 
 /* Reads a page of INT64 or BYTE_ARRAY values, which may be anything. Any error sets
