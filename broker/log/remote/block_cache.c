@@ -199,8 +199,9 @@ static void on_response(struct s3_request *request, struct s3_result *result) {
   worker_pool_submit(entry->cache->options.workers, &entry->job);
 }
 
+/* The response, its decompressed pages, and the batches. */
 static size_t load_bytes(const struct entry *entry) {
-  return (size_t)entry->extent.memory + entry->extent.length;
+  return 2 * (size_t)entry->extent.memory + entry->extent.length;
 }
 
 /* Prefers blocks that a reader has finished, then those that none has used for the longest time. */
