@@ -579,7 +579,8 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
   open_groups(broker);
   open_buckets(broker);
   open_housekeeping(broker);
-  remote_storage_start(broker->parts.remote, broker->parts.control, broker->parts.broker_id);
+  remote_storage_start(broker->parts.remote, broker->parts.control, broker->parts.budget,
+                       broker->parts.broker_id);
   broker->connectors = connector_runner_open(&broker->database, broker->parts.broker_id);
   front_ends_open(&broker->front_ends, broker_protocols, &broker->parts);
   ev_timer_init(&broker->timer, on_startup_tick, 0.01, 0.01);

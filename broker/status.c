@@ -123,7 +123,7 @@ struct status *status_open(const struct status_options *options) {
   status->database_ready =
       gauge("pgcursus_database_ready", "1 if all PostgreSQL connections are ready.");
   status->memory_used =
-      gauge("pgcursus_request_memory_bytes", "Memory held by requests in progress.");
+      gauge("pgcursus_request_memory_bytes", "Memory held by requests and uploads in progress.");
   metric_set(gauge("pgcursus_request_memory_max_bytes", "Memory budget for requests in progress."),
              (double)options->parts->config->request_memory_bytes);
   status->cache_used = gauge("pgcursus_tail_cache_bytes", "Memory held by the tail cache.");

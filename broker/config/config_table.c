@@ -215,7 +215,8 @@ const struct config_setting config_settings[] = {
            "Maximum number of schedules of recurring jobs. 0 means no limit."),
 
     NUMBER("Memory and threads", request_memory_bytes, "268435456", 1 << 20, 1024 * GIB,
-           "Memory budget for in-flight requests. Large frames wait while it is exhausted."),
+           "Memory budget for in-flight requests and uploads to remote storage. Large frames wait "
+           "while it is exhausted."),
     NUMBER(NULL, max_request_memory_bytes, "67108864", 1 << 20, GIB,
            "Memory that one request may use for query results, intermediate data and its "
            "response, not counting its input and records. A request that needs more fails."),

@@ -1,5 +1,5 @@
 /* The memory budget for all requests in progress (input, decoded payloads, responses), with one
- * account per connection.
+ * account per connection. Uploads to remote storage are charged to it without an account.
  *
  * Only bytes actually held are charged, never a length that a client merely declared. The budget
  * only counts; admission.c decides which connections may proceed when it is exhausted. */

@@ -1,13 +1,12 @@
 #include "log/remote/object_builder.h"
 
-#include "log/read/row_decoder.h"
-
-/* A reader holds whole blocks, so their size times the number of replaying consumers should fit
- * into remote_cache_bytes. Query engines prefer large ones. */
-#define BLOCK_BYTES ((size_t)2 << 20)
-/* A segment of a tiered topic normally stays below both. */
+/* A segment of a tiered topic normally has fewer. */
 #define OBJECT_BLOCKS 64
-#define OBJECT_BYTES ((uint64_t)80 << 20)
+/* While a block is verified, it exists as batches, in the object, as pages and as decoded batches.
+ */
+#define BLOCK_COPIES 4
+/* A block can be larger than its batches, because an inline array may also be in a page. */
+#define MAX_GROWTH 2
 
 #define BLOCK_ATTRIBUTES 9
 
@@ -53,7 +52,24 @@ static void describe_block(struct object_builder *builder, const struct block_ex
   db_array_add_row(&builder->blocks, types, values, BLOCK_ATTRIBUTES);
 }
 
-/* Ends the block at next_offset, and the object too if it is complete or large enough. */
+static void release_fetched(struct object_builder *builder) {
+  fetch_rows_release(&builder->fetched);
+  builder->fetched_memory = builder->next_batch = 0;
+}
+
+/* Whether the object stays within its limit with further batches of this size. */
+static bool has_room(const struct object_builder *builder, size_t memory) {
+  return builder->written_bytes + MAX_GROWTH * (builder->batch_memory + memory) <=
+         builder->object_bytes;
+}
+
+static bool block_is_complete(const struct object_builder *builder) {
+  return builder->batch_memory >= builder->block_bytes ||
+         builder->next_offset == builder->end_offset;
+}
+
+/* Ends the block at next_offset. The object ends there too if a similar block would not fit, which
+ * avoids reading a large row twice. */
 static const char *finish_block(struct object_builder *builder) {
   unsigned count;
   struct log_batch **batches = block_batches(builder, &count);
@@ -63,33 +79,70 @@ static const char *finish_block(struct object_builder *builder) {
   describe_block(builder, &extent);
   release_batches(builder);
   builder->block_offset = builder->next_offset;
-  if (builder->blocks.count == OBJECT_BLOCKS || extent.position + extent.length >= OBJECT_BYTES) {
+  builder->written_bytes = extent.position + extent.length;
+  if (builder->is_last_block || builder->blocks.count == OBJECT_BLOCKS ||
+      !has_room(builder, extent.memory)) {
     builder->end_offset = builder->next_offset;
-  }
-  if (builder->next_offset == builder->end_offset) {
-    builder->object = object_writer_finish(builder->writer);
   }
   return NULL;
 }
 
-/* Compaction or an import may have left the rest of the range without records. */
-static const char *finish_range(struct object_builder *builder) {
-  builder->next_offset = builder->end_offset;
-  return finish_block(builder);
-}
-
+/* Adds a batch to the unfinished block, or ends the object before it. */
 static const char *add_batch(struct object_builder *builder, struct log_batch *stored) {
-  if (stored->last_offset >= builder->end_offset) return finish_range(builder);
+  /* A merged row also yields batches that end below the offset. */
+  if (stored->last_offset < builder->next_offset) return NULL;
+  if (stored->last_offset >= builder->end_offset) {
+    builder->next_offset = builder->end_offset; /* the rest of the range has no records */
+    return NULL;
+  }
   if (log_batch_is_undecided(stored)) return "a transaction in the range has not ended";
   struct log_batch *batch =
       log_batch_has_columns(stored) ? log_batch_retain(stored) : log_batch_unpack(stored);
   if (batch == NULL) return "the packed records of a row are corrupt";
+  bool is_first = builder->blocks.count == 0 && builder->batches.length == 0;
+  if (!is_first && !has_room(builder, batch->memory)) {
+    log_batch_release(batch);
+    builder->end_offset = builder->next_offset;
+    return NULL;
+  }
   buffer_append(&builder->batches, &batch, sizeof(struct log_batch *));
   builder->batch_memory += batch->memory;
   builder->next_offset = batch->last_offset + 1;
-  bool is_full =
-      builder->batch_memory >= BLOCK_BYTES || builder->next_offset == builder->end_offset;
-  return is_full ? finish_block(builder) : NULL;
+  return NULL;
+}
+
+static const char *collect_batches(struct object_builder *builder) {
+  const char *error = NULL;
+  while (!error && !block_is_complete(builder) &&
+         builder->next_batch < builder->fetched.batch_count) {
+    struct log_batch **stored = &builder->fetched.batches[builder->next_batch++];
+    error = add_batch(builder, *stored);
+    builder->fetched_memory -= (*stored)->memory;
+    log_batch_release(*stored);
+    *stored = NULL;
+  }
+  return error;
+}
+
+const char *object_builder_advance(struct object_builder *builder) {
+  /* The block is empty if the object has ended before its first batch. */
+  if (block_is_complete(builder) && builder->block_offset < builder->next_offset) {
+    const char *error = finish_block(builder);
+    if (error) return error;
+  }
+  if (builder->block_offset < builder->end_offset) return collect_batches(builder);
+  release_fetched(builder);
+  builder->object = object_writer_finish(builder->writer);
+  builder->written_bytes = builder->object.length;
+  return NULL;
+}
+
+bool object_builder_needs_rows(const struct object_builder *builder) {
+  return !block_is_complete(builder) && builder->next_batch == builder->fetched.batch_count;
+}
+
+size_t object_builder_memory(const struct object_builder *builder) {
+  return builder->written_bytes + builder->fetched_memory + BLOCK_COPIES * builder->batch_memory;
 }
 
 /* An empty result means that the range has no more records only if none of these applies. */
@@ -108,20 +161,20 @@ const char *object_builder_add(struct object_builder *builder, const PGresult *r
     builder->block_offset = builder->next_offset;
     db_array_begin(&builder->blocks, DB_USER_TYPE);
   }
-  struct fetch_rows fetched = {0};
-  fetch_read_result(rows, builder->log_id, builder->partition, &fetched);
-  const char *error = check_result(builder, &fetched);
-  if (error == NULL && fetched.batch_count == 0) error = finish_range(builder);
-  for (unsigned i = 0; i < fetched.batch_count && error == NULL && !builder->object.data; i++) {
-    /* A merged row also yields batches that end below the offset. */
-    if (fetched.batches[i]->last_offset < builder->next_offset) continue;
-    error = add_batch(builder, fetched.batches[i]);
+  struct fetch_rows *fetched = &builder->fetched;
+  release_fetched(builder);
+  fetch_read_result(rows, builder->log_id, builder->partition, fetched);
+  for (unsigned i = 0; i < fetched->batch_count; i++) {
+    builder->fetched_memory += fetched->batches[i]->memory;
   }
-  fetch_rows_release(&fetched);
+  const char *error = check_result(builder, fetched);
+  /* Compaction or an import may have left the rest of the range without records. */
+  if (error == NULL && fetched->batch_count == 0) builder->next_offset = builder->end_offset;
   return error;
 }
 
 void object_builder_release(struct object_builder *builder) {
+  release_fetched(builder);
   release_batches(builder);
   buffer_release(&builder->batches);
   db_array_release(&builder->blocks);

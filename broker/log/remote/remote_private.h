@@ -10,6 +10,7 @@
 struct remote_storage {
   struct ev_loop *loop;
   struct control *control;
+  struct memory_budget *budget;
   const char *broker_id;
   struct s3 *s3; /* NULL: no store, or stopped. A chain then ends at its next step. */
   char *url;
@@ -24,7 +25,8 @@ struct remote_storage {
   struct control_call poll;
 };
 
-/* Runs a statement whose values stay valid until `on_done`. */
+/* Runs a statement whose values stay valid until `on_done`. It keeps the call's `keeps_rows` and
+ * `max_result_bytes`. */
 void remote_call(struct remote_storage *remote, struct control_call *call,
                  const struct control_statement *statement, const struct db_value *values,
                  void (*on_done)(struct control_call *call, const struct control_result *result));

@@ -25,7 +25,8 @@ void remote_call(struct remote_storage *remote, struct control_call *call,
   *call = (struct control_call){.statement = statement,
                                 .deadline_us = clock_monotonic_us() + CALL_TIMEOUT_US,
                                 .on_done = on_done,
-                                .keeps_rows = call->keeps_rows};
+                                .keeps_rows = call->keeps_rows,
+                                .max_result_bytes = call->max_result_bytes};
   control_submit(remote->control, call, values);
 }
 
@@ -98,9 +99,10 @@ struct remote_storage *remote_storage_open(struct ev_loop *loop, const struct co
 }
 
 void remote_storage_start(struct remote_storage *remote, struct control *control,
-                          const char *broker_id) {
+                          struct memory_budget *budget, const char *broker_id) {
   if (remote->s3 == NULL) return;
   remote->control = control;
+  remote->budget = budget;
   remote->broker_id = broker_id;
   remote->owner_check = owner_check_start(remote);
   remote->uploader = uploader_create(remote);

@@ -10,6 +10,7 @@ struct block_cache;
 struct config;
 struct control;
 struct ev_loop;
+struct memory_budget;
 struct remote_storage;
 struct s3;
 
@@ -21,9 +22,9 @@ struct s3;
 struct remote_storage *remote_storage_open(struct ev_loop *loop, const struct config *config)
     __attribute__((warn_unused_result));
 
-/* Starts the periodic work. `broker_id` must stay valid. */
+/* Starts the periodic work. Uploads are charged to `budget`. It and `broker_id` must stay valid. */
 void remote_storage_start(struct remote_storage *remote, struct control *control,
-                          const char *broker_id);
+                          struct memory_budget *budget, const char *broker_id);
 
 struct block_cache *remote_storage_blocks(const struct remote_storage *remote);
 

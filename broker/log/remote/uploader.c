@@ -1,7 +1,12 @@
 /* Uploads one object at a time: begin_upload() names it, the records are read from the primary and
- * encoded, the object is written, and finish_upload() adds it to the log. */
+ * encoded, the object is written, and finish_upload() adds it to the log.
+ *
+ * Before each step, the upload charges the memory for that step to the budget of the requests. It
+ * never waits for memory, so it can neither starve nor deadlock with a client. During a shortage it
+ * ends the object after the current block instead. */
 #include <openssl/sha.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -11,10 +16,21 @@
 #include "log/read/row_decoder.h"
 #include "log/remote/object_builder.h"
 #include "log/remote/remote_private.h"
+#include "net/budget.h"
 #include "s3/s3.h"
 
 #define MIN_PAUSE_US 250000 /* after a failure; it doubles with each further one */
 #define MAX_PAUSE_US 16000000
+
+/* A reader holds whole blocks, so their size times the number of replaying consumers should fit
+ * into remote_cache_bytes. Query engines prefer large ones. */
+#define BLOCK_BYTES ((size_t)2 << 20)
+#define OBJECT_BYTES ((size_t)80 << 20) /* a segment of a tiered topic is normally smaller */
+#define READ_BYTES ((size_t)4 << 20)
+#define READ_RECORDS 20000
+/* With a small budget, these sizes are lowered to a fraction of its limit. */
+#define OBJECT_DIVISOR 3
+#define STEP_DIVISOR 32 /* for a read and for a block */
 
 static CONTROL_STATEMENT(begin_upload,
                          .base.sql =
@@ -26,8 +42,8 @@ enum begin_column { BEGIN_KEY, BEGIN_LOG_ID, BEGIN_PARTITION, BEGIN_BASE_OFFSET,
 static CONTROL_STATEMENT(fetch_for_upload,
                          .base.sql = "SELECT " FETCH_COLUMNS
                                      " FROM pgcursus_internal.fetch_batches("
-                                     "$1, $2, $3, least($4, 20000), 4194304, $3, true)",
-                         .base.types = {DB_INT8, DB_INT4, DB_INT8, DB_INT8},
+                                     "$1, $2, $3, $4, $5, $3, true)",
+                         .base.types = {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(finish_upload,
                          .base.sql = "SELECT pgcursus_internal.finish_upload($1,$2,$3)",
@@ -39,12 +55,14 @@ struct uploader {
   bool is_busy;
   int64_t pause_us, paused_until_us;
   struct metric *uploads_total;
+  int64_t read_records; /* the limit of the next read; see read_rows() */
   /* The upload in progress. */
+  size_t charged; /* bytes in the memory budget */
   char *key;
   int64_t put_deadline_us; /* a PUT that starts later could end after the lease has expired */
   bool has_failed;
   struct control_call call, read;
-  PGresult *rows;
+  PGresult *rows; /* NULL unless the job has a result to add */
   struct worker_job job;
   struct object_builder builder;
   const char *error; /* from the job */
@@ -52,8 +70,20 @@ struct uploader {
   struct s3_request put;
 };
 
+/* Sets the charge to the builder's memory plus `extra` bytes. */
+static void charge_upload(struct uploader *uploader, size_t extra) {
+  size_t before = uploader->charged;
+  uploader->charged = object_builder_memory(&uploader->builder) + extra;
+  if (uploader->charged > before) {
+    memory_budget_charge(uploader->remote->budget, uploader->charged - before);
+  } else {
+    memory_budget_release(uploader->remote->budget, before - uploader->charged);
+  }
+}
+
 static void release_upload(struct uploader *uploader) {
   object_builder_release(&uploader->builder);
+  charge_upload(uploader, 0);
   free(uploader->key);
   uploader->key = NULL;
 }
@@ -99,12 +129,14 @@ static void on_written(struct s3_request *request, struct s3_result *result) {
          result->status == S3_OK ? NULL : result->reason);
 }
 
-static void encode_rows(struct worker_job *job) {
+static void encode_step(struct worker_job *job) {
   struct uploader *uploader = container_of(job, struct uploader, job);
-  const struct slice *object = &uploader->builder.object;
-  uploader->error = object_builder_add(&uploader->builder, uploader->rows);
+  struct object_builder *builder = &uploader->builder;
+  uploader->error = uploader->rows ? object_builder_add(builder, uploader->rows)
+                                   : object_builder_advance(builder);
   PQclear(uploader->rows);
-  if (object->data) SHA256(object->data, object->length, uploader->sha256);
+  uploader->rows = NULL;
+  if (builder->object.data) SHA256(builder->object.data, builder->object.length, uploader->sha256);
 }
 
 static void read_rows(struct uploader *uploader);
@@ -112,12 +144,16 @@ static void read_rows(struct uploader *uploader);
 static void on_encoded(struct worker_job *job) {
   struct uploader *uploader = container_of(job, struct uploader, job);
   if (uploader->remote->s3 == NULL) return;
+  charge_upload(uploader, 0);
+  uploader->builder.is_last_block = uploader->remote->budget->is_short;
   if (uploader->error) {
     finish(uploader, uploader->error);
   } else if (clock_monotonic_us() > uploader->put_deadline_us) {
     finish(uploader, "reading the records took longer than remote_storage_timeout_ms");
-  } else if (uploader->builder.object.data == NULL) {
+  } else if (object_builder_needs_rows(&uploader->builder)) {
     read_rows(uploader);
+  } else if (uploader->builder.object.data == NULL) {
+    worker_pool_submit(uploader->remote->workers, &uploader->job);
   } else {
     uploader->put = (struct s3_request){.method = S3_PUT,
                                         .key = uploader->key,
@@ -128,26 +164,48 @@ static void on_encoded(struct worker_job *job) {
   }
 }
 
+static size_t read_bytes(const struct uploader *uploader) {
+  return MIN(READ_BYTES, uploader->remote->budget->limit / STEP_DIVISOR);
+}
+
 static void on_rows(struct control_call *call, const struct control_result *result) {
   struct uploader *uploader = container_of(call, struct uploader, read);
-  if (result->status != CONTROL_OK) {
-    finish(uploader, result->code);
-  } else if (uploader->remote->s3 == NULL) {
-    PQclear(result->rows);
-  } else {
+  if (uploader->remote->s3 == NULL) {
+    if (result->status == CONTROL_OK) PQclear(result->rows);
+  } else if (result->status == CONTROL_OK) {
+    size_t bytes = PQresultMemorySize(result->rows);
+    if (bytes <= read_bytes(uploader)) {
+      uploader->read_records = MIN(2 * uploader->read_records, READ_RECORDS);
+    }
+    charge_upload(uploader, 2 * bytes); /* the result, and its copy in batches */
     uploader->rows = result->rows;
-    uploader->job = (struct worker_job){.run = encode_rows, .done = on_encoded};
     worker_pool_submit(uploader->remote->workers, &uploader->job);
+  } else {
+    uploader->read_records = 1;
+    if (call->is_too_large && call->max_result_bytes) {
+      read_rows(uploader);
+    } else {
+      finish(uploader, result->code);
+    }
   }
 }
 
+/* byte_count does not bound the memory of a result, because it omits the overhead of rows and
+ * arrays, and in rows of release 0.2.0 also the headers. So a result is discarded if it grows to
+ * twice the requested size. The next read takes a single row, of any size, and the limit on records
+ * then doubles after each small result. */
 static void read_rows(struct uploader *uploader) {
   const struct object_builder *builder = &uploader->builder;
+  int64_t records = MIN(uploader->read_records, builder->end_offset - builder->next_offset);
+  bool is_single_row = records == 1;
+  size_t bytes = read_bytes(uploader);
+  charge_upload(uploader, 2 * bytes);
   uploader->read.keeps_rows = true;
+  uploader->read.max_result_bytes = is_single_row ? 0 : 2 * bytes;
   remote_call(uploader->remote, &uploader->read, &fetch_for_upload,
               DB_VALUES(db_number(builder->log_id), db_number(builder->partition),
-                        db_number(builder->next_offset),
-                        db_number(builder->end_offset - builder->next_offset)),
+                        db_number(builder->next_offset), db_number(records),
+                        db_number(is_single_row ? -1 : (int64_t)bytes)),
               on_rows);
 }
 
@@ -158,13 +216,16 @@ static void on_begun(struct control_call *call, const struct control_result *res
   uploader->is_busy = result->status == CONTROL_OK && PQntuples(result->rows) > 0;
   if (!uploader->is_busy) return;
   const PGresult *rows = result->rows;
+  size_t limit = uploader->remote->budget->limit;
   uploader->key = memory_copy_slice(db_get_bytes(rows, 0, BEGIN_KEY));
   uploader->has_failed = false;
   uploader->builder =
       (struct object_builder){.log_id = db_get_int8(rows, 0, BEGIN_LOG_ID),
                               .partition = db_get_int4(rows, 0, BEGIN_PARTITION),
                               .next_offset = db_get_int8(rows, 0, BEGIN_BASE_OFFSET),
-                              .end_offset = db_get_int8(rows, 0, BEGIN_END_OFFSET)};
+                              .end_offset = db_get_int8(rows, 0, BEGIN_END_OFFSET),
+                              .block_bytes = MIN(BLOCK_BYTES, limit / STEP_DIVISOR),
+                              .object_bytes = MIN(OBJECT_BYTES, limit / OBJECT_DIVISOR)};
   read_rows(uploader);
 }
 
@@ -185,6 +246,8 @@ struct uploader *uploader_create(struct remote_storage *remote) {
   static const char *const outcomes[] = {"stored", "discarded", "failed"};
   struct uploader *uploader = memory_allocate_zeroed(1, sizeof *uploader);
   uploader->remote = remote;
+  uploader->read_records = READ_RECORDS;
+  uploader->job = (struct worker_job){.run = encode_step, .done = on_encoded};
   uploader->uploads_total = metric_counter(
       "pgcursus_remote_uploads_total",
       "Attempts to upload an object, by outcome: stored, failed, or discarded because it was no "
