@@ -1469,7 +1469,7 @@ CREATE TABLE queue_deliveries (
   is_uncommitted boolean NOT NULL DEFAULT false,
   -- The row has one job, which no worker has received yet; see prefetch_jobs().
   is_prefetched boolean NOT NULL DEFAULT false,
-  -- Prefetched jobs: the size of the key and payload.
+  -- Prefetched jobs: the size of the record.
   byte_count integer,
   -- Prefetched jobs: the column id of take().
   job_id bigint,
@@ -1558,7 +1558,7 @@ CREATE TABLE record_batches (
   partition integer NOT NULL,
   -- Number of records.
   record_count integer NOT NULL,
-  -- Size of payloads and keys, or of packed.
+  -- The sum of record_size() over the records, or the length of packed. See also counts_all_columns.
   byte_count integer NOT NULL,
   -- 0 data, 1 commit marker, 2 abort marker.
   kind smallint NOT NULL,
@@ -1627,6 +1627,9 @@ CREATE TABLE record_batches (
   timestamp_starts integer[],
   -- The sum of byte_count over the appends to the partition, up to this row. NULL if the row was written by 0.1.0.
   end_position bigint,
+  -- False if the row was written before release 0.3.0, and byte_count has only keys and payloads. See the view
+  -- sized_batches.
+  counts_all_columns boolean NOT NULL DEFAULT true,
   CONSTRAINT record_batches_pkey PRIMARY KEY (log_id, partition, base_offset)
 ) WITH (autovacuum_freeze_min_age=0);
 CREATE INDEX record_batches_producer ON record_batches (log_id, partition, producer_id, producer_epoch, last_sequence) WHERE idempotent;

@@ -190,8 +190,8 @@ static void on_rows(struct control_call *call, const struct control_result *resu
   }
 }
 
-/* byte_count does not bound the memory of a result, because it omits the overhead of rows and
- * arrays, and in rows of release 0.2.0 also the headers. So a result is discarded if it grows to
+/* The size of the records does not bound the memory of a result exactly, because it omits the
+ * overhead of rows and arrays. So a result is discarded if it grows to
  * twice the requested size. The next read takes a single row, of any size, and the limit on records
  * then doubles after each small result. */
 static void read_rows(struct uploader *uploader) {
