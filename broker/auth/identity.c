@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "base/memory.h"
 
 struct identity *identity_create(const char *peer) {
@@ -26,6 +27,11 @@ struct identity *identity_authenticate(const struct identity *previous, const ch
   memcpy(identity->address, previous->address, sizeof identity->address);
   identity->references = 1;
   return identity;
+}
+
+uint64_t identity_key(const struct identity *identity) {
+  const char *name = identity->user ? identity->user : identity->principal;
+  return hash_fnv1a64(slice_text(name ? name : "")) | 1;
 }
 
 struct identity *identity_retain(struct identity *identity) {

@@ -49,6 +49,10 @@ static inline bool identity_is_external(const struct identity *identity) {
   return identity->source == IDENTITY_OAUTH || identity->source == IDENTITY_LISTENER;
 }
 
+/* Identifies the principal for the fair use of database connections (db/queue.h). Never 0. A
+ * delegation token counts as its owner, and all unauthenticated clients count as one principal. */
+uint64_t identity_key(const struct identity *identity);
+
 struct identity *identity_retain(struct identity *identity) __attribute__((returns_nonnull));
 void identity_release(struct identity *identity); /* accepts NULL */
 

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <utlist.h>
 
 #include "base/clock.h"
@@ -52,6 +53,8 @@ struct control_pool {
   struct control_pool *bypass; /* see control_on_backlog(); may be NULL */
   struct db_queue *queue;
   unsigned connections;
+  const char *setup[3];
+  char lock_timeout[64];         /* a statement of `setup` */
   struct control_batch *running; /* utlist */
   struct metric_series *retries_total;
 };
@@ -61,6 +64,7 @@ enum { URGENT_POOL = CONTROL_ISOLATIONS, POOL_COUNT };
 
 struct control {
   struct control_pool pools[POOL_COUNT];
+  struct db_statement *statements;
 };
 
 static void control_finish_call(struct control_call *call, enum control_status status,
@@ -348,7 +352,7 @@ static void control_on_backlog(void *owner) {
   const struct control_batch *batch;
   DL_FOREACH(pool->running, batch) changes += batch->is_durable;
   bool is_occupied =
-      changes == pool->connections || (changes > 0 && db_queue_is_limited(pool->queue));
+      changes >= pool->connections || (changes > 0 && db_queue_is_limited(pool->queue));
   if (!is_occupied || pool->bypass == NULL) return;
   for (struct db_queue_item *queued = db_queue_next(pool->queue, NULL), *next; queued;
        queued = next) {
@@ -358,7 +362,7 @@ static void control_on_backlog(void *owner) {
     if (statement->isolation == CONTROL_SERIALIZABLE ? statement->is_read_only
                                                      : statement->is_urgent) {
       db_queue_take(pool->queue, queued);
-      db_queue_submit(pool->bypass->queue, queued, queued->deadline_us);
+      db_queue_submit(pool->bypass->queue, queued, queued->principal, queued->deadline_us);
     }
   }
   db_queue_dispatch(pool->bypass->queue);
@@ -373,18 +377,21 @@ void control_submit(struct control *control, struct control_call *call,
   }
   call->rows = call->audit_rows = NULL;
   call->is_too_large = false;
-  db_queue_submit(control->pools[call->statement->isolation].queue, &call->queued,
+  db_queue_submit(control->pools[call->statement->isolation].queue, &call->queued, call->principal,
                   call->deadline_us);
+}
+
+void control_share(struct control_call *call, uint64_t principal) {
+  db_queue_share(&call->queued, principal);
 }
 
 static void control_open_pool(struct control_pool *pool, const struct control_options *options,
                               unsigned index, const struct db_statement *prepared, unsigned count) {
-  char lock_timeout[64];
-  snprintf(lock_timeout, sizeof lock_timeout, "SET lock_timeout = %lld",
+  snprintf(pool->lock_timeout, sizeof pool->lock_timeout, "SET lock_timeout = %lld",
            (long long)options->lock_timeout_ms);
   const char *const setup[POOL_COUNT][3] = {
       [CONTROL_SERIALIZABLE] = {"SET default_transaction_isolation = 'serializable'"},
-      [CONTROL_READ_COMMITTED] = {lock_timeout},
+      [CONTROL_READ_COMMITTED] = {pool->lock_timeout},
       [CONTROL_SNAPSHOT] = {"SET default_transaction_isolation = 'repeatable read'",
                             "SET default_transaction_read_only = on"},
       [URGENT_POOL] = {"SET lock_timeout = 50"}};
@@ -393,6 +400,7 @@ static void control_open_pool(struct control_pool *pool, const struct control_op
       [CONTROL_READ_COMMITTED] = DB_WORKLOAD_TRANSACTIONS,
       [CONTROL_SNAPSHOT] = DB_WORKLOAD_PROMPT,
       [URGENT_POOL] = DB_WORKLOAD_PROMPT};
+  memcpy(pool->setup, setup[index], sizeof pool->setup);
   pool->connections = index == URGENT_POOL ? options->connections[CONTROL_READ_COMMITTED] > 0
                                            : options->connections[index];
   pool->retries_total = metric_with(
@@ -402,9 +410,10 @@ static void control_open_pool(struct control_pool *pool, const struct control_op
   pool->queue = db_queue_open(&(struct db_queue_options){.database = options->database,
                                                          .statements = prepared,
                                                          .statement_count = count,
-                                                         .setup = setup[index],
+                                                         .setup = pool->setup,
                                                          .workload = workloads[index],
                                                          .connections = pool->connections,
+                                                         .has_reserve = true,
                                                          .depth = 1,
                                                          .send = control_send_batch,
                                                          .end = control_on_end,
@@ -415,14 +424,13 @@ static void control_open_pool(struct control_pool *pool, const struct control_op
 struct control *control_open(const struct control_options *options) {
   struct control *control = memory_allocate_zeroed(1, sizeof *control);
   unsigned count = (unsigned)(end_of_statements - first_statement);
-  struct db_statement *prepared = memory_allocate_zeroed(count, sizeof *prepared);
+  control->statements = memory_allocate_zeroed(count, sizeof *control->statements);
   for (unsigned i = 0; i < count; i++) {
-    prepared[i] = first_statement[i].base;
+    control->statements[i] = first_statement[i].base;
   }
   for (unsigned i = 0; i < POOL_COUNT; i++) {
-    control_open_pool(&control->pools[i], options, i, prepared, count);
+    control_open_pool(&control->pools[i], options, i, control->statements, count);
   }
-  free(prepared);
   if (options->connections[CONTROL_SNAPSHOT] > 0) {
     control->pools[CONTROL_SERIALIZABLE].bypass = &control->pools[CONTROL_SNAPSHOT];
   }
@@ -432,5 +440,6 @@ struct control *control_open(const struct control_options *options) {
 
 void control_close(struct control *control) {
   for (unsigned i = 0; i < POOL_COUNT; i++) db_queue_close(control->pools[i].queue);
+  free(control->statements);
   free(control);
 }

@@ -128,6 +128,7 @@ enum control_client_field {
 struct control_call {
   struct db_queue_item queued; /* private to db/control.c */
   const struct control_statement *statement;
+  uint64_t principal;  /* see db/queue.h; by default the broker */
   int64_t deadline_us; /* monotonic */
   void (*on_done)(struct control_call *call, const struct control_result *result);
   /* Optional. Called before each attempt. If it returns true, the call ends as if it timed out. */
@@ -152,8 +153,8 @@ struct control_call {
 
 struct control_options {
   const struct database *database;
-  unsigned connections[CONTROL_ISOLATIONS];
-  int64_t lock_timeout_ms; /* at READ COMMITTED; 0: none */
+  unsigned connections[CONTROL_ISOLATIONS]; /* for one principal */
+  int64_t lock_timeout_ms;                  /* at READ COMMITTED; 0: none */
 };
 
 struct control *control_open(const struct control_options *options)
@@ -163,6 +164,9 @@ struct control *control_open(const struct control_options *options)
  * values. */
 void control_submit(struct control *control, struct control_call *call,
                     const struct db_value *values);
+
+/* Notes that another principal waits for a submitted call; see db_queue_share(). */
+void control_share(struct control_call *call, uint64_t principal);
 
 /* Fails all queued calls and closes the connections. */
 void control_close(struct control *control);

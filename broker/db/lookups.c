@@ -112,9 +112,9 @@ struct db_lookups *db_lookups_open(const struct database *database,
   return lookups;
 }
 
-void db_lookups_submit(struct db_lookups *lookups, struct db_queue_item *item,
+void db_lookups_submit(struct db_lookups *lookups, struct db_queue_item *item, uint64_t principal,
                        int64_t deadline_us) {
-  db_queue_submit(lookups->queue, item, deadline_us);
+  db_queue_submit(lookups->queue, item, principal, deadline_us);
 }
 
 void db_lookups_close(struct db_lookups *lookups) {

@@ -34,7 +34,8 @@ struct db_lookups *db_lookups_open(const struct database *database,
     __attribute__((returns_nonnull, warn_unused_result));
 
 /* `deadline_us` is on the monotonic clock. */
-void db_lookups_submit(struct db_lookups *lookups, struct db_queue_item *item, int64_t deadline_us);
+void db_lookups_submit(struct db_lookups *lookups, struct db_queue_item *item, uint64_t principal,
+                       int64_t deadline_us);
 
 /* Fails queued lookups, closes the connection and frees the batcher. */
 void db_lookups_close(struct db_lookups *lookups);

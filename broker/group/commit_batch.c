@@ -231,7 +231,7 @@ static void offset_commits_on_done(struct db_batch *batch, enum db_outcome outco
 void offset_commits_submit(struct offset_commits *commits, struct offset_commit *item) {
   item->alone = false;
   item->maybe_committed = false;
-  db_queue_submit(commits->queue, &item->queued, item->deadline_us);
+  db_queue_submit(commits->queue, &item->queued, item->principal, item->deadline_us);
 }
 
 /* ------------------------------------------------------------------ lifecycle */

@@ -29,6 +29,7 @@ struct offset_commit {
   struct slice group, topic, member;
   int64_t generation;
   int64_t registration_epoch; /* 0: any */
+  uint64_t principal;         /* see db/queue.h */
   int64_t deadline_us;        /* monotonic */
   void (*on_done)(struct offset_commit *item, const struct control_result *result);
   /* private to group/commit_batch.c */

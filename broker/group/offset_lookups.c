@@ -31,5 +31,5 @@ struct db_lookups *offset_lookups_open(const struct database *database) {
 }
 
 void offset_lookups_submit(struct db_lookups *lookups, struct offset_lookup *lookup) {
-  db_lookups_submit(lookups, &lookup->queued, lookup->deadline_us);
+  db_lookups_submit(lookups, &lookup->queued, lookup->principal, lookup->deadline_us);
 }

@@ -16,6 +16,7 @@ struct offset_lookup {
   struct slice group;
   int64_t log_id;
   int32_t partition;
+  uint64_t principal;  /* see db/queue.h */
   int64_t deadline_us; /* monotonic */
   /* `status` is CONTROL_OK, CONTROL_UNAVAILABLE, CONTROL_TIMED_OUT or CONTROL_FAILED. `next_offset`
    * is -1 if the group is not registered or has no committed offset. `reason` is human-readable. */

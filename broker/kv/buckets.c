@@ -136,6 +136,7 @@ static void send_long_put(struct ev_loop *loop, ev_timer *timer, int events) {
 
 void buckets_change(struct request *request, struct bucket_change *change) {
   if (change->value.length <= LONG_VALUE) {
+    change->principal = identity_key(request->identity);
     bucket_changes_submit(request->front_end->services.bucket_changes, change);
     request->is_enqueued = true;
     return;

@@ -44,5 +44,5 @@ struct db_lookups *bucket_lookups_open(const struct database *database) {
 }
 
 void bucket_lookups_submit(struct db_lookups *lookups, struct bucket_lookup *lookup) {
-  db_lookups_submit(lookups, &lookup->queued, lookup->deadline_us);
+  db_lookups_submit(lookups, &lookup->queued, lookup->principal, lookup->deadline_us);
 }

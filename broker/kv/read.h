@@ -26,6 +26,7 @@ struct bucket_entry {
 struct bucket_lookup {
   struct db_queue_item queued; /* private to db/lookups.c */
   struct slice bucket, key;
+  uint64_t principal;  /* see db/queue.h */
   int64_t deadline_us; /* monotonic */
   /* The result has no rows. `entry` is valid only with CONTROL_OK. */
   void (*on_done)(struct bucket_lookup *lookup, const struct control_result *result,

@@ -97,6 +97,7 @@ void bucket_watch_query(struct bucket_watch *watch, struct bucket_query *query) 
   if (read) {
     query->next = read->queries->next;
     read->queries->next = query;
+    control_share(&read->call, query->principal);
     return;
   }
   read = memory_allocate_zeroed(1, sizeof *read);
@@ -106,6 +107,7 @@ void bucket_watch_query(struct bucket_watch *watch, struct bucket_query *query) 
   query->next = NULL;
   DL_APPEND(watch->reads, read);
   read->call = (struct control_call){.statement = &changes_of_bucket,
+                                     .principal = query->principal,
                                      .deadline_us = clock_monotonic_us() + TIMEOUT_US,
                                      .on_done = bucket_watch_on_done,
                                      .keeps_rows = true};

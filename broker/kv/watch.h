@@ -34,6 +34,7 @@ void bucket_rows_release(struct bucket_rows *rows);
 struct bucket_query {
   int64_t bucket_id, after; /* `after` is a revision */
   struct slice key;         /* without data: all keys; never empty */
+  uint64_t principal;       /* see db/queue.h */
   /* The caller releases `rows`, which is NULL on failure. A rejection means that the bucket was
    * deleted; other failures may be transient. */
   void (*on_done)(struct bucket_query *query, enum control_status status, struct bucket_rows *rows);

@@ -297,7 +297,7 @@ static void bucket_changes_on_done(struct db_batch *batch, enum db_outcome outco
 }
 
 void bucket_changes_submit(struct bucket_changes *changes, struct bucket_change *change) {
-  db_queue_submit(changes->queue, &change->queued, change->deadline_us);
+  db_queue_submit(changes->queue, &change->queued, change->principal, change->deadline_us);
 }
 
 /* ------------------------------------------------------------------ lifecycle */

@@ -27,6 +27,7 @@ struct bucket_change {
   struct slice bucket;         /* name; valid PostgreSQL text */
   struct slice key, value;     /* the value is empty for delete and purge */
   enum bucket_operation operation;
+  uint64_t principal;  /* see db/queue.h */
   int64_t deadline_us; /* monotonic */
   /* The result has no rows. A rejection carries a code from db/error_code.h. */
   void (*on_done)(struct bucket_change *change, const struct control_result *result);

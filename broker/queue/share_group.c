@@ -375,6 +375,7 @@ static void acquire_read(struct share_acquire *acquire) {
                             .max_bytes = room < READ_STEP_BYTES ? room : READ_STEP_BYTES,
                             .known_end = range->last_offset + 1,
                             .needs_bounds = acquire->needs_end_offsets,
+                            .principal = identity_key(acquire->base.request->identity),
                             .deadline_us = acquire->base.request->deadline_us,
                             .on_done = acquire_on_read};
   read_submit(acquire->base.request->front_end->services.fetcher->reads, &acquire->read);

@@ -196,6 +196,7 @@ void request_query(struct request *request, const struct control_statement *stat
   if (statement->returns_values) request->reads_values = true;
   struct query *query = arena_allocate_zeroed(&request->arena, sizeof *query);
   query->call = (struct control_call){.statement = statement,
+                                      .principal = identity_key(request->identity),
                                       .deadline_us = request->deadline_us,
                                       .on_done = request_on_result,
                                       .client = client,

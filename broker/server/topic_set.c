@@ -74,10 +74,12 @@ static void topic_set_finish_one(struct topic_set *set) {
   for (unsigned i = 0; i < set->count && set->request->operation == OPERATION_DELETE_TOPIC; i++) {
     if (!topic_set_is_unknown(&set->items[i])) continue;
     struct topic_set_barrier *barrier = arena_allocate(&set->request->arena, sizeof *barrier);
-    *barrier = (struct topic_set_barrier){.call = {.statement = &control_barrier,
-                                                   .deadline_us = set->request->deadline_us,
-                                                   .on_done = topic_set_on_barrier},
-                                          .set = set};
+    *barrier =
+        (struct topic_set_barrier){.call = {.statement = &control_barrier,
+                                            .principal = identity_key(set->request->identity),
+                                            .deadline_us = set->request->deadline_us,
+                                            .on_done = topic_set_on_barrier},
+                                   .set = set};
     control_submit(set->request->front_end->services.control, &barrier->call, NULL);
     return;
   }

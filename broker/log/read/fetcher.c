@@ -423,6 +423,7 @@ static void fetcher_read(struct fetcher *fetcher) {
       .known_end = source->known_end,
       .needs_bounds = source->must_query || !source->is_resolved,
       .known_epoch = source->epoch_rule >= EPOCH_VALIDATE ? source->leader_epoch : 0,
+      .principal = identity_key(fetcher->identity),
       .deadline_us = fetcher_deadline(fetcher),
       .on_done = fetcher_on_read,
   };
@@ -443,6 +444,7 @@ static void fetcher_query_bounds(struct fetcher *fetcher, unsigned count,
   struct partition_bounds *next = memory_allocate(count * sizeof *next);
   fetcher->bounds = (struct bounds_request){.partitions = next,
                                             .count = count,
+                                            .principal = identity_key(fetcher->identity),
                                             .deadline_us = fetcher_deadline(fetcher),
                                             .on_done = on_done};
   for (unsigned i = 0; i < fetcher->source_count; i++) {

@@ -67,11 +67,11 @@ static void read_poll_on_result(struct db_batch *batch, unsigned call, const PGr
 static void read_poll_on_done(struct db_batch *batch, enum db_outcome outcome,
                               const struct db_failure *failure) {
   struct read_poll *poll = container_of(batch, struct read_poll, batch);
+  (void)outcome;
   (void)failure;
   assert(poll->in_flight);
   poll->in_flight = false;
-  db_queue_dispatch(poll->queue);
-  if (outcome == DB_COMMITTED) read_poll_send(poll);
+  db_queue_dispatch(poll->queue); /* sends the next poll if that is due */
 }
 
 static void choose_slices(struct read_poll *poll) {

@@ -247,7 +247,7 @@ static struct query *start_query_ahead(struct read_pool *pool, const struct read
   if (can_use_standby(pool, query->key)) {
     send_to_standby(query);
   } else {
-    db_queue_submit(pool->queue, &query->queued, request->deadline_us);
+    db_queue_submit(pool->queue, &query->queued, request->principal, request->deadline_us);
   }
   return query;
 }
@@ -258,7 +258,7 @@ static struct query *find_or_add_query(struct read_pool *pool, const struct read
   HASH_FIND(hh, pool->unsent, &key, sizeof key, query);
   if (query) return query;
   query = create_query(pool, key);
-  db_queue_submit(pool->queue, &query->queued, request->deadline_us);
+  db_queue_submit(pool->queue, &query->queued, request->principal, request->deadline_us);
   HASH_ADD(hh, pool->unsent, key, sizeof query->key, query);
   return query;
 }
@@ -278,6 +278,7 @@ static void add_reader(struct query *query, struct read_request *request) {
   if (request->deadline_us < query->queued.deadline_us) {
     query->queued.deadline_us = request->deadline_us;
   }
+  db_queue_share(&query->queued, request->principal);
   request->next = query->readers;
   query->readers = request;
 }
@@ -650,7 +651,7 @@ void read_submit_bounds(struct read_pool *pool, struct bounds_request *request) 
   query->call = (struct db_call){.statement = STATEMENT_BOUNDS, .parameters = query->parameters};
   query->batch.on_result = read_on_bounds_result;
   query->batch.on_done = read_on_bounds_done;
-  db_queue_submit(pool->queue, &query->queued, request->deadline_us);
+  db_queue_submit(pool->queue, &query->queued, request->principal, request->deadline_us);
 }
 
 /* ------------------------------------------------------------------ sending */
@@ -779,7 +780,7 @@ static void end_query(void *owner, struct db_queue_item *queued, enum db_queue_e
 
 /* ------------------------------------------------------------------ lifecycle */
 
-static void read_on_connection_ready(void *owner) {
+static void read_on_dispatch(void *owner) {
   read_poll_send(((struct read_pool *)owner)->poll);
 }
 
@@ -808,10 +809,11 @@ struct read_pool *read_pool_open(const struct read_options *options) {
                                                          .statement_count = READ_STATEMENT_COUNT,
                                                          .setup = setup,
                                                          .connections = options->connections,
+                                                         .has_reserve = true,
                                                          .depth = QUERIES_PER_CONNECTION,
                                                          .send = send_query,
                                                          .end = end_query,
-                                                         .on_ready = read_on_connection_ready,
+                                                         .on_dispatch = read_on_dispatch,
                                                          .owner = pool});
   pool->poll = read_poll_open(options->database->loop, pool->queue, options->wake, options->cache,
                               options->poll_interval_ms);

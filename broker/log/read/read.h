@@ -75,6 +75,7 @@ struct read_request {
   /* The result must include the bounds, which forces a query. */
   bool needs_bounds;
   int32_t known_epoch; /* the leader epoch whose end the bounds report */
+  uint64_t principal;  /* see db/queue.h */
   int64_t deadline_us;
   void (*on_done)(struct read_request *request, const struct read_result *result);
   /* private to log/read/read.c */
@@ -101,6 +102,7 @@ struct partition_bounds {
 struct bounds_request {
   struct partition_bounds *partitions; /* the caller sets log_id and partition */
   unsigned count;
+  uint64_t principal; /* see db/queue.h */
   int64_t deadline_us;
   void (*on_done)(struct bounds_request *request, enum read_status status, const char *reason);
 };

@@ -78,6 +78,7 @@ static void submit_commit(struct call *call, const int32_t *partitions, const in
                                      .member = given->member,
                                      .generation = given->generation,
                                      .registration_epoch = given->registration_epoch,
+                                     .principal = identity_key(call->request.identity),
                                      .deadline_us = call->request.deadline_us,
                                      .on_done = commit_on_done},
                             .call = call,

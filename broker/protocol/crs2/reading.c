@@ -147,6 +147,7 @@ static void reading_find_starts(struct reading *reading) {
     start->request = (struct offset_lookup){.group = reading->group,
                                             .log_id = reading->fetcher.sources[i].topic->log_id,
                                             .partition = (int32_t)call->arguments.partition,
+                                            .principal = identity_key(call->request.identity),
                                             .deadline_us = call->request.deadline_us,
                                             .on_done = reading_on_committed};
     offset_lookups_submit(call_crs2(call)->base.services.offset_lookups, &start->request);

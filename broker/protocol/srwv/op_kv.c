@@ -132,6 +132,7 @@ void srwv_handle_kv_get(struct srwv_call *call) {
   get->call = call;
   get->lookup = (struct bucket_lookup){.bucket = request->bucket,
                                        .key = request->key,
+                                       .principal = identity_key(call->request.identity),
                                        .deadline_us = call->request.deadline_us,
                                        .on_done = kv_get_on_done};
   bucket_lookups_submit(call->request.front_end->services.bucket_lookups, &get->lookup);

@@ -122,6 +122,7 @@ static void watch_read(struct srwv_watch *watch) {
     watch->step = WATCH_READING;
     watch->is_notified = false;
     watch_listen(watch);
+    watch->query.principal = identity_key(watch->base.identity);
     bucket_watch_query(watch->front_end->services.bucket_watch, &watch->query);
   }
 }

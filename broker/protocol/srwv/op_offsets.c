@@ -71,6 +71,7 @@ static void fetch_offset_on_topic(struct srwv_call *call, struct topic *topic) {
   fetch->lookup.group = request->group_id;
   fetch->lookup.log_id = topic->log_id;
   fetch->lookup.partition = request->partition;
+  fetch->lookup.principal = identity_key(call->request.identity);
   fetch->lookup.deadline_us = call->request.deadline_us;
   fetch->lookup.on_done = fetch_offset_on_found;
   offset_lookups_submit(call->request.front_end->services.offset_lookups, &fetch->lookup);

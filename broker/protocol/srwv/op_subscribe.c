@@ -276,6 +276,7 @@ static void redelivery_on_timer(struct ev_loop *loop, ev_timer *timer, int event
                             .max_bytes = 1,
                             .committed = true,
                             .needs_bounds = true,
+                            .principal = identity_key(redelivery->subscription->base.identity),
                             .deadline_us = clock_monotonic_us() + REDELIVERY_TIMEOUT_US,
                             .on_done = redelivery_on_read};
   read_submit(redelivery->front_end->services.fetcher->reads, &redelivery->read);

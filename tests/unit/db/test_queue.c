@@ -4,7 +4,8 @@
 #include "db_fixture.h"
 #include "unit.h"
 
-enum { ITEMS = 8, DEPTH = 2 };
+enum { ITEMS = 16, DEPTH = 2 };
+enum { ALICE = 1, BOB, CAROL };
 
 struct entry {
   struct db_queue_item queued; /* first */
@@ -70,6 +71,7 @@ static int open_all(void **state) {
   resubmit = db_queue_requeue;
   queue = db_queue_open(&(struct db_queue_options){.database = &database,
                                                    .connections = 2,
+                                                   .has_reserve = true,
                                                    .depth = DEPTH,
                                                    .send = send,
                                                    .end = end,
@@ -86,8 +88,14 @@ static int close_all(void **state) {
   return 0;
 }
 
+static void submit_as(uint64_t principal, unsigned first, unsigned last) {
+  for (unsigned i = first; i <= last; i++) {
+    db_queue_submit(queue, &entries[i].queued, principal, INT64_MAX);
+  }
+}
+
 static void submit(unsigned first, unsigned last) {
-  for (unsigned i = first; i <= last; i++) db_queue_submit(queue, &entries[i].queued, INT64_MAX);
+  submit_as(DB_PRINCIPAL_BROKER, first, last);
 }
 
 static void submit_one(void) {
@@ -144,6 +152,55 @@ static void connections_share_the_load_and_the_excess_waits(void **state) {
   commit(db_fixture[1]);
   assert_int_equal(db_fixture[1]->in_flight, DEPTH);
   assert_group(4, 4, 4);
+}
+
+/* Fills the pipelines of both connections with items 0 to 3, and leaves 4 and 5 queued. */
+static void saturate_as_alice(void) {
+  group_size = 1;
+  submit_as(ALICE, 0, 5);
+  run_iteration();
+  assert_int_equal(group_count, 4);
+  assert_int_equal(db_fixture_count, 2);
+}
+
+static void open_reserve(void) {
+  run_iteration();
+  assert_int_equal(db_fixture_count, 3);
+  db_fixture_make_ready(db_fixture[2]);
+}
+
+static void a_principal_at_its_limit_does_not_get_the_reserve(void **state) {
+  (void)state;
+  saturate_as_alice();
+  submit_as(BOB, 6, 6);
+  open_reserve();
+  assert_group(4, 6, 6);
+  commit(db_fixture[2]);
+  assert_int_equal(group_count, 5);
+}
+
+static void principals_are_served_in_turn(void **state) {
+  (void)state;
+  saturate_as_alice();
+  submit_as(BOB, 6, 9);
+  submit_as(CAROL, 10, 11);
+  open_reserve();
+  assert_group(4, 6, 6);
+  assert_int_equal(group_count, 5); /* neither may queue behind the other */
+  commit(db_fixture[2]);
+  assert_group(5, 10, 10);
+  commit(db_fixture[2]);
+  assert_group(6, 7, 7);
+}
+
+static void a_shared_item_does_not_wait_for_its_first_principal(void **state) {
+  (void)state;
+  saturate_as_alice();
+  db_queue_share(&entries[4].queued, ALICE);
+  db_queue_share(&entries[5].queued, BOB);
+  open_reserve();
+  assert_int_equal(group_count, 5);
+  assert_group(4, 5, 5);
 }
 
 static void a_requeued_item_keeps_its_position(void **state) {
@@ -214,6 +271,9 @@ int main(void) {
       TEST(an_overdue_item_is_not_sent_again),
       TEST(items_submitted_late_in_an_iteration_are_sent_before_the_loop_sleeps),
       TEST(connections_share_the_load_and_the_excess_waits),
+      TEST(a_principal_at_its_limit_does_not_get_the_reserve),
+      TEST(principals_are_served_in_turn),
+      TEST(a_shared_item_does_not_wait_for_its_first_principal),
       TEST(a_requeued_item_keeps_its_position),
       TEST(a_backoff_does_not_block_other_items),
       TEST(an_item_times_out_during_its_backoff),
