@@ -12,13 +12,13 @@
 CREATE OR REPLACE FUNCTION pgcursus.acknowledge(VARIADIC receipts text[])
 RETURNS int
 LANGUAGE plpgsql VOLATILE
-SET debug_print_plan = off
 AS $$
 DECLARE
   _rest CONSTANT pg_catalog.text[] := pgcursus_internal.accept_deliveries(NULL, receipts);
 BEGIN
   IF _rest IS NOT NULL THEN
-    PERFORM pgcursus_internal.settle_receipts(pgcursus_internal.caller_ticket(), _rest, 'accept');
+    RETURN pg_catalog.cardinality(receipts) OPERATOR(pg_catalog.-) pg_catalog.cardinality(_rest)
+           OPERATOR(pg_catalog.+) pgcursus_internal.settle_receipts(pgcursus_internal.caller_ticket(), _rest, 'accept');
   END IF;
   RETURN coalesce(pg_catalog.cardinality(receipts), 0);
 END

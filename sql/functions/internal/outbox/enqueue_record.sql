@@ -21,6 +21,7 @@ DECLARE
   _partitioner pg_catalog.text;
   _partitions  int;
   _block       pg_catalog.bytea;
+  _count       int;  -- of the headers
   _bytes       int;
   _max_bytes   int;
   _id          bigint;
@@ -45,9 +46,10 @@ BEGIN
   END IF;
   IF _headers IS NOT NULL THEN
     _block := header_block(_headers);
+    _count := int_at(_block, 1);
   END IF;
-  _bytes := record_size(_key, _payload, _block, _event_type, _metadata);
-  PERFORM admit_record(_topic, _max_bytes, _bytes, int_at(_block, 1), octet_length(_idempotency_key));
+  _bytes := admit_record(_topic, _max_bytes, record_size(_key, _payload, _block, _event_type, _metadata), _count,
+                         octet_length(_idempotency_key));
   _partition := choose_partition(_partitioner, _partitions, _partition, _key);
   IF is_delayed(_deliver_at) THEN
     _limit := exceeded_delay_limit(_log_id, 1);

@@ -3,13 +3,14 @@
 -- Arguments: _topic, _max_batch_bytes  the topic's name and its own limit, which may be NULL;
 --            _bytes  the record_size(); _header_count, _idempotency_key_bytes  NULL if there are none.
 --            For several records, pass the maximum of each.
+-- Returns:   _bytes.
 -- Errors:    invalid_parameter_value.
 -- Tables:    topic_defaults (read).
 --
 -- record_rules_check() in the broker is the counterpart. A record must fit in one 64 MiB frame with its other fields.
 CREATE OR REPLACE FUNCTION pgcursus_internal.admit_record(
   _topic text, _max_batch_bytes int, _bytes int, _header_count int, _idempotency_key_bytes int DEFAULT NULL)
-RETURNS void
+RETURNS int
 LANGUAGE plpgsql STABLE
 AS $$
 #print_strict_params off
@@ -30,5 +31,6 @@ BEGIN
   ELSIF _idempotency_key_bytes > 255 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'idempotency_key must not be longer than 255 bytes';
   END IF;
+  RETURN _bytes;
 END
 $$;
