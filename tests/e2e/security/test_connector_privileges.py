@@ -93,7 +93,7 @@ def test_a_sink_function_leaves_no_setting_or_lock_behind(app, first, topic):
 
 def test_a_sinks_temporary_types_run_in_neither_the_brokers_statements_nor_another_sink(app, other, first, topic):
     app.run(
-        f"""GRANT ALL ON received, received_id_seq TO PUBLIC;
+        """GRANT ALL ON received, received_id_seq TO PUBLIC;
             CREATE FUNCTION witness() RETURNS boolean
             BEGIN ATOMIC INSERT INTO received (payload) VALUES (current_user); SELECT true; END"""
     )
