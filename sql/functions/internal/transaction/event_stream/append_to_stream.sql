@@ -13,6 +13,7 @@ AS $$
 DECLARE
   _topic     pgcursus_internal.topic_definitions;
   _partition int;
+  _digest    text;
   _result    pgcursus_internal.append_events_result;
 BEGIN
   PERFORM FROM batch_storage_guard;
@@ -29,8 +30,9 @@ BEGIN
       MESSAGE = 'key, expected_version and payload must be given, and schema_version must be 0 to 4294967295',
       HINT = 'The key must have 1 to 65535 bytes, and the payload must not be empty.';
   END IF;
+  _digest := CASE WHEN _topic.aggregate_replay THEN encode(sha256(_payload), 'hex') END;
   PERFORM admit_record(_topic.name, _topic.max_batch_bytes,
-                       record_size(_key, _payload, NULL, _event_type, _metadata, _event_id, NULL, _producer_id), NULL);
+                       record_size(_key, _payload, NULL, _event_type, _metadata, _event_id, _digest, _producer_id), NULL);
   IF _topic.aggregate_replay
      AND (coalesce(octet_length(_event_id), 0) NOT BETWEEN 1 AND 65535
           OR coalesce(_producer_id, '') = '' OR coalesce(_sequence, 0) < 1
@@ -50,7 +52,7 @@ BEGIN
     ARRAY[_schema_version],
     CASE WHEN _metadata <> '' THEN ARRAY[_metadata] END,
     CASE WHEN _topic.aggregate_replay THEN ARRAY[_event_id] END,
-    CASE WHEN _topic.aggregate_replay THEN ARRAY[encode(sha256(_payload), 'hex')] END,
+    CASE WHEN _topic.aggregate_replay THEN ARRAY[_digest] END,
     CASE WHEN _topic.aggregate_replay THEN _producer_id END,
     CASE WHEN _topic.aggregate_replay THEN _producer_epoch END,
     CASE WHEN _topic.aggregate_replay THEN _sequence END);
