@@ -13,7 +13,7 @@ AS $$
 DECLARE
   _topic     pgcursus_internal.topic_definitions;
   _partition int;
-  _digest    text;
+  _digest    pg_catalog.text;
   _result    pgcursus_internal.append_events_result;
 BEGIN
   PERFORM FROM batch_storage_guard;
