@@ -56,13 +56,27 @@ BEGIN
     SELECT c.from_offset, c.end_offset INTO _from, _end
       FROM claim_partition(_fence.group_id, _fence.log_id, _partition) c;
     CONTINUE WHEN _from IS NULL;
+    -- The loop and its sort read dozens of records ahead, so the range ends with the batch that exceeds max_bytes.
+    _end := least(_end, (
+      SELECT s.last_offset + 1
+        FROM (SELECT b.last_offset, sum(b.full_size) OVER (ORDER BY b.base_offset ROWS UNBOUNDED PRECEDING) AS bytes
+                FROM sized_batches b
+               WHERE b.log_id = _fence.log_id AND b.partition = _partition AND b.base_offset >= _from AND b.base_offset < _end
+                 AND b.kind = batch_kind('data') AND b.record_count > 0
+                 AND (b.transaction_id IS NULL
+                      OR (SELECT x.state FROM transaction_states x WHERE x.transaction_id = b.transaction_id) = 'committed')
+               ORDER BY b.base_offset
+               LIMIT consume_as.max_records::bigint + 64) s
+       WHERE s.bytes > consume_as.max_bytes
+       LIMIT 1));
     -- Find the first batch and read from it in one statement. Between two statements, it could be merged into an
     -- earlier batch.
     FOR _row IN
       SELECT ROW(_topic.name, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at,
                  r.producer_id, r.producer_epoch, r.sequence, r.transaction_state, r.is_control,
                  r.event_type, r.schema_version, r.aggregate_version, r.metadata, r.headers)::log_record AS log_record,
-             r.unsupported_codec, record_size(r.key, r.payload, r.header_block, r.event_type, r.metadata) AS byte_count
+             r.unsupported_codec,
+             record_size(r.key, r.payload, r.header_block, r.event_type, r.metadata, _producer_id => r.producer_id) AS byte_count
         FROM record_rows r
        WHERE r.log_id = _fence.log_id AND r.partition = _partition AND r.base_offset < _end
          AND r.base_offset >= coalesce((SELECT b.base_offset
