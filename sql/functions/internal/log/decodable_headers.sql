@@ -7,7 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.decodable_headers(_block bytea, _ad
 RETURNS bytea
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
-  SELECT CASE WHEN int_at(_block, 1) + _added > 16384
+  SELECT CASE WHEN int_at(substr(_block, 1, 4), 1) + _added > 16384
               THEN bytea E'\\x000000010000001a' || bytea 'pgcursus-undecoded-headers' || int4send(octet_length(_block)) || _block
               ELSE _block END
 $$;

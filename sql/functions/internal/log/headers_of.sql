@@ -18,7 +18,10 @@ DECLARE
   _keys   bytea[];
   _values bytea[];
 BEGIN
-  _block := decodable_headers(_block || bytea '');  -- the concatenation decompresses a stored value once
+  IF decodable_headers(substr(_block, 1, 4)) <> substr(_block, 1, 4) THEN  -- tests the count, without copying the block
+    RETURN jsonb_build_object('pgcursus-undecoded-headers', NULL::text);
+  END IF;
+  _block := _block || bytea '';  -- decompresses a stored value once
   WHILE _at + 3 <= octet_length(_block) LOOP
     _count := _count + 1;
     _length := greatest(int_at(_block, _at), 0);
