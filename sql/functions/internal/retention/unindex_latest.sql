@@ -10,6 +10,8 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.unindex_latest(
 RETURNS pgcursus_internal.cleaner_states
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET enable_seqscan = off
+SET jit = off
 AS $$
 #print_strict_params off
 DECLARE
@@ -18,15 +20,18 @@ BEGIN
   IF _cleaner.indexed_offset IS NULL THEN
     RETURN _cleaner;
   END IF;
+  -- Each key is looked up. A join would be a quadratic nested loop while the statistics show few keys.
   WITH gone AS (
     DELETE FROM latest_keys k
-     USING (SELECT DISTINCT short_key(e.key) AS record_key
-              FROM record_batches b
-             CROSS JOIN LATERAL unnest(b.keys) AS e (key)
-             WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
-               AND b.base_offset >= _from AND b.base_offset < _to AND e.key IS NOT NULL) r
-     WHERE k.log_id = _cleaner.log_id AND k.partition = _cleaner.partition
-       AND k.record_key = r.record_key AND k.record_offset < _to
+     WHERE k.ctid = ANY (ARRAY(
+             SELECT (SELECT f.ctid
+                       FROM latest_keys f
+                      WHERE f.log_id = _cleaner.log_id AND f.partition = _cleaner.partition AND f.record_key = short_key(e.key))
+               FROM record_batches b
+              CROSS JOIN LATERAL unnest(b.keys) AS e (key)
+              WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
+                AND b.base_offset >= _from AND b.base_offset < _to AND e.key IS NOT NULL))
+       AND k.record_offset < _to
     RETURNING k.byte_count
   )
   SELECT coalesce(sum(g.byte_count), 0) INTO _bytes FROM gone g;
