@@ -21,7 +21,7 @@ import harness
 import srwv_wire
 from fleet import Fleet
 
-pytest_plugins = ["balanced_brokers", "cli_fixture", "cli_process", "object_store"]
+pytest_plugins = ["balanced_brokers", "cli_fixture", "cli_process", "object_store", "record_readers"]
 
 
 def pytest_configure():

@@ -328,13 +328,13 @@ class Client:
         return struct.pack(">i", len(header + body)) + header + body
 
     def receive(self, count):
-        data = b""
+        data = bytearray()
         while len(data) < count:
-            more = self.socket.recv(count - len(data))
+            more = self.socket.recv(min(count - len(data), 1 << 20))
             if not more:
                 raise EOFError("closed")
             data += more
-        return data
+        return bytes(data)
 
     def finish(self):
         correlation, api, version = self.waiting.pop(0)

@@ -236,13 +236,13 @@ class Client:
         self.socket.close()
 
     def receive(self, count):
-        data = b""
+        data = bytearray()
         while len(data) < count:
-            more = self.socket.recv(count - len(data))
+            more = self.socket.recv(min(count - len(data), 1 << 20))
             if not more:
                 raise EOFError("closed")
             data += more
-        return data
+        return bytes(data)
 
     def frame(self):
         flags, reserved, request, opcode, code, size = struct.unpack(">BBIHHi", self.receive(14))
