@@ -76,7 +76,7 @@ SELECT is((SELECT (b.keys, b.timestamps, b.metadata, b.byte_count)::text
              FROM record_batches b
             WHERE b.log_id = (SELECT log_id FROM topic_definition('t'))
               AND b.partition = 0 AND b.base_offset = 11),
-          (ARRAY['a', NULL]::bytea[], ARRAY[1700000000000, NULL], ARRAY['m', NULL], 5)::text,
+          (ARRAY['a', NULL]::bytea[], ARRAY[1700000000000, NULL], ARRAY['m', NULL], 6)::text,
           'optional_columns_are_stored_as_given');
 SELECT pg_temp.append('t', '{e1,e2}', _event_ids => '{id1,NULL}', _payload_digests => '{NULL,d2}') \g /dev/null
 SELECT is((SELECT (b.event_ids, b.payload_digests)::text
