@@ -1,6 +1,7 @@
 """The memory and the work of one request are bounded, and a request that exceeds a bound fails alone."""
 
 import contextlib
+import gzip
 import json
 import os
 import pathlib
@@ -266,13 +267,16 @@ def test_the_json_escapes_of_a_record_count_against_the_ceiling(small):
 
 @pytest.mark.slow
 def test_headers_are_converted_to_json_in_proportion_to_their_size(small):
-    headers = [(f"{n:x}", b"") for n in range(400000)]
-    with srwv_wire.Client(small.listen) as client:
-        client.call("create_topic", name="headers", partitions=1)
-        client.call("produce", topic="headers", records=[(None, b"v", headers)])
+    sql(  # only an import or an earlier release can store so many
+        small.dsn,
+        """SELECT pgcursus.create_topic('headers', 1); SET search_path = pgcursus_internal;
+           SELECT append_record((SELECT log_id FROM topic_definition('headers')), 0, NULL, 'v', NULL, NULL, NULL,
+                                header_block(jsonb_object_agg(to_hex(n), '')))
+             FROM generate_series(0, 399999) n""",
+    )
     with growth_below(small, 50 << 20):
         [record] = Api(small).get("/topics/headers/partitions/0/records")["records"]
-    assert list(record["headers"]) == [key for key, _ in headers]
+    assert list(record["headers"]) == [f"{n:x}" for n in range(400000)]
 
 
 def read_by_kafka(broker):
@@ -344,7 +348,13 @@ def test_a_batch_is_rejected_before_its_headers_outgrow_the_limit(guarded):
 
 @pytest.mark.slow
 def test_the_rows_of_all_batches_of_a_request_share_a_limit(guarded):
-    errors = produce_errors(guarded, "many-headers", [headers_batch(1 << 20)] * 60)
+    tail = b"\1\1" + kafka_wire.varint(1024) + bytes(2048)  # no key, no value, and the most headers
+    records = [b"\0\0" + kafka_wire.varint(offset) + tail for offset in range(512)]
+    body = gzip.compress(b"".join(kafka_wire.varint(len(record)) + record for record in records))
+    batch = kafka_wire.encode_batch(
+        [], record_count=512, last_offset_delta=511, attributes=kafka_codecs.GZIP, body=body
+    )
+    errors = produce_errors(guarded, "many-headers", [batch] * 60)
     assert set(errors) == {0, 10} and errors.count(0) <= 24  # each takes 4 MiB
 
 
