@@ -19,7 +19,7 @@ SHORT = """'{"retention.ms": 200}'"""
 @pytest.fixture
 def broker(start_broker, make_cluster):
     dsn = make_cluster().create_database()
-    for role in "scanner", "stranger":
+    for role in "scanner", "outsider":
         sql(dsn, f"CREATE ROLE {role} IN ROLE pgcursus_reader, pgcursus_writer")
     for topic in "visits", "scans", "open":
         sql(dsn, f"SELECT pgcursus.create_topic('{topic}', 1)")
@@ -58,12 +58,12 @@ def test_a_topic_without_declared_queues_cannot_be_held(broker):
         sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', 'v')")
     assert joins_share_group(broker, "shared", "open") and not joins_share_group(broker, "hoard", "visits")
     for attack in "take('hoard', 'visits')", "configure_queue('hoard', topic => 'visits')", "take('shared', 'visits')":
-        rejects(broker, "stranger", attack, "allows no queues")
-    call(broker, "stranger", "commit_offset('slow', 'visits', 0, 0)")
+        rejects(broker, "outsider", attack, "allows no queues")
+    call(broker, "outsider", "commit_offset('slow', 'visits', 0, 0)")
     expire(broker, "visits")
 
     # Without the config, the same reader holds a topic.
-    call(broker, "stranger", "take('hoard', 'open')")
+    call(broker, "outsider", "take('hoard', 'open')")
     sql(broker.dsn, f"SELECT pgcursus.alter_topic('open', settings => {SHORT})")
     wait_until(lambda: sql(broker.dsn, "SELECT 1 FROM pgcursus.queues WHERE held_since IS NOT NULL"), what="the hold")
     assert count(broker, "open") == 1
@@ -71,10 +71,10 @@ def test_a_topic_without_declared_queues_cannot_be_held(broker):
 
 def test_a_restricted_queue_cannot_extend_retention(broker):
     sql(broker.dsn, "SELECT pgcursus.publish_now('scans', 'k', 'v') FROM generate_series(1, 2)")
-    rejects(broker, "stranger", "take('hoard', 'scans')", "is not declared")
-    rejects(broker, "stranger", "take('scanners', 'scans')", "denies read")
+    rejects(broker, "outsider", "take('hoard', 'scans')", "is not declared")
+    rejects(broker, "outsider", "take('scanners', 'scans')", "denies read")
     assert not joins_share_group(broker, "hoard", "scans") and not joins_share_group(broker, "scanners", "scans")
-    for role in "stranger", "scanner":
+    for role in "outsider", "scanner":
         rejects(broker, role, "configure_queue('scanners', max_hold => '7 days')", "the ACL of group")
     sql(broker.dsn, "SELECT pgcursus.add_acl_entry('group', 'scanners', 'User:ann', 'read')")
     assert joins_share_group(broker, "scanners", "scans")
