@@ -270,7 +270,7 @@ def test_concurrent_first_events_in_different_partitions_have_one_winner(client,
         session.run(
             f"""
             SELECT status FROM pgcursus_internal.append_events((SELECT log_id FROM pgcursus_internal.topic_definition('{topic}')), NULL,
-                {1 - mine}, 2, false, 1, ARRAY['key'::bytea], ARRAY[1::bigint], ARRAY['x'::bytea], NULL, NULL, NULL, NULL,
+                {1 - mine}, false, 1, ARRAY['key'::bytea], ARRAY[1::bigint], ARRAY['x'::bytea], NULL, NULL, NULL, NULL,
                 NULL, NULL, NULL, NULL)"""
         )
         fields = dict(topic=topic, key="key", version=1, message="m")
