@@ -17,6 +17,7 @@ import tiering
 from api_client import Api
 from cli_command import run
 from harness import ROOT, SLOWNESS, sql, wait_until
+from record_senders import Record, Senders
 from rest_client import Rest
 from tiering import create_topic, fill, offsets_of, wait_offloaded
 
@@ -374,30 +375,73 @@ def test_query_engines_agree_with_a_consumer(broker, database, bucket, kafka, tm
     assert json.loads(done.stdout) == [[record.offset, record.payload.decode()] for record in consumed]
 
 
-@pytest.mark.slow
-def test_the_query_in_the_guide_counts_both_tiers_once(broker, database, bucket, tmp_path):
+def guide_block(language):
+    guide = (ROOT / "docs/operations/tiered-storage.md").read_text()
+    section = guide.split("\n## Querying the history\n")[1].split("\n## ")[0]
+    return re.search(rf"```{language}\n(.*?)```", section, re.S)[1]
+
+
+def export_as_in_the_guide(database, folder):
+    """Returns the exit status."""
+    script = guide_block("sh").replace("psql ", 'psql "$DSN" ', 1)
+    return subprocess.run(["sh", "-c", script], cwd=folder, env=os.environ | {"DSN": database}).returncode
+
+
+def query_as_in_the_guide(database, bucket, folder):
     """DuckDB downloads its S3 client on first use, so it reads copies of the files here."""
     python = query_engines.interpreter()
-    export, query = re.findall(
-        r"```(?:sh|sql)\n(.*?)```", (ROOT / "docs/operations/tiered-storage.md").read_text(), re.S
-    )
-    click = """SELECT pgcursus.publish_now('clicks', payload => '{"page": "%s"}'::jsonb, partition => %d);"""
+    assert export_as_in_the_guide(database, folder) == 0
+    for key in tiering.object_keys(database, "stored"):
+        (folder / key).parent.mkdir(parents=True, exist_ok=True)
+        (folder / key).write_bytes(bucket.get(key))
+    files = folder / "files.csv"
+    files.write_text(files.read_text().replace(bucket.url, str(folder)))
+    program = "import duckdb, json, sys; json.dump(dict(duckdb.execute(sys.argv[1]).fetchall()), open('result', 'w'))"
+    subprocess.run([python, "-c", program, guide_block("sql")], cwd=folder, check=True)
+    return json.loads((folder / "result").read_text())
+
+
+CLICK = """SELECT pgcursus.publish_now('clicks', payload => '{"page": "%s"}'::jsonb, partition => %d);"""
+
+
+@pytest.mark.slow
+def test_the_query_in_the_guide_counts_both_tiers_once(broker, database, bucket, tmp_path):
     create_topic(database, "clicks", 2)
-    sql(database, click % ("deleted", 0) + click % ("home", 0) + click % ("cart", 1))
+    sql(database, CLICK % ("deleted", 0) + CLICK % ("home", 0) + CLICK % ("cart", 1))
     wait_offloaded(database, "clicks")
     with contextlib.closing(Kafka(broker.listen)) as kafka:
         kafka.delete_records("clicks", 1)
+    assert query_as_in_the_guide(database, bucket, tmp_path) == {"cart": 1, "home": 1}
     tiering.configure(database, "clicks", {"local.retention.ms": FOREVER_MS, "segment.bytes": 14})
-    sql(database, click % ("home", 0) + click % ("home", 0))
+    sql(database, CLICK % ("home", 0) + CLICK % ("home", 0))
     wait_until(lambda: offsets_of(database, "clicks") == (1, 2, 3, 4), what="a record in both tiers")
+    assert query_as_in_the_guide(database, bucket, tmp_path) == {"cart": 1, "home": 3}
 
-    script = export.replace("psql", 'psql "$DSN"')
-    subprocess.run(["sh", "-c", script], cwd=tmp_path, env=os.environ | {"DSN": database}, check=True)
-    for key in tiering.object_keys(database, "stored"):
-        (tmp_path / key).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / key).write_bytes(bucket.get(key))
-    files = tmp_path / "files.csv"
-    files.write_text(files.read_text().replace(bucket.url, str(tmp_path)))
-    program = "import duckdb, sys; print(duckdb.execute(sys.argv[1]).fetchall())"
-    output = subprocess.check_output([python, "-c", program, query], cwd=tmp_path, text=True)
-    assert output == "[('cart', 1), ('home', 3)]\n"
+
+@pytest.mark.slow
+def test_the_query_in_the_guide_counts_the_largest_record(broker, database, bucket, tmp_path):
+    create_topic(database, "clicks")
+    sql(database, CLICK % ("home", 0))
+    wait_offloaded(database, "clicks")
+    size = 64 << 20
+    configs = {"local.retention.ms": FOREVER_MS, "remote.copy.lag.ms": -1, "segment.bytes": 1 << 30}
+    tiering.configure(database, "clicks", configs | {"max.message.bytes": 2 * size})
+    sql(database, CLICK % ("home", 0))
+    with Senders(broker) as senders:
+        senders.crs2_batch("clicks", [Record(None, b'{"page": "large"}'.ljust(size - 1024))])
+    sql(database, CLICK % ("home", 0))
+    assert query_as_in_the_guide(database, bucket, tmp_path) == {"home": 3, "large": 1}
+    assert (tmp_path / "recent.csv").stat().st_size > size
+
+
+def test_a_failed_export_in_the_guide_leaves_no_file_to_query(broker, database, tmp_path):
+    def export():
+        return export_as_in_the_guide(database, tmp_path) == 0, sorted(path.name for path in tmp_path.glob("*.csv"))
+
+    assert export() == (False, [])  # the topic does not exist
+    create_topic(database, "clicks", configs={"pgcursus.storage.format": "packed"})
+    sql(database, CLICK % ("home", 0))
+    assert export() == (True, ["files.csv", "recent.csv"])
+    with Senders(broker) as senders:
+        senders.kafka_compressed("clicks", [Record(value=b'{"page": "home"}')] * 10)
+    assert export() == (False, [])
