@@ -29,6 +29,7 @@ import combined_crowd
 import combined_delay
 import combined_faults
 import combined_jobs
+import combined_mistakes as mistakes
 import combined_packed
 import combined_patroni
 import combined_resources as resources
@@ -50,9 +51,11 @@ from combined_rules import INPUT, OUTPUT, QUEUE, Log
 from combined_workloads import BUCKET, KEYS, TOPICS, partitions_of, value_of
 from history import History, Operation
 
-FAULTS = combined_faults.FAULTS | combined_patroni.FAULTS | combined_store_faults.FAULTS
-KINDS = [*combined_faults.FAULTS, *combined_store_faults.FAULTS, "restore"]
+STORE_FAULTS = combined_store_faults.FAULTS | mistakes.FAULTS
+FAULTS = combined_faults.FAULTS | combined_patroni.FAULTS | STORE_FAULTS
+KINDS = [*combined_faults.FAULTS, *STORE_FAULTS, "restore"]
 READERS = {"clone", "backup", "restore"}  # the faults in which a copy of the database reads the store
+PATRONI_KINDS = [*combined_patroni.FAULTS, *(kind for kind in STORE_FAULTS if kind not in READERS)]
 FAULTS_PER_ROUND = 4
 ROUNDS_KEPT = 3  # older records are deleted, which bounds the size of the database and of an audit
 # A run that lacks one of these has not tested the storage.
@@ -199,6 +202,8 @@ class Round:
         wait_for("the backlog is empty", self.find_backlog)
         self.stop(self.consumers)
         self.cluster.wait_for_standby()
+        if self.cluster.store:
+            self.check_offloaded_objects({})  # before the audit, which would keep trying to read a lost one
         audit = self.history.end(take_audit(self.cluster), "OK", groups=self.groups, drained=self.drained)
         for register, value in audit.registers.items():
             if register in KEYS or register[0] in self.committing_groups:
@@ -206,6 +211,11 @@ class Round:
         self.take_inventory()
         self.check(rules.ALWAYS + rules.AFTER_DRAIN)
         return audit
+
+    def check_offloaded_objects(self, local_starts):
+        """Only the objects below these offsets may be missing or changed."""
+        self.history.end(self.cluster.store.take_survey(self.cluster, local_starts), "OK")
+        self.check([rules.check_last_copy_is_kept])
 
     def take_inventory(self):
         if self.cluster.store:
@@ -314,7 +324,6 @@ class Run:
         self.options, self.folder, self.began = options, folder, time.monotonic()
         self.random, self.coverage = random.Random(options.seed), collections.Counter()
         self.cluster = (combined_patroni.PatroniCluster if options.patroni else Cluster)(folder, options.brokers)
-        self.cluster.spares_last_broker = options.check_growth
         self.cluster.slowdown *= options.slowdown
         self.rounds, self.round, self.samples = 0, None, []
         self.audits, self.carried = [], []  # the initial state of the next round
@@ -341,13 +350,13 @@ class Run:
         logging.basicConfig(filename=self.folder / "kafka.log", format="%(asctime)s %(message)s")
 
     def load_tiering(self):
-        self.cluster.has_store = not self.options.patroni and object_store.is_available()
+        self.cluster.has_store = object_store.is_available()
         if self.cluster.has_store:
             self.modules.append(tiering)
             self.required_coverage += tiering.REQUIRED_COVERAGE
-        elif not self.options.patroni:
+        else:
             print("SKIPPED tiered storage: there is no S3 server; see tools/private-s3")
-            self.options.faults = [kind for kind in self.options.faults if kind not in combined_store_faults.FAULTS]
+            self.options.faults = [kind for kind in self.options.faults if kind not in STORE_FAULTS]
 
     def execute(self):
         self.load_kafka_clients()
@@ -365,8 +374,9 @@ class Run:
                 break
             if self.has_had_enough_faults():
                 faults = []  # only the required coverage is missing
-            elif self.options.check_growth and "restore" in faults:
-                # A restore replaces the brokers and the database, which would hide their growth.
+            elif self.options.check_growth and not self.cluster.spares_last_broker:
+                # Replacing the last broker or the database would hide their growth.
+                self.cluster.spares_last_broker = True
                 faults, self.samples = [kind for kind in faults if kind != "restore"], []
         if growth := resources.find_growth(self.samples):
             raise Violation(f"resource use is not flat: {'; '.join(growth)}")
@@ -462,7 +472,8 @@ class Run:
             for replay in tiering.replay_history("restore", session, self.cluster.addresses[-1]):
                 self.carried.append(History().end(replay, "OK"))
                 self.coverage["records read by a restore"] += len(replay.seen)
-            session.execute("SELECT pgcursus.claim_remote_storage()")
+        mistakes.claim(self.cluster)
+        mistakes.verify(self.cluster)
 
     def delete_audited_data(self):
         """Deletes the data outside TOPICS that later rounds do not need. A workload trims TOPICS during the faults."""
@@ -562,7 +573,7 @@ def parse_options():
     parser.add_argument("--failovers", type=int, default=0, help="minimum number of failovers")
     options = parser.parse_args()
     options.brokers = options.brokers or (3 if options.patroni else 2)
-    kinds = list(combined_patroni.FAULTS) if options.patroni else KINDS
+    kinds = PATRONI_KINDS if options.patroni else KINDS
     options.faults = kinds if options.faults is None else [kind for kind in options.faults.split(",") if kind]
     if unknown := set(options.faults) - set(kinds):
         parser.error(f"unknown fault {min(unknown)!r}: expected some of {','.join(kinds)}")

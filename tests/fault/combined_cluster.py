@@ -55,7 +55,7 @@ FEW_CONNECTIONS = dict(max_database_connections=8, database_idle_timeout_ms=500)
 
 class Cluster:
     slowdown = 1  # multiplies a workload's pause after a successful step
-    spares_last_broker = False  # from the `kill` fault, so that a leak has time to show
+    spares_last_broker = False  # from the faults that restart brokers, so that a leak has time to show
     has_store = False  # whether start() starts an S3 server
 
     def __init__(self, folder, broker_count):
@@ -67,6 +67,7 @@ class Cluster:
         self.proxies = []
         self.standby_reads = {}  # by broker process, as last counted
         self.store, self.copies = None, {}
+        self.own_settings = {}  # by index, for the brokers that differ from the others
 
     @property
     def bootstrap_servers(self):
@@ -76,8 +77,11 @@ class Cluster:
         self.proxies = [Proxy(lambda address=address: address) for address in self.addresses]
         self.primary = disposable.Cluster(self.folder / "postgres-a")
         self.build_standby(self.folder / "postgres-b")
-        self.store = Store(self.folder / "s3") if self.has_store else None
+        self.start_store()
         self.start_brokers()
+
+    def start_store(self):
+        self.store = Store(self.folder / "s3") if self.has_store else None
 
     def close(self):
         for proxy in self.proxies:
@@ -89,7 +93,7 @@ class Cluster:
         for copy in self.copies.values():
             copy.stop()
         if self.store:
-            self.store.server.stop()
+            self.store.stop()
 
     def observe(self, history):
         """Adds the operations that no workload or fault has recorded to the history."""
@@ -108,7 +112,8 @@ class Cluster:
     def broker_addresses(self, index):
         return dict(advertise=self.proxies[index].address)
 
-    def start_broker(self, index):
+    def start_broker(self, index, **settings):
+        """The settings last until its next start."""
         self.brokers_started += 1
         self.brokers[index] = harness.Broker(
             self.broker_dsn(),
@@ -117,7 +122,7 @@ class Cluster:
             broker_id=f"broker-{index}",
             **self.broker_addresses(index),
             **SETTINGS,
-            **(self.store.settings if self.store else {}),
+            **(self.store.settings if self.store else {}) | self.own_settings.get(index, {}) | settings,
             **(FEW_CONNECTIONS if index == 0 else {}),
         )
 

@@ -44,6 +44,7 @@ class PatroniCluster(Cluster):
         ports = [[address.split(":")[1] for address in pair] for pair in zip(self.addresses, self.http_addresses)]
         self.haproxy = deployment.HAProxy(ports, self.folder, balance="leastconn")  # so that all brokers have clients
         self.proxies = [Proxy(lambda: self.haproxy.address)]
+        self.start_store()
         self.start_brokers()
 
     def close(self):

@@ -1,4 +1,4 @@
-"""The invariants of combined.py (C1 to C41). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C42). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
@@ -40,9 +40,11 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     TIERS       tiers {partition: Tiers}
     DELETE      object, due (when its deletion delay ends; None: not within the run): a request that the store received
     COPY        state, writes [request]: a copy of the database has used the store
-    CORRUPTION  from its beginning to its end the store may have corrupted responses
+    CORRUPTION  from its beginning to its end the store may have corrupted responses, or lacked objects
     DAMAGED     a client was told that an object is missing or corrupt
     INVENTORY   bucket {key: size}; the keys `named` by the table, its stored {key: size}, and those `discarded` by a restore
+    SURVEY      lost [(key, (log ID, number), start, end)]: the offloaded ranges whose object is missing or changed, and the
+                local_starts {(log ID, number): offset} when objects were destroyed, if the operator has not restored them yet
     TOTALS      counts {stage: objects, fault: the records that its copy of the database has read} of the whole run
     ERROR       a response that no fault explains
     BASELINE, AUDIT   the state before and after the round: logs {partition: Log}, registers {register: value},
@@ -737,7 +739,7 @@ def check_bucket(history):
 
 
 def check_damage_is_explained(history):
-    """C40: a client is told that an object is missing or corrupt only if the store has corrupted a response"""
+    """C40: a client is told that an object is missing or corrupt only after a corrupted response or an operator's mistake"""
     for error in history.of("DAMAGED", outcome=None):
         assert any(o.began < error.ended < o.ended + DAMAGE_REMEMBERED for o in history.of("CORRUPTION")), error
 
@@ -748,7 +750,19 @@ def check_tiering_happened(history):
         assert all(totals.counts.values()), totals
 
 
+def check_last_copy_is_kept(history):
+    """C42: a record that was in PostgreSQL when an operator made a mistake is never lost"""
+    for survey in history.of("SURVEY"):
+        losses = [
+            f"offsets {max(start, local_start)} to {end - 1} are only in {key}, which is missing or changed"
+            for key, partition, start, end in survey.lost
+            if end > (local_start := survey.local_starts.get(partition, 0))
+        ]
+        assert not losses, f"{losses[0]} (and {len(losses) - 1} more)"
+
+
 ALWAYS = [
+    check_last_copy_is_kept,
     check_intruders_are_denied,
     check_no_unexpected_errors,
     check_end_offsets,

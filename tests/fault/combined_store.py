@@ -27,6 +27,15 @@ KEPT = 15
 NOTICE = 0.3  # the seconds of its delay that expire() leaves to an object
 RETIRED = "retired_at BETWEEN now() - interval '12 hours' AND to_timestamp(%(before)s)"
 KEYS = "SELECT key FROM pgcursus_internal.remote_objects"
+OFFLOADED = """SELECT o.key, log_id, partition, greatest(o.base_offset, p.log_start_offset), least(o.end_offset, p.earliest_offset)
+                 FROM pgcursus_internal.remote_objects o
+                 JOIN pgcursus_internal.partition_states p USING (log_id, partition)
+                WHERE o.state = 'stored' AND greatest(o.base_offset, p.log_start_offset) < p.earliest_offset"""
+NO_SUCH_KEY = b"<Error><Code>NoSuchKey</Code></Error>"
+NOT_FOUND = b"HTTP/1.1 404 Not Found\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s" % (
+    len(NO_SUCH_KEY),
+    NO_SUCH_KEY,
+)
 
 
 def is_owner_object(key):
@@ -37,7 +46,7 @@ class Store:
     """`fault` is as in object_store.Bucket."""
 
     def __init__(self, directory):
-        self.server = object_store.ObjectStore(directory)
+        self.directory, self.server, self.replica = directory, object_store.ObjectStore(directory), None
         self.bucket = self.server.new_bucket()
         self.bucket.fault, self.fault = self._on_request, None
         self.settings = self.bucket.settings | SETTINGS
@@ -45,8 +54,38 @@ class Store:
         self.due = {}  # key -> when its delay ends
         self.backups = {}  # name -> Unix time, of those that may still be restored
         self.discarded = set()  # the keys that a restore has removed from the table
+        self.owner_key = None
+        # The proxy hides lost objects, because deleting thousands and restoring them would take minutes.
+        self.hidden, self.originals = set(), {}  # until restore_except(); originals: key -> data before change()
+        self.destroyed = set()  # the keys that are lost or changed for good
+
+    def stop(self):
+        self.stop_replica()
+        self.server.stop()
+
+    def new_endpoint(self):
+        """Starts another proxy with the same faults."""
+        bucket = object_store.Bucket(self.server, self.bucket.prefix.removesuffix("/"), None)
+        bucket.fault, bucket.requests = self._on_request, self.bucket.requests
+        self.server.buckets.append(bucket)
+        return bucket.endpoint
+
+    def start_replica(self):
+        """Returns an empty Bucket with the same URL on another server."""
+        self.replica = object_store.ObjectStore(self.directory.with_name("s3-replica"))
+        return self.replica.new_bucket()
+
+    def stop_replica(self):
+        if self.replica:
+            self.replica.stop()
+            self.replica = None
+            disposable.remove_directory(self.directory.with_name("s3-replica"))
 
     def _on_request(self, method, key):
+        if is_owner_object(key):
+            self.owner_key = key
+        if method == "GET" and key in self.hidden:
+            return NOT_FOUND
         if method == "PUT" and key in self.due:  # expire() has skipped a day, and no request is that late
             return "drop"
         fault = self.fault and self.fault(method, key)
@@ -80,6 +119,32 @@ class Store:
         self.discarded |= lost_keys
         self.due.clear()
         del self.backups["dump"]
+
+    def change(self, key, position):
+        self.originals[key] = self.bucket.get(key)
+        data = bytearray(self.originals[key])
+        data[position] ^= 0xFF
+        self.bucket.put(key, bytes(data))
+
+    def restore_except(self, keys):
+        """Restores the hidden and changed objects, except those with these keys. Returns the number of the exceptions."""
+        destroyed = (self.hidden | self.originals.keys()) & keys
+        for key in self.hidden & keys:
+            self.bucket.delete(key)
+        for key in self.originals.keys() - keys:
+            self.bucket.put(key, self.originals[key])
+        self.destroyed |= destroyed
+        self.hidden, self.originals = set(), {}
+        return len(destroyed)
+
+    def take_survey(self, cluster, local_starts):
+        """A SURVEY operation."""
+        operation, offloaded = Operation("SURVEY", local_starts=local_starts), cluster.query(OFFLOADED)
+        intact = self.bucket.keys().keys() - self.hidden - self.originals.keys() - self.destroyed
+        operation.lost = [
+            (key, (log_id, number), *span) for key, log_id, number, *span in offloaded if key not in intact
+        ]
+        return operation
 
     def take_inventory(self, session):
         """An INVENTORY operation. Uploads and deletions continue, so the table is read before and after the bucket."""
