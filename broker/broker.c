@@ -330,8 +330,7 @@ static void open_control(struct broker_process *broker) {
       .lock_timeout_ms = config->append_lock_timeout_ms,
   });
   audit_open(broker->parts.loop, broker->parts.control);
-  broker->parts.stats =
-      stats_open(broker->parts.control, config->metrics_max_series, config->remote_delete_delay_ms);
+  broker->parts.stats = stats_open(broker->parts.control, config->metrics_max_series);
   broker->parts.topics = topics_create(
       &(struct topics_options){.loop = broker->parts.loop, .control = broker->parts.control});
   const struct users_options users_options = {.loop = broker->parts.loop,

@@ -20,7 +20,8 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.drop_user_as, pgcursus_internal.add_acl_entry_as, pgcursus_internal.drop_acl_entry_as,
   pgcursus_internal.set_client_quota_as, pgcursus_internal.set_quota_config_as, pgcursus_internal.waive_acls_as,
   pgcursus_internal.waive_authentication_as, pgcursus_internal.set_audit_retention_as, pgcursus_internal.after_restore_as,
-  pgcursus_internal.claim_remote_storage_as, pgcursus_internal.set_test_database_as
+  pgcursus_internal.claim_remote_storage_as, pgcursus_internal.set_remote_delete_delay_as,
+  pgcursus_internal.set_test_database_as
 ')), wanted (role, privilege, kind, names) AS (VALUES
 -- Readers and writers use pgcursus_internal through the views and the SECURITY INVOKER functions.
 ('pgcursus_broker', 'USAGE', 'SCHEMA', 'pgcursus, pgcursus_internal'),
@@ -165,8 +166,8 @@ WITH administrative (names) AS (VALUES ('
 
 -- Tiered storage.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.check_remote_store, pgcursus_internal.remote_work_due, pgcursus_internal.begin_upload,
-  pgcursus_internal.finish_upload, pgcursus_internal.begin_deletions, pgcursus_internal.finish_deletions
+  pgcursus_internal.check_remote_store, pgcursus_internal.remote_work_due, pgcursus_internal.begin_transfer,
+  pgcursus_internal.finish_upload, pgcursus_internal.finish_offload, pgcursus_internal.begin_deletions, pgcursus_internal.finish_deletions
 '),
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.remote_storage_stats, pgcursus_internal.choose_probe_object, pgcursus_internal.compare_remote_objects,

@@ -9,7 +9,7 @@ STATISTICS = (
     "topic_size_stats()",
     "postgresql_stats()",
     "group_stats(1000)",
-    "remote_storage_stats(0)",
+    "remote_storage_stats()",
 )
 
 

@@ -68,8 +68,8 @@ static CONTROL_STATEMENT(
     stats_remote,
     .base.sql =
         "SELECT overdue_deletions, foreign_reason, broker_stores, holder, held_topic"
-        " FROM pgcursus_internal.remote_storage_stats($1)",
-    .base.types = {DB_INT8}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+        " FROM pgcursus_internal.remote_storage_stats()",
+    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(
     stats_brokers,
     .base.sql =
@@ -86,7 +86,7 @@ static const struct control_statement *const statements[QUERY_COUNT] = {
 struct stats {
   struct control_call call;
   struct control *control;
-  int64_t limit, delete_delay_ms;
+  int64_t limit;
   bool is_collecting;
   enum stats_query current;
   int64_t began_us, pause_until_us;
@@ -276,8 +276,7 @@ static void send_query(struct stats *stats, enum stats_query stats_query) {
                                       .deadline_us = clock_monotonic_us() + TIMEOUT_US,
                                       .on_done = stats_on_result,
                                       .keeps_rows = true};
-  int64_t argument = stats_query == REMOTE ? stats->delete_delay_ms : stats->limit;
-  control_submit(stats->control, &stats->call, DB_VALUES(db_number(argument)));
+  control_submit(stats->control, &stats->call, DB_VALUES(db_number(stats->limit)));
 }
 
 static void begin(struct stats *stats) {
@@ -527,11 +526,10 @@ void stats_write_metrics(struct stats *stats, struct buffer *out) {
 
 /* ------------------------------------------------------------------ lifecycle */
 
-struct stats *stats_open(struct control *control, int64_t limit, int64_t delete_delay_ms) {
+struct stats *stats_open(struct control *control, int64_t limit) {
   struct stats *stats = memory_allocate_zeroed(1, sizeof *stats);
   stats->control = control;
   stats->limit = limit;
-  stats->delete_delay_ms = delete_delay_ms;
   return stats;
 }
 

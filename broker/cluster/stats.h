@@ -92,8 +92,8 @@ struct stats_results {
 };
 
 /* `limit` bounds the group partitions collected (highest lag first) and the topics that get metrics
- * (largest first). `delete_delay_ms` is remote_delete_delay_ms. */
-struct stats *stats_open(struct control *control, int64_t limit, int64_t delete_delay_ms)
+ * (largest first). */
+struct stats *stats_open(struct control *control, int64_t limit)
     __attribute__((returns_nonnull, warn_unused_result));
 
 /* The latest results, or NULL if there are none or they have expired. Starts a rate-limited refresh

@@ -307,7 +307,8 @@ const struct config_setting config_settings[] = {
            "which is virtual for Amazon S3 and path for other stores."),
     NUMBER(NULL, remote_delete_delay_ms, "604800000", 0, MAX_MS,
            "Time for which an object is kept after its records were removed, so that a database "
-           "restored from a backup of that age can still read it."),
+           "restored from a backup of that age can still read it. The database keeps the greatest "
+           "value that any broker has had, until set_remote_delete_delay() lowers it."),
     NUMBER(NULL, remote_cache_bytes, "268435456", 8 << 20, 1024 * GIB,
            "Maximum memory for records that were read from the store."),
     TUNING(remote_storage_timeout_ms, "60000", 100, 3600000,

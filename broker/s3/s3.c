@@ -290,6 +290,12 @@ const char *s3_url(const struct s3 *s3) {
   return s3->location.url;
 }
 
+char *s3_address(const struct s3 *s3) {
+  char *address = memory_format("%s/%s", s3->location.bucket_url, s3->location.prefix);
+  address[strlen(address) - 1] = '\0';
+  return address;
+}
+
 void s3_close(struct s3 *s3) {
   if (s3->http) s3_http_close(s3->http);
   while (s3->waiting) take_waiting(s3, NULL, "the client is closing");

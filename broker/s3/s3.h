@@ -70,6 +70,9 @@ struct s3 *s3_open(struct ev_loop *loop, const struct s3_options *options, char 
 /* The URL in its canonical form, without a trailing slash. */
 const char *s3_url(const struct s3 *s3);
 
+/* The HTTP or HTTPS URL of the prefix, without a trailing slash. The caller frees it. */
+char *s3_address(const struct s3 *s3) __attribute__((returns_nonnull, warn_unused_result));
+
 /* Starts a request. The caller limits their number. */
 void s3_submit(struct s3 *s3, struct s3_request *request);
 

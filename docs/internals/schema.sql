@@ -248,6 +248,8 @@ CREATE TABLE broker_registrations (
   bytes_delivered bigint,
   -- When the broker wrote the previous five columns. NULL: not yet.
   reported_at timestamp with time zone,
+  -- Why the broker may only read its store; see check_remote_store().
+  remote_storage_problem text,
   CONSTRAINT broker_registrations_pkey PRIMARY KEY (broker_id),
   CONSTRAINT broker_registrations_broker_id_check CHECK (octet_length(broker_id) >= 1 AND octet_length(broker_id) <= 300),
   CONSTRAINT broker_registrations_lock_key_key UNIQUE (lock_key)
@@ -295,13 +297,23 @@ CREATE TABLE cleaner_states (
   cleaned_offset bigint NOT NULL DEFAULT 0,
   -- deleted_at of a tombstone that is kept because it is the last record of the partition.
   last_deleted_at timestamp with time zone,
-  -- When begin_upload() next considers the partition. NULL: it has nothing to upload.
-  upload_at timestamp with time zone,
+  -- When begin_transfer() next considers the partition. NULL: it has nothing to upload or offload.
+  transfer_at timestamp with time zone,
+  -- The broker of the running transfer. NULL: there is none.
+  transfer_broker_id text COLLATE "C",
+  -- Identifies that transfer.
+  transfer_began_at timestamp with time zone,
+  -- The end of its lease, or of the backoff after a failure.
+  transfer_until timestamp with time zone,
+  -- The number of consecutive transfers that have failed.
+  transfer_failures integer NOT NULL DEFAULT 0,
+  -- The bytes by which the rows of recent objects exceed their records; see next_upload().
+  upload_debt bigint NOT NULL DEFAULT 0,
   CONSTRAINT cleaner_states_pkey PRIMARY KEY (log_id, partition),
   CONSTRAINT cleaner_states_check CHECK (active_base <= measured_offset),
   CONSTRAINT cleaner_states_check1 CHECK ((pass_offset IS NULL) = (pass_end IS NULL))
 ) WITH (fillfactor=50, vacuum_truncate=off);
-CREATE INDEX cleaner_states_upload_at ON cleaner_states (upload_at) WHERE upload_at IS NOT NULL;
+CREATE INDEX cleaner_states_transfer_at ON cleaner_states (transfer_at) WHERE transfer_at IS NOT NULL;
 
 -- Client quotas; see set_client_quota(). Rates apply per broker, and counts to the cluster. For each column, the
 -- most specific matching row applies.
@@ -1726,8 +1738,6 @@ CREATE TABLE remote_objects (
   log_id bigint,
   -- Partition number.
   partition integer,
-  -- The broker that uploads it.
-  broker_id text COLLATE "C",
   -- The log epoch in which the upload began.
   log_epoch integer,
   -- First offset.
@@ -1742,18 +1752,22 @@ CREATE TABLE remote_objects (
   segment_time timestamp with time zone,
   -- Maximum of the blocks' values.
   max_timestamp bigint,
-  -- Likewise.
+  -- Likewise, the latest append time.
   last_appended_at timestamp with time zone,
   -- In order, and without gaps. NULL unless it is stored.
   blocks remote_block[],
+  -- Greatest max_timestamp of this and the earlier objects of the partition, including those that were retired
+  -- since.
+  peak_timestamp bigint,
   CONSTRAINT remote_objects_pkey PRIMARY KEY (key),
   CONSTRAINT remote_objects_check CHECK ((state = 'stored'::text) = (retired_at IS NULL) AND (state = 'stored'::text) = (blocks IS NOT NULL)),
   CONSTRAINT remote_objects_check1 CHECK (base_offset < end_offset),
   CONSTRAINT remote_objects_state_check CHECK (state = ANY (ARRAY['uploading'::text, 'stored'::text, 'retired'::text]))
 );
+CREATE INDEX remote_objects_appended_at ON remote_objects (log_id, partition, last_appended_at, end_offset) WHERE state = 'stored'::text AND last_appended_at IS NOT NULL;
+CREATE INDEX remote_objects_peak_timestamp ON remote_objects (log_id, partition, peak_timestamp, end_offset) WHERE state = 'stored'::text AND peak_timestamp IS NOT NULL;
 CREATE INDEX remote_objects_retired ON remote_objects (retired_at) WHERE retired_at IS NOT NULL;
 CREATE UNIQUE INDEX remote_objects_stored ON remote_objects (log_id, partition, end_offset) WHERE state = 'stored'::text;
-CREATE INDEX remote_objects_uploading ON remote_objects (log_id, partition) WHERE state = 'uploading'::text;
 
 -- The newest tokens that this database has issued for the store's object "owner".
 CREATE TABLE remote_owner_tokens (
@@ -1763,6 +1777,10 @@ CREATE TABLE remote_owner_tokens (
   token uuid NOT NULL DEFAULT gen_random_uuid(),
   -- When it was issued.
   created_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
+  -- When it was first read at one of remote_store.addresses.
+  read_at timestamp with time zone,
+  -- Where a broker was told to write it. NULL: nowhere yet.
+  address text,
   CONSTRAINT remote_owner_tokens_pkey PRIMARY KEY (number)
 );
 
@@ -1781,12 +1799,20 @@ CREATE TABLE remote_store (
   changed_at timestamp with time zone NOT NULL,
   -- When a broker last read the token; -infinity: not since the claim.
   checked_at timestamp with time zone NOT NULL,
-  -- Why the state is foreign.
-  reason text,
   -- This and the next are the values of server_identity() that the state is about.
   database_identity text NOT NULL,
   -- See above.
   run_identity text NOT NULL,
+  -- The HTTP URLs that are known to lead to the store. Only brokers that use one of them may change it.
+  addresses text[] NOT NULL DEFAULT '{}'::text[],
+  -- When a broker last read the current token at one of those.
+  confirmed_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
+  -- The remote_storage_check_interval_ms of that broker.
+  check_interval interval NOT NULL DEFAULT '00:00:00'::interval,
+  -- The last claim accepts a store that lacks the newest objects.
+  is_forced boolean NOT NULL DEFAULT false,
+  -- The greatest remote_delete_delay_ms that a broker has had since set_remote_delete_delay().
+  delete_delay_ms bigint NOT NULL DEFAULT 0,
   CONSTRAINT remote_store_pkey PRIMARY KEY (is_only_row),
   CONSTRAINT remote_store_is_only_row_check CHECK (is_only_row),
   CONSTRAINT remote_store_state_check CHECK (state = ANY (ARRAY['new'::text, 'claiming'::text, 'waiting'::text, 'owner'::text, 'foreign'::text]))
@@ -2900,7 +2926,8 @@ CREATE TYPE remote_block AS (
   -- Earliest append time.
   first_appended_at timestamp with time zone,
   -- Latest append time.
-  last_appended_at timestamp with time zone
+  last_appended_at timestamp with time zone,
+  sha256 bytea
 );
 
 -- Consecutive sequence numbers of an idempotent producer whose records have consecutive offsets.

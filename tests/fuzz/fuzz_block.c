@@ -71,8 +71,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   } else {
     block = cursor_take(&input, cursor_remaining(&input));
   }
-  struct block_extent extent = {0, (uint32_t)block.length, crc32c(block),
-                                (uint32_t)(memory % MAX_MEMORY)};
+  struct block_extent extent = {.length = (uint32_t)block.length,
+                                .checksum = crc32c(block),
+                                .memory = (uint32_t)(memory % MAX_MEMORY)};
   struct block_batches batches;
   if (object_decode_block(block, &extent, 1, 0, &batches)) {
     FUZZ_CHECK(batches.count == 0 && batches.items == NULL);

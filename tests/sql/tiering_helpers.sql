@@ -1,53 +1,87 @@
 -- Stands in for a broker with remote storage. Include helpers.sql and retention_helpers.sql first.
 
--- The store's object "owner".
-CREATE TEMP TABLE owner_object (token text);
+-- The object "owner" of each store, and a key that the store lacks. Addresses that differ only after a # lead to one store.
+CREATE TEMP TABLE owner_object (token text, store text DEFAULT 'a', missing text DEFAULT '');
 INSERT INTO owner_object VALUES (NULL);
 
--- One check of the store, with an interval of 10 s. Returns the state.
-CREATE FUNCTION pg_temp.check_store(_url text DEFAULT 's3://b/p') RETURNS text LANGUAGE plpgsql AS $$
+-- One check of a store, with an interval of 10 s. Returns the state.
+CREATE FUNCTION pg_temp.check_store(_address text DEFAULT 'a', _url text DEFAULT 's3://b/p', _delay_ms bigint DEFAULT 0)
+RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
-  _check record := pgcursus_internal.check_remote_store(_url, (SELECT token FROM owner_object), 0, 10000);
+  _object CONSTANT owner_object := (SELECT o FROM owner_object o WHERE o.store = split_part(_address, '#', 1));
+  _check  record := pgcursus_internal.check_remote_store('b1', _url, _address, _object.token, NULL, 0, 10000, _delay_ms);
 BEGIN
-  UPDATE owner_object SET token = _check.token WHERE _check.token IS NOT NULL;
+  IF _check.keys IS NOT NULL THEN
+    _check := pgcursus_internal.check_remote_store(
+      'b1', _url, _address, _object.token, CASE WHEN _object.missing = ANY (_check.keys) THEN _object.missing ELSE '' END, 0, 10000,
+      _delay_ms);
+  END IF;
+  UPDATE owner_object o SET token = _check.token WHERE _check.token IS NOT NULL AND o.store = _object.store;
+  IF _check.state = 'owner' AND _check.token IS NOT NULL THEN
+    PERFORM pgcursus_internal.check_remote_store('b1', _url, _address, _check.token, NULL, 0, 10000, _delay_ms);
+  END IF;
   RETURN _check.state;
 END
 $$;
 
--- Finishes an upload with one block up to _end, or up to the end of the segment. Its size is 7 bytes.
+-- The transfers that have begun.
+CREATE TEMP TABLE transfers AS SELECT * FROM pgcursus_internal.begin_transfer('b1', 'a', 0, true) WITH NO DATA;
+
+-- Begins a transfer without waiting for a retry's delay.
+CREATE FUNCTION pg_temp.begin_transfer(_broker text DEFAULT 'b1') RETURNS transfers LANGUAGE sql AS $$
+  UPDATE pgcursus_internal.cleaner_states SET transfer_at = '-infinity' WHERE transfer_at < clock_timestamp() + interval '5 s';
+  INSERT INTO transfers SELECT * FROM pgcursus_internal.begin_transfer(_broker, 'a', 60000, true) RETURNING *;
+$$;
+
+-- Finishes an upload with one block up to _end, or up to the end of the first segment. Its size is 7 bytes.
 CREATE FUNCTION pg_temp.finish_upload(_key text, _end bigint DEFAULT NULL) RETURNS boolean LANGUAGE sql AS $$
-  SELECT pgcursus_internal.finish_upload(_key, 7, ARRAY[(
-    SELECT ROW(o.base_offset, coalesce(_end, o.end_offset), 4, 3, 0, 1000, max(b.max_timestamp), min(b.appended_at),
-               max(b.appended_at))::pgcursus_internal.remote_block
-      FROM pgcursus_internal.remote_objects o
-      LEFT JOIN pgcursus_internal.record_batches b
-        ON (b.log_id, b.partition) = (o.log_id, o.partition)
-       AND b.base_offset >= o.base_offset AND b.base_offset < coalesce(_end, o.end_offset)
-     WHERE o.key = _key
-     GROUP BY o.key)])
+  SELECT pgcursus_internal.finish_upload('a', _key, t.began_at, 7, ARRAY[(
+           SELECT ROW(t.base_offset, e.end_offset, 4, 3, 0, 1000, max(b.max_timestamp), min(b.appended_at), max(b.appended_at),
+                      NULL)::pgcursus_internal.remote_block
+             FROM pgcursus_internal.record_batches b
+            WHERE (b.log_id, b.partition) = (t.log_id, t.partition)
+              AND b.base_offset >= t.base_offset AND b.base_offset < e.end_offset)])
+    FROM transfers t,
+         coalesce(_end, (pgcursus_internal.segment_at(t.log_id, t.partition, t.base_offset)).end_offset) AS e (end_offset)
+   WHERE t.key = _key
 $$;
 
--- Begins an upload without waiting for a retry's delay. Returns its key, or NULL.
-CREATE FUNCTION pg_temp.begin_upload(_broker text DEFAULT 'b1') RETURNS text LANGUAGE sql AS $$
-  UPDATE pgcursus_internal.cleaner_states SET upload_at = '-infinity' WHERE upload_at < clock_timestamp() + interval '5 s';
-  SELECT u.key FROM pgcursus_internal.begin_upload(_broker, 's3://b/p', 60000) u;
+CREATE FUNCTION pg_temp.fail_upload(_transfer transfers) RETURNS boolean LANGUAGE sql AS $$
+  SELECT pgcursus_internal.finish_upload('a', _transfer.key, _transfer.began_at, 0, NULL)
 $$;
 
--- Runs retention, all uploads that are due, and retention again. Returns the number of uploads.
-CREATE FUNCTION pg_temp.tier() RETURNS int LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.finish_offload(_transfer transfers, _is_damaged boolean DEFAULT false) RETURNS boolean LANGUAGE sql AS $$
+  SELECT pgcursus_internal.finish_offload('a', _transfer.log_id, _transfer.partition, _transfer.began_at, o.token,
+                                          CASE WHEN _is_damaged THEN _transfer.base_offset ELSE _transfer.end_offset END, _is_damaged)
+    FROM owner_object o
+   WHERE o.store = 'a'
+$$;
+
+-- Runs retention, all transfers that are due, and retention again. Returns the number of uploads. Each has one segment,
+-- unless _merges.
+CREATE FUNCTION pg_temp.tier(_merges boolean DEFAULT false) RETURNS int LANGUAGE plpgsql AS $$
 DECLARE
-  _count int := 0;
-  _key   text;
+  _count    int := 0;
+  _transfer transfers;
 BEGIN
   PERFORM pg_temp.retain();
   LOOP
-    _key := pg_temp.begin_upload();
-    EXIT WHEN _key IS NULL;
-    _count := _count + pg_temp.finish_upload(_key)::int;
+    _transfer := pg_temp.begin_transfer();
+    EXIT WHEN _transfer.log_id IS NULL;
+    IF _transfer.key IS NULL THEN
+      PERFORM pg_temp.finish_offload(_transfer);
+    ELSE
+      _count := _count + pg_temp.finish_upload(_transfer.key, CASE WHEN _merges THEN _transfer.end_offset END)::int;
+    END IF;
   END LOOP;
   PERFORM pg_temp.retain();
   RETURN _count;
 END
+$$;
+
+CREATE FUNCTION pg_temp.states(_topic text) RETURNS text LANGUAGE sql AS $$
+  SELECT string_agg(format('%s-%s:%s', o.base_offset, o.end_offset, o.state), ' ' ORDER BY o.base_offset, o.state)
+    FROM pgcursus_internal.remote_objects o WHERE o.key LIKE '%/' || _topic || '/%'
 $$;
 
 -- 'S L U end' of a topic's first partition, with - for no U.

@@ -15,13 +15,14 @@ static CONTROL_STATEMENT(
 static CONTROL_STATEMENT(remote_key_prefix,
                          .base.sql = "SELECT pgcursus_internal.cluster_id() || '/'",
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-static CONTROL_STATEMENT(compare_remote_objects,
-                         .base.sql =
-                             "SELECT findings, objects, bytes, next, is_owner"
-                             " FROM pgcursus_internal.compare_remote_objects($1,$2,$3,$4,$5,$6,$7)",
-                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_BOOL,
-                                        DB_TEXT, DB_TEXT},
-                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    compare_remote_objects,
+    .base.sql =
+        "SELECT findings, objects, bytes, next, is_owner"
+        " FROM pgcursus_internal.compare_remote_objects($1,$2,$3,$4,$5,$6,$7,$8)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_BOOL, DB_TEXT,
+                   DB_TEXT},
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 enum comparison_column { FINDINGS, OBJECTS, BYTES, NEXT };
 
 /* One page. If it has differences, it is listed and compared again; see compare_remote_objects() in
@@ -82,6 +83,7 @@ static void on_listed(struct s3_request *listing, struct s3_result *result) {
   } else {
     request_query(&call->request, &compare_remote_objects,
                   DB_VALUES(db_text(slice_text(remote_storage_url(remote_of(call)))),
+                            db_text(slice_text(remote_storage_address(remote_of(call)))),
                             call->values[0], db_text(buffer_slice(&verification->keys.bytes)),
                             db_text(buffer_slice(&verification->sizes.bytes)),
                             db_number(is_truncated), verification->suspects, verification->until),
@@ -168,6 +170,7 @@ const struct api_route remote_routes[] = {
          "`bytes`, and for a known object `expected_bytes`, `topic`, `partition`, `start_offset` "
          "and `end_offset`; the number of stored `objects` that were compared, and their `bytes`; "
          "`next`, which is `null` on the last page; and `is_owner`. Unknown objects are reported "
-         "only if this database owns the store."},
+         "only if this database owns the store. It then also uploads damaged objects again whose "
+         "records are still in PostgreSQL."},
     {0},
 };

@@ -301,8 +301,10 @@ static const struct {
      "the same value and restart them."},
     {"remote_storage_foreign", remote_store_is_foreign, SEVERITY_WARNING,
      "Remote storage is only read, because {}.",
-     "Nothing is uploaded or deleted, which is correct in a clone. Otherwise check "
-     "remote_storage_url. If this database replaces the store's owner, stop the other copy and "
+     "Such a broker uploads, offloads and deletes nothing, which is correct in a clone. Otherwise "
+     "check "
+     "remote_storage_url and remote_storage_endpoint, and that the bucket is complete. If this "
+     "database replaces the store's owner, stop the other copy and "
      "call pgcursus.claim_remote_storage()."},
     {"upload_lag", uploads_lag, SEVERITY_WARNING, "Topics whose uploads are behind: {}.",
      "Their records stay in PostgreSQL until they are uploaded. Check the brokers' logs for errors "

@@ -33,7 +33,7 @@ static int64_t usable_end(const struct fetch_rows *fetched) {
   uint32_t count = db_array_open(&cursor, buffer_slice(&fetched->remote_blocks));
   int64_t end = 0, usable = 0;
   for (uint32_t i = 0; i < count; i++) {
-    end = block_location_end(db_array_next(&cursor));
+    end = block_location_read(db_array_next(&cursor)).end_offset;
     if (i + BLOCK_LIST_MARGIN < count) usable = end;
   }
   return end == fetched->local_start_offset ? end : usable;

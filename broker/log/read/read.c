@@ -174,7 +174,7 @@ static struct block *read_from_blocks(struct read_pool *pool, struct read_reques
   unsigned ahead = 1;
   db_array_open(&locations, list->locations);
   while (db_array_read_bytes(&locations, &address.location)) {
-    if (block_location_end(address.location) <= request->next_offset) continue;
+    if (block_location_read(address.location).end_offset <= request->next_offset) continue;
     block = request->batch_count ? block_cache_prefetch(cache, &address)
                                  : block_cache_get(cache, &address);
     if (block && block->was_prefetched) ahead = BLOCK_LIST_MARGIN;

@@ -7,7 +7,6 @@
 #include <utlist.h>
 
 #include "base/clock.h"
-#include "base/cursor.h"
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
@@ -129,27 +128,19 @@ static void fail_entry(struct entry *entry, enum block_state state, const char *
                "object", entry->get.key, "reason", reason, NULL);
 }
 
-int64_t block_location_end(struct slice location) {
-  struct cursor cursor = cursor_over(location);
-  cursor_take(&cursor, 8);
-  return (int64_t)cursor_u64(&cursor);
-}
-
-/* Returns an entry that is not in the cache yet. The location comes from our own SQL. */
+/* Returns an entry that is not in the cache yet. */
 static struct entry *create_entry(struct block_cache *cache, const struct block_address *address) {
   struct entry *entry = memory_allocate_zeroed(1, sizeof *entry + address->location.length + 1);
   memcpy(entry->location, address->location.data, address->location.length);
-  struct cursor cursor = cursor_over(slice_of(entry->location, address->location.length));
+  struct block_location location =
+      block_location_read(slice_of(entry->location, address->location.length));
   entry->cache = cache;
   entry->log_id = address->log_id;
   entry->partition = address->partition;
-  entry->block.base_offset = (int64_t)cursor_u64(&cursor);
-  entry->block.end_offset = (int64_t)cursor_u64(&cursor);
-  entry->extent.position = cursor_u64(&cursor);
-  entry->extent.length = cursor_u32(&cursor);
-  entry->extent.checksum = cursor_u32(&cursor);
-  entry->extent.memory = cursor_u32(&cursor);
-  entry->get.key = (const char *)cursor.position;
+  entry->block.base_offset = location.base_offset;
+  entry->block.end_offset = location.end_offset;
+  entry->extent = location.extent;
+  entry->get.key = (const char *)location.key.data;
   return entry;
 }
 

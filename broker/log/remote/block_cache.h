@@ -1,7 +1,7 @@
 /* Loads blocks from remote storage and keeps them decoded, for all readers of a broker. It is
  * separate from the tail cache, so that a replay evicts nothing that other consumers need.
  *
- * A block is any range of an object that decodes to batches of one partition. Objects never change,
+ * A block is a range of an object that decodes to batches of one partition. Objects never change,
  * so nothing is invalidated. SQL decides which blocks belong to a log.
  *
  * The limit covers loads in flight too. A load that does not fit waits until other blocks can be
@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "log/remote/object_format.h"
+#include "log/remote/block_location.h"
 
 struct block_cache;
 struct block_waiter;
@@ -26,9 +26,6 @@ struct block_address {
   int32_t partition;
   struct slice location; /* from block_location.sql */
 };
-
-/* The offset after the block that a location describes. */
-int64_t block_location_end(struct slice location);
 
 enum block_state {
   BLOCK_LOADING,

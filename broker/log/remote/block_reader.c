@@ -1,4 +1,5 @@
 /* Restores the batches of a block. See object_format.h. */
+#include <openssl/sha.h>
 #include <stdlib.h>
 #include <zstd.h>
 
@@ -119,17 +120,26 @@ static const char *restore_batches(struct block_reader *reader, struct block_bat
   return reader->memory_left ? wrong_memory : NULL;
 }
 
+const char *object_check_block(struct slice bytes, const struct block_extent *extent) {
+  if (bytes.length != extent->length) return "length of block differs from the expected length";
+  uint8_t hash[SHA256_DIGEST_LENGTH];
+  bool is_intact = extent->has_sha256 ? memcmp(SHA256(bytes.data, bytes.length, hash),
+                                               extent->sha256, sizeof hash) == 0
+                                      : crc32c(bytes) == extent->checksum;
+  return is_intact ? NULL : "incorrect checksum of block";
+}
+
 const char *object_decode_block(struct slice bytes, const struct block_extent *extent,
                                 int64_t log_id, int32_t partition, struct block_batches *batches) {
   *batches = (struct block_batches){0};
-  if (bytes.length != extent->length) return "length of block differs from the expected length";
-  if (crc32c(bytes) != extent->checksum) return "incorrect checksum of block";
+  const char *error = object_check_block(bytes, extent);
+  if (error) return error;
   struct block_reader reader = {.block = bytes,
                                 .log_id = log_id,
                                 .partition = partition,
                                 .memory_left = extent->memory,
                                 .plain_left = (uint64_t)extent->memory * MAX_EXPANSION + 4};
-  const char *error = block_read_trailer(bytes, reader.sections);
+  error = block_read_trailer(bytes, reader.sections);
   if (error) return error;
   reader.zstd = ZSTD_createDCtx();
   error = reader.zstd ? restore_batches(&reader, batches) : memory_is_exhausted;

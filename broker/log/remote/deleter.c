@@ -11,8 +11,8 @@
 #define MAX_DELETIONS 16
 
 static CONTROL_STATEMENT(begin_deletions,
-                         .base.sql = "SELECT pgcursus_internal.begin_deletions($1,$2,$3,$4)",
-                         .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_INT4},
+                         .base.sql = "SELECT pgcursus_internal.begin_deletions($1,$2,$3)",
+                         .base.types = {DB_TEXT, DB_INT8, DB_INT4},
                          .isolation = CONTROL_READ_COMMITTED);
 static CONTROL_STATEMENT(finish_deletions,
                          .base.sql = "SELECT pgcursus_internal.finish_deletions($1)",
@@ -83,8 +83,8 @@ void deleter_wake(struct deleter *deleter) {
   if (deleter->is_busy || remote->s3 == NULL) return;
   deleter->is_busy = true;
   remote_call(remote, &deleter->call, &begin_deletions,
-              DB_VALUES(db_text(slice_text(remote->url)), db_number(remote->delete_delay_ms),
-                        db_number(remote_lease_ms(remote)), db_number(MAX_DELETIONS)),
+              DB_VALUES(db_text(slice_text(remote->address)), db_number(remote_lease_ms(remote)),
+                        db_number(MAX_DELETIONS)),
               on_begun);
 }
 

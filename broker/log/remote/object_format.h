@@ -22,6 +22,8 @@ struct block_extent {
   /* The bytes of the batches' arrays and IDs, plus 512 for each batch. It is the same in every
    * build, approximates the sum of log_batch.memory, and limits the work of decoding. */
   uint32_t memory;
+  bool has_sha256; /* false in objects of release 0.2.0 */
+  uint8_t sha256[32];
 };
 
 struct object_writer;
@@ -49,7 +51,12 @@ struct block_batches {
   unsigned count;
 };
 
-/* Verifies and decodes the bytes of a block, which may be anything. Its memory use is a small
+/* Compares the bytes of a block with its SHA-256, or with its checksum if it has none. Returns NULL
+ * or a static error message. */
+const char *object_check_block(struct slice bytes, const struct block_extent *extent)
+    __attribute__((warn_unused_result));
+
+/* Checks and decodes the bytes of a block, which may be anything. Its memory use is a small
  * multiple of extent->memory. Returns NULL, or a static error message with `batches` empty. */
 const char *object_decode_block(struct slice bytes, const struct block_extent *extent,
                                 int64_t log_id, int32_t partition, struct block_batches *batches)

@@ -1,4 +1,5 @@
 /* Assembles the blocks and the footer of an object. See object_format.h. */
+#include <openssl/sha.h>
 #include <stdlib.h>
 #include <zstd.h>
 
@@ -178,5 +179,8 @@ const char *object_writer_add_block(struct object_writer *writer, struct log_bat
                                   .length = (uint32_t)block.length,
                                   .checksum = crc32c(block),
                                   .memory = (uint32_t)memory};
-  return verify_block(block, extent, writer->partition, batches, count);
+  error = verify_block(block, extent, writer->partition, batches, count);
+  extent->has_sha256 = true; /* only now, so that the block is hashed once */
+  SHA256(block.data, block.length, extent->sha256);
+  return error;
 }

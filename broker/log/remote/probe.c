@@ -115,5 +115,5 @@ void remote_storage_probe(struct remote_storage *remote, struct remote_probe_wai
   ev_timer_init(&probe->timer, on_timeout, TIMEOUT_SECONDS, 0.);
   ev_timer_start(remote->loop, &probe->timer);
   remote_call(remote, &probe->call, &choose_probe_object,
-              DB_VALUES(db_text(slice_text(remote->url))), on_chosen);
+              DB_VALUES(db_text(slice_text(remote->address))), on_chosen);
 }

@@ -14,10 +14,10 @@
 
 static CONTROL_STATEMENT(remote_work_due,
                          .base.sql =
-                             "SELECT has_uploads, has_deletions FROM "
-                             "pgcursus_internal.remote_work_due($1)",
-                         .base.types = {DB_INT8}, .is_read_only = true);
-enum due_column { DUE_UPLOADS, DUE_DELETIONS };
+                             "SELECT has_transfers, has_deletions FROM "
+                             "pgcursus_internal.remote_work_due()",
+                         .is_read_only = true);
+enum due_column { DUE_TRANSFERS, DUE_DELETIONS };
 
 void remote_call(struct remote_storage *remote, struct control_call *call,
                  const struct control_statement *statement, const struct db_value *values,
@@ -42,7 +42,7 @@ static void on_polled(struct control_call *call, const struct control_result *re
   if (remote->s3 == NULL) return;
   schedule_poll(remote);
   if (result->status != CONTROL_OK) return;
-  if (db_get_bool(result->rows, 0, DUE_UPLOADS)) uploader_wake(remote->uploader);
+  if (db_get_bool(result->rows, 0, DUE_TRANSFERS)) transfers_wake(remote->transfers);
   if (db_get_bool(result->rows, 0, DUE_DELETIONS)) deleter_wake(remote->deleter);
 }
 
@@ -51,8 +51,7 @@ static void on_poll_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)events;
   if (owner_check_is_confirmed(remote->owner_check)) {
-    remote_call(remote, &remote->poll, &remote_work_due,
-                DB_VALUES(db_number(remote->delete_delay_ms)), on_polled);
+    remote_call(remote, &remote->poll, &remote_work_due, NULL, on_polled);
   } else {
     schedule_poll(remote);
   }
@@ -74,6 +73,7 @@ static bool open_store(struct remote_storage *remote, const struct config *confi
     return false;
   }
   remote->url = memory_copy_text(s3_url(remote->s3));
+  remote->address = s3_address(remote->s3);
   return true;
 }
 
@@ -105,7 +105,7 @@ void remote_storage_start(struct remote_storage *remote, struct control *control
   remote->budget = budget;
   remote->broker_id = broker_id;
   remote->owner_check = owner_check_start(remote);
-  remote->uploader = uploader_create(remote);
+  remote->transfers = transfers_create(remote);
   remote->deleter = deleter_create(remote);
   schedule_poll(remote);
 }
@@ -116,6 +116,10 @@ struct block_cache *remote_storage_blocks(const struct remote_storage *remote) {
 
 const char *remote_storage_url(const struct remote_storage *remote) {
   return remote->url;
+}
+
+const char *remote_storage_address(const struct remote_storage *remote) {
+  return remote->address;
 }
 
 struct s3 *remote_storage_s3(const struct remote_storage *remote) {
@@ -136,9 +140,10 @@ void remote_storage_stop(struct remote_storage *remote) {
 void remote_storage_free(struct remote_storage *remote) {
   if (remote == NULL) return;
   owner_check_free(remote->owner_check);
-  uploader_free(remote->uploader);
+  transfers_free(remote->transfers);
   deleter_free(remote->deleter);
   block_cache_free(remote->blocks);
   free(remote->url);
+  free(remote->address);
   free(remote);
 }

@@ -157,7 +157,8 @@ int cmd_storage_verify(struct cli *cli, int argc, char **argv) {
       .description =
           "Compares the bucket of tiered storage with the database's list of objects. It prints "
           "the objects that are missing or have the wrong size, which cause exit status 1, and "
-          "those that the database does not know. It reads no object and changes nothing. Requires "
+          "those that the database does not know. Damaged objects whose records are still in "
+          "PostgreSQL are uploaded again. It reads no object. Requires "
           "the admin permission.",
       .examples = "  pgcursus storage verify\n  pgcursus storage verify --json\n",
   };

@@ -69,6 +69,7 @@ CALLS = {
     "set_client_quota": "'u', '*', '{\"producer_byte_rate\": 1000}'",
     "set_quota_config": "true, '{}'",
     "set_audit_retention": "'100 days'",
+    "set_remote_delete_delay": "'7 days'",
     "reset_topics": "'t'",
     "drop_topic": "'new'",
     **dict.fromkeys(["list_users", "list_acl_entries", "waive_acls", "waive_authentication"], ""),

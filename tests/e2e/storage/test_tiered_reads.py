@@ -133,6 +133,7 @@ def test_every_interface_reads_across_both_tiers(history, broker, database, kafk
 
 def test_a_stalled_store_delays_only_the_partitions_that_need_it(history, broker, bucket, kafka):
     """KAFKA-14915, KAFKA-15776."""
+    bucket.requests.clear()
     fail_objects(bucket, "stall")
     row = kafka.fetch({"old": 0}, wait_ms=1)["old"]
     assert (row["error_code"], row["records"], row["high_watermark"]) == (0, [], 300)
@@ -256,10 +257,10 @@ def test_an_aborted_transaction_is_hidden_after_its_state_is_gone(start_broker, 
     sql(database, "SELECT pgcursus.commit_offset('holds', 't', 0, 0)")
     with contextlib.closing(Kafka(broker.listen)) as kafka, broker.client() as crs2:
         abort = kafka.transaction("t", "x" * 20, commits=False)
+        sql(database, "SELECT pgcursus.commit_offset('holds', 't', 0, 1)")
         kafka.produce("t", "p" * 20)
         abort()
         kafka.transaction("t", "c" * 20, commits=True)()
-        sql(database, "SELECT pgcursus.commit_offset('holds', 't', 0, 1)")
         wait_until(lambda: offsets_of(database, "t").local_start == 1)
 
         def check():

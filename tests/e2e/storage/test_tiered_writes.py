@@ -38,6 +38,7 @@ def end_leases_and_delays(dsn):
         dsn,
         "UPDATE pgcursus_internal.remote_objects SET retired_at = now() - interval '8 days' WHERE state <> 'stored'",
     )
+    sql(dsn, "UPDATE pgcursus_internal.cleaner_states SET transfer_until = now() WHERE transfer_until > now()")
 
 
 def assert_bucket_equals_table(dsn, bucket):

@@ -24,7 +24,8 @@ INSERT INTO calls (name, arguments) VALUES
   ('create_connector', $$'c', '{"connector.class": "pgcursus.OutboxSource", "table": "app.source", "topic": "t"}'$$),
   ('alter_connector', $$'c', '{"connector.class": "pgcursus.OutboxSource", "table": "app.source", "topic": "t", "batch.size": "7"}'$$),
   ('pause_connector', $$'c'$$), ('resume_connector', $$'c'$$), ('restart_connector', $$'c'$$), ('drop_connector', $$'c'$$),
-  ('set_audit_retention', $$'2 days'$$), ('set_test_database', ''), ('claim_remote_storage', ''), ('after_restore', '');
+  ('set_audit_retention', $$'2 days'$$), ('set_test_database', ''), ('claim_remote_storage', ''), ('after_restore', ''),
+  ('set_remote_delete_delay', $$'1 day'$$);
 CREATE TEMP VIEW administrative AS
 SELECT p.proname::text AS name, p.prosrc
   FROM pg_proc p

@@ -5,21 +5,26 @@ BEGIN;
 \ir ../tiering_helpers.sql
 SELECT no_plan();
 
--- The states of checks that are 10 s apart.
-CREATE FUNCTION pg_temp.checks(_count int, _gap interval DEFAULT '10 s') RETURNS text LANGUAGE plpgsql AS $$
+-- The states of checks that are 10 s apart. Each goes to all the addresses.
+CREATE FUNCTION pg_temp.checks(_count int, _gap interval DEFAULT '10 s', _addresses text[] DEFAULT '{a}')
+RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
   _states text[];
 BEGIN
   FOR _n IN 1 .. _count LOOP
-    UPDATE remote_store SET changed_at = changed_at - _gap, checked_at = checked_at - _gap;
-    UPDATE remote_owner_tokens SET created_at = created_at - _gap;
-    _states := _states || pg_temp.check_store();
+    UPDATE remote_store SET changed_at = changed_at - _gap, checked_at = checked_at - _gap, confirmed_at = confirmed_at - _gap;
+    UPDATE remote_owner_tokens SET created_at = created_at - _gap, read_at = read_at - _gap;
+    _states := _states || (SELECT string_agg(pg_temp.check_store(a), '/') FROM unnest(_addresses) a);
   END LOOP;
   RETURN array_to_string(_states, ' ');
 END
 $$;
 CREATE FUNCTION pg_temp.may_write() RETURNS boolean LANGUAGE sql AS $$
-  SELECT pg_temp.begin_upload() IS NOT NULL OR EXISTS (SELECT FROM begin_deletions('s3://b/p', 0, 0, 10))
+  SELECT (pg_temp.begin_transfer()).key IS NOT NULL OR EXISTS (SELECT FROM begin_deletions('a', 0, 10))
+$$;
+CREATE FUNCTION pg_temp.copy_store(_to text) RETURNS void LANGUAGE sql AS $$
+  DELETE FROM owner_object WHERE store = _to;
+  INSERT INTO owner_object SELECT token, _to FROM owner_object WHERE store = 'a';
 $$;
 
 SELECT is(pg_temp.checks(1), 'new', 'an_empty_store_is_claimed');
@@ -31,12 +36,13 @@ SELECT token AS old FROM owner_object \gset
 SELECT is(pg_temp.checks(2), 'owner owner', 'the_owner_remains_the_owner');
 SELECT isnt((SELECT token FROM owner_object), :'old', 'and_writes_new_tokens');
 UPDATE owner_object SET token = :'old';
-SELECT is(pg_temp.checks(1), 'owner', 'a_write_that_arrives_late_does_no_harm');
+SELECT is(pg_temp.checks(2), 'foreign foreign', 'an_older_token_than_was_read_back_may_be_that_of_a_replica');
+SELECT is(pg_temp.checks(1, '1 minute'), 'owner', 'or_of_a_late_write_so_the_store_is_adopted_if_no_other_is_in_use');
 
 SELECT pg_temp.make_tiered('t', 3, '{}'), pg_temp.retain() \g /dev/null
 INSERT INTO remote_objects (key, state, retired_at) VALUES ('old', 'retired', now() - interval '30 days');
 SELECT ok(pg_temp.may_write(), 'the_owner_may_write');
-SELECT is(pg_temp.check_store('s3://b/other'), 'foreign', 'a_broker_with_another_url_may_not');
+SELECT is(pg_temp.check_store(_url => 's3://b/other'), 'foreign', 'a_broker_with_another_url_may_not');
 SELECT ok(pg_temp.may_write(), 'and_does_not_stop_the_others');
 
 SELECT begin_log_epoch() \g /dev/null
@@ -60,8 +66,9 @@ SELECT is(pg_temp.checks(1), 'foreign', 'a_missing_token_is_not_replaced_once_th
 SELECT claim_remote_storage() \g /dev/null
 SELECT is((SELECT url FROM remote_store), 's3://b/p', 'the_files_keep_their_urls_until_a_broker_completes_a_claim');
 SELECT is(pg_temp.checks(2), 'claiming owner', 'a_claim_takes_over');
-SELECT is((SELECT count(*) FROM begin_deletions('s3://b/p', 60000, 0, 10)), 0::bigint, 'and_restarts_the_deletion_delay');
-SELECT is((check_remote_store('s3://b/p', 'stale', 60000, 10000)).state, 'waiting', 'a_token_read_before_the_claim_is_ignored');
+SELECT set_remote_delete_delay('1 minute') \g /dev/null
+SELECT is((SELECT count(*) FROM begin_deletions('a', 0, 10)), 0::bigint, 'and_restarts_the_deletion_delay');
+SELECT is((check_remote_store('b1', 's3://b/p', 'a', 'stale', NULL, 60000, 10000, 0)).state, 'waiting', 'a_token_read_before_the_claim_is_ignored');
 SELECT ok(pg_temp.may_write(), 'and_changes_nothing');
 SELECT claim_remote_storage(), begin_log_epoch() \g /dev/null
 SELECT is(pg_temp.checks(1), 'foreign', 'a_copy_does_not_inherit_an_unfinished_claim');
@@ -69,8 +76,35 @@ SELECT is(pg_temp.checks(1), 'foreign', 'a_copy_does_not_inherit_an_unfinished_c
 SELECT claim_remote_storage(), pg_temp.checks(2) \g /dev/null
 UPDATE remote_store SET database_identity = 'other';
 SELECT is(pg_temp.checks(8), rtrim(repeat('foreign ', 8)), 'a_restored_dump_never_takes_over_by_itself');
-SELECT claim_remote_storage(), pg_temp.check_store('s3://c/moved'), pg_temp.check_store('s3://c/moved') \g /dev/null
-SELECT ok(owns_remote_store('s3://c/moved'), 'a_claim_also_accepts_a_new_url');
+SELECT claim_remote_storage(), pg_temp.check_store('a#moved', 's3://c/moved'), pg_temp.check_store('a#moved', 's3://c/moved') \g /dev/null
+SELECT ok(owns_remote_store('a#moved') AND NOT owns_remote_store('a'), 'a_claim_also_accepts_a_new_url');
+
+-- Which addresses lead to the store.
+SELECT claim_remote_storage(), pg_temp.checks(2), pg_temp.tier(), register_broker('b1', 'h:1', NULL, 's3://b/p') \g /dev/null
+SELECT max(key) AS newest FROM remote_objects WHERE state = 'stored' \gset
+SELECT is(pg_temp.checks(2, _addresses => '{a,a#proxy}'), 'owner/waiting owner/owner', 'a_second_address_of_the_store_is_confirmed');
+SELECT pg_temp.checks(1), pg_temp.copy_store('copy') \g /dev/null
+SELECT is(pg_temp.checks(3, _addresses => '{copy,a}'), 'waiting/owner waiting/owner foreign/owner', 'that_of_a_fresh_copy_is_not');
+SELECT ok(NOT bool_or(s ~ '^owner'), 'nor_that_of_a_replica_that_receives_every_token')
+  FROM generate_series(1, 10) n, LATERAL (SELECT pg_temp.copy_store('copy'), pg_temp.checks(1, _addresses => '{copy,a}') WHERE n > 0) c (_, s);
+INSERT INTO owner_object VALUES (NULL, 'empty', :'newest');
+SELECT is(pg_temp.checks(2, _addresses => '{a,empty}'), 'owner/foreign owner/foreign', 'a_wrong_endpoint_stops_only_its_broker');
+SELECT matches((remote_storage_stats()).foreign_reason, 'is missing from the store .broker b1', 'and_is_reported');
+
+UPDATE owner_object SET missing = :'newest' WHERE store = 'copy';
+SELECT is(pg_temp.checks(2, '2 minutes', '{copy}'), 'foreign foreign', 'an_incomplete_copy_never_replaces_the_store');
+SELECT matches((remote_storage_stats()).foreign_reason, 'lacks the object copy/' || :'newest', 'and_the_missing_object_is_named');
+UPDATE owner_object SET missing = '' WHERE store = 'copy';
+SELECT is(pg_temp.checks(2, _addresses => '{copy,a}'), 'owner/foreign owner/foreign', 'a_complete_one_does_when_the_store_is_unused');
+SELECT ok(NOT owns_remote_store('a#proxy'), 'and_no_earlier_address_may_write');
+
+SELECT claim_remote_storage() \g /dev/null
+SELECT is(pg_temp.check_store('empty', 's3://b/typo'), 'foreign', 'a_claim_does_not_accept_a_store_without_the_newest_objects');
+SELECT is(pg_temp.checks(2), 'claiming owner', 'and_is_completed_by_a_broker_with_the_right_one');
+SELECT is(pg_temp.tiers('t'), '0 0 4 6', 'without_uploading_anything_again');
+SELECT claim_remote_storage(force => true) \g /dev/null
+SELECT is(pg_temp.checks(2, _addresses => '{empty}'), 'claiming owner', 'a_forced_claim_accepts_any_store');
+SELECT is(pg_temp.tiers('t'), '0 0 - 6', 'and_has_the_local_records_uploaded_again');
 
 SELECT * FROM finish();
 ROLLBACK;

@@ -58,6 +58,8 @@ SELECT throws_ok($$SELECT nack_record(log_id, 0, 5, 3, '.DLQ', NULL, true) FROM 
 SELECT commit_offset('g', 't', 0, 6) \g /dev/null
 SELECT is((SELECT count(*) FROM consume('g', 't')), 4::bigint, 'a_group_consumes_from_a_local_offset_that_it_has_chosen');
 SELECT is((SELECT next_offset FROM reset_offset('g', 't', 0, 'earliest')), 0::bigint, 'a_group_can_be_reset_into_the_history');
+SELECT pg_temp.alter('t', '{"local.retention.bytes": 100}'), pg_temp.tier() \g /dev/null
+SELECT is(pg_temp.tiers('t'), '0 6 8 10', 'and_then_keeps_every_local_record');
 SELECT is((SELECT lag FROM group_lag WHERE "group" = 'g'), 10::bigint, 'which_counts_as_lag');
 SELECT cmp_ok((SELECT waits_seconds FROM group_lag_stats(10) WHERE "group" = 'g'), '>', 17000::float8, 'with_its_age');
 SELECT configure_queue('q', topic => 't') \g /dev/null
@@ -79,6 +81,15 @@ SET LOCAL ROLE pgcursus_reader;
 SELECT count(*) AS visible FROM pgcursus.remote_files \gset
 RESET ROLE;
 SELECT is(:visible, 0, 'only_to_readers_of_the_topic');
+
+-- Truncation gives the topic a new log.
+SELECT pg_temp.make_tiered('consumed', 1, '{"local.retention.bytes": 0}') \g /dev/null
+SELECT pg_temp.make_tiered('taken', 1, '{"local.retention.bytes": 0}') \g /dev/null
+SELECT (SELECT count(*) FROM consume('workers', 'consumed')), (SELECT count(*) FROM take('jobs', 'taken')) \g /dev/null
+SELECT truncate_topic(name, revision) FROM topic_definitions WHERE name IN ('consumed', 'taken') \g /dev/null
+SELECT pg_temp.fill('consumed', 2), pg_temp.fill('taken', 2), pg_temp.tier() \g /dev/null
+SELECT is((SELECT count(*) FROM consume('workers', 'consumed')), 4::bigint, 'a_group_keeps_the_records_after_a_truncation');
+SELECT is((SELECT count(*) FROM take('jobs', 'taken', 10)), 4::bigint, 'so_does_a_queue');
 
 SELECT * FROM finish();
 ROLLBACK;

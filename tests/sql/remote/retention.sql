@@ -7,10 +7,6 @@ BEGIN;
 SELECT no_plan();
 SELECT pg_temp.check_store(), pg_temp.check_store() \g /dev/null
 
-CREATE FUNCTION pg_temp.states(_topic text) RETURNS text LANGUAGE sql AS $$
-  SELECT string_agg(format('%s-%s:%s', o.base_offset, o.end_offset, o.state), ' ' ORDER BY o.base_offset, o.state)
-    FROM remote_objects o WHERE o.key LIKE '%/' || _topic || '/%'
-$$;
 CREATE FUNCTION pg_temp.trim(_topic text, _offset bigint) RETURNS bigint LANGUAGE sql AS $$
   SELECT (trim_partition(t.log_id, 0, _offset)).earliest_offset FROM topic_definition(_topic) t
 $$;
@@ -26,7 +22,7 @@ SELECT is((SELECT (t.bytes, t.remote_bytes, t.records_upper_bound)::text FROM to
           'the_view_has_both_sizes');
 
 -- KAFKA-17062, KAFKA-20732: 600 bytes in all, of which 100 are in both tiers, and one failed upload.
-SELECT pg_temp.retain(), finish_upload(pg_temp.begin_upload(), 0, NULL) \g /dev/null
+SELECT pg_temp.retain(), pg_temp.finish_offload(pg_temp.begin_transfer()), pg_temp.fail_upload(pg_temp.begin_transfer()) \g /dev/null
 SELECT pg_temp.alter('size', '{"retention.bytes": 501}'), pg_temp.tier() \g /dev/null
 SELECT is(pg_temp.tiers('size'), '0 8 10 11', 'failed_uploads_and_records_in_both_tiers_do_not_count_twice');
 SELECT pg_temp.alter('size', '{"retention.bytes": 400}'), pg_temp.tier() \g /dev/null
@@ -71,29 +67,34 @@ SELECT is(pg_temp.tiers('inherits'), '6 6 - 6', 'and_together_with_their_local_c
 
 -- KAFKA-15168, KAFKA-16511.
 SELECT pg_temp.make_tiered('race', 3, '{}'), pg_temp.retain(), register_broker('b1', 'h:1', NULL, 's3://b/p') \g /dev/null
-SELECT pg_temp.begin_upload('b1') AS first \gset
-SELECT is(pg_temp.begin_upload('b2'), NULL, 'a_range_is_left_to_the_live_broker_that_uploads_it');
+SELECT (pg_temp.begin_transfer('b1')).key AS first \gset
+SELECT is((pg_temp.begin_transfer('b2')).key, NULL, 'a_range_is_left_to_the_live_broker_that_uploads_it');
 SELECT unregister_broker('b1'), pg_advisory_unlock_all() \g /dev/null
-SELECT pg_temp.begin_upload('b2') AS second \gset
+SELECT (pg_temp.begin_transfer('b2')).key AS second \gset
 SELECT ok(pg_temp.finish_upload(:'second', 1), 'another_broker_takes_over_from_a_dead_one_and_may_end_the_object_early');
 SELECT ok(NOT pg_temp.finish_upload(:'first'), 'the_later_of_two_uploads_is_rejected');
 SELECT ok(pg_temp.finish_upload(:'second', 1), 'finishing_is_idempotent');
-SELECT pg_temp.begin_upload() AS third \gset
-SELECT throws_ok(format('SELECT pg_temp.finish_upload(%L, 3)', :'third'), 'XX000', NULL, 'an_object_cannot_span_segments');
+SELECT (pg_temp.begin_transfer()).key AS third \gset
+SELECT throws_ok(format('SELECT pg_temp.finish_upload(%L, 3)', :'third'), 'XX000', NULL, 'an_object_cannot_exceed_its_range');
 SELECT begin_log_epoch() \g /dev/null
 SELECT ok(NOT pg_temp.finish_upload(:'third'), 'an_upload_from_before_a_failover_is_rejected');
-SELECT is(pg_temp.states('race'), '0-2:retired 0-1:stored 1-2:retired', 'and_each_attempt_is_remembered');
-SELECT ok(NOT finish_upload('lost', 1, '{}'), 'an_upload_whose_row_was_lost_is_rejected');
+SELECT is(pg_temp.states('race'), '0-4:retired 0-1:stored 1-2:retired', 'and_each_attempt_is_remembered');
+SELECT ok(NOT finish_upload('a', 'lost', NULL, 1, '{}'), 'an_upload_whose_row_was_lost_is_rejected');
 SELECT is((SELECT state FROM remote_objects WHERE key = 'lost'), 'retired', 'and_its_object_is_deleted_later');
 SELECT claim_remote_storage(), pg_temp.check_store(), pg_temp.check_store(), drop_topic('race') \g /dev/null
 
 -- Deletion.
-SELECT is((SELECT count(*) FROM begin_deletions('s3://b/p', 600000, 1000, 100)), 0::bigint, 'no_object_is_deleted_early');
+SELECT pg_temp.check_store(_delay_ms => 600000), pg_temp.check_store(_delay_ms => 0) \g /dev/null
+SELECT is((SELECT count(*) FROM begin_deletions('a', 1000, 100)), 0::bigint, 'the_longest_delay_of_any_broker_applies');
 UPDATE remote_objects SET retired_at = retired_at - interval '1 hour' WHERE key = 'lost';
-SELECT is(ARRAY(SELECT begin_deletions('s3://b/p', 600000, 1000, 100)), '{lost}', 'one_is_deleted_after_the_delay');
-SELECT is(ARRAY(SELECT begin_deletions('s3://b/p', 600000, 1000, 100)), '{}', 'by_one_broker');
-SELECT finish_upload('lost', 1, '{}'), finish_deletions('{lost}') \g /dev/null
+SELECT is(ARRAY(SELECT begin_deletions('a', 1000, 100)), '{lost}', 'one_is_deleted_after_the_delay');
+SELECT is(ARRAY(SELECT begin_deletions('a', 1000, 100)), '{}', 'by_one_broker');
+SELECT finish_upload('a', 'lost', NULL, 1, '{}'), finish_deletions('{lost}') \g /dev/null
 SELECT ok(EXISTS (SELECT FROM remote_objects WHERE key = 'lost'), 'an_object_that_arrives_during_its_deletion_is_deleted_again');
+SELECT set_remote_delete_delay('0') \g /dev/null
+UPDATE remote_objects SET retired_at = now() WHERE state = 'retired';
+SELECT isnt(ARRAY(SELECT begin_deletions('a', 1000, 100)), '{}', 'an_administrator_can_shorten_the_delay');
+SELECT throws_ok($$SELECT set_remote_delete_delay('-1 day')$$, '22023', NULL, 'but_not_below_zero');
 
 -- Open transactions and local readers.
 SELECT pg_temp.make_tiered('held', 2, '{"local.retention.bytes": 0}'), pg_temp.init('x') \g /dev/null
@@ -130,7 +131,7 @@ SELECT is(pg_temp.tier(), 0, 'an_upload_waits_for_the_copy_lag');
 SELECT pg_temp.fill('lag', 1) \g /dev/null
 SELECT is(pg_temp.tier(), 1, 'until_enough_bytes_follow');
 SELECT pg_temp.let_pass('2 hours') \g /dev/null
-UPDATE cleaner_states SET upload_at = upload_at - interval '2 hours';
+UPDATE cleaner_states SET transfer_at = transfer_at - interval '2 hours';
 SELECT is(pg_temp.tier(), 2, 'or_enough_time_has_passed');
 
 SELECT * FROM finish();

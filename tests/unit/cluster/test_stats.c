@@ -17,7 +17,7 @@ static int begin(void **state) {
   control = control_open(
       &(struct control_options){.database = &database, .connections = {[CONTROL_SNAPSHOT] = 1}});
   db_fixture_connect();
-  stats = stats_open(control, 2, 0);
+  stats = stats_open(control, 2);
   return 0;
 }
 

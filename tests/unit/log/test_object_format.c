@@ -283,7 +283,8 @@ static const char *rejection(struct slice block, struct block_extent extent) {
 
 /* The extent of a damaged block whose checksum is correct. */
 static struct block_extent forged_extent(struct slice block, uint32_t memory) {
-  return (struct block_extent){0, (uint32_t)block.length, crc32c(block), memory};
+  return (struct block_extent){
+      .length = (uint32_t)block.length, .checksum = crc32c(block), .memory = memory};
 }
 
 static struct slice plain_section(struct slice block, unsigned index) {

@@ -1,21 +1,23 @@
 -- compare_remote_objects: compares a page of the store's listing with the table, for `pgcursus storage verify`.
 --
--- Arguments: _url  the broker's store; _after  the listing has the keys after this one; NULL: from the first;
+-- Arguments: _url, _address  the broker's store; _after  the listing has the keys after this one; NULL: from the first;
 --            _keys, _sizes  the listing, in order; _is_truncated  the store has further keys;
 --            _suspects, _until  NULL, or findings and next of an earlier call with the same _after.
 -- Returns:   findings  a JSON array of the differences; with _suspects, only those that both calls have found;
 --            objects, bytes  the number and size of the stored objects that were compared;
 --            next      the last key that was compared; NULL: there are no more;
 --            is_owner  if false, unknown objects are not reported, because they may be the owner's.
--- Tables:    remote_objects (read), and as owns_remote_store().
+-- Tables:    remote_objects (read), and as owns_remote_store() and upload_again().
 --
 -- The listing is older than the snapshot, so a single call mistakes a new object for a missing one, and a deleted object for
 -- an unknown one. A second call with a new listing finds neither: an object exists from before its row is stored until after
 -- it is retired, and its row exists for longer than the object.
+--
+-- In the owner, that second call has the damaged objects uploaded again whose records are still local.
 CREATE OR REPLACE FUNCTION pgcursus_internal.compare_remote_objects(
-  _url text, _after text, _keys text[], _sizes bigint[], _is_truncated boolean, _suspects text, _until text,
+  _url text, _address text, _after text, _keys text[], _sizes bigint[], _is_truncated boolean, _suspects text, _until text,
   OUT findings json, OUT objects bigint, OUT bytes bigint, OUT next text, OUT is_owner boolean)
-LANGUAGE plpgsql STABLE SECURITY DEFINER
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET jit = off
@@ -26,7 +28,7 @@ DECLARE
   _start  CONSTANT pg_catalog.text COLLATE "C" := greatest(_after, _prefix);
   _end    pg_catalog.text COLLATE "C" := cluster_id() || '0';  -- the character after the slash
 BEGIN
-  is_owner := owns_remote_store(_url);
+  is_owner := owns_remote_store(_address);
   next := least((SELECT o.key FROM remote_objects o WHERE o.key > _start AND o.key < _end ORDER BY o.key OFFSET 999 LIMIT 1),
                 CASE WHEN _is_truncated THEN _keys[cardinality(_keys)] END COLLATE "C", _until);
   _end := coalesce(next, _end);
@@ -52,5 +54,11 @@ BEGIN
     INTO findings, objects, bytes
     FROM compared c
    WHERE c.state = 'stored';
+  PERFORM upload_again(d.log_id, d.partition, d.last_offset)
+     FROM (SELECT o.log_id, o.partition, o.end_offset - 1 AS last_offset
+             FROM remote_objects o
+            WHERE is_owner AND _suspects IS NOT NULL AND o.state = 'stored'
+              AND o.key = ANY (ARRAY(SELECT f ->> 'key' FROM json_array_elements(findings) f))
+            ORDER BY o.log_id, o.partition, o.end_offset) d;
 END
 $$;

@@ -1,15 +1,14 @@
 -- remote_storage_stats: returns the state of tiered storage, for metrics and warnings.
 --
--- Arguments: _delay_ms  as begin_deletions().
 -- Returns:   overdue_deletions  the objects whose deletion delay has ended;
---            foreign_reason     why the live brokers may only read their store, or NULL;
+--            foreign_reason     why a live broker may only read its store, or NULL;
 --            broker_stores      the live brokers' stores as text, if they differ or a necessary one is missing, or else NULL;
 --            holder, held_topic  the group or queue that has kept the oldest uploaded segment in PostgreSQL for over ten
 --                               minutes beyond its topic's local limits, or NULL.
 -- Tables:    remote_store, remote_objects, broker_registrations, topic_definitions, partition_states, cleaner_states,
 --            log_segments (read), and as local_readers().
 CREATE OR REPLACE FUNCTION pgcursus_internal.remote_storage_stats(
-  _delay_ms bigint, OUT overdue_deletions bigint, OUT foreign_reason text, OUT broker_stores text, OUT holder text,
+  OUT overdue_deletions bigint, OUT foreign_reason text, OUT broker_stores text, OUT holder text,
   OUT held_topic text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -26,13 +25,14 @@ BEGIN
   IF NOT _has_topics AND NOT EXISTS (SELECT FROM remote_store) THEN
     RETURN;
   END IF;
-  overdue_deletions := (SELECT count(*) FROM remote_objects o WHERE o.retired_at <= now() - bounded_interval(_delay_ms));
+  overdue_deletions := (SELECT count(*) FROM remote_objects o WHERE o.retired_at <= (SELECT deletion_horizon()));
 
   _urls := array_remove(live_remote_storage_urls(), NULL);
-  foreign_reason := (SELECT CASE WHEN s.url = ANY (_urls) THEN s.reason
-                                 WHEN s.url <> ANY (_urls) AND EXISTS (SELECT FROM remote_objects)
-                                 THEN format('the database uses the store %s', s.url) END
-                       FROM remote_store s);
+  foreign_reason := (SELECT format('%s (broker %s)', n.remote_storage_problem, n.broker_id)
+                       FROM broker_registrations n
+                      WHERE n.remote_storage_problem IS NOT NULL AND n.lock_key = ANY (live_broker_keys())
+                      ORDER BY n.broker_id
+                      LIMIT 1);
   broker_stores := (SELECT string_agg(format('%s has %s', n.broker_id, coalesce(n.remote_storage_url, 'none')), ', '
                                       ORDER BY n.broker_id)
                       FROM broker_registrations n

@@ -18,7 +18,7 @@ BEGIN
       SELECT sum(s.byte_count::numeric * (s.end_offset - greatest(s.base_offset, n.base_offset)) / (s.end_offset - s.base_offset))
         FROM log_segments s
        WHERE s.log_id = u.log_id AND s.partition = u.partition AND s.base_offset >= (n.segment).base_offset) AS w (bytes)
-   WHERE u.upload_at IS NOT NULL AND n.due_at IS NOT NULL
+   WHERE u.transfer_at IS NOT NULL AND n.due_at IS NOT NULL
    GROUP BY u.log_id;
 END
 $$;

@@ -22,6 +22,9 @@ BEGIN
      ORDER BY g.name
   LOOP
     _current := lock_group(_name);
+    -- The new records must wait for such a group, instead of being offloaded before its next call; see local_readers().
+    CONTINUE WHEN NOT _is_deleted AND (_current.selector = 'queue' OR _current.kept_until = 'infinity')
+              AND (SELECT t.is_tiered FROM topic_definitions t WHERE t.name = _topic);
     _others := array_remove(_current.topics, _topic);
     IF _others = '{}' THEN  -- a CRS2 member may have narrowed the subscription of a classic group
       _others := ARRAY(SELECT t.name FROM topic_definitions t

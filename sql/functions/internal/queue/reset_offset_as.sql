@@ -115,6 +115,13 @@ BEGIN
         WHERE p.log_id = _topic.log_id AND p.partition = _reset.partition
           AND w.wanted >= p.log_start_offset AND w.wanted < p.earliest_offset;
     END IF;
+    IF _group.selector <> 'queue' AND _group.kept_until = 'infinity' AND EXISTS (
+         SELECT FROM partition_states p
+          WHERE p.log_id = _topic.log_id AND p.partition = _reset.partition
+            AND _reset.next_offset BETWEEN p.remote_start_offset AND p.earliest_offset - 1) THEN
+      RAISE WARNING 'offset % of partition % of topic "%" is only in remote storage', _reset.next_offset, _reset.partition, _topic.name
+        USING HINT = 'consume() and sink connectors cannot read it, and the partition is not offloaded further until the group moves on.';
+    END IF;
     IF _reset.next_offset NOT BETWEEN _reset.earliest_offset AND _reset.end_offset THEN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
         MESSAGE = format('offset %s is out of range for partition %s of topic "%s" (%s to %s)', _offset,

@@ -43,10 +43,7 @@ BEGIN
     PERFORM end_queue_holds(_topic.log_id, _partition, 'retention');
   END IF;
   IF _topic.is_tiered THEN
-    _step := offload_segments(_topic, _cleaner, _earliest, _is_measured);
-    _cleaner := _step.cleaner;
-    _earliest := _step.earliest;
-    is_finished := is_finished AND NOT _step.more;
+    _cleaner := schedule_transfer(_topic, _cleaner, _is_measured);
   END IF;
   IF _cleaner.removed_offset < _earliest THEN
     _step := remove_retired_batches(_cleaner, _earliest);

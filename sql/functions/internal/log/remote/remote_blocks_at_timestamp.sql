@@ -13,9 +13,11 @@ LANGUAGE plpgsql STABLE ROWS 2
 AS $$
 #print_strict_params off
 DECLARE
-  _ms    CONSTANT bigint := ceil(greatest(least(coalesce(_unix_ms, '-infinity'), 9223372036854775807), -9223372036854775808))::bigint;
+  _ms    bigint := ceil(greatest(least(coalesce(_unix_ms, '-infinity'), 9223372036854775807), -9223372036854775808))::bigint;
   _start bigint;
   _end   bigint;
+  _peak  bigint;
+  _first record;
 BEGIN
   SELECT p.remote_start_offset, p.earliest_offset INTO _start, _end
     FROM partition_states p
@@ -23,12 +25,27 @@ BEGIN
   IF _start IS NULL THEN
     RETURN;
   END IF;
+  IF _wants_greatest THEN
+    SELECT o.peak_timestamp INTO _peak
+      FROM remote_objects o
+     WHERE o.log_id = _log_id AND o.partition = _partition AND o.state = 'stored' AND o.end_offset = _end;
+  END IF;
+  -- No earlier object has such a timestamp. This one has it, unless it came from a record that has been deleted.
+  SELECT o.base_offset, o.end_offset, o.max_timestamp INTO _first
+    FROM remote_objects o
+   WHERE o.log_id = _log_id AND o.partition = _partition AND o.state = 'stored' AND o.peak_timestamp >= greatest(_ms, _peak)
+   ORDER BY o.peak_timestamp, o.end_offset
+   LIMIT 1;
+  IF _first.max_timestamp = _peak AND _first.base_offset >= _start THEN
+    _ms := _peak;
+    _wants_greatest := false;
+  END IF;
   RETURN QUERY
   WITH objects AS NOT MATERIALIZED (
     SELECT o.key, o.base_offset, o.end_offset, o.max_timestamp, o.blocks
       FROM remote_objects o
      WHERE o.log_id = _log_id AND o.partition = _partition AND o.state = 'stored'
-       AND o.end_offset > _start AND o.end_offset <= _end
+       AND o.end_offset >= _first.end_offset AND o.end_offset <= _end
   ), candidates AS (
     (SELECT o.key, o.blocks FROM objects o ORDER BY o.end_offset LIMIT 1)
     UNION ALL

@@ -19,7 +19,7 @@ BEGIN
                           LIMIT 1) f
      WHERE o.log_id = _log_id AND o.partition = _partition AND o.state = 'stored' AND o.end_offset > _earliest
        AND o.last_appended_at >= _time
-     ORDER BY o.end_offset
+     ORDER BY o.last_appended_at, o.end_offset  -- the times never decrease
      LIMIT 1));
 END
 $$;

@@ -1,13 +1,13 @@
 -- begin_deletions: chooses objects that a broker deletes from the store.
 --
--- Arguments: _url  the broker's store; _delay_ms  how long ago they must have been retired;
+-- Arguments: _address  of the broker's store;
 --            _lease_ms  the time after which another attempt may begin; _count  the maximum number.
 -- Returns:   their keys; none if this database does not own the store.
 -- Errors:    none.
--- Tables:    remote_objects (written), and as owns_remote_store().
+-- Tables:    remote_objects (written), and as owns_remote_store() and deletion_horizon().
 --
 -- An upload whose lease has ended counts as retired, and can no longer be finished once it is chosen here.
-CREATE OR REPLACE FUNCTION pgcursus_internal.begin_deletions(_url text, _delay_ms bigint, _lease_ms bigint, _count int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.begin_deletions(_address text, _lease_ms bigint, _count int)
 RETURNS SETOF text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -17,7 +17,7 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 BEGIN
-  IF NOT owns_remote_store(_url) THEN
+  IF NOT owns_remote_store(_address) THEN
     RETURN;
   END IF;
   RETURN QUERY
@@ -25,7 +25,7 @@ BEGIN
    WHERE o.ctid = ANY (ARRAY(
            SELECT r.ctid
              FROM remote_objects r
-            WHERE r.retired_at <= now() - bounded_interval(_delay_ms) AND (r.deleting_until > now()) IS NOT TRUE
+            WHERE r.retired_at <= (SELECT deletion_horizon()) AND (r.deleting_until > now()) IS NOT TRUE
             ORDER BY r.retired_at
             LIMIT _count
               FOR UPDATE SKIP LOCKED))

@@ -1,11 +1,14 @@
 -- finish_upload: makes an uploaded object part of its log, or retires it. It is idempotent.
 --
--- Arguments: _key  from begin_upload(); _size  of the object; _blocks  NULL if the upload has failed.
--- Returns:   whether the object is stored. It is not if the range is no longer the next one, or if a failover may have
---            replaced the records that the broker read.
+-- Arguments: _address  of the broker's store; _key, _began_at  from begin_transfer(); _size  of the object;
+--            _blocks  NULL if the upload has failed.
+-- Returns:   whether the object is stored. It is not if the range is no longer the next one, if a failover may have
+--            replaced the records that the broker read, or if the database no longer uses that store.
 -- Errors:    internal_error if the blocks do not cover a prefix of the range.
--- Tables:    remote_objects, partition_states, cleaner_states (written), topic_definitions, log_segments (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.finish_upload(_key text, _size bigint, _blocks pgcursus_internal.remote_block[])
+-- Tables:    remote_objects, partition_states, cleaner_states (written), topic_definitions (read), and as the functions
+--            it calls.
+CREATE OR REPLACE FUNCTION pgcursus_internal.finish_upload(
+  _address text, _key text, _began_at timestamptz, _size bigint, _blocks pgcursus_internal.remote_block[])
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -18,7 +21,10 @@ AS $$
 DECLARE
   _end       CONSTANT bigint := (_blocks[cardinality(_blocks)]).end_offset;
   _state     pgcursus_internal.partition_states;
+  _cleaner   pgcursus_internal.cleaner_states;
+  _topic     pgcursus_internal.topic_definitions;
   _object    pgcursus_internal.remote_objects;
+  _previous  pg_catalog.record;
   _segment   pgcursus_internal.log_segments;
   _is_stored boolean;
 BEGIN
@@ -31,9 +37,11 @@ BEGIN
   IF _object.state = 'stored' THEN
     RETURN true;
   END IF;
-  _is_stored := (_object.state = 'uploading' AND _blocks IS NOT NULL AND _object.log_epoch = log_epoch()
+  SELECT u.* INTO _cleaner FROM cleaner_states u WHERE u.log_id = _state.log_id AND u.partition = _state.partition;
+  SELECT t.* INTO _topic FROM topic_definitions t WHERE t.log_id = _state.log_id;
+  _is_stored := (_object.state = 'uploading' AND _blocks IS NOT NULL AND _object.log_epoch = log_epoch() AND _topic.is_tiered
                  AND _object.base_offset = greatest(_state.remote_end_offset, _state.earliest_offset)
-                 AND EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = _object.log_id AND t.is_tiered)) IS TRUE;
+                 AND owns_remote_store(_address)) IS TRUE;
   IF NOT _is_stored THEN
     -- A deletion that has begun may have come before the object, so it must be repeated.
     INSERT INTO remote_objects AS o (key, state, retired_at) VALUES (_key, 'retired', clock_timestamp())
@@ -46,19 +54,32 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'internal_error', MESSAGE = format(
       'the blocks of object "%s" do not fit the offsets %s to %s', _key, _object.base_offset, _object.end_offset - 1);
   ELSE
-    _segment := segment_at(_object.log_id, _object.partition, _object.base_offset);
+    _segment := merge_segments(_object.log_id, _object.partition, _object.base_offset, _end);
+    SELECT o.peak_timestamp, o.last_appended_at INTO _previous
+      FROM remote_objects o
+     WHERE o.log_id = _object.log_id AND o.partition = _object.partition AND o.state = 'stored'
+       AND o.end_offset = _object.base_offset;
     UPDATE remote_objects o
        SET (state, retired_at, end_offset, size, blocks) = ('stored', NULL, _end, _size, _blocks),
            byte_count = _segment.byte_count::numeric * (_end - o.base_offset) / (_segment.end_offset - _segment.base_offset),
            segment_time = least(_segment.last_appended_at, clock_timestamp()) + bounded_interval(_segment.timestamp_lead_ms),
-           (max_timestamp, last_appended_at) = (SELECT max(b.max_timestamp), max(b.last_appended_at) FROM unnest(_blocks) b)
-     WHERE o.key = _key;
+           (max_timestamp, peak_timestamp, last_appended_at) = (
+             SELECT max(b.max_timestamp), greatest(max(b.max_timestamp), _previous.peak_timestamp),
+                    greatest(max(b.last_appended_at), _previous.last_appended_at)
+               FROM unnest(_blocks) b)
+     WHERE o.key = _key
+    RETURNING greatest(0, _cleaner.upload_debt + 1024 - o.byte_count) INTO _cleaner.upload_debt;  -- see next_upload()
     UPDATE partition_states p SET (remote_end_offset, remote_bytes) = (_end, p.remote_bytes + _size)
      WHERE p.log_id = _object.log_id AND p.partition = _object.partition;
     PERFORM schedule_retention(_object.log_id, _object.partition);
   END IF;
-  UPDATE cleaner_states u SET upload_at = clock_timestamp() + CASE WHEN _is_stored THEN interval '0' ELSE interval '1 second' END
-   WHERE u.log_id = _state.log_id AND u.partition = _state.partition;
+  IF _cleaner.transfer_began_at = _began_at THEN
+    -- Failures are remembered until the object has been read back, because the store may damage each one.
+    _cleaner := end_transfer(_cleaner, _has_failed => CASE WHEN NOT _is_stored THEN true
+                                                           WHEN (next_offload(_topic, _cleaner)).due_at <= clock_timestamp() THEN NULL
+                                                           ELSE false END);
+  END IF;
+  PERFORM store_cleaner_state(_cleaner);
   RETURN _is_stored;
 END
 $$;

@@ -1,4 +1,4 @@
--- remote_retention_due: when retire_objects() or offload_segments() next has work in a partition.
+-- remote_retention_due: when retire_objects() or schedule_transfer() next has work in a partition.
 --
 -- Arguments: _topic, _state, _cleaner  the partition's rows; _period, _size_limit  from retention_rules(); _now.
 -- Returns:   as work_at of retention_due().
@@ -15,7 +15,7 @@ DECLARE
   _upload_at   CONSTANT timestamptz := (next_upload(_topic, _cleaner)).due_at;
 BEGIN
   IF NOT _topic.is_tiered
-     OR (_upload_at IS NOT NULL AND coalesce(_cleaner.upload_at, 'infinity') > greatest(_upload_at, _now)) THEN
+     OR (_upload_at IS NOT NULL AND coalesce(_cleaner.transfer_at, 'infinity') > greatest(_upload_at, _now)) THEN
     RETURN timestamptz '-infinity';
   END IF;
   RETURN least(

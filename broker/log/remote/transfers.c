@@ -1,0 +1,151 @@
+/* Several transfers wait for the store at once. Only one upload at a time reads and encodes
+ * records, so that tiering needs one database connection and the working memory of one upload. */
+#include "log/remote/transfers.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+#include <utlist.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/metrics.h"
+#include "base/report.h"
+#include "net/budget.h"
+
+#define MAX_TRANSFERS 16
+#define MAX_RETRIES 8 /* of those, so that failing partitions leave room for the others */
+/* Fractions of the memory budget's limit. */
+#define TOTAL_DIVISOR 3
+#define STEP_DIVISOR 32
+
+static CONTROL_STATEMENT(
+    begin_transfer,
+    .base.sql =
+        "SELECT log_id, partition, began_at, is_retry, base_offset, end_offset,"
+        " key, blocks FROM pgcursus_internal.begin_transfer($1,$2,$3,$4)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED);
+
+struct transfers {
+  struct remote_storage *remote;
+  struct transfer *running;
+  size_t charged; /* the sum over them */
+  struct control_call call;
+  int64_t begun_us; /* when the call was submitted; 0: it has ended */
+  struct metric *uploads_total, *offloads_total;
+};
+
+void *transfer_create(struct remote_storage *remote, size_t size, PGresult *task,
+                      void (*release)(struct transfer *transfer)) {
+  struct transfer *transfer = memory_allocate_zeroed(1, size);
+  *transfer = (struct transfer){.remote = remote, .task = task, .release = release};
+  DL_APPEND(remote->transfers->running, transfer);
+  return transfer;
+}
+
+void transfer_charge(struct transfer *transfer, size_t bytes) {
+  size_t before = transfer->charged;
+  transfer->charged = bytes;
+  transfer->remote->transfers->charged += bytes - before;
+  if (bytes > before) {
+    memory_budget_charge(transfer->remote->budget, bytes - before);
+  } else {
+    memory_budget_release(transfer->remote->budget, before - bytes);
+  }
+}
+
+size_t transfers_room(const struct transfers *transfers) {
+  size_t total = transfers->remote->budget->limit / TOTAL_DIVISOR;
+  return total - MIN(transfers->charged, total / 2);
+}
+
+size_t transfers_step_bytes(const struct transfers *transfers, size_t wanted) {
+  return MIN(wanted, transfers->remote->budget->limit / STEP_DIVISOR);
+}
+
+static void free_transfer(struct transfer *transfer) {
+  transfer->release(transfer);
+  transfer_charge(transfer, 0);
+  DL_DELETE(transfer->remote->transfers->running, transfer);
+  PQclear(transfer->task);
+  free(transfer);
+}
+
+void transfer_end(struct transfer *transfer, const char *outcome) {
+  struct transfers *transfers = transfer->remote->transfers;
+  bool is_upload = !db_is_null(transfer->task, 0, TASK_KEY);
+  metric_add(
+      metric_with(is_upload ? transfers->uploads_total : transfers->offloads_total, outcome, NULL),
+      1);
+  free_transfer(transfer);
+  transfers_wake(transfers);
+}
+
+static void on_begun(struct control_call *call, const struct control_result *result) {
+  struct transfers *transfers = container_of(call, struct transfers, call);
+  struct remote_storage *remote = transfers->remote;
+  int64_t begun_us = transfers->begun_us;
+  transfers->begun_us = 0;
+  if (result->status != CONTROL_OK) {
+    if (remote->s3 == NULL) return;
+    report_event(REPORT_WARN, "could not begin a transfer to remote storage", "reason",
+                 result->code, NULL);
+  } else if (remote->s3 == NULL || PQntuples(result->rows) == 0) {
+    PQclear(result->rows);
+  } else if (db_is_null(result->rows, 0, TASK_KEY)) {
+    offload_start(remote, result->rows);
+    transfers_wake(transfers);
+  } else {
+    upload_start(remote, result->rows, begun_us);
+  }
+}
+
+void transfers_wake(struct transfers *transfers) {
+  struct remote_storage *remote = transfers->remote;
+  if (transfers->begun_us || !owner_check_is_confirmed(remote->owner_check)) return;
+  unsigned count = 0, retries = 0;
+  const struct transfer *transfer;
+  DL_FOREACH(transfers->running, transfer) {
+    if (transfer->is_building) return;
+    count++;
+    retries += db_get_bool(transfer->task, 0, TASK_IS_RETRY);
+  }
+  bool has_memory =
+      !remote->budget->is_short && transfers->charged <= remote->budget->limit / TOTAL_DIVISOR / 2;
+  if (count == MAX_TRANSFERS || (count > 0 && !has_memory)) return;
+  transfers->begun_us = clock_monotonic_us();
+  transfers->call.keeps_rows = true;
+  remote_call(
+      remote, &transfers->call, &begin_transfer,
+      DB_VALUES(db_text(slice_text(remote->broker_id)), db_text(slice_text(remote->address)),
+                db_number(remote_lease_ms(remote)), db_number(retries < MAX_RETRIES)),
+      on_begun);
+}
+
+static struct metric *outcome_counter(const char *name, const char *help,
+                                      const char *const outcomes[]) {
+  struct metric *counter = metric_counter(name, help, "outcome", NULL);
+  for (; *outcomes; outcomes++) metric_add(metric_with(counter, *outcomes, NULL), 0);
+  return counter;
+}
+
+struct transfers *transfers_create(struct remote_storage *remote) {
+  struct transfers *transfers = memory_allocate_zeroed(1, sizeof *transfers);
+  transfers->remote = remote;
+  transfers->uploads_total = outcome_counter(
+      "pgcursus_remote_uploads_total",
+      "Attempts to upload an object, by outcome: stored, failed, or discarded because it was no "
+      "longer needed.",
+      (const char *const[]){"stored", "discarded", "failed", NULL});
+  transfers->offloads_total = outcome_counter(
+      "pgcursus_remote_offloads_total",
+      "Attempts to read a segment back from the store and remove it from PostgreSQL, by outcome: "
+      "offloaded, failed, discarded because it was no longer allowed, or damaged if an object was "
+      "missing or corrupt and is uploaded again.",
+      (const char *const[]){"offloaded", "discarded", "failed", "damaged", NULL});
+  return transfers;
+}
+
+void transfers_free(struct transfers *transfers) {
+  while (transfers && transfers->running) free_transfer(transfers->running);
+  free(transfers);
+}
