@@ -92,6 +92,7 @@ def start_copy(copy):
     copy.start()
     with psycopg.connect(copy.server.dsn, autocommit=True) as session:
         session.execute("SELECT pgcursus.after_restore()")
+        session.execute("SELECT pgcursus.set_remote_delete_delay('0') FROM pgcursus_internal.remote_store")
         for topic in tiering.TIERED:
             configure(session, topic, {"retention.ms": "-1"})
         copy.start_broker(**COPY_SETTINGS)
