@@ -185,6 +185,7 @@ class Round:
         self.keep_groups()
         if self.cluster.store:
             tiering.hold_round(self)
+            tiering.allow_small_objects(self.cluster)
         for thread in self.threads.values():
             thread.start()
         self.recover()
@@ -224,14 +225,15 @@ class Round:
 
     def recover(self):
         """Waits until the standby has caught up and every workload has succeeded again."""
-        self.check(rules.ALWAYS)
-        self.cluster.wait_for_standby()
-        since = time.monotonic()
-        steady = [workload for workload in self.threads if workload.is_steady]
-        wait_for("every workload makes progress", lambda: self.find_idle(steady, since))
-        previous = self.history.of("EPOCHS")
-        workloads.KafkaObserver(self, "epochs").observe_epochs(previous[-1].epochs if previous else None)
-        self.check(rules.ALWAYS)
+        try:
+            self.cluster.wait_for_standby()
+            since = time.monotonic()
+            steady = [workload for workload in self.threads if workload.is_steady]
+            wait_for("every workload makes progress", lambda: self.find_idle(steady, since))
+            previous = self.history.of("EPOCHS")
+            workloads.KafkaObserver(self, "epochs").observe_epochs(previous[-1].epochs if previous else None)
+        finally:
+            self.check(rules.ALWAYS)  # a violation explains more than a timeout
 
     def find_idle(self, candidates, since):
         """The workloads without a success since a moment. One member's success counts for its whole group."""

@@ -48,6 +48,7 @@ def wait_until(condition, what):
 @contextlib.contextmanager
 def offloading_delayed(cluster):
     """Enters the block once EXPOSED have new objects whose records are still local. Afterwards, these are due."""
+    tiering.allow_small_objects(cluster)
     with cluster.connect() as session:
         for topic in EXPOSED:
             configure(session, topic, tiering.tiering_configs(3600))

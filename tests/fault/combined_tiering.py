@@ -57,6 +57,15 @@ def hold_round(round):
             hold(session, f"{partition[0]}-holder", partition, round.baseline.logs[partition].end)
 
 
+def allow_small_objects(cluster):
+    """Most partitions are quiet, and would upload rarely once they have made a few dozen objects; see next_upload()."""
+    cluster.query(
+        """UPDATE pgcursus_internal.cleaner_states SET upload_debt = 0
+            WHERE (log_id, partition) IN (SELECT log_id, partition FROM pgcursus_internal.cleaner_states FOR UPDATE SKIP LOCKED)
+           RETURNING 1"""
+    )
+
+
 def find_backlog(round):
     """Uploads must have resumed in the current log epoch, and have passed the records of the previous round."""
     with round.cluster.connect() as session:
