@@ -33,6 +33,8 @@ CONSOLE_PACKAGES = chromium chromium-driver python3-selenium fonts-inter fonts-j
 JAVA_PACKAGES = $(if $(shell command -v javac),,default-jdk-headless) $(if $(shell command -v mvn),,maven)
 # For the programs in examples/.
 EXAMPLE_PACKAGES = $(NODE_PACKAGES)
+# For the test that moves a bucket.
+BUCKET_PACKAGES := rclone
 # For bench/kafka and bench/brokers.
 BENCH_PACKAGES := python3-matplotlib python3-psutil python3-psycopg python3-yaml
 # For `make cluster` and its fault checker.
@@ -319,6 +321,7 @@ deps-examples: deps deps-test
 # Debian has neither pyarrow nor DuckDB.
 .PHONY: deps-query-engines
 deps-query-engines: deps deps-test
+	@tools/install-packages $(BUCKET_PACKAGES)
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import query_engines; query_engines.download()'
 
 .PHONY: deps-cluster

@@ -153,17 +153,21 @@ groups:
           summary: "The uploads of {{ $labels.topic }} to remote storage are more than 15 minutes behind"
 
       - alert: PgcursusUploadErrors
-        expr: sum by (instance) (increase(pgcursus_remote_uploads_total{outcome="failed"}[5m])) > 2
+        expr: >-
+          sum by (instance) (increase(pgcursus_remote_uploads_total{outcome="failed"}[5m])) > 2
+          or sum by (instance) (increase(pgcursus_remote_offloads_total{outcome="failed"}[5m])) > 2
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Uploads from {{ $labels.instance }} to remote storage keep failing"
 
       - alert: PgcursusRemoteObjectDamaged
-        expr: sum(increase(pgcursus_remote_block_loads_total{outcome="damaged"}[15m])) > 0
+        expr: >-
+          sum(increase(pgcursus_remote_block_loads_total{outcome="damaged"}[15m])) > 0
+          or sum(increase(pgcursus_remote_offloads_total{outcome="damaged"}[15m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: "An object in remote storage is missing or corrupt, and reads of its records fail"
+          summary: "An object in remote storage is missing or corrupt"
 
       - alert: PgcursusRemoteStoreForeign
         expr: pgcursus_remote_store_foreign == 1

@@ -206,7 +206,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "An object in remote storage is missing or corrupt, and reads of its records fail"
+              summary: "An object in remote storage is missing or corrupt"
       - {eval_time: 10m, alertname: PgcursusRemoteStoreForeign, exp_alerts: []}
       - eval_time: 13m
         alertname: PgcursusRemoteStoreForeign

@@ -57,3 +57,10 @@ def fill(dsn, topic, count, partition=0, size=10):
                       FROM generate_series({first}, {first + count - 1}) n GROUP BY n / 100 ORDER BY n / 100) b,
                    pgcursus.publish_batch_now('{topic}', NULL::bytea[], b.payloads, partition => {partition})""",
     )
+
+
+def values(broker, topic="t"):
+    """The numbers that fill() has written, as a consumer receives them."""
+    with broker.client() as client:
+        start = offsets_of(broker.dsn, topic).start
+        return [int(record.payload) for record in client.consume_all(topic, offset=start)]

@@ -10,15 +10,9 @@ import pytest
 import deployment
 import tiering
 from harness import sql, wait_until
-from tiering import create_topic, fill, object_keys, offsets_of, store_state, wait_offloaded
+from tiering import create_topic, fill, object_keys, offsets_of, store_state, values, wait_offloaded
 
 pytestmark = pytest.mark.slow
-
-
-def values(broker, topic="t"):
-    with broker.client() as client:
-        start = offsets_of(broker.dsn, topic).start
-        return [int(record.payload) for record in client.consume_all(topic, offset=start)]
 
 
 def objects_in(bucket):
@@ -112,6 +106,30 @@ def test_a_frozen_broker_cannot_finish_an_upload_that_another_has_made(start, da
     wait_until(lambda: object_keys(database, "retired"), what="its object to be retired again")
     assert_bucket_equals_table(database, bucket)
     assert values(broker) == list(range(100))
+
+
+def test_partitions_upload_at_once_and_one_that_fails_delays_no_other(start, database, bucket):
+    start(database)
+    bucket.fault = lambda method, key: "error" if "/refused/" in key else "stall" if "/slow/" in key else None
+    for topic, partitions in ("refused", 20), ("slow", 4), ("t", 1):
+        create_topic(database, topic, partitions)
+        sql(
+            database,
+            f"""SELECT pgcursus.publish_now('{topic}', payload => '0'::text, partition => n)
+                  FROM generate_series(0, {partitions - 1}) n""",
+        )
+    wait_until(lambda: len({key for key in uploads(bucket) if "/slow/" in key}) >= 4)
+    wait_offloaded(database, "t")
+    assert {key.split("/")[1] for key in object_keys(database, "stored")} == {"t"}
+
+
+def test_segments_that_wait_together_become_one_object(start, database):
+    broker = start(database)
+    create_topic(database, "t", configs={"segment.bytes": 1000})
+    fill(database, "t", 5000)
+    tiering.configure(database, "t", tiering.OFFLOAD_ALL)
+    wait_offloaded(database, "t")
+    assert len(object_keys(database)) == 1 and values(broker) == list(range(5000))
 
 
 def test_a_large_segment_becomes_several_objects(start, database):
