@@ -247,6 +247,8 @@ struct config {
   char *remote_storage_url; /* "" = off */
   char *remote_storage_endpoint;
   unsigned remote_storage_addressing; /* enum s3_addressing */
+  char *remote_storage_encryption;
+  char *remote_storage_class;
   int64_t remote_delete_delay_ms;
   size_t remote_cache_bytes;
   int64_t remote_storage_timeout_ms;

@@ -191,20 +191,27 @@ static bool check_oauth(const struct config *config, char **error) {
                     config->sasl_oauthbearer_jwks_endpoint_ca_path, false, error);
 }
 
-static bool check_remote_storage(const struct config *config, char **error) {
+/* The options are filled in one at a time, so that an error names its setting. */
+static bool check_remote_storage(struct config *config, char **error) {
   if (!*config->remote_storage_url) return true;
-  const char *name = "remote_storage_url";
-  struct s3_options options = {.url = config->remote_storage_url, .endpoint = ""};
-  char *problem = s3_check_options(&options);
-  if (!problem) {
-    name = "remote_storage_endpoint";
-    options.endpoint = config->remote_storage_endpoint;
-    problem = s3_check_options(&options);
+  struct s3_options options = {.endpoint = "", .encryption = "", .storage_class = ""};
+  const struct {
+    const char *name, *value, **option;
+  } settings[] = {
+      {"remote_storage_url", config->remote_storage_url, &options.url},
+      {"remote_storage_endpoint", config->remote_storage_endpoint, &options.endpoint},
+      {"remote_storage_encryption", config->remote_storage_encryption, &options.encryption},
+      {"remote_storage_class", config->remote_storage_class, &options.storage_class}};
+  for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
+    const char *name = settings[i].name;
+    *settings[i].option = settings[i].value;
+    char *problem = s3_check_options(&options);
+    if (!problem) continue;
+    *error = memory_format("%s: %s: %s", config_origin_of(config, name), name, problem);
+    free(problem);
+    return false;
   }
-  if (!problem) return true;
-  *error = memory_format("%s: %s: %s", config_origin_of(config, name), name, problem);
-  free(problem);
-  return false;
+  return true;
 }
 
 bool config_check(struct config *config, char **error) {

@@ -305,6 +305,12 @@ const struct config_setting config_settings[] = {
            addressing_names, NULL,
            "Where the bucket's name goes in a request: path, virtual (in the host name), or auto, "
            "which is virtual for Amazon S3 and path for other stores."),
+    TEXT(NULL, remote_storage_encryption, "",
+         "Server-side encryption of new objects: AES256, aws:kms, or aws:kms:KEY with the ID, ARN "
+         "or alias of a KMS key. If empty, the bucket's default applies."),
+    TEXT(NULL, remote_storage_class, "",
+         "Storage class of new objects that hold records, such as STANDARD_IA. GLACIER and "
+         "DEEP_ARCHIVE are rejected. If empty, the store's default applies."),
     NUMBER(NULL, remote_delete_delay_ms, "604800000", 0, MAX_MS,
            "Time for which an object is kept after its records were removed, so that a database "
            "restored from a backup of that age can still read it."),

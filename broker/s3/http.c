@@ -169,8 +169,7 @@ void s3_exchange_init(struct s3_exchange *exchange, const char *url, size_t max_
   curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)S3_HTTP_STALL_MS);
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, S3_HTTP_STALL_MS / 1000L);
-  /* Some stores and proxies never send "100 Continue". The Expect header cannot be removed, because
-   * libcurl 7.88 would then sign it although it is not sent (curl issue 11664). */
+  /* Some stores and proxies never send "100 Continue". */
   curl_easy_setopt(curl, CURLOPT_EXPECT_100_TIMEOUT_MS, 1L);
   curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, CHUNK_BYTES);
   curl_easy_setopt(curl, CURLOPT_UPLOAD_BUFFERSIZE, CHUNK_BYTES);

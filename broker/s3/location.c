@@ -2,6 +2,7 @@
 #include "s3/location.h"
 
 #include <stdlib.h>
+#include <strings.h>
 
 #include "base/memory.h"
 #include "base/text.h"
@@ -9,6 +10,7 @@
 #define ALPHANUMERIC "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 #define UNRESERVED ALPHANUMERIC "-._~"
 #define SCHEME "s3://"
+#define KMS_PREFIX "aws:kms:"
 #define MAX_REGION_LENGTH 63
 #define MAX_PREFIX_LENGTH 512 /* of the 1,024 bytes that S3 allows for a key */
 
@@ -63,6 +65,23 @@ bool s3_is_valid_key(struct slice key) {
   return true;
 }
 
+const char *s3_kms_key_id(const char *encryption) {
+  return strncmp(encryption, KMS_PREFIX, strlen(KMS_PREFIX)) == 0 ? encryption + strlen(KMS_PREFIX)
+                                                                  : "";
+}
+
+static bool is_valid_encryption(const char *text) {
+  const char *key_id = s3_kms_key_id(text);
+  if (*key_id) return !key_id[strspn(key_id, UNRESERVED ":/")];
+  return !*text || strcmp(text, "AES256") == 0 || strcmp(text, "aws:kms") == 0;
+}
+
+/* Stores have classes of their own, so only Amazon's archive classes are rejected by name. */
+static bool is_valid_storage_class(const char *name) {
+  return !name[strspn(name, UNRESERVED)] && strcasecmp(name, "GLACIER") != 0 &&
+         strcasecmp(name, "DEEP_ARCHIVE") != 0;
+}
+
 char *s3_check_options(const struct s3_options *options) {
   struct slice bucket, prefix;
   /* These two messages omit the value, which may contain a password. */
@@ -71,6 +90,16 @@ char *s3_check_options(const struct s3_options *options) {
   }
   if (*options->endpoint && !is_valid_endpoint(options->endpoint)) {
     return memory_format("invalid endpoint: %s", endpoint_form);
+  }
+  if (!is_valid_encryption(options->encryption)) {
+    return memory_format("invalid value \"%s\": expected AES256, aws:kms or aws:kms:KEY",
+                         options->encryption);
+  }
+  if (!is_valid_storage_class(options->storage_class)) {
+    return memory_format(
+        "invalid value \"%s\": expected a storage class that can be read without a restore, such "
+        "as STANDARD_IA",
+        options->storage_class);
   }
   if (!prefix.length || (prefix.length <= MAX_PREFIX_LENGTH && s3_is_valid_key(prefix)))
     return NULL;
@@ -142,9 +171,8 @@ static void append_key(struct buffer *url, const struct s3_location *location, c
   s3_append_encoded(url, key, kept);
 }
 
-/* libcurl 7.88 signs the path and the query as they are, and later versions normalize them. Both
- * are therefore built in the canonical form of Signature Version 4: fully encoded, and with the
- * parameters sorted by name. */
+/* The path and the query are signed as they are, so they are built in the canonical form of
+ * Signature Version 4: fully encoded, and with the parameters sorted by name. */
 char *s3_location_request_url(const struct s3_location *location,
                               const struct s3_request *request) {
   struct buffer url = {0};

@@ -30,6 +30,9 @@ char *s3_location_request_url(const struct s3_location *location, const struct s
 char *s3_service_endpoint(const char *service, const char *variable, const char *region,
                           char **error) __attribute__((warn_unused_result));
 
+/* The KEY of "aws:kms:KEY", or else an empty string. */
+const char *s3_kms_key_id(const char *encryption);
+
 /* The value of an environment variable, or NULL if it is unset or empty. */
 const char *s3_environment(const char *name);
 

@@ -1,14 +1,19 @@
-/* Signs and sends requests, and interprets the responses, as in the Amazon S3 API Reference:
+/* Sends requests, and interprets the responses, as in the Amazon S3 API Reference:
  * GetObject, PutObject, DeleteObject and ListObjectsV2. */
 #include "s3/s3.h"
 
+/* MD5() is deprecated, but unlike its replacement it also works in FIPS mode. */
+#define OPENSSL_SUPPRESS_DEPRECATED
+
 #include <inttypes.h>
+#include <openssl/md5.h>
 #include <openssl/sha.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <utlist.h>
 
+#include "base/base64.h"
 #include "base/clock.h"
 #include "base/container_of.h"
 #include "base/deferred.h"
@@ -17,6 +22,7 @@
 #include "s3/credentials.h"
 #include "s3/http.h"
 #include "s3/location.h"
+#include "s3/signature.h"
 #include "s3/xml.h"
 
 /* For an error document, and for an object that is read whole. */
@@ -26,6 +32,7 @@
 
 struct s3 {
   struct s3_location location;
+  char *encryption, *kms_key_id, *storage_class; /* for headers; may be empty */
   int64_t timeout_ms;
   struct s3_http *http;
   struct s3_credentials *credentials;
@@ -173,26 +180,40 @@ static void set_method(struct s3_transfer *transfer) {
   }
 }
 
-/* libcurl 7.88 does not send the hash of the body, which S3 requires, but signs with ours. */
-static void sign(struct s3_transfer *transfer, const struct s3_keys *keys) {
+void s3_compute_digests(struct slice body, struct s3_digests *digests) {
+  SHA256(body.data, body.length, digests->sha256);
+  MD5(body.data, body.length, digests->md5);
+}
+
+/* A bucket with Object Lock requires a checksum. Every store accepts Content-MD5, while some reject
+ * x-amz-checksum-sha256. */
+static void sign(struct s3_transfer *transfer, const char *url, const struct s3_keys *keys) {
+  static const char *const methods[] = {
+      [S3_GET] = "GET", [S3_PUT] = "PUT", [S3_DELETE] = "DELETE", [S3_LIST] = "GET"};
+  const struct s3 *s3 = transfer->s3;
   const struct s3_request *request = transfer->request;
-  struct s3_exchange *exchange = &transfer->exchange;
-  struct slice body = request->method == S3_PUT ? request->body : slice_text("");
-  uint8_t computed[S3_SHA256_BYTES];
-  const uint8_t *hash = request->method == S3_PUT && request->sha256
-                            ? request->sha256
-                            : SHA256(body.data, body.length, computed);
-  char hex[2 * S3_SHA256_BYTES + 1];
-  for (size_t i = 0; i < S3_SHA256_BYTES; i++) snprintf(hex + 2 * i, 3, "%02x", hash[i]);
-  s3_exchange_add_header(exchange, "x-amz-content-sha256", hex);
-  if (keys->session_token) {
-    s3_exchange_add_header(exchange, "x-amz-security-token", keys->session_token);
+  bool is_put = request->method == S3_PUT;
+  struct s3_digests digests;
+  if (is_put && request->digests) {
+    digests = *request->digests;
+  } else {
+    s3_compute_digests(is_put ? request->body : slice_text(""), &digests);
   }
-  char *scope = memory_format("aws:amz:%s:s3", transfer->s3->location.region);
-  curl_easy_setopt(exchange->curl, CURLOPT_AWS_SIGV4, scope);
-  curl_easy_setopt(exchange->curl, CURLOPT_USERNAME, keys->id);
-  curl_easy_setopt(exchange->curl, CURLOPT_PASSWORD, keys->secret);
-  free(scope);
+  struct s3_signed_request signed_request = {.method = methods[request->method],
+                                             .url = url,
+                                             .region = s3->location.region,
+                                             .sha256 = digests.sha256};
+  struct buffer md5 = {0};
+  if (is_put) {
+    base64_append(&md5, slice_of(digests.md5, sizeof digests.md5));
+    buffer_append_u8(&md5, '\0');
+    signed_request.content_md5 = (char *)md5.data;
+    signed_request.encryption = s3->encryption;
+    signed_request.kms_key_id = s3->kms_key_id;
+    if (request->has_storage_class) signed_request.storage_class = s3->storage_class;
+  }
+  s3_sign(&transfer->exchange, &signed_request, keys);
+  buffer_release(&md5);
 }
 
 static void start(struct s3_transfer *transfer, const struct s3_keys *keys) {
@@ -211,9 +232,9 @@ static void start(struct s3_transfer *transfer, const struct s3_keys *keys) {
   if (request->method == S3_GET) max_bytes = MAX(max_bytes, request->length);
   char *url = s3_location_request_url(&s3->location, request);
   s3_exchange_init(&transfer->exchange, url, max_bytes);
-  free(url);
   set_method(transfer);
-  sign(transfer, keys);
+  sign(transfer, url, keys);
+  free(url);
   s3_exchange_start(&transfer->exchange, s3->http, remaining_ms, on_response);
 }
 
@@ -268,6 +289,10 @@ static void register_metrics(struct s3 *s3) {
 
 struct s3 *s3_open(struct ev_loop *loop, const struct s3_options *options, char **error) {
   struct s3 *s3 = memory_allocate_zeroed(1, sizeof *s3);
+  const char *key_id = s3_kms_key_id(options->encryption);
+  s3->encryption = memory_copy_text(*key_id ? "aws:kms" : options->encryption);
+  s3->kms_key_id = memory_copy_text(key_id);
+  s3->storage_class = memory_copy_text(options->storage_class);
   s3->timeout_ms = options->timeout_ms;
   deferred_init(&s3->dispatch, loop, dispatch, s3);
   register_metrics(s3);
@@ -296,6 +321,9 @@ void s3_close(struct s3 *s3) {
   deferred_stop(&s3->dispatch);
   if (s3->credentials) s3_credentials_close(s3->credentials);
   s3_location_release(&s3->location);
+  free(s3->encryption);
+  free(s3->kms_key_id);
+  free(s3->storage_class);
   free(s3);
 }
 

@@ -21,6 +21,8 @@ struct s3_options {
   const char *url;      /* s3://BUCKET or s3://BUCKET/PREFIX */
   const char *endpoint; /* empty: from the environment, or else Amazon S3 */
   enum s3_addressing addressing;
+  const char *encryption;    /* of every PUT: AES256, aws:kms or aws:kms:KEY; empty: the bucket's */
+  const char *storage_class; /* see s3_request.has_storage_class; empty: the store's default */
   /* For a whole request, from s3_submit(). One that transfers nothing for 10 s ends earlier. */
   int64_t timeout_ms;
 };
@@ -33,7 +35,12 @@ enum s3_status {
   S3_FAILED,    /* anything else; a PUT or DELETE may have taken effect */
 };
 
-#define S3_SHA256_BYTES 32
+struct s3_digests {
+  uint8_t sha256[32], md5[16];
+};
+
+/* Takes time in proportion to the size of the body, and may be called on any thread. */
+void s3_compute_digests(struct slice body, struct s3_digests *digests);
 
 /* Valid during the callback. */
 struct s3_result {
@@ -52,9 +59,13 @@ struct s3_request {
   /* S3_GET: exactly `length` bytes from `position`. If `length` is 0, the whole object, which must
    * not exceed 64 KiB. */
   uint64_t position, length;
-  struct slice body;     /* S3_PUT */
-  const uint8_t *sha256; /* S3_PUT: of the body. NULL: computed here, which suits small ones. */
-  const char *after;     /* S3_LIST: only greater keys, relative to the prefix; may be NULL */
+  struct slice body; /* S3_PUT */
+  /* S3_PUT: of the body. NULL: computed on the event loop, which suits only a small one. */
+  const struct s3_digests *digests;
+  /* S3_PUT: use the configured class. Infrequent-access classes charge for a minimum size and age,
+   * so they do not suit small or short-lived objects. */
+  bool has_storage_class;
+  const char *after; /* S3_LIST: only greater keys, relative to the prefix; may be NULL */
   void (*on_done)(struct s3_request *request, struct s3_result *result);
   struct s3_transfer *transfer; /* private */
 };

@@ -1,15 +1,15 @@
 /* Runs the S3 client for tests/e2e/storage/test_s3_client.py.
  *
- *   s3-driver URL ENDPOINT auto|path|virtual TIMEOUT_MS
+ *   [DRIVER_ENCRYPTION=...] [DRIVER_STORAGE_CLASS=...] s3-driver URL ENDPOINT auto|path|virtual
+ * TIMEOUT_MS
  *
  * Each line of input is a request in JSON, and all run concurrently. Its members are `method`,
- * `key`, `position`, `length`, `after`, `sha256` (the text to hash instead of the body), `repeat`
- * (submit it once more from its callback) and `file`, which has the body of a PUT or receives that
- * of a GET. Each result is a line of JSON: the request with further members. The end of the input
- * closes the client, and prints the metrics. */
+ * `key`, `position`, `length`, `after`, `has_storage_class`, `sha256` (the text to hash instead of
+ * the body), `repeat` (submit it once more from its callback) and `file`, which has the body of a
+ * PUT or receives that of a GET. Each result is a line of JSON: the request with further members.
+ * The end of the input closes the client, and prints the metrics. */
 #include <ev.h>
 #include <json-c/json.h>
-#include <openssl/sha.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,7 +24,7 @@ struct call {
   struct s3_request request;
   json_object *json;
   struct buffer body;
-  uint8_t sha256[S3_SHA256_BYTES];
+  struct s3_digests digests;
 };
 
 static struct s3 *s3;
@@ -96,6 +96,7 @@ static void submit(const char *line) {
   request->after = text_of(call, "after");
   request->position = json_object_get_uint64(json_object_object_get(call->json, "position"));
   request->length = json_object_get_uint64(json_object_object_get(call->json, "length"));
+  request->has_storage_class = text_of(call, "has_storage_class");
   request->on_done = on_done;
   if (request->method == S3_PUT) {
     FILE *file = open_file(call, "r");
@@ -104,7 +105,10 @@ static void submit(const char *line) {
     request->body = buffer_slice(&call->body);
   }
   struct slice hashed = slice_text(text_of(call, "sha256"));
-  if (hashed.data) request->sha256 = SHA256(hashed.data, hashed.length, call->sha256);
+  if (hashed.data) {
+    s3_compute_digests(hashed, &call->digests);
+    request->digests = &call->digests;
+  }
   s3_submit(s3, request);
 }
 
@@ -129,9 +133,12 @@ int main(int count, char **arguments) {
   if (count != 5) return 2;
   signal(SIGPIPE, SIG_IGN);
   setvbuf(stdout, NULL, _IOLBF, 0);
+  const char *encryption = getenv("DRIVER_ENCRYPTION"), *class = getenv("DRIVER_STORAGE_CLASS");
   struct s3_options options = {.url = arguments[1],
                                .endpoint = arguments[2],
                                .addressing = index_of(arguments[3], styles),
+                               .encryption = encryption ? encryption : "",
+                               .storage_class = class ? class : "",
                                .timeout_ms = strtoll(arguments[4], NULL, 10)};
   char *error = s3_check_options(&options);
   if (!error) s3 = s3_open(EV_DEFAULT, &options, &error);

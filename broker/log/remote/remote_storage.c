@@ -62,6 +62,8 @@ static bool open_store(struct remote_storage *remote, const struct config *confi
   const struct s3_options options = {.url = config->remote_storage_url,
                                      .endpoint = config->remote_storage_endpoint,
                                      .addressing = config->remote_storage_addressing,
+                                     .encryption = config->remote_storage_encryption,
+                                     .storage_class = config->remote_storage_class,
                                      .timeout_ms = config->remote_storage_timeout_ms};
   char *error = NULL;
   remote->s3 = s3_open(remote->loop, &options, &error);

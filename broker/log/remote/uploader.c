@@ -4,7 +4,6 @@
  * Before each step, the upload charges the memory for that step to the budget of the requests. It
  * never waits for memory, so it can neither starve nor deadlock with a client. During a shortage it
  * ends the object after the current block instead. */
-#include <openssl/sha.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -66,7 +65,7 @@ struct uploader {
   struct worker_job job;
   struct object_builder builder;
   const char *error; /* from the job */
-  uint8_t sha256[S3_SHA256_BYTES];
+  struct s3_digests digests;
   struct s3_request put;
 };
 
@@ -136,7 +135,7 @@ static void encode_step(struct worker_job *job) {
                                    : object_builder_advance(builder);
   PQclear(uploader->rows);
   uploader->rows = NULL;
-  if (builder->object.data) SHA256(builder->object.data, builder->object.length, uploader->sha256);
+  if (builder->object.data) s3_compute_digests(builder->object, &uploader->digests);
 }
 
 static void read_rows(struct uploader *uploader);
@@ -158,7 +157,8 @@ static void on_encoded(struct worker_job *job) {
     uploader->put = (struct s3_request){.method = S3_PUT,
                                         .key = uploader->key,
                                         .body = uploader->builder.object,
-                                        .sha256 = uploader->sha256,
+                                        .digests = &uploader->digests,
+                                        .has_storage_class = true,
                                         .on_done = on_written};
     s3_submit(uploader->remote->s3, &uploader->put);
   }
