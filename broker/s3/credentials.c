@@ -262,6 +262,10 @@ const struct s3_keys *s3_credentials_get(struct s3_credentials *credentials, con
   return NULL;
 }
 
+void s3_credentials_expire(struct s3_credentials *credentials) {
+  if (credentials->expires_us) credentials->expires_us = credentials->renew_at_us = 0;
+}
+
 void s3_credentials_close(struct s3_credentials *credentials) {
   release_keys(&credentials->keys);
   free(credentials->path);

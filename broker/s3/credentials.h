@@ -36,6 +36,10 @@ struct s3_credentials *s3_credentials_open(const struct s3_credentials_options *
  * `on_fetched`. Both results are valid until the next call or iteration of the event loop. */
 const struct s3_keys *s3_credentials_get(struct s3_credentials *credentials, const char **failure);
 
+/* Reports that the store has rejected the keys as expired. Temporary ones are then renewed before
+ * the next request. */
+void s3_credentials_expire(struct s3_credentials *credentials);
+
 /* Call s3_http_close() first, which ends a request to STS. */
 void s3_credentials_close(struct s3_credentials *credentials);
 

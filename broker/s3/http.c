@@ -53,12 +53,22 @@ static const char *failure_of(const struct s3_exchange *exchange, CURLcode code)
   return *exchange->message ? exchange->message : curl_easy_strerror(code);
 }
 
+/* A response that ends within its status line counts as an unsupported protocol. */
+static bool is_broken(CURLcode code) {
+  return code == CURLE_COULDNT_RESOLVE_HOST || code == CURLE_COULDNT_CONNECT ||
+         code == CURLE_SSL_CONNECT_ERROR || code == CURLE_SEND_ERROR || code == CURLE_RECV_ERROR ||
+         code == CURLE_GOT_NOTHING || code == CURLE_PARTIAL_FILE ||
+         code == CURLE_WEIRD_SERVER_REPLY || code == CURLE_UNSUPPORTED_PROTOCOL;
+}
+
 static void advance(struct s3_http *http, curl_socket_t socket, int events) {
   int count;
   curl_multi_socket_action(http->multi, socket, events, &count);
   for (CURLMsg *message; (message = curl_multi_info_read(http->multi, &count));) {
-    void *exchange = NULL;
-    curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &exchange);
+    void *owner = NULL;
+    curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &owner);
+    struct s3_exchange *exchange = owner;
+    exchange->is_broken = is_broken(message->data.result);
     finish(http, exchange, failure_of(exchange, message->data.result));
   }
 }

@@ -22,6 +22,7 @@ struct s3_exchange {
   struct buffer response;
   long status;         /* HTTP's; 0 if none was received */
   const char *failure; /* NULL if the response is complete */
+  bool is_broken;      /* the failure is that of a connection, and not a timeout */
   void (*on_done)(struct s3_exchange *exchange);
   char message[CURL_ERROR_SIZE];
   struct s3_exchange *prev, *next;

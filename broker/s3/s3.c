@@ -29,16 +29,24 @@
 #define MAX_SMALL_RESPONSE_BYTES (64 * 1024)
 /* 1,000 keys of 1,024 bytes that are all escaped, and their attributes. */
 #define MAX_LISTING_BYTES (8 * 1024 * 1024)
+#define MAX_RETRIES 3
+/* The longest delay before the first retry. It doubles for each further one. */
+#define BACKOFF_MS 200
+
+static const char *const method_labels[] = {
+    [S3_GET] = "get", [S3_PUT] = "put", [S3_DELETE] = "delete", [S3_LIST] = "list"};
 
 struct s3 {
+  struct ev_loop *loop;
   struct s3_location location;
   char *encryption, *kms_key_id, *storage_class; /* for headers; may be empty */
   int64_t timeout_ms;
   struct s3_http *http;
   struct s3_credentials *credentials;
   struct s3_transfer *waiting; /* for `dispatch`, or for credentials */
+  struct s3_transfer *delayed; /* until their next attempt */
   struct deferred dispatch;
-  struct metric *requests, *seconds, *bytes;
+  struct metric *requests, *retries, *seconds, *bytes;
 };
 
 struct s3_transfer {
@@ -47,22 +55,31 @@ struct s3_transfer {
   struct s3_exchange exchange;
   int64_t submitted_us;
   size_t sent; /* bytes of the body that libcurl has taken */
+  unsigned retry_count;
+  ev_timer backoff;
   struct s3_transfer *prev, *next;
 };
 
+static int64_t remaining_ms(const struct s3_transfer *transfer) {
+  return transfer->s3->timeout_ms - (clock_monotonic_us() - transfer->submitted_us) / 1000;
+}
+
+static void count_bytes(const struct s3_transfer *transfer) {
+  struct metric *bytes = transfer->s3->bytes;
+  metric_add(metric_with(bytes, "sent", NULL), (double)transfer->sent);
+  metric_add(metric_with(bytes, "received", NULL), (double)transfer->exchange.response.length);
+}
+
 static void complete(struct s3_transfer *transfer, enum s3_status status, const char *reason) {
-  static const char *const methods[] = {
-      [S3_GET] = "get", [S3_PUT] = "put", [S3_DELETE] = "delete", [S3_LIST] = "list"};
   static const char *const outcomes[] = {
       [S3_OK] = "ok", [S3_NOT_FOUND] = "not_found", [S3_FAILED] = "failed"};
   struct s3 *s3 = transfer->s3;
   struct s3_request *request = transfer->request;
   struct buffer *response = &transfer->exchange.response;
-  metric_add(metric_with(s3->requests, methods[request->method], outcomes[status]), 1);
-  metric_observe(metric_with(s3->seconds, methods[request->method], NULL),
+  metric_add(metric_with(s3->requests, method_labels[request->method], outcomes[status]), 1);
+  metric_observe(metric_with(s3->seconds, method_labels[request->method], NULL),
                  (double)(clock_monotonic_us() - transfer->submitted_us) / 1e6);
-  metric_add(metric_with(s3->bytes, "sent", NULL), (double)transfer->sent);
-  metric_add(metric_with(s3->bytes, "received", NULL), (double)response->length);
+  count_bytes(transfer);
 
   struct s3_result result = {.status = status, .reason = reason};
   if (status == S3_OK) {
@@ -123,6 +140,45 @@ static enum s3_status check_error(enum s3_method method, long status, const char
   return method == S3_DELETE && is_missing ? S3_OK : S3_FAILED;
 }
 
+static void end_backoff(struct s3_transfer *transfer) {
+  struct s3 *s3 = transfer->s3;
+  ev_timer_stop(s3->loop, &transfer->backoff);
+  DL_DELETE(s3->delayed, transfer);
+  DL_APPEND(s3->waiting, transfer);
+  deferred_schedule(&s3->dispatch);
+}
+
+static void on_backoff(struct ev_loop *loop, ev_timer *timer, int events) {
+  (void)loop, (void)events;
+  end_backoff(container_of(timer, struct s3_transfer, backoff));
+}
+
+/* Returns false if the request has no attempt or time left. */
+static bool retry_later(struct s3_transfer *transfer) {
+  struct s3 *s3 = transfer->s3;
+  double delay_ms = (BACKOFF_MS << transfer->retry_count) * (0.5 + drand48() / 2);
+  if (transfer->retry_count == MAX_RETRIES || delay_ms >= (double)remaining_ms(transfer)) {
+    return false;
+  }
+  transfer->retry_count++;
+  metric_add(metric_with(s3->retries, method_labels[transfer->request->method], NULL), 1);
+  count_bytes(transfer);
+  transfer->sent = 0;
+  s3_exchange_release(&transfer->exchange);
+  DL_APPEND(s3->delayed, transfer);
+  ev_timer_init(&transfer->backoff, on_backoff, delay_ms / 1000, 0);
+  ev_timer_start(s3->loop, &transfer->backoff);
+  return true;
+}
+
+/* See "Retry behavior" in the AWS SDKs and Tools Reference Guide. */
+static bool is_transient(const struct s3_exchange *exchange, const char *code) {
+  if (exchange->failure) return exchange->is_broken;
+  long status = exchange->status;
+  return status == 429 || status == 500 || (status >= 502 && status <= 504) ||
+         (code && (strcmp(code, "RequestTimeout") == 0 || strcmp(code, "SlowDown") == 0));
+}
+
 static void on_response(struct s3_exchange *exchange) {
   struct s3_transfer *transfer = container_of(exchange, struct s3_transfer, exchange);
   enum s3_status status = S3_FAILED;
@@ -134,9 +190,15 @@ static void on_response(struct s3_exchange *exchange) {
     problem = code = s3_xml_find(buffer_slice(&exchange->response), "/Error/Code");
     if (code) status = check_error(transfer->request->method, exchange->status, code);
   }
-  char *reason = s3_exchange_describe(exchange, problem);
-  complete(transfer, status, reason);
-  free(reason);
+  bool has_expired =
+      code && (strcmp(code, "ExpiredToken") == 0 || strcmp(code, "TokenRefreshRequired") == 0);
+  if (has_expired) s3_credentials_expire(transfer->s3->credentials);
+  bool is_retried = (has_expired || is_transient(exchange, code)) && retry_later(transfer);
+  if (!is_retried) {
+    char *reason = s3_exchange_describe(exchange, problem);
+    complete(transfer, status, reason);
+    free(reason);
+  }
   free(code);
 }
 
@@ -219,8 +281,8 @@ static void sign(struct s3_transfer *transfer, const char *url, const struct s3_
 static void start(struct s3_transfer *transfer, const struct s3_keys *keys) {
   struct s3 *s3 = transfer->s3;
   const struct s3_request *request = transfer->request;
-  int64_t remaining_ms = s3->timeout_ms - (clock_monotonic_us() - transfer->submitted_us) / 1000;
-  if (remaining_ms <= 0) {
+  int64_t timeout_ms = remaining_ms(transfer);
+  if (timeout_ms <= 0) {
     complete(transfer, S3_FAILED, "the request timed out before it was sent");
     return;
   }
@@ -235,7 +297,7 @@ static void start(struct s3_transfer *transfer, const struct s3_keys *keys) {
   set_method(transfer);
   sign(transfer, url, keys);
   free(url);
-  s3_exchange_start(&transfer->exchange, s3->http, remaining_ms, on_response);
+  s3_exchange_start(&transfer->exchange, s3->http, timeout_ms, on_response);
 }
 
 /* Starts the waiting requests, or fails them if `keys` is NULL. Those that their callbacks submit
@@ -279,9 +341,14 @@ static void register_metrics(struct s3 *s3) {
                                 "Requests to the object store. The outcome is ok, not_found or "
                                 "failed.",
                                 "method", "outcome");
-  s3->seconds = metric_histogram("pgcursus_remote_request_seconds",
-                                 "Duration of requests to the object store.", "method", NULL,
-                                 bounds, sizeof bounds / sizeof *bounds);
+  s3->retries =
+      metric_counter("pgcursus_remote_retries_total",
+                     "Further attempts at requests to the object store, after a transient failure.",
+                     "method", NULL);
+  s3->seconds =
+      metric_histogram("pgcursus_remote_request_seconds",
+                       "Duration of requests to the object store, including their retries.",
+                       "method", NULL, bounds, sizeof bounds / sizeof *bounds);
   s3->bytes = metric_counter("pgcursus_remote_bytes_total",
                              "Bytes of bodies sent to and received from the object store.",
                              "direction", NULL);
@@ -289,6 +356,7 @@ static void register_metrics(struct s3 *s3) {
 
 struct s3 *s3_open(struct ev_loop *loop, const struct s3_options *options, char **error) {
   struct s3 *s3 = memory_allocate_zeroed(1, sizeof *s3);
+  s3->loop = loop;
   const char *key_id = s3_kms_key_id(options->encryption);
   s3->encryption = memory_copy_text(*key_id ? "aws:kms" : options->encryption);
   s3->kms_key_id = memory_copy_text(key_id);
@@ -317,6 +385,7 @@ const char *s3_url(const struct s3 *s3) {
 
 void s3_close(struct s3 *s3) {
   if (s3->http) s3_http_close(s3->http);
+  while (s3->delayed) end_backoff(s3->delayed);
   while (s3->waiting) take_waiting(s3, NULL, "the client is closing");
   deferred_stop(&s3->dispatch);
   if (s3->credentials) s3_credentials_close(s3->credentials);

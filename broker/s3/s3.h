@@ -1,5 +1,6 @@
 /* An asynchronous client for one prefix of an S3 bucket, on libcurl and the event loop. It knows
- * nothing about the contents of objects, and never retries after a response: callers do.
+ * nothing about the contents of objects, and makes up to four attempts at a request that fails
+ * transiently. A PUT or DELETE may therefore take effect more than once.
  *
  * Requests are signed with Signature Version 4. s3/credentials.h lists the sources of
  * credentials. */
@@ -23,7 +24,8 @@ struct s3_options {
   enum s3_addressing addressing;
   const char *encryption;    /* of every PUT: AES256, aws:kms or aws:kms:KEY; empty: the bucket's */
   const char *storage_class; /* see s3_request.has_storage_class; empty: the store's default */
-  /* For a whole request, from s3_submit(). One that transfers nothing for 10 s ends earlier. */
+  /* For a request and its retries, from s3_submit(). One that transfers nothing for 10 s ends
+   * earlier, and is not retried. */
   int64_t timeout_ms;
 };
 
@@ -90,7 +92,7 @@ bool s3_read_listing(const struct s3 *s3, struct slice body, bool *is_truncated,
                      void (*on_object)(void *owner, const char *key, int64_t size), void *owner)
     __attribute__((warn_unused_result));
 
-/* Fails the requests in flight, and those that their callbacks submit, and frees the client. It
+/* Fails the unfinished requests, and those that their callbacks submit, and frees the client. It
  * does not wait for the network or for a DNS lookup. */
 void s3_close(struct s3 *s3);
 
