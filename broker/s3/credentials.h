@@ -4,7 +4,14 @@
  * 2. A web identity. STS exchanges the token in AWS_WEB_IDENTITY_TOKEN_FILE for temporary keys of
  *    the role AWS_ROLE_ARN. AWS_ROLE_SESSION_NAME and AWS_ENDPOINT_URL_STS are optional.
  * 3. The profile AWS_PROFILE, or "default", in AWS_SHARED_CREDENTIALS_FILE or ~/.aws/credentials.
- *    A change of the file applies to the next request. */
+ *    A change of the file applies to the next request.
+ * 4. The agent of ECS or of EKS Pod Identity, at AWS_CONTAINER_CREDENTIALS_RELATIVE_URI or
+ *    AWS_CONTAINER_CREDENTIALS_FULL_URI. It is sent the token in
+ *    AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE or AWS_CONTAINER_AUTHORIZATION_TOKEN, if there is one.
+ * 5. The role of the EC2 instance, from IMDSv2, unless AWS_EC2_METADATA_DISABLED is true.
+ *    AWS_EC2_METADATA_SERVICE_ENDPOINT is optional.
+ *
+ * See "Standardized credential providers" in the AWS SDKs and Tools Reference Guide. */
 #ifndef PGCURSUS_S3_CREDENTIALS_H
 #define PGCURSUS_S3_CREDENTIALS_H
 
@@ -22,12 +29,12 @@ struct s3_credentials_options {
   struct s3_http *http;
   const char *region;
   int64_t timeout_ms;              /* for a request to STS */
-  void (*on_fetched)(void *owner); /* a request to STS has succeeded or failed */
+  void (*on_fetched)(void *owner); /* a renewal has succeeded or failed */
   void *owner;
 };
 
 /* Makes no request. Returns NULL and sets `error`, which the caller frees, if no source is
- * usable. */
+ * usable. Whether an EC2 instance has a role shows only at the first request. */
 struct s3_credentials *s3_credentials_open(const struct s3_credentials_options *options,
                                            char **error) __attribute__((warn_unused_result));
 
@@ -40,7 +47,7 @@ const struct s3_keys *s3_credentials_get(struct s3_credentials *credentials, con
  * the next request. */
 void s3_credentials_expire(struct s3_credentials *credentials);
 
-/* Call s3_http_close() first, which ends a request to STS. */
+/* Call s3_http_close() first, which ends a renewal. */
 void s3_credentials_close(struct s3_credentials *credentials);
 
 #endif

@@ -1,6 +1,8 @@
 /* Validates the location of the store, and builds the URLs of requests. */
 #include "s3/location.h"
 
+#include <arpa/inet.h>
+#include <curl/curl.h>
 #include <stdlib.h>
 #include <strings.h>
 
@@ -42,6 +44,25 @@ static bool is_valid_endpoint(const char *url) {
   if (strncmp(url, "http://", 7) != 0 && strncmp(url, "https://", 8) != 0) return false;
   const char *host = strstr(url, "://") + 3;
   return !strchr(":/", *host) && !host[strspn(host, UNRESERVED ":[]/")];
+}
+
+bool s3_is_protected_url(const char *url, const char *const *trusted_hosts) {
+  if (strncmp(url, "http://", 7) != 0) return strncmp(url, "https://", 8) == 0;
+  CURLU *parsed = curl_url();
+  char *host = NULL;
+  bool is_protected = false;
+  if (curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK &&
+      curl_url_get(parsed, CURLUPART_HOST, &host, 0) == CURLUE_OK) {
+    uint8_t address[4];
+    is_protected = strcasecmp(host, "localhost") == 0 || strcmp(host, "[::1]") == 0 ||
+                   (inet_pton(AF_INET, host, address) == 1 && address[0] == IN_LOOPBACKNET);
+    for (; trusted_hosts && *trusted_hosts; trusted_hosts++) {
+      is_protected |= strcasecmp(host, *trusted_hosts) == 0;
+    }
+  }
+  curl_free(host);
+  curl_url_cleanup(parsed);
+  return is_protected;
 }
 
 static bool split_url(const char *url, struct slice *bucket, struct slice *prefix) {
@@ -109,17 +130,19 @@ char *s3_check_options(const struct s3_options *options) {
       SLICE_PRINT(prefix), MAX_PREFIX_LENGTH);
 }
 
+char *s3_endpoint_from(const char *variable, char **error) {
+  const char *url = s3_environment(variable);
+  if (url && is_valid_endpoint(url)) return memory_copy_slice(without_trailing_slashes(url));
+  *error = memory_format("invalid value for %s: %s", variable, endpoint_form);
+  return NULL;
+}
+
 char *s3_service_endpoint(const char *service, const char *variable, const char *region,
                           char **error) {
   if (!s3_environment(variable)) variable = "AWS_ENDPOINT_URL";
-  const char *url = s3_environment(variable);
-  if (!url) {
-    return memory_format("https://%s.%s.amazonaws.com%s", service, region,
-                         strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
-  }
-  if (is_valid_endpoint(url)) return memory_copy_slice(without_trailing_slashes(url));
-  *error = memory_format("invalid value for %s: %s", variable, endpoint_form);
-  return NULL;
+  if (s3_environment(variable)) return s3_endpoint_from(variable, error);
+  return memory_format("https://%s.%s.amazonaws.com%s", service, region,
+                       strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
 }
 
 static char *bucket_url(const char *endpoint, struct slice bucket, enum s3_addressing addressing) {

@@ -24,6 +24,14 @@ bool s3_is_valid_key(struct slice key);
 char *s3_location_request_url(const struct s3_location *location, const struct s3_request *request)
     __attribute__((warn_unused_result));
 
+/* Whether the URL uses TLS, or plain HTTP to a loopback address or to one of `trusted_hosts`. That
+ * list ends with NULL, and may be NULL. */
+bool s3_is_protected_url(const char *url, const char *const *trusted_hosts);
+
+/* The endpoint in an environment variable, without a trailing slash. The caller frees it. Returns
+ * NULL and sets `error` if the value is missing or invalid. */
+char *s3_endpoint_from(const char *variable, char **error) __attribute__((warn_unused_result));
+
 /* The endpoint of an AWS service, without a trailing slash: the value of `variable` or of
  * AWS_ENDPOINT_URL, or else Amazon's. The caller frees it. Returns NULL and sets `error` if the
  * value is invalid. */
