@@ -211,6 +211,14 @@ static bool check_remote_storage(struct config *config, char **error) {
     free(problem);
     return false;
   }
+  char *endpoint = s3_find_unprotected_endpoint(&options);
+  if (endpoint) {
+    config_warn(config,
+                "the endpoint %s for remote storage does not use TLS, so its traffic can be read "
+                "and altered on the network",
+                endpoint);
+  }
+  free(endpoint);
   return true;
 }
 

@@ -145,6 +145,23 @@ char *s3_service_endpoint(const char *service, const char *variable, const char 
                        strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
 }
 
+static char *store_endpoint(const struct s3_options *options, const char *region, char **error) {
+  if (*options->endpoint) return memory_copy_slice(without_trailing_slashes(options->endpoint));
+  return s3_service_endpoint("s3", "AWS_ENDPOINT_URL_S3", region, error);
+}
+
+char *s3_find_unprotected_endpoint(const struct s3_options *options) {
+  char *error = NULL, *url = store_endpoint(options, "", &error);
+  if (url && s3_is_protected_url(url, NULL) && s3_environment("AWS_WEB_IDENTITY_TOKEN_FILE")) {
+    free(url);
+    url = s3_service_endpoint("sts", "AWS_ENDPOINT_URL_STS", "", &error);
+  }
+  free(error); /* s3_open() reports it */
+  if (url && !s3_is_protected_url(url, NULL)) return url;
+  free(url);
+  return NULL;
+}
+
 static char *bucket_url(const char *endpoint, struct slice bucket, enum s3_addressing addressing) {
   const char *host = strstr(endpoint, "://") + 3;
   if (addressing == S3_ADDRESSING_AUTO) {
@@ -169,9 +186,7 @@ char *s3_location_init(struct s3_location *location, const struct s3_options *op
                          variable);
   }
   char *error = NULL;
-  char *endpoint = *options->endpoint
-                       ? memory_copy_slice(without_trailing_slashes(options->endpoint))
-                       : s3_service_endpoint("s3", "AWS_ENDPOINT_URL_S3", region, &error);
+  char *endpoint = store_endpoint(options, region, &error);
   if (!endpoint) return error;
   location->url = memory_copy_slice(without_trailing_slashes(options->url));
   location->prefix = memory_format("%.*s%s", SLICE_PRINT(prefix), prefix.length ? "/" : "");

@@ -75,6 +75,11 @@ struct s3_request {
 /* Returns NULL if the options are valid, or else a message, which the caller frees. */
 char *s3_check_options(const struct s3_options *options) __attribute__((warn_unused_result));
 
+/* Returns the endpoint of the store or of STS if requests to it would leave the host without TLS,
+ * and otherwise NULL. The options must be valid. The caller frees the result. */
+char *s3_find_unprotected_endpoint(const struct s3_options *options)
+    __attribute__((warn_unused_result));
+
 /* Copies the options, which must be valid. Makes no request. Returns NULL and sets `error`, which
  * the caller frees, if the environment names no usable credentials or region. */
 struct s3 *s3_open(struct ev_loop *loop, const struct s3_options *options, char **error)
