@@ -226,6 +226,12 @@ void api_reject_result(struct api_call *call, const struct control_result *resul
   }
 }
 
+void api_reject_remote_read(struct api_call *call, bool is_damaged, const char *reason) {
+  api_reject(call, is_damaged ? MHD_HTTP_INTERNAL_SERVER_ERROR : MHD_HTTP_SERVICE_UNAVAILABLE,
+             is_damaged ? "remote_object_damaged" : "remote_storage_unavailable",
+             "The records cannot be read: %s.", reason);
+}
+
 void api_respond_row(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   if (result->status != CONTROL_OK) {

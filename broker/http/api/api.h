@@ -158,6 +158,9 @@ void api_reject(struct api_call *call, unsigned status, const char *error, const
 /* Sends the error for any result other than CONTROL_OK. */
 void api_reject_result(struct api_call *call, const struct control_result *result);
 
+/* Rejects a read for which remote storage is unavailable, or an object is missing or corrupt. */
+void api_reject_remote_read(struct api_call *call, bool is_damaged, const char *reason);
+
 /* A request_callback for a statement that returns one row: sends it as an object, or the error. */
 void api_respond_row(struct request *request, const struct control_result *result);
 

@@ -278,8 +278,8 @@ static void load_next_block(struct search *search);
 static void on_block(struct block_read *read, const struct block *block) {
   struct search *search = container_of(read, struct search, read);
   if (block->state != BLOCK_LOADED) {
-    api_reject(search->call, MHD_HTTP_SERVICE_UNAVAILABLE, "unavailable",
-               "The records cannot be read: %s.", block_problem(block->state));
+    api_reject_remote_read(search->call, block->state == BLOCK_DAMAGED,
+                           block_problem(block->state));
     return;
   }
   struct page_block loaded = {.first = search->batches.length / sizeof(void *),

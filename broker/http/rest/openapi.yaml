@@ -284,8 +284,8 @@ components:
         | 409 | `lease_lost`, `not_a_queue`, `position_lost`, `offset_out_of_range`, `log_truncated` |
         | 413 | `body_too_large`, `records_too_large` |
         | 429 | `request_rate_exceeded`, `quota_exceeded`, `too_many_waiting_requests` |
-        | 500 | `outcome_unknown`, `failed` |
-        | 503 | `not_stored`, `postgresql_unavailable`, `timed_out`, `busy` |
+        | 500 | `outcome_unknown`, `failed`, `remote_object_damaged` |
+        | 503 | `not_stored`, `postgresql_unavailable`, `remote_storage_unavailable`, `timed_out`, `busy` |
       headers:
         Retry-After:
           description: Seconds. Every 429 response has it.

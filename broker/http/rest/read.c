@@ -73,6 +73,11 @@ static void reject_source(struct api_call *call, const struct reading *reading) 
       api_reject(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
                  "Read access to topic \"%s\" was revoked.", source->topic->name);
       break;
+    case FETCHER_REMOTE_UNAVAILABLE:
+    case FETCHER_REMOTE_DAMAGED:
+      api_reject_remote_read(call, source->status == FETCHER_REMOTE_DAMAGED,
+                             reading->fetcher.reason);
+      break;
     default:
       api_reject_result(call, &(struct control_result){.status = statuses[source->status],
                                                        .code = reading->fetcher.reason});

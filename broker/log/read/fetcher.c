@@ -152,8 +152,7 @@ static void fetcher_on_block(struct block_waiter *waiter) {
 }
 
 static void fetcher_fail_block(struct fetcher_source *source, enum block_state state) {
-  bool is_final = state == BLOCK_DAMAGED && !source->fetcher->reports_sources;
-  source->status = is_final ? FETCHER_FAILED : FETCHER_UNAVAILABLE;
+  source->status = state == BLOCK_DAMAGED ? FETCHER_REMOTE_DAMAGED : FETCHER_REMOTE_UNAVAILABLE;
   source->fetcher->reason = block_problem(state);
 }
 

@@ -44,9 +44,12 @@ enum fetcher_status {
   FETCHER_TRUNCATED,    /* records below the offset were lost, from source->end_offset on */
   FETCHER_TOPIC_GONE,   /* the topic was deleted, or has a new log */
   FETCHER_DENIED,       /* read access was revoked */
-  FETCHER_UNAVAILABLE,  /* PostgreSQL or remote storage is, or memory is short; retriable */
+  FETCHER_UNAVAILABLE,  /* PostgreSQL is, or memory is short; retriable */
   FETCHER_TIMED_OUT,    /* the deadline passed before the query was sent */
   FETCHER_FAILED,       /* see fetcher->reason */
+  /* These two also set fetcher->reason. */
+  FETCHER_REMOTE_UNAVAILABLE, /* remote storage has failed or has not responded; retriable */
+  FETCHER_REMOTE_DAMAGED,     /* an object in remote storage is missing or corrupt */
 };
 
 #define FETCHER_FROM_LATEST (-1)

@@ -94,8 +94,10 @@ bool reading_is_done(struct reading *reading) {
               FIELD_NUMBER(call, "earliest", source->earliest_offset),
               FIELD_NUMBER(call, "latest", source->end_offset));
   } else {
-    reading_fail_unavailable(call, source->status == FETCHER_TIMED_OUT,
-                             source->status == FETCHER_FAILED, fetcher->reason);
+    reading_fail_unavailable(
+        call, source->status == FETCHER_TIMED_OUT,
+        source->status == FETCHER_FAILED || source->status == FETCHER_REMOTE_DAMAGED,
+        fetcher->reason);
   }
   return false;
 }

@@ -82,6 +82,8 @@ static enum kafka_error fetch_error(const struct kafka_call *call, enum fetcher_
     case FETCHER_DENIED:
       return KAFKA_TOPIC_AUTHORIZATION_FAILED;
     case FETCHER_UNAVAILABLE:
+    case FETCHER_REMOTE_UNAVAILABLE:
+    case FETCHER_REMOTE_DAMAGED:
       return call->version < KNOWS_STORAGE_ERROR ? KAFKA_NOT_LEADER_OR_FOLLOWER
                                                  : KAFKA_STORAGE_ERROR;
     default:

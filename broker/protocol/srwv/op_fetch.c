@@ -113,8 +113,10 @@ static void fetch_fail(struct srwv_call *call, const struct srwv_fetcher *cached
       srwv_fail(call, SRWV_TIMEOUT, "timed out reading topic \"%s\"", name);
       break;
     case FETCHER_UNAVAILABLE:
+    case FETCHER_REMOTE_UNAVAILABLE:
       call->request.outcome = "availability";
-      srwv_fail(call, SRWV_UNKNOWN_ERROR, "topic \"%s\" is temporarily unavailable", name);
+      srwv_fail(call, SRWV_UNKNOWN_ERROR, "topic \"%s\" is temporarily unavailable: %s", name,
+                cached->base.reason);
       break;
     default:
       srwv_fail(call, SRWV_UNKNOWN_ERROR, "could not read topic \"%s\": %s", name,
