@@ -26,7 +26,7 @@
 #define STS_CREDENTIALS \
   "/AssumeRoleWithWebIdentityResponse/AssumeRoleWithWebIdentityResult/Credentials/"
 /* The agents and the instance metadata service run on the same host. */
-#define LOCAL_TIMEOUT_MS 2000
+#define LOCAL_TIMEOUT_SECONDS 2
 #define ECS_HOST "169.254.170.2"
 #define INSTANCE_ENDPOINT "http://169.254.169.254"
 #define INSTANCE_ROLES "/latest/meta-data/iam/security-credentials/"
@@ -236,6 +236,13 @@ static void on_json_keys(struct s3_exchange *exchange) {
   end_renewal(credentials, adopt_temporary_keys(credentials, keys, expiration));
 }
 
+static int64_t local_timeout_ms(const struct s3_credentials *credentials) {
+  const char *text = s3_environment("AWS_METADATA_SERVICE_TIMEOUT");
+  long seconds = text ? strtol(text, NULL, 10) : 0;
+  return MIN(credentials->options.timeout_ms,
+             (seconds > 0 ? MIN(seconds, INT32_MAX) : LOCAL_TIMEOUT_SECONDS) * INT64_C(1000));
+}
+
 /* Requests `path` below the endpoint, with the header `name` unless `value` is NULL. A proxy would
  * see the keys, or return those of its own host. */
 static void request_locally(struct s3_credentials *credentials, const char *method,
@@ -254,8 +261,7 @@ static void request_locally(struct s3_credentials *credentials, const char *meth
   curl_easy_setopt(exchange->curl, CURLOPT_CUSTOMREQUEST, method);
   if (strcmp(method, "PUT") == 0) s3_exchange_add_header(exchange, "Content-Length", "0");
   if (value) s3_exchange_add_header(exchange, name, value);
-  s3_exchange_start(exchange, credentials->options.http,
-                    MIN(credentials->options.timeout_ms, LOCAL_TIMEOUT_MS), on_done);
+  s3_exchange_start(exchange, credentials->options.http, local_timeout_ms(credentials), on_done);
 }
 
 /* The file is read each time, because Kubernetes replaces the token. */

@@ -11,6 +11,7 @@
  * 5. The role of the EC2 instance, from IMDSv2, unless AWS_EC2_METADATA_DISABLED is true.
  *    AWS_EC2_METADATA_SERVICE_ENDPOINT is optional.
  *
+ * A request to the last two takes at most 2 seconds, or AWS_METADATA_SERVICE_TIMEOUT.
  * See "Standardized credential providers" in the AWS SDKs and Tools Reference Guide. */
 #ifndef PGCURSUS_S3_CREDENTIALS_H
 #define PGCURSUS_S3_CREDENTIALS_H
