@@ -321,6 +321,11 @@ deps-examples: deps deps-test
 deps-query-engines: deps deps-test
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import query_engines; query_engines.download()'
 
+# moto and botocore, against which the S3 client's credentials are tested.
+.PHONY: deps-aws-tools
+deps-aws-tools: deps deps-test
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import aws_tools; aws_tools.download()'
+
 .PHONY: deps-cluster
 deps-cluster:
 	@tools/install-packages $(CLUSTER_PACKAGES)
@@ -396,7 +401,7 @@ test: deps-clients deps-s3 ## unit, SQL and end-to-end tests, and a short run of
 	$(call run-tests,$(TEST_SUITES))
 
 .PHONY: test-full
-test-full: deps-clients deps-cluster deps-console deps-java deps-examples deps-query-engines deps-s3 ## the long suites that `make test` leaves out
+test-full: deps-clients deps-cluster deps-console deps-java deps-examples deps-query-engines deps-aws-tools deps-s3 ## the long suites that `make test` leaves out
 	$(call run-tests,$(FULL_SUITES))
 
 .PHONY: test-containers

@@ -114,8 +114,8 @@ class Bucket:
     a number         forward the request after that many seconds
     bytes            send them as the whole HTTP response, then close the connection
 
-    libcurl repeats a request if a reused connection closes without a response. To make a request fail with "drop" or
-    "lose_response", return the fault for the repetition too.
+    The broker retries a request after "error", "drop", "lose_response" and "truncate". To make the request fail, return
+    the fault for the retries too.
     """
 
     def __init__(self, store, prefix, tls):
@@ -157,12 +157,13 @@ class Bucket:
 class FaultProxy:
     """Serves the connections of one Bucket, each on a thread.
 
-    `connections` has all that it has accepted, and `last_headers` the headers of the latest request.
+    `connections` has all that it has accepted, and `last_headers` the headers of the latest request. Within
+    a `fault` function, `current.headers` has those of its own request.
     """
 
     def __init__(self, bucket, tls):
         self.bucket, self.tls, self.connections, self.closed = bucket, tls, [], threading.Event()
-        self.last_headers = None
+        self.last_headers, self.current = None, threading.local()
         self.listener = socket.create_server(("127.0.0.1", 0), backlog=256)
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -201,7 +202,7 @@ class FaultProxy:
         body = stream.read(length)
         if len(body) < length:
             return False
-        self.last_headers = headers
+        self.last_headers = self.current.headers = headers
         fault = self._choose_fault(*self._record(method, target, headers))
         if isinstance(fault, bytes):
             client.sendall(fault)

@@ -1,6 +1,8 @@
 """The S3 client (broker/s3/), through tests/support/s3_driver.c, against a server that verifies signatures."""
 
+import base64
 import datetime
+import hashlib
 import http.server
 import itertools
 import json
@@ -14,6 +16,8 @@ import urllib.parse
 
 import pytest
 
+import aws_tools
+import cli_command
 import harness
 from certificates import CertificateAuthority
 from fleet import HOUR_MS
@@ -21,7 +25,16 @@ from object_store import ObjectStore
 
 MIB = 1 << 20
 NO_KEYS = dict(AWS_ACCESS_KEY_ID="", AWS_SECRET_ACCESS_KEY="")
+ATTEMPTS = 4
 ROLE = "arn:aws:iam::123456789012:role/broker"
+
+
+def isolated_environment(home):
+    """Has no credentials, and keeps a client away from the instance metadata of the machine that runs the test."""
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
+    return dict(
+        inherited, HOME=str(home), no_proxy="*", AWS_EC2_METADATA_DISABLED="true", AWS_METADATA_SERVICE_TIMEOUT="3600"
+    )
 
 
 class Driver:
@@ -29,13 +42,12 @@ class Driver:
 
     def __init__(self, directory, arguments, environment):
         self.files = (directory / f"{id(self)}-{number}" for number in itertools.count())
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
         self.process = subprocess.Popen(
             [harness.BUILD / "s3-driver", *map(str, arguments)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
-            env=inherited | {"HOME": str(directory), "no_proxy": "*"} | environment,
+            env=isolated_environment(directory) | environment,
             preexec_fn=harness.die_with_parent,
         )
         self.greeting = self.process.stdout.readline().strip()
@@ -94,9 +106,22 @@ def random_bytes(count):
     return random.Random(harness.SEED).randbytes(count)
 
 
-def respond_with(bucket, status, body=b"", header="Server: test"):
+def response(status, body=b"", header="Server: test"):
     head = f"HTTP/1.1 {status} Status\r\n{header}\r\nConnection: close\r\nContent-Length: {len(body)}\r\n\r\n"
-    bucket.fault = lambda *_: head.encode() + body
+    return head.encode() + body
+
+
+def error_response(status, code):
+    return response(status, f"<Error><Code>{code}</Code></Error>".encode())
+
+
+def respond_with(bucket, *arguments):
+    bucket.fault = lambda *_: response(*arguments)
+
+
+def fail_once(bucket, fault):
+    faults = [fault]
+    bucket.fault = lambda *_: faults.pop() if faults else None
 
 
 # ---- Requests ------------------------------------------------------------------------------------
@@ -118,6 +143,37 @@ def test_the_store_verifies_the_hash_that_the_caller_passes(s3, bucket):
     assert s3.status("PUT", "right", b"text", sha256="text") == "ok"
     assert s3.failure("PUT", "wrong", b"text", sha256="other").startswith("HTTP status 400")
     assert bucket.keys() == {"right": 4}
+
+
+@pytest.mark.parametrize("members", [{}, dict(sha256="text")])
+def test_a_put_has_the_checksum_that_object_lock_requires(s3, bucket, members):
+    assert s3.status("PUT", "a", b"text", **members) == "ok"
+    assert base64.b64decode(bucket.proxy.last_headers["Content-MD5"]) == hashlib.md5(b"text").digest()
+
+
+def storage_headers(bucket):
+    names = ["server-side-encryption", "server-side-encryption-aws-kms-key-id", "storage-class"]
+    return [bucket.proxy.last_headers[f"x-amz-{name}"] for name in names]
+
+
+@pytest.mark.parametrize(
+    "encryption, headers",
+    [
+        ("", [None, None]),
+        ("AES256", ["AES256", None]),
+        ("aws:kms", ["aws:kms", None]),
+        ("aws:kms:alias/logs", ["aws:kms", "alias/logs"]),
+    ],
+)
+def test_every_put_is_encrypted_and_only_data_has_the_storage_class(connect, bucket, encryption, headers):
+    """libcurl 7.88 would sign the two headers for a KMS key in the wrong order."""
+    s3 = connect(DRIVER_ENCRYPTION=encryption, DRIVER_STORAGE_CLASS="STANDARD_IA", AWS_SESSION_TOKEN="token")
+    assert s3.status("PUT", "data", b"x", has_storage_class=True) == "ok"
+    assert storage_headers(bucket) == [*headers, "STANDARD_IA"]
+    assert s3.status("PUT", "owner", b"x") == "ok"
+    assert storage_headers(bucket) == [*headers, None]
+    assert s3.status("GET", "data") == "ok"
+    assert storage_headers(bucket) == [None] * 3
 
 
 def test_a_range_is_returned_exactly_or_is_not_found(s3, bucket):
@@ -217,7 +273,7 @@ def test_the_endpoint_comes_from_the_environment_or_is_amazon_s3(connect, bucket
     respond_with(bucket, 403)
     variables = dict(AWS_REGION="", https_proxy=bucket.endpoint, no_proxy="") | variables
     connect(url=f"s3://{name}", endpoint="", **variables).failure("GET", "a")
-    assert bucket.requests == [("CONNECT", f"{host}:443", None)]
+    assert set(bucket.requests) == {("CONNECT", f"{host}:443", None)}
 
 
 def test_tls_verifies_the_certificate_and_the_host_name(connect, object_store, tmp_path):
@@ -257,6 +313,9 @@ def test_tls_verifies_the_certificate_and_the_host_name(connect, object_store, t
         (dict(AWS_SECRET_ACCESS_KEY=""), "must both be set"),
         (dict(AWS_SESSION_TOKEN="secret\r\nRange: 1"), "without line breaks"),
         (NO_KEYS, "no credentials"),
+        (dict(NO_KEYS, AWS_PROFILE="missing", AWS_CONTAINER_CREDENTIALS_FULL_URI="http://[::1]"), "could not read"),
+        (dict(NO_KEYS, AWS_CONTAINER_CREDENTIALS_RELATIVE_URI="@example.com/secret"), "RELATIVE_URI"),
+        (dict(NO_KEYS, AWS_EC2_METADATA_DISABLED="", AWS_EC2_METADATA_SERVICE_ENDPOINT="host"), "SERVICE_ENDPOINT"),
         (dict(NO_KEYS, AWS_WEB_IDENTITY_TOKEN_FILE="/nonexistent"), "needs AWS_ROLE_ARN"),
         (dict(NO_KEYS, AWS_WEB_IDENTITY_TOKEN_FILE="/nonexistent", AWS_ROLE_ARN=ROLE), 'could not read "/nonexistent"'),
     ],
@@ -266,17 +325,37 @@ def test_an_invalid_configuration_is_rejected(connect, options, message):
     assert message in greeting and "secret" not in greeting
 
 
-@pytest.mark.parametrize("name", ["remote_storage_url", "remote_storage_endpoint"])
-def test_the_broker_names_an_invalid_setting(name):
-    environment = {"PGCURSUS_REMOTE_STORAGE_URL": "s3://bucket", f"PGCURSUS_{name.upper()}": "ftp://host"}
-    result = subprocess.run(
-        [harness.BROKER, "--database", "host=/nonexistent"],
-        env=os.environ | environment,
-        capture_output=True,
-        text=True,
-        timeout=10 * harness.SLOWNESS,
-    )
+def check_config(**variables):
+    environment = isolated_environment("/nonexistent") | {"PGCURSUS_REMOTE_STORAGE_URL": "s3://bucket"} | variables
+    command = [harness.BROKER, "check-config"]
+    return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=10 * harness.SLOWNESS)
+
+
+@pytest.mark.parametrize(
+    "name, value",
+    [
+        ("remote_storage_url", "ftp://host"),
+        ("remote_storage_endpoint", "ftp://host"),
+        *(("remote_storage_encryption", value) for value in ["aes256", "aws:kms:", "aws:kmsx", "aws:kms:a\nb"]),
+        *(("remote_storage_class", value) for value in ["GLACIER", "DEEP_ARCHIVE", "glacier", "A\nB"]),
+    ],
+)
+def test_the_broker_names_an_invalid_setting(name, value):
+    result = check_config(**{f"PGCURSUS_{name.upper()}": value})
     assert result.returncode != 0 and f"{name}: invalid" in result.stderr
+
+
+@pytest.mark.parametrize("variable", ["PGCURSUS_REMOTE_STORAGE_ENDPOINT", "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"])
+def test_a_remote_endpoint_without_tls_causes_a_warning(variable):
+    safe = ["https://store", "http://localhost:9000", "http://127.0.0.2/", "http://[::1]:9000"]
+    for url in [*safe, "http://store:9000", "http://localhost.example.com", "http://127.0.0.1.example.com"]:
+        result = check_config(**{variable: url})
+        assert result.returncode == 0 and ("does not use TLS" in result.stdout) == (url not in safe), url
+
+
+def test_a_remote_token_service_without_tls_causes_a_warning():
+    result = check_config(AWS_WEB_IDENTITY_TOKEN_FILE="token", AWS_ENDPOINT_URL_STS="http://sts")
+    assert "http://sts for remote storage does not use TLS" in result.stdout
 
 
 # ---- Failures ------------------------------------------------------------------------------------
@@ -338,17 +417,63 @@ def test_a_malformed_listing_is_rejected(s3, bucket, old, new):
 
 
 @pytest.mark.parametrize(
+    "fault",
+    [
+        *("error", "drop", "lose_response", "truncate"),
+        *(pytest.param(response(status), id=str(status), marks=pytest.mark.slow) for status in (429, 500, 502, 504)),
+        pytest.param(error_response(400, "RequestTimeout"), id="RequestTimeout"),
+    ],
+)
+def test_a_request_is_retried_after_a_transient_fault(connect, bucket, fault):
+    def call(*arguments, **members):
+        s3 = connect()  # on a reused connection, libcurl itself would repeat some requests
+        fail_once(bucket, fault)
+        result = s3.call(*arguments, **members)
+        assert result["status"] == "ok", result["reason"]
+        assert f'pgcursus_remote_retries_total{{method="{arguments[0].lower()}"}} 1' in s3.close().splitlines()
+        return result
+
+    call("PUT", "a", b"0123456789")
+    assert call("GET", "a", position=2, length=4)["body"] == b"2345"
+    assert call("LIST", "")["objects"] == {"a": 10}
+    call("DELETE", "a")
+    assert (len(bucket.requests), bucket.keys()) == (8, {})
+
+
+@pytest.mark.parametrize(
     "fault, is_stored", [("error", False), ("drop", False), ("lose_response", True), ("truncate", True)]
 )
-def test_a_fault_fails_only_its_request(s3, bucket, fault, is_stored):
+def test_a_lasting_fault_fails_only_its_request(s3, bucket, fault, is_stored):
     bucket.put("old", b"0123456789")
     bucket.fault = lambda *_: fault
-    reasons = {s3.failure("GET", "old"), s3.failure("GET", "old", length=10), s3.failure("PUT", "new", b"x")}
-    assert fault != "error" or reasons == {"HTTP status 503: SlowDown"}
-    assert bucket.requests == [("GET", "old", None), ("GET", "old", (0, 9)), ("PUT", "new", None)]
+    s3.submit("GET", "old", length=10)
+    s3.submit("PUT", "new", b"x")
+    results = [s3.result(), s3.result()]
+    assert {result["status"] for result in results} == {"failed"}
+    assert fault != "error" or {result["reason"] for result in results} == {"HTTP status 503: SlowDown"}
+    assert sorted(bucket.requests) == [("GET", "old", (0, 9))] * ATTEMPTS + [("PUT", "new", None)] * ATTEMPTS
     assert ("new" in bucket.keys()) == is_stored
     bucket.fault = lambda *_: 0.01
     assert s3.call("GET", "old")["body"] == b"0123456789"
+
+
+@pytest.mark.parametrize("status, code", [(400, "InvalidRequest"), (403, "AccessDenied"), (501, "NotImplemented")])
+def test_a_rejected_request_is_not_retried(s3, bucket, status, code):
+    fail_once(bucket, error_response(status, code))
+    assert s3.failure("PUT", "a") == f"HTTP status {status}: {code}"
+
+
+def test_no_retry_begins_after_the_timeout(connect, bucket):
+    fail_once(bucket, "error")
+    assert connect(timeout_ms=99).status("PUT", "a") == "failed"
+
+
+def test_closing_fails_the_requests_that_wait_for_a_retry(s3, bucket):
+    bucket.fault = lambda _, key: key == "a" and ("error" if len(bucket.requests) == 1 else "stall") or None
+    s3.submit("GET", "a", repeat=True)
+    harness.wait_until(lambda: bucket.requests, every=0.005)
+    s3.call("GET", "b")
+    assert s3.close().count("the client is closing") == 2
 
 
 def test_detecting_a_corrupt_body_is_left_to_the_caller(s3, bucket):
@@ -376,6 +501,7 @@ def test_a_stalled_request_does_not_delay_others(s3, bucket):
 def test_a_stalled_request_ends(connect, bucket, timeout_ms):
     bucket.fault = lambda *_: "stall"
     assert connect(timeout_ms=timeout_ms).status("GET", "a") == "failed"
+    assert len(bucket.requests) <= 1
 
 
 def test_closing_fails_the_requests_in_flight_and_those_that_their_callbacks_submit(s3, bucket):
@@ -533,6 +659,193 @@ def test_requests_that_wait_for_keys_end_at_their_timeout_and_on_closing(connect
         with silent.accept()[0]:
             assert s3.close().count("the client is closing") == 2
         assert "could not assume role" in connect(**environment, timeout_ms=100).failure("GET", "a")
+
+
+def test_keys_that_the_store_reports_as_expired_are_renewed(connect, bucket, sts):
+    s3 = connect(**sts.environment)
+    assert session_token(s3, bucket) == "first+/="
+    sts.token_file.write_text("second")
+    fail_once(bucket, error_response(400, "ExpiredToken"))
+    assert session_token(s3, bucket) == "second"
+
+
+class MetadataService(http.server.ThreadingHTTPServer):
+    """Stands in for the agents of ECS and EKS and for IMDSv2. It issues the store's keys for an hour.
+
+    The session token names the path and the request's token. `responses` replaces the response for a path.
+    """
+
+    ROLES = "/latest/meta-data/iam/security-credentials/"
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.server.requests.append((self.command, self.headers["Host"], self.path))
+            self.wfile.write(self.server.responses.get(self.path) or self.server.response_to(self))
+
+        do_PUT = do_GET
+
+    def __init__(self, keys, directory):
+        super().__init__(("127.0.0.1", 0), self.Handler)
+        self.keys, self.requests, self.responses = keys, [], {}
+        self.clock = harness.MovableClock(directory / "metadata.clock")
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.instance = dict(NO_KEYS, AWS_EC2_METADATA_DISABLED="false", AWS_EC2_METADATA_SERVICE_ENDPOINT=self.url)
+        self.container = dict(NO_KEYS, AWS_CONTAINER_CREDENTIALS_FULL_URI=self.url + "/v1/credentials")
+
+    def response_to(self, request):
+        token = request.headers["Authorization"]
+        if request.path == "/latest/api/token":
+            seconds = int(request.headers.get("X-aws-ec2-metadata-token-ttl-seconds", 0))
+            return response(200, b"imds==") if request.command == "PUT" and 1 <= seconds <= 21600 else response(400)
+        if request.path.startswith(self.ROLES):
+            token = request.headers["X-aws-ec2-metadata-token"]
+            if token != "imds==":
+                return response(401)
+            if request.path == self.ROLES:
+                return response(200, b"broker+role")
+        expiration = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=self.clock.offset + 3600)
+        document = dict(
+            AccessKeyId=self.keys["AWS_ACCESS_KEY_ID"],
+            SecretAccessKey=self.keys["AWS_SECRET_ACCESS_KEY"],
+            Token=f"{request.path},{token}",
+            Expiration=f"{expiration:%Y-%m-%dT%H:%M:%SZ}",
+        )
+        return response(200, json.dumps(document, indent=2).encode())
+
+
+@pytest.fixture
+def metadata(object_store, tmp_path):
+    with MetadataService(object_store.environment, tmp_path) as service:
+        threading.Thread(target=service.serve_forever, args=[0.02], daemon=True).start()
+        yield service
+        service.shutdown()
+
+
+def run_sdk(home, program, variables):
+    environment = isolated_environment(home) | {name: str(value) for name, value in variables.items() if value}
+    return subprocess.check_output([aws_tools.interpreter(), "-I", "-c", program], env=environment, text=True).strip()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["file", "ecs", "token_file", "token", "instance"])
+def test_the_source_of_credentials_and_its_requests_are_those_of_botocore(connect, bucket, metadata, tmp_path, source):
+    """Each source is configured together with all that it takes precedence over."""
+    library = tmp_path / "link_local.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, harness.ROOT / "tests/support/link_local.c"], check=True)
+    (tmp_path / "token").write_text("from-file")
+    keys = [f"{name.lower()} = {metadata.keys[name]}" for name in NO_KEYS]
+    (tmp_path / "keys").write_text("\n".join(["[default]", *keys, "aws_session_token = file"]))
+    sources = dict(
+        file=dict(AWS_SHARED_CREDENTIALS_FILE=tmp_path / "keys"),
+        ecs=dict(AWS_CONTAINER_CREDENTIALS_RELATIVE_URI="/v2/credentials/id"),
+        token_file=dict(AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=tmp_path / "token"),
+        token=dict(
+            AWS_CONTAINER_CREDENTIALS_FULL_URI="http://169.254.170.23/v1/credentials",
+            AWS_CONTAINER_AUTHORIZATION_TOKEN="from-variable",
+        ),
+        instance=dict(AWS_EC2_METADATA_DISABLED="false"),
+    )
+    variables = dict(NO_KEYS, LD_PRELOAD=library, LINK_LOCAL_PORT=metadata.server_port)
+    variables["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
+    for name in itertools.dropwhile(source.__ne__, sources):
+        variables |= sources[name]
+    program = "import botocore.session; print(botocore.session.Session().get_credentials().token)"
+    token = run_sdk(tmp_path, program, variables)
+    requests, metadata.requests = metadata.requests, []
+    assert session_token(connect(**variables), bucket) == token
+    assert metadata.requests == requests and bool(requests) == (source != "file")
+
+
+def test_container_credentials_are_renewed_with_the_current_token(connect, bucket, metadata, tmp_path):
+    path = tmp_path / "token"
+    path.write_text("first\n")
+    s3 = connect(**metadata.container, **metadata.clock.environment, AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=path)
+    assert [session_token(s3, bucket) for _ in range(2)] == ["/v1/credentials,first"] * 2
+    assert len(metadata.requests) == 1
+    path.write_text("second")
+    metadata.clock.advance(1900)
+    harness.wait_until(lambda: session_token(s3, bucket) == "/v1/credentials,second")
+
+
+def test_instance_credentials_are_renewed_with_a_new_token(connect, bucket, metadata):
+    s3 = connect(**metadata.instance, **metadata.clock.environment)
+    assert session_token(s3, bucket) == metadata.ROLES + "broker+role,imds=="
+    metadata.responses[metadata.ROLES] = response(200, b"other")
+    metadata.clock.advance(1900)
+    harness.wait_until(lambda: session_token(s3, bucket) == metadata.ROLES + "other,imds==")
+    assert [method for method, _, _ in metadata.requests] == ["PUT", "GET", "GET"] * 2
+
+
+@pytest.mark.parametrize("source", ["container", "instance"])
+def test_credentials_are_not_requested_through_a_proxy(connect, bucket, metadata, source):
+    variables = getattr(metadata, source) | dict(http_proxy=bucket.endpoint, no_proxy="localhost")
+    s3 = connect(endpoint=f"http://localhost:{bucket.proxy.port}", **variables)
+    assert s3.status("GET", "a") == "not_found"
+    assert bucket.requests == [("GET", "a", None)]
+
+
+def test_container_credentials_need_tls_unless_the_host_is_local(connect, bucket):
+    local = ["localhost", "127.1.2.3:80", "[::1]", "169.254.170.2", "169.254.170.23", "[fd00:ec2::23]"]
+    remote = ["example.com", "169.254.170.24", "127.0.0.1.example.com", "localhost:80@example.com", "[::2]"]
+    for url in ["https://example.com/", *(f"http://{host}/secret" for host in local + remote), "ftp://localhost/"]:
+        greeting = connect(**NO_KEYS, AWS_CONTAINER_CREDENTIALS_FULL_URI=url).greeting
+        is_allowed = url.startswith("https") or url.startswith("http") and url.split("/")[2] in local
+        assert greeting == bucket.url if is_allowed else "FULL_URI" in greeting and "secret" not in greeting, url
+
+
+@pytest.mark.parametrize(
+    "path, body",
+    [
+        ("/latest/api/token", b"secret\r\nHeader: x"),
+        (MetadataService.ROLES, b""),
+        *((MetadataService.ROLES + "broker+role", body) for body in [b"secret", b'["secret"]', b'{"Token": "secret']),
+        (MetadataService.ROLES + "broker+role", b'{"Expiration": "2999-01-01T00:00:00Z", "SecretAccessKey": "secret"}'),
+    ],
+)
+def test_an_unusable_response_with_credentials_is_a_failure(connect, metadata, path, body):
+    metadata.responses[path] = response(200, body)
+    reason = connect(**metadata.instance).failure("GET", "a")
+    assert "instance metadata" in reason and "secret" not in reason
+
+
+@pytest.mark.slow
+def test_a_broker_without_credentials_says_so(start_broker, database, bucket, metadata):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        endpoint = dict(AWS_EC2_METADATA_SERVICE_ENDPOINT=f"http://127.0.0.1:{silent.getsockname()[1]}")
+        environment = metadata.instance | endpoint | dict(HOME="/nonexistent")
+        broker = start_broker(database, **bucket.settings | dict(environment=environment))
+        assert "no credentials: AWS_ACCESS_KEY_ID" in cli_command.run(broker, "doctor")[1]
+
+
+@pytest.fixture(scope="module")
+def moto():
+    port = harness.free_port()
+    command = [aws_tools.interpreter(), "-I", "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)]
+    with subprocess.Popen(command, stderr=subprocess.DEVNULL, preexec_fn=harness.die_with_parent) as server:
+        url = f"http://127.0.0.1:{port}"
+        retries = ["--retry", "120", "--retry-delay", "1", "--retry-connrefused"]
+        subprocess.run(["curl", "-sf", "--noproxy", "*", *retries, "-X", "PUT", url + "/pgcursus"], check=True)
+        yield url
+        server.kill()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["instance", "container", "web_identity"])
+def test_moto_issues_credentials_and_stores_an_encrypted_object(connect, moto, tmp_path, source):
+    (tmp_path / "token").write_text("token")
+    variables = dict(
+        instance=dict(AWS_EC2_METADATA_DISABLED="false", AWS_EC2_METADATA_SERVICE_ENDPOINT=moto + "/"),
+        container=dict(AWS_CONTAINER_CREDENTIALS_FULL_URI=moto + MetadataService.ROLES + "default-role"),
+        web_identity=dict(AWS_WEB_IDENTITY_TOKEN_FILE=tmp_path / "token", AWS_ROLE_ARN=ROLE),
+    )[source] | dict(NO_KEYS, AWS_ENDPOINT_URL=moto)
+    options = dict(DRIVER_ENCRYPTION="aws:kms:alias/logs", DRIVER_STORAGE_CLASS="GLACIER_IR")
+    s3 = connect(url="s3://pgcursus", endpoint="", **variables, **options)
+    assert s3.status("PUT", source, b"text", has_storage_class=True) == "ok"
+    assert s3.call("GET", source, position=1, length=2)["body"] == b"ex"
+    program = f"""import boto3
+head = boto3.client("s3").head_object(Bucket="pgcursus", Key="{source}")
+print(head["ServerSideEncryption"], head["SSEKMSKeyId"], head["StorageClass"])"""
+    assert run_sdk(tmp_path, program, variables).split() == ["aws:kms", "alias/logs", "GLACIER_IR"]
 
 
 @pytest.mark.slow

@@ -152,6 +152,45 @@ def test_a_stalled_store_delays_only_the_partitions_that_need_it(history, broker
     assert data_requests(bucket).count(first) == 1, "one request outlived the fetches, and served all of them"
 
 
+def http_errors(broker):
+    """The status and code with which the REST API and the console's API fail to read the topic "old"."""
+    paths = ["partitions/0/records?offset=0", "records?at=earliest&backwards=false"]
+    responses = [Api(broker).request("GET", f"/api/v1/topics/old/{path}") for path in paths]
+    return [(response[0], re.search(r"remote_\w+|postgresql_\w+|$", str(response[1:]))[0]) for response in responses]
+
+
+@pytest.mark.slow
+def test_every_interface_attributes_a_failure_to_the_store(history, broker, bucket, kafka):
+    fail_objects(bucket, "error")
+    assert http_errors(broker) == [(503, "remote_storage_unavailable")] * 2
+    wait_until(lambda: kafka.fetch({"old": 0}, wait_ms=100)["old"]["error_code"] == STORAGE_ERROR, what="the error")
+    assert kafka.list_offset("old", 0)["error_code"] == STORAGE_ERROR
+    with broker.client() as client, pytest.raises(crs2client.BrokerError, match="remote storage"):
+        client.consume("old")
+    with srwv_wire.Client(broker.listen) as client, pytest.raises(srwv_wire.Rejected, match="remote storage"):
+        client.fetch("old")
+    assert "remote storage" in run(broker, "consume", "old", "--exit-at-end", "--retry-ms", 0)[2]
+
+
+def test_objects_have_the_configured_encryption_and_storage_class(start_broker, database, bucket):
+    seen = set()
+
+    def record(method, key):
+        headers = bucket.proxy.current.headers
+        if method == "PUT":
+            seen.add(
+                (key.endswith(".parquet"), headers["x-amz-server-side-encryption"], headers["x-amz-storage-class"])
+            )
+
+    bucket.fault = record
+    settings = dict(remote_storage_encryption="AES256", remote_storage_class="STANDARD_IA")
+    start_broker(database, **bucket.settings, **tiering.PROMPT, **settings)
+    create_topic(database, "t")
+    fill(database, "t", 3)
+    wait_offloaded(database, "t")
+    assert seen == {(True, "AES256", "STANDARD_IA"), (False, "AES256", None)}
+
+
 @pytest.mark.parametrize(
     "damage", ["missing", *(pytest.param(each, marks=pytest.mark.slow) for each in ("corrupt", "short"))]
 )
@@ -169,10 +208,9 @@ def test_a_damaged_object_is_an_error_and_never_a_gap(history, broker, database,
     assert kafka.list_offset("old", 0)["error_code"] == STORAGE_ERROR
     with broker.client() as client, pytest.raises(crs2client.BrokerError, match="missing or corrupt"):
         client.consume("old")
-    with srwv_wire.Client(broker.listen) as client, pytest.raises(srwv_wire.Rejected):
+    with srwv_wire.Client(broker.listen) as client, pytest.raises(srwv_wire.Rejected, match="missing or corrupt"):
         client.fetch("old")
-    assert Rest(broker).read("old", offset=0).status >= 500
-    assert Api(broker).request("GET", "/api/v1/topics/old/records?at=earliest&backwards=false")[0] == 503
+    assert http_errors(broker) == [(500, "remote_object_damaged")] * 2
     assert broker.metric('pgcursus_remote_block_loads_total{outcome="damaged"}') > 0
 
     bucket.put(key, content)
