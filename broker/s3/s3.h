@@ -1,5 +1,6 @@
 /* An asynchronous client for one prefix of an S3 bucket, on libcurl and the event loop. It knows
- * nothing about the contents of objects, and never retries after a response: callers do.
+ * nothing about the contents of objects, and makes up to four attempts at a request that fails
+ * transiently. A PUT or DELETE may therefore take effect more than once.
  *
  * Requests are signed with Signature Version 4. s3/credentials.h lists the sources of
  * credentials. */
@@ -21,7 +22,10 @@ struct s3_options {
   const char *url;      /* s3://BUCKET or s3://BUCKET/PREFIX */
   const char *endpoint; /* empty: from the environment, or else Amazon S3 */
   enum s3_addressing addressing;
-  /* For a whole request, from s3_submit(). One that transfers nothing for 10 s ends earlier. */
+  const char *encryption;    /* of every PUT: AES256, aws:kms or aws:kms:KEY; empty: the bucket's */
+  const char *storage_class; /* see s3_request.has_storage_class; empty: the store's default */
+  /* For a request and its retries, from s3_submit(). One that transfers nothing for 10 s ends
+   * earlier, and is not retried. */
   int64_t timeout_ms;
 };
 
@@ -33,7 +37,12 @@ enum s3_status {
   S3_FAILED,    /* anything else; a PUT or DELETE may have taken effect */
 };
 
-#define S3_SHA256_BYTES 32
+struct s3_digests {
+  uint8_t sha256[32], md5[16];
+};
+
+/* Takes time in proportion to the size of the body, and may be called on any thread. */
+void s3_compute_digests(struct slice body, struct s3_digests *digests);
 
 /* Valid during the callback. */
 struct s3_result {
@@ -52,15 +61,24 @@ struct s3_request {
   /* S3_GET: exactly `length` bytes from `position`. If `length` is 0, the whole object, which must
    * not exceed 64 KiB. */
   uint64_t position, length;
-  struct slice body;     /* S3_PUT */
-  const uint8_t *sha256; /* S3_PUT: of the body. NULL: computed here, which suits small ones. */
-  const char *after;     /* S3_LIST: only greater keys, relative to the prefix; may be NULL */
+  struct slice body; /* S3_PUT */
+  /* S3_PUT: of the body. NULL: computed on the event loop, which suits only a small one. */
+  const struct s3_digests *digests;
+  /* S3_PUT: use the configured class. Infrequent-access classes charge for a minimum size and age,
+   * so they do not suit small or short-lived objects. */
+  bool has_storage_class;
+  const char *after; /* S3_LIST: only greater keys, relative to the prefix; may be NULL */
   void (*on_done)(struct s3_request *request, struct s3_result *result);
   struct s3_transfer *transfer; /* private */
 };
 
 /* Returns NULL if the options are valid, or else a message, which the caller frees. */
 char *s3_check_options(const struct s3_options *options) __attribute__((warn_unused_result));
+
+/* Returns the endpoint of the store or of STS if requests to it would leave the host without TLS,
+ * and otherwise NULL. The options must be valid. The caller frees the result. */
+char *s3_find_unprotected_endpoint(const struct s3_options *options)
+    __attribute__((warn_unused_result));
 
 /* Copies the options, which must be valid. Makes no request. Returns NULL and sets `error`, which
  * the caller frees, if the environment names no usable credentials or region. */
@@ -82,7 +100,7 @@ bool s3_read_listing(const struct s3 *s3, struct slice body, bool *is_truncated,
                      void (*on_object)(void *owner, const char *key, int64_t size), void *owner)
     __attribute__((warn_unused_result));
 
-/* Fails the requests in flight, and those that their callbacks submit, and frees the client. It
+/* Fails the unfinished requests, and those that their callbacks submit, and frees the client. It
  * does not wait for the network or for a DNS lookup. */
 void s3_close(struct s3 *s3);
 
