@@ -33,6 +33,8 @@ CONSOLE_PACKAGES = chromium chromium-driver python3-selenium fonts-inter fonts-j
 JAVA_PACKAGES = $(if $(shell command -v javac),,default-jdk-headless) $(if $(shell command -v mvn),,maven)
 # For the programs in examples/.
 EXAMPLE_PACKAGES = $(NODE_PACKAGES)
+# For the test that moves a bucket.
+BUCKET_PACKAGES := rclone
 # For bench/kafka and bench/brokers.
 BENCH_PACKAGES := python3-matplotlib python3-psutil python3-psycopg python3-yaml
 # For `make cluster` and its fault checker.
@@ -319,7 +321,13 @@ deps-examples: deps deps-test
 # Debian has neither pyarrow nor DuckDB.
 .PHONY: deps-query-engines
 deps-query-engines: deps deps-test
+	@tools/install-packages $(BUCKET_PACKAGES)
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import query_engines; query_engines.download()'
+
+# moto and botocore, against which the S3 client's credentials are tested.
+.PHONY: deps-aws-tools
+deps-aws-tools: deps deps-test
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import aws_tools; aws_tools.download()'
 
 .PHONY: deps-cluster
 deps-cluster:
@@ -396,7 +404,7 @@ test: deps-clients deps-s3 ## unit, SQL and end-to-end tests, and a short run of
 	$(call run-tests,$(TEST_SUITES))
 
 .PHONY: test-full
-test-full: deps-clients deps-cluster deps-console deps-java deps-examples deps-query-engines deps-s3 ## the long suites that `make test` leaves out
+test-full: deps-clients deps-cluster deps-console deps-java deps-examples deps-query-engines deps-aws-tools deps-s3 ## the long suites that `make test` leaves out
 	$(call run-tests,$(FULL_SUITES))
 
 .PHONY: test-containers

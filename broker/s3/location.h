@@ -24,11 +24,22 @@ bool s3_is_valid_key(struct slice key);
 char *s3_location_request_url(const struct s3_location *location, const struct s3_request *request)
     __attribute__((warn_unused_result));
 
+/* Whether the URL uses TLS, or plain HTTP to a loopback address or to one of `trusted_hosts`. That
+ * list ends with NULL, and may be NULL. */
+bool s3_is_protected_url(const char *url, const char *const *trusted_hosts);
+
+/* The endpoint in an environment variable, without a trailing slash. The caller frees it. Returns
+ * NULL and sets `error` if the value is missing or invalid. */
+char *s3_endpoint_from(const char *variable, char **error) __attribute__((warn_unused_result));
+
 /* The endpoint of an AWS service, without a trailing slash: the value of `variable` or of
  * AWS_ENDPOINT_URL, or else Amazon's. The caller frees it. Returns NULL and sets `error` if the
  * value is invalid. */
 char *s3_service_endpoint(const char *service, const char *variable, const char *region,
                           char **error) __attribute__((warn_unused_result));
+
+/* The KEY of "aws:kms:KEY", or else an empty string. */
+const char *s3_kms_key_id(const char *encryption);
 
 /* The value of an environment variable, or NULL if it is unset or empty. */
 const char *s3_environment(const char *name);

@@ -3,7 +3,6 @@
  *
  * The memory for each step is charged before that step. During a shortage the object ends after the
  * current block. */
-#include <openssl/sha.h>
 #include <sys/param.h>
 
 #include "base/clock.h"
@@ -44,7 +43,7 @@ struct upload {
   struct worker_job job;
   struct object_builder builder;
   const char *error; /* from the job */
-  uint8_t sha256[S3_SHA256_BYTES];
+  struct s3_digests digests;
   struct s3_request put;
 };
 
@@ -98,7 +97,7 @@ static void encode_step(struct worker_job *job) {
       upload->rows ? object_builder_add(builder, upload->rows) : object_builder_advance(builder);
   PQclear(upload->rows);
   upload->rows = NULL;
-  if (builder->object.data) SHA256(builder->object.data, builder->object.length, upload->sha256);
+  if (builder->object.data) s3_compute_digests(builder->object, &upload->digests);
 }
 
 static void read_rows(struct upload *upload);
@@ -121,7 +120,8 @@ static void on_encoded(struct worker_job *job) {
     upload->put = (struct s3_request){.method = S3_PUT,
                                       .key = upload->key,
                                       .body = upload->builder.object,
-                                      .sha256 = upload->sha256,
+                                      .digests = &upload->digests,
+                                      .has_storage_class = true,
                                       .on_done = on_written};
     s3_submit(remote->s3, &upload->put);
     upload->transfer.is_building = false;
