@@ -212,6 +212,10 @@ class KafkaTimeSeeker(KafkaWire, TimeSeeker):
 class ScratchWriter(Sql):
     role = None
 
+    def is_expected(self, error):
+        """No tiered topic can be created while a broker has a wrong prefix."""
+        return "the brokers differ in their remote_storage_url" in str(error) or super().is_expected(error)
+
     def recreate(self, topic):
         self.execute("SELECT pgcursus.drop_topic(topic, true) FROM pgcursus.topics WHERE topic ^@ 'scratch-'")
         self.execute("SELECT pgcursus.create_topic(%s, 1, %s::jsonb, true)", topic, json.dumps(tiering_configs(0)))
