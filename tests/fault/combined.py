@@ -572,12 +572,15 @@ def parse_options():
     parser.add_argument("--brokers", type=int, choices=range(2, 6), help="2, or 3 with --patroni")
     parser.add_argument("--patroni", action="store_true", help="test a Patroni cluster with network faults; needs root")
     parser.add_argument("--faults", help="a comma-separated subset of the faults in README.md")
+    parser.add_argument("--without", default="", help="a comma-separated list of faults to omit")
     parser.add_argument("--failovers", type=int, default=0, help="minimum number of failovers")
     options = parser.parse_args()
     options.brokers = options.brokers or (3 if options.patroni else 2)
     kinds = PATRONI_KINDS if options.patroni else KINDS
     options.faults = kinds if options.faults is None else [kind for kind in options.faults.split(",") if kind]
-    if unknown := set(options.faults) - set(kinds):
+    omitted = set(filter(None, options.without.split(",")))
+    options.faults = [kind for kind in options.faults if kind not in omitted]
+    if unknown := {*options.faults, *omitted} - set(kinds):
         parser.error(f"unknown fault {min(unknown)!r}: expected some of {','.join(kinds)}")
     if options.failovers and not {"failover", "primary_killed", "primary_isolated", "switchover"} & set(options.faults):
         parser.error("--failovers needs a fault that causes a failover")
