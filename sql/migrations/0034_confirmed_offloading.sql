@@ -63,8 +63,37 @@ ALTER TABLE pgcursus_internal.broker_registrations ADD COLUMN remote_storage_pro
 COMMENT ON COLUMN pgcursus_internal.broker_registrations.remote_storage_problem IS
   'Why the broker may only read its store; see check_remote_store().';
 
+-- PostgreSQL cannot add an argument. As in 0016, the function is replaced by an empty one with the old grants.
+DO $$
+DECLARE
+  _old   pg_proc;
+  _new   regprocedure;
+  _grant record;
+BEGIN
+  SELECT p.* INTO _old FROM pg_proc p WHERE p.oid = to_regprocedure('pgcursus.claim_remote_storage()');
+  IF NOT FOUND THEN
+    RETURN;
+  END IF;
+  DROP FUNCTION pgcursus.claim_remote_storage();
+  CREATE FUNCTION pgcursus.claim_remote_storage(force boolean DEFAULT false) RETURNS void LANGUAGE plpgsql AS 'BEGIN END';
+  _new := 'pgcursus.claim_remote_storage'::regproc;
+  FOR _grant IN
+    SELECT a.grantee::regrole FROM pg_proc p, aclexplode(p.proacl) a WHERE p.oid = _new AND a.grantee NOT IN (0, p.proowner)
+  LOOP
+    EXECUTE format('REVOKE EXECUTE ON FUNCTION %s FROM %s', _new, _grant.grantee);
+  END LOOP;
+  FOR _grant IN
+    SELECT a.grantee::regrole, a.is_grantable FROM aclexplode(_old.proacl) a WHERE a.grantee NOT IN (0, _old.proowner)
+  LOOP
+    EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s %s', _new, _grant.grantee,
+                   CASE WHEN _grant.is_grantable THEN 'WITH GRANT OPTION' END);
+  END LOOP;
+  PERFORM set_config('pgcursus.old_objects', (current_setting('pgcursus.old_objects')::oid[] || _new::oid)::text, true);
+END
+$$;
+
 DROP FUNCTION IF EXISTS
-  pgcursus.claim_remote_storage, pgcursus_internal.claim_remote_storage_as, pgcursus_internal.begin_deletions,
+  pgcursus_internal.claim_remote_storage_as, pgcursus_internal.begin_deletions,
   pgcursus_internal.begin_upload, pgcursus_internal.check_remote_store, pgcursus_internal.choose_probe_object,
   pgcursus_internal.compare_remote_objects, pgcursus_internal.finish_upload, pgcursus_internal.offload_segments,
   pgcursus_internal.owns_remote_store, pgcursus_internal.remote_storage_stats, pgcursus_internal.remote_work_due;

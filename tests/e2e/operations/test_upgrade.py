@@ -207,12 +207,13 @@ def test_an_upgrade_keeps_the_grant_on_an_administrative_function_usable(make_cl
     sql(
         database,
         """CREATE ROLE deployer; GRANT USAGE ON SCHEMA pgcursus TO deployer;
-           GRANT EXECUTE ON FUNCTION pgcursus.create_topic TO deployer""",
+           GRANT EXECUTE ON FUNCTION pgcursus.create_topic, pgcursus.claim_remote_storage TO deployer""",
     )
     status, output = migrate(BROKER, database)
     assert status == 0, output
     assert sql(database, "SET ROLE deployer; SELECT pgcursus.create_topic('own')") == [["t"]]
     assert sql(database, "SELECT principal FROM pgcursus.audit_log WHERE object_name = 'own'") == [["role:deployer"]]
+    sql(database, "SET ROLE deployer; SELECT pgcursus.claim_remote_storage(force => true)")
 
 
 @pytest.mark.parametrize("way", ["migrate", "script"])

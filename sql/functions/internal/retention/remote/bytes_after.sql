@@ -10,7 +10,7 @@ LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
   RETURN _cleaner.active_bytes + (
-    SELECT coalesce(sum(s.byte_count), 0)
+    SELECT coalesce(sum(s.byte_count), 0)::bigint
       FROM log_segments s
      WHERE s.log_id = _cleaner.log_id AND s.partition = _cleaner.partition AND s.base_offset >= _segment.end_offset);
 END
