@@ -2,7 +2,7 @@
 --
 -- Arguments: delay  from 0 to 100 years.
 -- Example:   SELECT pgcursus.set_remote_delete_delay('7 days');
--- Errors:    22023 invalid_parameter_value; 55000 object_not_in_prerequisite_state if no broker has had a store yet.
+-- Errors:    22023 invalid_parameter_value.
 -- Tables:    remote_store, audit_events (written).
 --
 -- For administrators. The delay protects the database's backups, so a broker's remote_delete_delay_ms only raises it. To

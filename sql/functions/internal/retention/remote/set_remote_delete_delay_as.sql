@@ -12,11 +12,8 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('invalid deletion delay "%s": expected 0 to 100 years', delay);
   END IF;
+  PERFORM create_remote_store();
   UPDATE remote_store SET delete_delay_ms = extract(epoch FROM delay) * 1000;
-  IF NOT FOUND THEN
-    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = 'the database has no remote storage',
-      HINT = 'Start a broker with remote_storage_url and remote_delete_delay_ms.';
-  END IF;
   PERFORM audit('set_remote_delete_delay', 'cluster', NULL, jsonb_build_object('delay', delay));
 END
 $$;

@@ -21,9 +21,7 @@ DECLARE
   _asked_at CONSTANT pg_catalog.timestamptz := clock_timestamp() - bounded_interval(_age_ms);
   _store    pgcursus_internal.remote_store;
 BEGIN
-  INSERT INTO remote_store (state, changed_at, checked_at, database_identity, run_identity)
-  SELECT 'foreign', '-infinity', clock_timestamp(), i.* FROM server_identity() i
-      ON CONFLICT DO NOTHING;
+  PERFORM create_remote_store();
   UPDATE remote_store s SET delete_delay_ms = greatest(s.delete_delay_ms, _delay_ms) RETURNING s.* INTO _store;
   delay_ms := _store.delete_delay_ms;
   IF _store.url <> _url AND isfinite(_store.checked_at)

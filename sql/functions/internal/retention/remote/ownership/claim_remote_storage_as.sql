@@ -11,12 +11,11 @@ BEGIN
     LOCK TABLE log_epoch_marker IN EXCLUSIVE MODE;
     PERFORM begin_log_epoch();
   END IF;
-  INSERT INTO remote_store (state, changed_at, checked_at, is_forced, database_identity, run_identity)
-  SELECT 'claiming', clock_timestamp(), '-infinity', force IS TRUE, i.* FROM server_identity() i
-      ON CONFLICT (is_only_row) DO UPDATE
-     SET (state, changed_at, checked_at, confirmed_at, is_forced, database_identity, run_identity) =
-         (excluded.state, excluded.changed_at, excluded.checked_at, excluded.confirmed_at, excluded.is_forced,
-          excluded.database_identity, excluded.run_identity);
+  PERFORM create_remote_store();
+  UPDATE remote_store
+     SET (state, changed_at, checked_at, confirmed_at, is_forced, database_identity, run_identity) = (
+           SELECT 'claiming', clock_timestamp(), timestamptz '-infinity', timestamptz '-infinity', force IS TRUE, i.*
+             FROM server_identity() i);
   DELETE FROM remote_owner_tokens;
   PERFORM upload_again(p.log_id, p.partition, NULL)
      FROM (SELECT s.* FROM partition_states s WHERE force AND s.remote_end_offset > s.earliest_offset ORDER BY s.log_id, s.partition) p;
