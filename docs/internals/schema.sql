@@ -1756,9 +1756,13 @@ CREATE TABLE remote_objects (
   last_appended_at timestamp with time zone,
   -- In order, and without gaps. NULL unless it is stored.
   blocks remote_block[],
+  -- When it became part of its log.
+  stored_at timestamp with time zone,
   -- Greatest max_timestamp of this and the earlier objects of the partition, including those that were retired
   -- since.
   peak_timestamp bigint,
+  -- Of the bytes after the last block. NULL as in remote_block.
+  footer_sha256 bytea,
   CONSTRAINT remote_objects_pkey PRIMARY KEY (key),
   CONSTRAINT remote_objects_check CHECK ((state = 'stored'::text) = (retired_at IS NULL) AND (state = 'stored'::text) = (blocks IS NOT NULL)),
   CONSTRAINT remote_objects_check1 CHECK (base_offset < end_offset),
@@ -1809,8 +1813,8 @@ CREATE TABLE remote_store (
   confirmed_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
   -- The remote_storage_check_interval_ms of that broker.
   check_interval interval NOT NULL DEFAULT '00:00:00'::interval,
-  -- The last claim accepts a store that lacks the newest objects.
-  is_forced boolean NOT NULL DEFAULT false,
+  -- The time of the last forced claim. It equals changed_at while that is pending.
+  forced_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
   -- The greatest remote_delete_delay_ms that a broker has had since set_remote_delete_delay().
   delete_delay_ms bigint NOT NULL DEFAULT 0,
   CONSTRAINT remote_store_pkey PRIMARY KEY (is_only_row),

@@ -21,11 +21,18 @@ COMMENT ON COLUMN pgcursus_internal.cleaner_states.transfer_failures IS 'The num
 COMMENT ON COLUMN pgcursus_internal.cleaner_states.upload_debt IS
   'The bytes by which the rows of recent objects exceed their records; see next_upload().';
 
-ALTER TABLE pgcursus_internal.remote_objects DROP COLUMN broker_id, ADD COLUMN peak_timestamp bigint;
+ALTER TABLE pgcursus_internal.remote_objects
+  DROP COLUMN broker_id,
+  ADD COLUMN stored_at      timestamptz,
+  ADD COLUMN peak_timestamp bigint,
+  ADD COLUMN footer_sha256  bytea;
+COMMENT ON COLUMN pgcursus_internal.remote_objects.stored_at IS 'When it became part of its log.';
+COMMENT ON COLUMN pgcursus_internal.remote_objects.footer_sha256 IS 'Of the bytes after the last block. NULL as in remote_block.';
 COMMENT ON COLUMN pgcursus_internal.remote_objects.peak_timestamp IS
   'Greatest max_timestamp of this and the earlier objects of the partition, including those that were retired since.';
 COMMENT ON COLUMN pgcursus_internal.remote_objects.last_appended_at IS 'Likewise, the latest append time.';
-UPDATE pgcursus_internal.remote_objects o SET (peak_timestamp, last_appended_at) = (r.peak_timestamp, r.last_appended_at)
+UPDATE pgcursus_internal.remote_objects o
+   SET (stored_at, peak_timestamp, last_appended_at) = (least(o.segment_time, now()), r.peak_timestamp, r.last_appended_at)
   FROM (SELECT s.key, max(s.max_timestamp) OVER earlier AS peak_timestamp, max(s.last_appended_at) OVER earlier AS last_appended_at
           FROM pgcursus_internal.remote_objects s
          WHERE s.state = 'stored'
@@ -42,14 +49,14 @@ ALTER TABLE pgcursus_internal.remote_store
   ADD COLUMN addresses       text[]      NOT NULL DEFAULT '{}',
   ADD COLUMN confirmed_at    timestamptz NOT NULL DEFAULT '-infinity',
   ADD COLUMN check_interval  interval    NOT NULL DEFAULT '0',
-  ADD COLUMN is_forced       boolean     NOT NULL DEFAULT false,
+  ADD COLUMN forced_at       timestamptz NOT NULL DEFAULT '-infinity',
   ADD COLUMN delete_delay_ms bigint      NOT NULL DEFAULT 0,
   DROP COLUMN reason;
 COMMENT ON COLUMN pgcursus_internal.remote_store.addresses IS
   'The HTTP URLs that are known to lead to the store. Only brokers that use one of them may change it.';
 COMMENT ON COLUMN pgcursus_internal.remote_store.confirmed_at IS 'When a broker last read the current token at one of those.';
 COMMENT ON COLUMN pgcursus_internal.remote_store.check_interval IS 'The remote_storage_check_interval_ms of that broker.';
-COMMENT ON COLUMN pgcursus_internal.remote_store.is_forced IS 'The last claim accepts a store that lacks the newest objects.';
+COMMENT ON COLUMN pgcursus_internal.remote_store.forced_at IS 'The time of the last forced claim. It equals changed_at while that is pending.';
 COMMENT ON COLUMN pgcursus_internal.remote_store.delete_delay_ms IS
   'The greatest remote_delete_delay_ms that a broker has had since set_remote_delete_delay().';
 -- The brokers of an upgraded database get the usual time to report their values of remote_delete_delay_ms.

@@ -25,12 +25,12 @@ END
 $$;
 
 -- The transfers that have begun.
-CREATE TEMP TABLE transfers AS SELECT * FROM pgcursus_internal.begin_transfer('b1', 'a', 0, true) WITH NO DATA;
+CREATE TEMP TABLE transfers AS SELECT * FROM pgcursus_internal.begin_transfer('b1', 'a', 0, true, '{}') WITH NO DATA;
 
 -- Begins a transfer without waiting for a retry's delay.
 CREATE FUNCTION pg_temp.begin_transfer(_broker text DEFAULT 'b1') RETURNS transfers LANGUAGE sql AS $$
   UPDATE pgcursus_internal.cleaner_states SET transfer_at = '-infinity' WHERE transfer_at < clock_timestamp() + interval '5 s';
-  INSERT INTO transfers SELECT * FROM pgcursus_internal.begin_transfer(_broker, 'a', 60000, true) RETURNING *;
+  INSERT INTO transfers SELECT * FROM pgcursus_internal.begin_transfer(_broker, 'a', 60000, true, '{}') RETURNING *;
 $$;
 
 -- Finishes an upload with one block up to _end, or up to the end of the first segment. Its size is 7 bytes.
@@ -40,14 +40,14 @@ CREATE FUNCTION pg_temp.finish_upload(_key text, _end bigint DEFAULT NULL) RETUR
                       NULL)::pgcursus_internal.remote_block
              FROM pgcursus_internal.record_batches b
             WHERE (b.log_id, b.partition) = (t.log_id, t.partition)
-              AND b.base_offset >= t.base_offset AND b.base_offset < e.end_offset)])
+              AND b.base_offset >= t.base_offset AND b.base_offset < e.end_offset)], NULL)
     FROM transfers t,
          coalesce(_end, (pgcursus_internal.segment_at(t.log_id, t.partition, t.base_offset)).end_offset) AS e (end_offset)
    WHERE t.key = _key
 $$;
 
 CREATE FUNCTION pg_temp.fail_upload(_transfer transfers) RETURNS boolean LANGUAGE sql AS $$
-  SELECT pgcursus_internal.finish_upload('a', _transfer.key, _transfer.began_at, 0, NULL)
+  SELECT pgcursus_internal.finish_upload('a', _transfer.key, _transfer.began_at, 0, NULL, NULL)
 $$;
 
 CREATE FUNCTION pg_temp.finish_offload(_transfer transfers, _is_damaged boolean DEFAULT false) RETURNS boolean LANGUAGE sql AS $$

@@ -142,7 +142,7 @@ def populate(broker):
             broker.dsn,
             """SELECT pgcursus_internal.check_remote_store(
                  'b', 's3://bucket/prefix', 'https://store/bucket/prefix', NULL, NULL, 0, 10000, 604800000);
-               SELECT pgcursus_internal.finish_upload(NULL, 'abandoned.parquet', NULL, 0, NULL)""",
+               SELECT pgcursus_internal.finish_upload(NULL, 'abandoned.parquet', NULL, 0, NULL, NULL)""",
         )
         for number in range(1, 10):
             client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)

@@ -134,6 +134,8 @@ const char *object_builder_advance(struct object_builder *builder) {
   if (builder->block_offset < builder->end_offset) return collect_batches(builder);
   release_fetched(builder);
   builder->object = object_writer_finish(builder->writer);
+  builder->footer = slice_of(builder->object.data + builder->written_bytes,
+                             builder->object.length - builder->written_bytes);
   builder->written_bytes = builder->object.length;
   return NULL;
 }

@@ -21,6 +21,7 @@ struct object_builder {
   /* Valid once object.data is not NULL. */
   struct slice object;
   struct db_array blocks; /* of the SQL type remote_block */
+  struct slice footer;    /* the part of the object after its blocks */
 
   /* private */
   struct object_writer *writer;

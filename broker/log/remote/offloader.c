@@ -1,5 +1,5 @@
-/* Offloads one segment: reads the store's token and every block of the segment, and reports them to
- * finish_offload(), which removes the records from PostgreSQL.
+/* Offloads one segment: reads the store's token and every object of the segment, and reports them
+ * to finish_offload(), which removes the records from PostgreSQL.
  *
  * A HEAD request would show neither a changed object, nor one that the broker cannot read because
  * of its storage class or its encryption key. */
@@ -63,14 +63,16 @@ static void finish(struct offload *offload, const char *reason, bool is_damaged)
                  "could not read an object back, so its records stay in PostgreSQL", "object",
                  offload->key, "reason", reason, NULL);
   }
-  int64_t read_end = offload->first ? offload->blocks[offload->first - 1].end_offset
-                                    : db_get_int8(task, 0, TASK_BASE_OFFSET);
+  int64_t read_end = offload->first < offload->count ? offload->blocks[offload->first].base_offset
+                     : offload->count ? offload->blocks[offload->count - 1].end_offset
+                                      : 0;
   remote_call(
       remote, &offload->call, &finish_offload,
       DB_VALUES(db_text(slice_text(remote->address)), db_number(db_get_int8(task, 0, TASK_LOG_ID)),
                 db_number(db_get_int4(task, 0, TASK_PARTITION)),
                 db_text(db_get_bytes(task, 0, TASK_BEGAN_AT)), db_text(slice_text(offload->token)),
-                db_number(read_end), db_number(is_damaged)),
+                db_number(MAX(read_end, db_get_int8(task, 0, TASK_BASE_OFFSET))),
+                db_number(is_damaged)),
       on_finished);
 }
 

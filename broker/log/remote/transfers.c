@@ -10,27 +10,35 @@
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
+#include "db/array.h"
 #include "net/budget.h"
 
-#define MAX_TRANSFERS 16
-#define MAX_RETRIES 8 /* of those, so that failing partitions leave room for the others */
+/* Partitions that fail or stall must leave room for the others. So retries get only some of the
+ * transfers and of the memory, and the last transfers are for topics that have none. */
+#define MAX_TRANSFERS 20
+#define MAX_RETRIES 8
+#define RESERVED_TRANSFERS 4
 /* Fractions of the memory budget's limit. */
-#define TOTAL_DIVISOR 3
+#define TOTAL_DIVISOR 2
+#define MAX_OBJECT_DIVISOR 3
+#define MIN_ROOM_DIVISOR 12
 #define STEP_DIVISOR 32
 
 static CONTROL_STATEMENT(
     begin_transfer,
     .base.sql =
         "SELECT log_id, partition, began_at, is_retry, base_offset, end_offset,"
-        " key, blocks FROM pgcursus_internal.begin_transfer($1,$2,$3,$4)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED);
+        " key, blocks FROM pgcursus_internal.begin_transfer($1,$2,$3,$4,$5)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY},
+    .isolation = CONTROL_READ_COMMITTED);
 
 struct transfers {
   struct remote_storage *remote;
   struct transfer *running;
   size_t charged; /* the sum over them */
   struct control_call call;
-  int64_t begun_us; /* when the call was submitted; 0: it has ended */
+  struct db_array skipped_logs; /* its argument */
+  int64_t begun_us;             /* when the call was submitted; 0: it has ended */
   struct metric *uploads_total, *offloads_total;
 };
 
@@ -54,8 +62,8 @@ void transfer_charge(struct transfer *transfer, size_t bytes) {
 }
 
 size_t transfers_room(const struct transfers *transfers) {
-  size_t total = transfers->remote->budget->limit / TOTAL_DIVISOR;
-  return total - MIN(transfers->charged, total / 2);
+  size_t limit = transfers->remote->budget->limit, total = limit / TOTAL_DIVISOR;
+  return MIN(total - MIN(transfers->charged, total), limit / MAX_OBJECT_DIVISOR);
 }
 
 size_t transfers_step_bytes(const struct transfers *transfers, size_t wanted) {
@@ -103,22 +111,30 @@ void transfers_wake(struct transfers *transfers) {
   struct remote_storage *remote = transfers->remote;
   if (transfers->begun_us || !owner_check_is_confirmed(remote->owner_check)) return;
   unsigned count = 0, retries = 0;
+  size_t retry_bytes = 0, min_room = remote->budget->limit / MIN_ROOM_DIVISOR;
   const struct transfer *transfer;
   DL_FOREACH(transfers->running, transfer) {
     if (transfer->is_building) return;
     count++;
-    retries += db_get_bool(transfer->task, 0, TASK_IS_RETRY);
+    if (!db_get_bool(transfer->task, 0, TASK_IS_RETRY)) continue;
+    retries++;
+    retry_bytes += transfer->charged;
   }
-  bool has_memory =
-      !remote->budget->is_short && transfers->charged <= remote->budget->limit / TOTAL_DIVISOR / 2;
+  bool has_memory = !remote->budget->is_short && transfers_room(transfers) >= min_room;
   if (count == MAX_TRANSFERS || (count > 0 && !has_memory)) return;
+  db_array_begin(&transfers->skipped_logs, DB_INT8);
+  DL_FOREACH(transfers->running, transfer) {
+    if (count < MAX_TRANSFERS - RESERVED_TRANSFERS) break;
+    db_array_add_int8(&transfers->skipped_logs, db_get_int8(transfer->task, 0, TASK_LOG_ID));
+  }
   transfers->begun_us = clock_monotonic_us();
   transfers->call.keeps_rows = true;
-  remote_call(
-      remote, &transfers->call, &begin_transfer,
-      DB_VALUES(db_text(slice_text(remote->broker_id)), db_text(slice_text(remote->address)),
-                db_number(remote_lease_ms(remote)), db_number(retries < MAX_RETRIES)),
-      on_begun);
+  remote_call(remote, &transfers->call, &begin_transfer,
+              DB_VALUES(db_text(slice_text(remote->broker_id)),
+                        db_text(slice_text(remote->address)), db_number(remote_lease_ms(remote)),
+                        db_number(retries < MAX_RETRIES && retry_bytes < min_room),
+                        db_text(buffer_slice(&transfers->skipped_logs.bytes))),
+              on_begun);
 }
 
 static struct metric *outcome_counter(const char *name, const char *help,
@@ -146,6 +162,8 @@ struct transfers *transfers_create(struct remote_storage *remote) {
 }
 
 void transfers_free(struct transfers *transfers) {
-  while (transfers && transfers->running) free_transfer(transfers->running);
+  if (transfers == NULL) return;
+  while (transfers->running) free_transfer(transfers->running);
+  db_array_release(&transfers->skipped_logs);
   free(transfers);
 }

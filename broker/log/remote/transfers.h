@@ -36,7 +36,8 @@ void *transfer_create(struct remote_storage *remote, size_t size, PGresult *task
  * neither starve nor deadlock with a client. */
 void transfer_charge(struct transfer *transfer, size_t bytes);
 
-/* The memory that one more transfer may fill. It is at least a sixth of the budget. */
+/* The memory that one more object may fill. When a transfer begins, it is between a twelfth and a
+ * third of the budget. */
 size_t transfers_room(const struct transfers *transfers);
 
 /* The most that a transfer should read at once, from PostgreSQL or from the store. */

@@ -3,6 +3,7 @@
  *
  * The memory for each step is charged before that step. During a shortage the object ends after the
  * current block. */
+#include <openssl/sha.h>
 #include <sys/param.h>
 
 #include "base/clock.h"
@@ -28,8 +29,9 @@ static CONTROL_STATEMENT(fetch_for_upload,
                          .base.types = {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(finish_upload,
-                         .base.sql = "SELECT pgcursus_internal.finish_upload($1,$2,$3,$4,$5)",
-                         .base.types = {DB_TEXT, DB_TEXT, DB_TIMESTAMPTZ, DB_INT8, DB_INFERRED},
+                         .base.sql = "SELECT pgcursus_internal.finish_upload($1,$2,$3,$4,$5,$6)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TIMESTAMPTZ, DB_INT8, DB_INFERRED,
+                                        DB_BYTEA},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 
 struct upload {
@@ -44,6 +46,7 @@ struct upload {
   struct object_builder builder;
   const char *error; /* from the job */
   struct s3_digests digests;
+  uint8_t footer_sha256[SHA256_DIGEST_LENGTH];
   struct s3_request put;
 };
 
@@ -81,7 +84,8 @@ static void finish(struct upload *upload, const char *error) {
               DB_VALUES(db_text(slice_text(remote->address)), db_text(slice_text(upload->key)),
                         db_text(db_get_bytes(upload->transfer.task, 0, TASK_BEGAN_AT)),
                         db_number((int64_t)builder->object.length),
-                        error ? DB_NULL : db_text(buffer_slice(&builder->blocks.bytes))),
+                        error ? DB_NULL : db_text(buffer_slice(&builder->blocks.bytes)),
+                        db_text(slice_of(upload->footer_sha256, sizeof upload->footer_sha256))),
               on_finished);
 }
 
@@ -97,7 +101,9 @@ static void encode_step(struct worker_job *job) {
       upload->rows ? object_builder_add(builder, upload->rows) : object_builder_advance(builder);
   PQclear(upload->rows);
   upload->rows = NULL;
-  if (builder->object.data) s3_compute_digests(builder->object, &upload->digests);
+  if (builder->object.data == NULL) return;
+  s3_compute_digests(builder->object, &upload->digests);
+  SHA256(builder->footer.data, builder->footer.length, upload->footer_sha256);
 }
 
 static void read_rows(struct upload *upload);

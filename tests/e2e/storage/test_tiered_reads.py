@@ -312,8 +312,7 @@ def test_an_aborted_transaction_is_hidden_after_its_state_is_gone(start_broker, 
         wait_offloaded(database, "t")
         sql(database, "TRUNCATE pgcursus_internal.transaction_states CASCADE")
         check()
-        requests = data_requests(bucket)
-    assert len(requests) == 2 * len(set(requests)), "each block is requested to offload it, and once for readers"
+    assert len(data_requests(bucket)) == len(set(data_requests(bucket))), "each block is requested once"
 
 
 @pytest.mark.slow

@@ -111,7 +111,7 @@ def test_a_frozen_broker_cannot_finish_an_upload_that_another_has_made(start, da
 def test_partitions_upload_at_once_and_one_that_fails_delays_no_other(start, database, bucket):
     start(database)
     bucket.fault = lambda method, key: "error" if "/refused/" in key else "stall" if "/slow/" in key else None
-    for topic, partitions in ("refused", 20), ("slow", 4), ("t", 1):
+    for topic, partitions in ("refused", 20), ("slow", 100), ("t", 1):
         create_topic(database, topic, partitions)
         sql(
             database,
@@ -120,6 +120,7 @@ def test_partitions_upload_at_once_and_one_that_fails_delays_no_other(start, dat
         )
     wait_until(lambda: len({key for key in uploads(bucket) if "/slow/" in key}) >= 4)
     wait_offloaded(database, "t")
+    assert len({key for key in uploads(bucket) if "/slow/" in key}) < 100, "it has not waited for each of those"
     assert {key.split("/")[1] for key in object_keys(database, "stored")} == {"t"}
 
 

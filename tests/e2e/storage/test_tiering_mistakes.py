@@ -82,7 +82,7 @@ def test_an_emptied_bucket_costs_no_local_record(start, database, bucket):
     assert values(broker) == list(range(100))
 
 
-@pytest.mark.parametrize("damage", ["deleted", "changed", "truncated"])
+@pytest.mark.parametrize("damage", ["deleted", "header", "block", "footer", "truncated"])
 def test_a_damaged_object_is_uploaded_again_instead_of_being_offloaded(start, database, bucket, damage):
     broker = start()
     create_topic(database, "t", configs=KEEP_LOCAL)
@@ -91,7 +91,8 @@ def test_a_damaged_object_is_uploaded_again_instead_of_being_offloaded(start, da
     if damage == "deleted":
         bucket.delete(second)
     else:
-        bucket.put(second, data[:50] + (b"X" * 4 + data[54:] if damage == "changed" else b""))
+        at = dict(header=0, block=50).get(damage, len(data) - 20)
+        bucket.put(second, data[:at] + (b"" if damage == "truncated" else b"XXXX" + data[at + 4 :]))
     configure(database, "t", tiering.OFFLOAD_ALL)
     wait_offloaded(database, "t")
     assert values(broker) == list(range(300))

@@ -12,7 +12,9 @@ DECLARE
   _states text[];
 BEGIN
   FOR _n IN 1 .. _count LOOP
-    UPDATE remote_store SET changed_at = changed_at - _gap, checked_at = checked_at - _gap, confirmed_at = confirmed_at - _gap;
+    UPDATE remote_store SET changed_at = changed_at - _gap, checked_at = checked_at - _gap, confirmed_at = confirmed_at - _gap,
+                            forced_at = forced_at - _gap;
+    UPDATE remote_objects SET stored_at = stored_at - _gap;
     UPDATE remote_owner_tokens SET created_at = created_at - _gap, read_at = read_at - _gap;
     _states := _states || (SELECT string_agg(pg_temp.check_store(a), '/') FROM unnest(_addresses) a);
   END LOOP;
@@ -94,6 +96,8 @@ SELECT matches((remote_storage_stats()).foreign_reason, 'is missing from the sto
 UPDATE owner_object SET missing = :'newest' WHERE store = 'copy';
 SELECT is(pg_temp.checks(2, '2 minutes', '{copy}'), 'foreign foreign', 'an_incomplete_copy_never_replaces_the_store');
 SELECT matches((remote_storage_stats()).foreign_reason, 'lacks the object copy/' || :'newest', 'and_the_missing_object_is_named');
+UPDATE owner_object SET missing = (SELECT key FROM remote_objects WHERE state = 'stored' AND base_offset = 0) WHERE store = 'copy';
+SELECT is(pg_temp.checks(1, _addresses => '{copy}'), 'foreign', 'nor_does_one_that_has_only_the_newest_objects');
 UPDATE owner_object SET missing = '' WHERE store = 'copy';
 SELECT is(pg_temp.checks(2, _addresses => '{copy,a}'), 'owner/foreign owner/foreign', 'a_complete_one_does_when_the_store_is_unused');
 SELECT ok(NOT owns_remote_store('a#proxy'), 'and_no_earlier_address_may_write');
@@ -105,6 +109,13 @@ SELECT is(pg_temp.tiers('t'), '0 0 4 6', 'without_uploading_anything_again');
 SELECT claim_remote_storage(force => true) \g /dev/null
 SELECT is(pg_temp.checks(2, _addresses => '{empty}'), 'claiming owner', 'a_forced_claim_accepts_any_store');
 SELECT is(pg_temp.tiers('t'), '0 0 - 6', 'and_has_the_local_records_uploaded_again');
+
+
+SELECT claim_remote_storage(), pg_temp.checks(2), pg_temp.alter('t', '{"local.retention.bytes": 0}'), pg_temp.tier() \g /dev/null
+UPDATE owner_object SET missing = (SELECT max(key) FROM remote_objects WHERE state = 'stored') WHERE store = 'a';
+SELECT claim_remote_storage(force => true), pg_temp.checks(2), pg_temp.make_tiered('later', 2, '{}'), pg_temp.tier() \g /dev/null
+SELECT claim_remote_storage() \g /dev/null
+SELECT is(pg_temp.checks(2), 'claiming owner', 'a_loss_that_it_has_accepted_does_not_stop_later_claims');
 
 SELECT * FROM finish();
 ROLLBACK;

@@ -79,7 +79,7 @@ SELECT throws_ok(format('SELECT pg_temp.finish_upload(%L, 3)', :'third'), 'XX000
 SELECT begin_log_epoch() \g /dev/null
 SELECT ok(NOT pg_temp.finish_upload(:'third'), 'an_upload_from_before_a_failover_is_rejected');
 SELECT is(pg_temp.states('race'), '0-4:retired 0-1:stored 1-2:retired', 'and_each_attempt_is_remembered');
-SELECT ok(NOT finish_upload('a', 'lost', NULL, 1, '{}'), 'an_upload_whose_row_was_lost_is_rejected');
+SELECT ok(NOT finish_upload('a', 'lost', NULL, 1, '{}', NULL), 'an_upload_whose_row_was_lost_is_rejected');
 SELECT is((SELECT state FROM remote_objects WHERE key = 'lost'), 'retired', 'and_its_object_is_deleted_later');
 SELECT claim_remote_storage(), pg_temp.check_store(), pg_temp.check_store(), drop_topic('race') \g /dev/null
 
@@ -89,7 +89,7 @@ SELECT is((SELECT count(*) FROM begin_deletions('a', 1000, 100)), 0::bigint, 'th
 UPDATE remote_objects SET retired_at = retired_at - interval '1 hour' WHERE key = 'lost';
 SELECT is(ARRAY(SELECT begin_deletions('a', 1000, 100)), '{lost}', 'one_is_deleted_after_the_delay');
 SELECT is(ARRAY(SELECT begin_deletions('a', 1000, 100)), '{}', 'by_one_broker');
-SELECT finish_upload('a', 'lost', NULL, 1, '{}'), finish_deletions('{lost}') \g /dev/null
+SELECT finish_upload('a', 'lost', NULL, 1, '{}', NULL), finish_deletions('{lost}') \g /dev/null
 SELECT ok(EXISTS (SELECT FROM remote_objects WHERE key = 'lost'), 'an_object_that_arrives_during_its_deletion_is_deleted_again');
 SELECT set_remote_delete_delay('0') \g /dev/null
 UPDATE remote_objects SET retired_at = now() WHERE state = 'retired';

@@ -18,5 +18,10 @@ SELECT is(pg_temp.step('s'), '6', 'and_those_of_a_truncated_topic');
 SELECT pg_temp.fill('t', 1), remove_offsets('connect-s', ARRAY[log_id], '{0}') FROM topic_definition('t') \g /dev/null
 SELECT trim_partition(log_id, 0, 6), pg_temp.tier() FROM topic_definition('t') \g /dev/null
 SELECT is(pg_temp.tiers('t'), '6 8 8 8', 'deleting_its_offset_lets_the_records_be_offloaded');
+
+SELECT drop_topic('t'), pg_temp.make_tiered('t', 3, '{"local.retention.bytes": 0}'), pg_temp.tier() \g /dev/null
+SELECT is(pg_temp.step('s') || pg_temp.step('s'), '06', 'a_sink_gets_the_records_of_a_topic_that_was_created_again');
+SELECT pg_temp.create_sink('failing', 'RAISE division_by_zero'), pg_temp.tier() \g /dev/null
+SELECT is(pg_temp.tiers('t'), '0 0 6 6', 'and_keeps_its_records_even_if_it_has_never_completed_a_step');
 SELECT * FROM finish();
 ROLLBACK;

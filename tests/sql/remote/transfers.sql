@@ -43,8 +43,20 @@ SELECT ok(NOT pg_temp.offloads_after(c.change), 'but not if meanwhile ' || c.eve
     ('the object was replaced',
      'SELECT upload_again(log_id, 0, NULL), pg_temp.finish_upload((pg_temp.begin_transfer()).key) FROM partition_states')
   ) AS c (event, change);
+CREATE FUNCTION pg_temp.fail_offload() RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+  _transfer transfers;
+BEGIN
+  UPDATE cleaner_states SET transfer_at = now();
+  _transfer := pg_temp.begin_transfer();
+  PERFORM finish_offload('a', _transfer.log_id, 0, _transfer.began_at, o.token, _transfer.base_offset, false) FROM owner_object o;
+  RETURN pg_temp.tiers('t');
+END
+$$;
+SELECT is(pg_temp.fail_offload(), '0 2 4 8', 'an_object_that_cannot_be_read_is_kept');
+SELECT is((SELECT min(pg_temp.fail_offload()) FROM generate_series(1, 7)), '0 2 2 8', 'and_is_replaced_if_that_lasts');
 SELECT upload_again(log_id, 0, 1) FROM partition_states \g /dev/null
-SELECT is(pg_temp.tiers('t'), '0 2 4 8', 'an_offloaded_object_is_never_given_up');
+SELECT is(pg_temp.tiers('t'), '0 2 2 8', 'an_offloaded_object_is_never_given_up');
 SELECT drop_topic('t'), pg_temp.run_steps('remove_old_logs()') \g /dev/null
 
 -- Backoff.
@@ -54,7 +66,8 @@ UPDATE cleaner_states SET (transfer_at, transfer_until) = (now() + interval '1 m
 SELECT pg_temp.make_tiered('healthy', 2, '{}'), pg_temp.tier() \g /dev/null
 SELECT is(pg_temp.tiers('refused') || ', ' || pg_temp.tiers('healthy'), '0 0 - 4, 0 0 2 4', 'only_the_failing_partition_backs_off');
 UPDATE cleaner_states SET transfer_at = now() WHERE transfer_failures > 0;
-SELECT is_empty($$SELECT FROM begin_transfer('b1', 'a', 60000, false)$$, 'a_broker_can_decline_retries');
+SELECT is_empty($$SELECT FROM begin_transfer('b1', 'a', 60000, false, '{}')$$, 'a_broker_can_decline_retries');
+SELECT is_empty($$SELECT FROM topic_definition('refused') t, begin_transfer('b1', 'a', 60000, true, ARRAY[t.log_id])$$, 'or_a_topic');
 SELECT is(pg_temp.tier(), 1, 'and_take_them_later');
 SELECT is((SELECT max(transfer_failures) FROM cleaner_states), 0, 'a_success_ends_the_backoff');
 

@@ -1,19 +1,20 @@
 -- begin_transfer: chooses a range that a broker uploads, or reads back so that it can be offloaded.
 --
 -- Arguments: _broker_id; _address  of its store; _accepts_retries  also consider partitions whose last transfer has failed;
+--            _skipped_logs  consider no partition of these;
 --            _lease_ms  the time after which another attempt may begin, even if the broker is still alive. It is multiplied
 --              for reading a segment that is larger than usual.
 -- Returns:   one row, or none if nothing is due or this database does not own the store:
 --            began_at  identifies the transfer; is_retry  the previous one has failed;
 --            key       for finish_upload(): the name of the new object, which may end at any batch before end_offset;
---            blocks    for finish_offload(): the block_location() of every block in the range.
+--            blocks    for finish_offload(): the remote_object_parts() of every object in the range.
 -- Errors:    none.
 -- Tables:    remote_objects, cleaner_states (written), topic_definitions, broker_registrations (read), and as the
 --            functions it calls.
 --
 -- Partitions take turns, and each has one transfer at a time. Offloading comes first, because it frees the disk.
 CREATE OR REPLACE FUNCTION pgcursus_internal.begin_transfer(
-  _broker_id text, _address text, _lease_ms bigint, _accepts_retries boolean)
+  _broker_id text, _address text, _lease_ms bigint, _accepts_retries boolean, _skipped_logs bigint[])
 RETURNS TABLE (log_id bigint, partition int, began_at timestamptz, is_retry boolean, base_offset bigint, end_offset bigint,
                key text, blocks bytea[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
@@ -37,9 +38,8 @@ BEGIN
   END IF;
   FOR log_id, partition IN
     SELECT u.log_id, u.partition
-      FROM cleaner_states u
-     WHERE u.transfer_at <= _now AND (_accepts_retries OR u.transfer_failures = 0)
-     ORDER BY u.transfer_at
+      FROM (SELECT c.* FROM cleaner_states c WHERE c.transfer_at <= _now ORDER BY c.transfer_at LIMIT 4000) u
+     WHERE (_accepts_retries OR u.transfer_failures = 0) AND u.log_id <> ALL (_skipped_logs)
      LIMIT 100
   LOOP
     _cleaner := (lock_cleaner_state(log_id, partition)).cleaner;
@@ -55,7 +55,11 @@ BEGIN
     ELSIF _offload.due_at <= _now THEN
       base_offset := (_offload.segment).base_offset;
       end_offset := (_offload.segment).end_offset;
-      blocks := ARRAY(SELECT b.location FROM remote_blocks(log_id, partition, base_offset, end_offset, 2147483647) b);
+      blocks := ARRAY(SELECT remote_object_parts(o)
+                        FROM remote_objects o
+                       WHERE o.log_id = _cleaner.log_id AND o.partition = _cleaner.partition AND o.state = 'stored'
+                         AND o.end_offset > begin_transfer.base_offset AND o.end_offset <= begin_transfer.end_offset
+                       ORDER BY o.end_offset);
       _cleaner.transfer_until := _now + bounded_interval(_lease_ms * (1 + cardinality(blocks) / 64));
     ELSIF (_upload.due_at <= _now) IS NOT TRUE THEN
       _cleaner := end_transfer(_cleaner, _has_failed => false);

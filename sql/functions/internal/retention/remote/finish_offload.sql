@@ -3,7 +3,7 @@
 --
 -- Arguments: _address  of the broker's store; _log_id, _partition, _began_at  from begin_transfer();
 --            _token  the contents of the object "owner", which the broker has read first;
---            _read_end  the blocks below this offset are intact; _is_damaged  the next one is missing or corrupt.
+--            _read_end  the objects that end at or below it are intact; _is_damaged  the next one is missing or corrupt.
 -- Returns:   whether the segment was offloaded. It is not if its lease has ended, if the database no longer owns that
 --            store, if the store is an outdated copy, or if it is no longer due.
 -- Errors:    none.
@@ -43,7 +43,8 @@ BEGIN
   IF _is_offloaded THEN
     _cleaner := (remove_segments(_cleaner, (_next.segment).base_offset, (_next.segment).end_offset, _offloads => true)).cleaner;
     PERFORM schedule_retention(_log_id, _partition);
-  ELSIF _is_valid AND _is_damaged THEN
+  ELSIF _is_valid AND (_is_damaged OR (_cleaner.transfer_failures >= 8 AND _read_end < (_next.segment).end_offset)) THEN
+    -- The store has served the token, so an object that it has refused for a minute may be archived, or have lost its key.
     PERFORM upload_again(_log_id, _partition, _read_end);
   END IF;
   PERFORM store_cleaner_state(end_transfer(_cleaner, _has_failed => NOT _is_offloaded));

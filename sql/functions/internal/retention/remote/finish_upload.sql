@@ -1,14 +1,15 @@
 -- finish_upload: makes an uploaded object part of its log, or retires it. It is idempotent.
 --
 -- Arguments: _address  of the broker's store; _key, _began_at  from begin_transfer(); _size  of the object;
---            _blocks  NULL if the upload has failed.
+--            _blocks  NULL if the upload has failed; _footer_sha256  of the bytes after them.
 -- Returns:   whether the object is stored. It is not if the range is no longer the next one, if a failover may have
 --            replaced the records that the broker read, or if the database no longer uses that store.
 -- Errors:    internal_error if the blocks do not cover a prefix of the range.
 -- Tables:    remote_objects, partition_states, cleaner_states (written), topic_definitions (read), and as the functions
 --            it calls.
 CREATE OR REPLACE FUNCTION pgcursus_internal.finish_upload(
-  _address text, _key text, _began_at timestamptz, _size bigint, _blocks pgcursus_internal.remote_block[])
+  _address text, _key text, _began_at timestamptz, _size bigint, _blocks pgcursus_internal.remote_block[],
+  _footer_sha256 bytea)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -60,7 +61,8 @@ BEGIN
      WHERE o.log_id = _object.log_id AND o.partition = _object.partition AND o.state = 'stored'
        AND o.end_offset = _object.base_offset;
     UPDATE remote_objects o
-       SET (state, retired_at, end_offset, size, blocks) = ('stored', NULL, _end, _size, _blocks),
+       SET (state, retired_at, stored_at, end_offset, size) = ('stored', NULL, clock_timestamp(), _end, _size),
+           (blocks, footer_sha256) = (_blocks, _footer_sha256),
            byte_count = _segment.byte_count::numeric * (_end - o.base_offset) / (_segment.end_offset - _segment.base_offset),
            segment_time = least(_segment.last_appended_at, clock_timestamp()) + bounded_interval(_segment.timestamp_lead_ms),
            (max_timestamp, peak_timestamp, last_appended_at) = (

@@ -1,7 +1,7 @@
 -- advance_ownership: the state machine of check_remote_store(); see docs/internals/tiered-storage.md#ownership.
 --
 -- Arguments: _store  the locked row; _url, _address, _token  as check_remote_store();
---            _has_objects  the store has newest_remote_objects(); NULL: unknown;
+--            _has_objects  the store has objects_to_find(); NULL: unknown;
 --            _asked_at  when the broker asked for the token; _interval  the time between its checks.
 -- Returns:   state   as in remote_store, but for this broker; inspecting: the decision needs _has_objects to be true;
 --            reason  why it is foreign; token  to write to the object, or NULL.
@@ -35,7 +35,7 @@ BEGIN
   ELSIF _store.database_identity <> _server.database_identity THEN
     reason := 'the database is a copy, or has been restored or upgraded';
   ELSIF _is_same_run AND _store.state = 'claiming' THEN
-    IF _seen IS NULL AND NOT _store.is_forced AND _has_objects IS NOT TRUE THEN
+    IF _seen IS NULL AND _store.forced_at <> _store.changed_at AND _has_objects IS NOT TRUE THEN
       state := 'inspecting';
       RETURN;
     END IF;

@@ -35,7 +35,7 @@ BEGIN
       FROM advance_ownership(_store, _url, _address, _token, _missing = '', _asked_at, bounded_interval(_interval_ms)) a;
   END IF;
   IF state = 'inspecting' AND _missing IS NULL THEN
-    keys := newest_remote_objects();
+    keys := objects_to_find(_is_claimed => _store.state = 'claiming');
     RETURN;
   ELSIF state = 'inspecting' THEN
     reason := format('the store lacks the object %s/%s', _address, _missing);

@@ -13,9 +13,9 @@ BEGIN
   END IF;
   PERFORM create_remote_store();
   UPDATE remote_store
-     SET (state, changed_at, checked_at, confirmed_at, is_forced, database_identity, run_identity) = (
-           SELECT 'claiming', clock_timestamp(), timestamptz '-infinity', timestamptz '-infinity', force IS TRUE, i.*
-             FROM server_identity() i);
+     SET (state, changed_at, checked_at, confirmed_at, forced_at, database_identity, run_identity) = (
+           SELECT 'claiming', t.now, timestamptz '-infinity', timestamptz '-infinity', CASE WHEN force THEN t.now ELSE forced_at END, i.*
+             FROM clock_timestamp() AS t (now), server_identity() i);
   DELETE FROM remote_owner_tokens;
   PERFORM upload_again(p.log_id, p.partition, NULL)
      FROM (SELECT s.* FROM partition_states s WHERE force AND s.remote_end_offset > s.earliest_offset ORDER BY s.log_id, s.partition) p;

@@ -8,7 +8,7 @@
 --
 -- A copy shows itself by a token that is older than one which a broker has read back. A fresh copy has the current token,
 -- though, and so has a replica. A further address is therefore confirmed only when a token that was written to it is read at
--- a confirmed one. If those have not been in use for a while, any store that has the newest objects replaces them.
+-- a confirmed one. If those have not been in use for a while, a store that has objects_to_find() replaces them.
 --
 -- A token is normally written one check after it was issued, by when asynchronous standbys have it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.confirm_store_address(
