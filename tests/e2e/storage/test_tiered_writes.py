@@ -9,7 +9,7 @@ import pytest
 
 import deployment
 import tiering
-from harness import sql, wait_until
+from harness import SqlSession, sql, wait_until
 from tiering import create_topic, fill, object_keys, offsets_of, store_state, values, wait_offloaded
 
 pytestmark = pytest.mark.slow
@@ -122,6 +122,25 @@ def test_partitions_upload_at_once_and_one_that_fails_delays_no_other(start, dat
     wait_offloaded(database, "t")
     assert len({key for key in uploads(bucket) if "/slow/" in key}) < 100, "it has not waited for each of those"
     assert {key.split("/")[1] for key in object_keys(database, "stored")} == {"t"}
+
+
+def test_locked_partitions_delay_no_other(start, database, bucket):
+    start(database)
+    bucket.fault = lambda method, key: "stall" if "/locked/" in key else None
+    create_topic(database, "locked", 130)
+    publish = (
+        "SELECT pgcursus.publish_now('locked', payload => '0'::text, partition => n) FROM generate_series(0, 129) n"
+    )
+    sql(database, publish)
+    due = "SELECT count(transfer_at) FROM pgcursus_internal.cleaner_states"
+    wait_until(lambda: len(uploads(bucket)) >= 16 and sql(database, due) == [["130"]])
+    with SqlSession(database) as session:
+        session.run("BEGIN")
+        session.run("SELECT count(*) FROM (SELECT FROM pgcursus_internal.partition_states FOR SHARE) p")
+        bucket.fault = None
+        create_topic(database, "t")
+        fill(database, "t", 100)
+        wait_offloaded(database, "t")
 
 
 def test_segments_that_wait_together_become_one_object(start, database):

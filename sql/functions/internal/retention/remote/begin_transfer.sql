@@ -43,6 +43,12 @@ BEGIN
      LIMIT 100
   LOOP
     _cleaner := (lock_cleaner_state(log_id, partition)).cleaner;
+    IF _cleaner.log_id IS NULL THEN  -- it is locked, and must not stay ahead of the others
+      UPDATE cleaner_states u SET transfer_at = _now
+       WHERE u.ctid = (SELECT c.ctid FROM cleaner_states c
+                        WHERE c.log_id = begin_transfer.log_id AND c.partition = begin_transfer.partition AND c.transfer_at < _now
+                          FOR NO KEY UPDATE SKIP LOCKED);
+    END IF;
     CONTINUE WHEN (_cleaner.transfer_at <= _now) IS NOT TRUE;
     SELECT t.* INTO _topic FROM topic_definitions t WHERE t.log_id = _cleaner.log_id;
     _offload := next_offload(_topic, _cleaner);

@@ -6,7 +6,7 @@
 --            _read_end  the objects that end at or below it are intact; _is_damaged  the next one is missing or corrupt.
 -- Returns:   whether the segment was offloaded. It is not if its lease has ended, if the database no longer owns that
 --            store, if the store is an outdated copy, or if it is no longer due.
--- Errors:    none.
+-- Errors:    lock_not_available.
 -- Tables:    partition_states (locked), cleaner_states (written), topic_definitions (read), and as the functions it calls.
 --
 -- Like retention, it commits asynchronously and leaves the rows for a later step.
@@ -19,6 +19,7 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
+SET lock_timeout = '100ms'  -- the broker retries, and meanwhile uses the connection for other partitions
 AS $$
 #print_strict_params off
 DECLARE

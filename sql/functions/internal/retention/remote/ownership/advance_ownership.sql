@@ -69,7 +69,7 @@ BEGIN
   IF state = 'owner' THEN
     SELECT c.* INTO state, reason, token
       FROM confirm_store_address(_address, _seen, is_current_token(_token, _asked_at), _is_in_use, _has_objects, _interval) c;
-  ELSIF state = 'waiting' AND _address = ANY (_store.addresses) THEN
+  ELSIF state = 'waiting' AND _address = ANY (_store.addresses) AND is_current_token(_token, _asked_at) THEN
     UPDATE remote_store SET confirmed_at = _now;
   END IF;
 END
