@@ -215,7 +215,7 @@ class Round:
 
     def check_offloaded_objects(self, local_starts):
         """Only the objects below these offsets may be missing or changed."""
-        self.history.end(self.cluster.store.take_survey(self.cluster, local_starts), "OK")
+        self.history.end(self.cluster.store.find_losses(self.cluster, local_starts), "OK")
         self.check([rules.check_last_copy_is_kept])
 
     def take_inventory(self):

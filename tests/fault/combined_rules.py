@@ -43,7 +43,7 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     CORRUPTION  from its beginning to its end the store may have corrupted responses, or lacked objects
     DAMAGED     a client was told that an object is missing or corrupt
     INVENTORY   bucket {key: size}; the keys `named` by the table, its stored {key: size}, and those `discarded` by a restore
-    SURVEY      lost [(key, (log ID, number), start, end)]: the offloaded ranges whose object is missing or changed, and the
+    LOSSES      lost [(key, (log ID, number), start, end)]: the offloaded ranges whose object is missing or changed, and the
                 local_starts {(log ID, number): offset} when objects were destroyed, if the operator has not restored them yet
     TOTALS      counts {stage: objects, fault: the records that its copy of the database has read} of the whole run
     ERROR       a response that no fault explains
@@ -752,11 +752,11 @@ def check_tiering_happened(history):
 
 def check_last_copy_is_kept(history):
     """C42: a record that was in PostgreSQL when an operator made a mistake is never lost"""
-    for survey in history.of("SURVEY"):
+    for found in history.of("LOSSES"):
         losses = [
             f"offsets {max(start, local_start)} to {end - 1} are only in {key}, which is missing or changed"
-            for key, partition, start, end in survey.lost
-            if end > (local_start := survey.local_starts.get(partition, 0))
+            for key, partition, start, end in found.lost
+            if end > (local_start := found.local_starts.get(partition, 0))
         ]
         assert not losses, f"{losses[0]} (and {len(losses) - 1} more)"
 

@@ -137,9 +137,9 @@ class Store:
         self.hidden, self.originals = set(), {}
         return len(destroyed)
 
-    def take_survey(self, cluster, local_starts):
-        """A SURVEY operation."""
-        operation, offloaded = Operation("SURVEY", local_starts=local_starts), cluster.query(OFFLOADED)
+    def find_losses(self, cluster, local_starts):
+        """A LOSSES operation."""
+        operation, offloaded = Operation("LOSSES", local_starts=local_starts), cluster.query(OFFLOADED)
         intact = self.bucket.keys().keys() - self.hidden - self.originals.keys() - self.destroyed
         operation.lost = [
             (key, (log_id, number), *span) for key, log_id, number, *span in offloaded if key not in intact

@@ -86,7 +86,7 @@ def tell_tiering(story):
     bucket = {"stored": 10, "retired": 20, "lost": 30}
     named = {"stored", "retired", "uploading"}
     tell("INVENTORY", "inventory", bucket=bucket, named=named, stored={"stored": 10}, discarded={"lost"})
-    tell("SURVEY", "survey", lost=[("offloaded", (7, 0), 0, 2)], local_starts={(7, 0): 2})
+    tell("LOSSES", "losses", lost=[("offloaded", (7, 0), 0, 2)], local_starts={(7, 0): 2})
     tell("TOTALS", "totals", counts=dict(uploaded=3, deleted=1))
 
 
@@ -466,9 +466,9 @@ DOCTORED = {
         "long after it": change("damage", began=1000, ended=1001),
     },
     rules.check_last_copy_is_kept: {
-        "offloaded after the mistake": change("survey", lost=[("local", (7, 0), 2, 4)]),
-        "offloaded in part after the mistake": change("survey", local_starts={(7, 0): 1}),
-        "offloaded to another store": change("survey", local_starts={}),
+        "offloaded after the mistake": change("losses", lost=[("local", (7, 0), 2, 4)]),
+        "offloaded in part after the mistake": change("losses", local_starts={(7, 0): 1}),
+        "offloaded to another store": change("losses", local_starts={}),
     },
     rules.check_tiering_happened: {"nothing was deleted": change("totals", counts=dict(uploaded=3, deleted=0))},
 }
