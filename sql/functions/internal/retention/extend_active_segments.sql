@@ -6,7 +6,8 @@
 -- Tables:    partition_states (locked), cleaner_states (read, written), topic_definitions, record_batches (read).
 --
 -- Most partitions need nothing else from retention. It leaves to measure_segments() the partitions whose segment rolls,
--- and the rows after a partition's first 100. It skips locked partitions.
+-- and the rows after a partition's first 100. It skips locked partitions. A pass repeats the call for the partitions
+-- that a step has not reached, so it does not read the rows of a segment that is too old to be extended.
 CREATE OR REPLACE FUNCTION pgcursus_internal.extend_active_segments(
   _targets pgcursus_internal.retention_schedule[], _segment_bytes bigint, _roll_ms bigint)
 RETURNS void
@@ -55,6 +56,7 @@ BEGIN
                    FROM record_batches b
                   WHERE b.log_id = p.log_id AND b.partition = p.partition
                     AND b.base_offset >= coalesce(u.measured_offset, p.earliest_offset)
+                    AND (roll_time(t.topic, p.partition, u.active_base, u.active_since, _roll_ms) <= now()) IS NOT TRUE
                   ORDER BY b.base_offset
                   LIMIT 100) r) n
    CROSS JOIN LATERAL (

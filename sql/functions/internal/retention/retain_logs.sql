@@ -11,7 +11,7 @@
 -- A pass visits the partitions that are due in retention_schedule. It visits all partitions when the broker's limits
 -- have changed, and once a day in case the clock was set back.
 --
--- A step runs for about 20 ms plus at most one chunk. It takes no lock that appends, reads or offset commits need, and
+-- A step runs for 20 to 40 ms plus at most one chunk. It takes no lock that appends, reads or offset commits need, and
 -- leaves a locked partition to the next pass. It commits asynchronously: work lost in a crash is repeated.
 CREATE OR REPLACE FUNCTION pgcursus_internal.retain_logs(
   _hours bigint, _bytes bigint, _segment_bytes bigint, _roll_ms bigint,
@@ -29,7 +29,7 @@ AS $$
 DECLARE
   _group_size CONSTANT int := 100;  -- partitions per statement
   _now        CONSTANT pg_catalog.timestamptz := clock_timestamp();
-  _deadline   CONSTANT pg_catalog.timestamptz := _now + interval '20 ms';
+  _deadline   pg_catalog.timestamptz := _now + interval '20 ms';
   _limits     CONSTANT bigint[] := ARRAY[_hours, _bytes, _roll_ms];
   _has_begun  boolean := false;  -- a step always makes progress
   _pass       pgcursus_internal.housekeeping_progress;
@@ -84,6 +84,9 @@ BEGIN
     more := _has_begun AND clock_timestamp() > _deadline;
     EXIT WHEN more;
     PERFORM extend_active_segments(_targets, _segment_bytes, _roll_ms);
+    IF NOT _has_begun THEN  -- the next step repeats that work for the rest of the group, so it must not take most of a step
+      _deadline := _deadline + least(clock_timestamp() - _now, interval '20 ms');
+    END IF;
     FOR _target IN
       SELECT a.due_at, a.log_id, a.partition, n.*
         FROM unnest(_targets) WITH ORDINALITY a, retention_due(a.log_id, a.partition, _hours, _bytes, _roll_ms, _now) n

@@ -6,9 +6,14 @@
 -- Tables:    cleaner_states (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.store_cleaner_state(_cleaner pgcursus_internal.cleaner_states)
 RETURNS void
-LANGUAGE sql VOLATILE
+LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+-- The cached plan must use the index even if the table was small when it was planned.
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
 AS $$
+BEGIN
   UPDATE cleaner_states u
      SET (active_base, measured_offset, active_bytes, active_since, last_appended_at, closed_bytes,
           removed_offset, indexed_offset, keyed_bytes, latest_bytes, pass_offset, pass_end, keeps_keys, deleted_since,
@@ -22,5 +27,6 @@ AS $$
           _cleaner.transfer_broker_id, _cleaner.transfer_began_at, _cleaner.transfer_until, _cleaner.transfer_failures,
           _cleaner.upload_debt)
    WHERE u.log_id = _cleaner.log_id AND u.partition = _cleaner.partition
-     AND u IS DISTINCT FROM _cleaner
+     AND u IS DISTINCT FROM _cleaner;
+END
 $$;

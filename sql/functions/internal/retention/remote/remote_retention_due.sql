@@ -12,10 +12,20 @@ LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
   _local_bytes CONSTANT bigint := _cleaner.closed_bytes + _cleaner.active_bytes;
-  _upload_at   CONSTANT timestamptz := (next_upload(_topic, _cleaner)).due_at;
+  _due_at      timestamptz;
+  _first       log_segments;
 BEGIN
-  IF NOT _topic.is_tiered
-     OR (_upload_at IS NOT NULL AND coalesce(_cleaner.transfer_at, 'infinity') > greatest(_upload_at, _now)) THEN
+  IF greatest(_state.remote_end_offset, _state.earliest_offset) < _cleaner.active_base THEN
+    _due_at := (next_upload(_topic, _cleaner)).due_at;
+  END IF;
+  IF _state.remote_end_offset > _state.earliest_offset THEN
+    _first := segment_at(_state.log_id, _state.partition, _state.earliest_offset);
+    IF _first.end_offset <= _state.remote_end_offset THEN
+      _due_at := least(_due_at, local_expiry(_topic, _first, _local_bytes - _first.byte_count));
+    END IF;
+  END IF;
+  IF NOT _topic.is_tiered OR has_clock_stepped(_first, _now)
+     OR (_due_at IS NOT NULL AND coalesce(_cleaner.transfer_at, 'infinity') > greatest(_due_at, clock_timestamp())) THEN
     RETURN timestamptz '-infinity';
   END IF;
   RETURN least(
@@ -26,10 +36,6 @@ BEGIN
         AND o.end_offset > _state.remote_start_offset
       ORDER BY o.end_offset
       LIMIT 1),
-    (SELECT least(active_expiry(_cleaner, r.period, r.size_limit),
-                  CASE WHEN (s.end_offset <= _state.remote_end_offset) IS NOT TRUE THEN NULL
-                       WHEN _local_bytes - s.byte_count >= r.size_limit OR has_clock_stepped(s, _now) THEN '-infinity'
-                       ELSE segment_time(s, _now) + r.period END)
-       FROM local_retention_rules(_topic) r, segment_at(_state.log_id, _state.partition, _state.earliest_offset) s));
+    (SELECT active_expiry(_cleaner, r.period, r.size_limit) FROM local_retention_rules(_topic) r));
 END
 $$;
