@@ -33,7 +33,6 @@ struct offload {
   struct worker_job job;
   const char *damage;  /* from the job */
   const char *outcome; /* NULL unless a step has failed */
-  struct control_call call;
 };
 
 static void release_offload(struct transfer *transfer) {
@@ -44,8 +43,9 @@ static void release_offload(struct transfer *transfer) {
 }
 
 static void on_finished(struct control_call *call, const struct control_result *result) {
-  struct offload *offload = container_of(call, struct offload, call);
+  struct offload *offload = container_of(call, struct offload, transfer.finish);
   if (offload->transfer.remote->s3 == NULL) return;
+  if (transfer_repeats_finish(&offload->transfer, result)) return;
   const char *outcome = offload->outcome                  ? offload->outcome
                         : result->status != CONTROL_OK    ? "failed"
                         : db_get_bool(result->rows, 0, 0) ? "offloaded"
@@ -67,7 +67,7 @@ static void finish(struct offload *offload, const char *reason, bool is_damaged)
                      : offload->count ? offload->blocks[offload->count - 1].end_offset
                                       : 0;
   remote_call(
-      remote, &offload->call, &finish_offload,
+      remote, &offload->transfer.finish, &finish_offload,
       DB_VALUES(db_text(slice_text(remote->address)), db_number(db_get_int8(task, 0, TASK_LOG_ID)),
                 db_number(db_get_int4(task, 0, TASK_PARTITION)),
                 db_text(db_get_bytes(task, 0, TASK_BEGAN_AT)), db_text(slice_text(offload->token)),

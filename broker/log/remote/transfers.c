@@ -18,6 +18,7 @@
 #define MAX_TRANSFERS 20
 #define MAX_RETRIES 8
 #define RESERVED_TRANSFERS 4
+#define REPEAT_SECONDS 0.1
 /* Fractions of the memory budget's limit. */
 #define TOTAL_DIVISOR 2
 #define MAX_OBJECT_DIVISOR 3
@@ -70,7 +71,25 @@ size_t transfers_step_bytes(const struct transfers *transfers, size_t wanted) {
   return MIN(wanted, transfers->remote->budget->limit / STEP_DIVISOR);
 }
 
+static void on_repeat(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct transfer *transfer = container_of(timer, struct transfer, repeat);
+  (void)loop;
+  (void)events;
+  if (transfer->remote->s3) control_submit(transfer->remote->control, &transfer->finish, NULL);
+}
+
+bool transfer_repeats_finish(struct transfer *transfer, const struct control_result *result) {
+  if (result->status != CONTROL_OK || !db_is_null(result->rows, 0, 0) ||
+      clock_monotonic_us() > transfer->finish.deadline_us) {
+    return false;
+  }
+  ev_timer_init(&transfer->repeat, on_repeat, REPEAT_SECONDS, 0.);
+  ev_timer_start(transfer->remote->loop, &transfer->repeat);
+  return true;
+}
+
 static void free_transfer(struct transfer *transfer) {
+  ev_timer_stop(transfer->remote->loop, &transfer->repeat);
   transfer->release(transfer);
   transfer_charge(transfer, 0);
   DL_DELETE(transfer->remote->transfers->running, transfer);

@@ -24,6 +24,8 @@ struct transfer {
   void (*release)(struct transfer *transfer); /* frees what the upload or offload holds */
   bool is_building;                           /* it reads and encodes records */
   size_t charged;                             /* bytes in the memory budget */
+  struct control_call finish;                 /* of finish_upload() or finish_offload() */
+  ev_timer repeat;
   struct transfer *prev, *next;
 };
 
@@ -42,6 +44,10 @@ size_t transfers_room(const struct transfers *transfers);
 
 /* The most that a transfer should read at once, from PostgreSQL or from the store. */
 size_t transfers_step_bytes(const struct transfers *transfers, size_t wanted);
+
+/* Whether the result of `finish` says that the partition is locked. The call is then repeated until
+ * its deadline, because waiting for the lock would take a connection from the clients. */
+bool transfer_repeats_finish(struct transfer *transfer, const struct control_result *result);
 
 /* Counts the transfer in its metric, frees it and begins the next. */
 void transfer_end(struct transfer *transfer, const char *outcome);

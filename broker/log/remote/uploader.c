@@ -40,7 +40,7 @@ struct upload {
   int64_t read_records;    /* the limit of the next read; see read_rows() */
   int64_t put_deadline_us; /* a PUT that starts later could end after the lease has expired */
   bool has_failed;
-  struct control_call call, read;
+  struct control_call read;
   PGresult *rows; /* NULL unless the job has a result to add */
   struct worker_job job;
   struct object_builder builder;
@@ -66,8 +66,9 @@ static void note_failure(struct upload *upload, const char *reason) {
 }
 
 static void on_finished(struct control_call *call, const struct control_result *result) {
-  struct upload *upload = container_of(call, struct upload, call);
+  struct upload *upload = container_of(call, struct upload, transfer.finish);
   if (upload->transfer.remote->s3 == NULL) return;
+  if (transfer_repeats_finish(&upload->transfer, result)) return;
   if (!upload->has_failed && result->status != CONTROL_OK) note_failure(upload, result->code);
   transfer_end(&upload->transfer, upload->has_failed                ? "failed"
                                   : db_get_bool(result->rows, 0, 0) ? "stored"
@@ -80,7 +81,7 @@ static void finish(struct upload *upload, const char *error) {
   const struct object_builder *builder = &upload->builder;
   if (remote->s3 == NULL) return;
   if (error) note_failure(upload, error);
-  remote_call(remote, &upload->call, &finish_upload,
+  remote_call(remote, &upload->transfer.finish, &finish_upload,
               DB_VALUES(db_text(slice_text(remote->address)), db_text(slice_text(upload->key)),
                         db_text(db_get_bytes(upload->transfer.task, 0, TASK_BEGAN_AT)),
                         db_number((int64_t)builder->object.length),

@@ -125,7 +125,7 @@ def test_partitions_upload_at_once_and_one_that_fails_delays_no_other(start, dat
 
 
 def test_locked_partitions_delay_no_other(start, database, bucket):
-    start(database)
+    broker = start(database)
     bucket.fault = lambda method, key: "stall" if "/locked/" in key else None
     create_topic(database, "locked", 130)
     publish = (
@@ -141,6 +141,8 @@ def test_locked_partitions_delay_no_other(start, database, bucket):
         create_topic(database, "t")
         fill(database, "t", 100)
         wait_offloaded(database, "t")
+        assert not broker.metric('pgcursus_remote_uploads_total{outcome="failed"}'), "it waited for their deadline"
+    wait_offloaded(database, "locked")
 
 
 def test_segments_that_wait_together_become_one_object(start, database):

@@ -6,7 +6,8 @@
 --            _read_end  the objects that end at or below it are intact; _is_damaged  the next one is missing or corrupt.
 -- Returns:   whether the segment was offloaded. It is not if its lease has ended, if the database no longer owns that
 --            store, if the store is an outdated copy, or if it is no longer due.
--- Errors:    lock_not_available.
+--            NULL: the partition is locked; try again.
+-- Errors:    none.
 -- Tables:    partition_states (locked), cleaner_states (written), topic_definitions (read), and as the functions it calls.
 --
 -- Like retention, it commits asynchronously and leaves the rows for a later step.
@@ -19,23 +20,26 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
-SET lock_timeout = '100ms'  -- the broker retries, and meanwhile uses the connection for other partitions
 AS $$
 #print_strict_params off
 DECLARE
   _cleaner      pgcursus_internal.cleaner_states;
   _topic        pgcursus_internal.topic_definitions;
   _next         pg_catalog.record;
+  _is_locked    boolean;
   _is_valid     boolean;
   _is_offloaded boolean;
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);
-  PERFORM FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition FOR NO KEY UPDATE;
+  PERFORM FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition FOR NO KEY UPDATE SKIP LOCKED;
+  _is_locked := NOT FOUND;
   SELECT u.* INTO _cleaner
     FROM cleaner_states u
    WHERE u.log_id = _log_id AND u.partition = _partition AND u.transfer_began_at = _began_at;
   IF NOT FOUND THEN
     RETURN false;
+  ELSIF _is_locked THEN
+    RETURN NULL;
   END IF;
   SELECT t.* INTO _topic FROM topic_definitions t WHERE t.log_id = _log_id;
   _next := next_offload(_topic, _cleaner);

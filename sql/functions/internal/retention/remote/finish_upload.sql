@@ -4,7 +4,8 @@
 --            _blocks  NULL if the upload has failed; _footer_sha256  of the bytes after them.
 -- Returns:   whether the object is stored. It is not if the range is no longer the next one, if a failover may have
 --            replaced the records that the broker read, or if the database no longer uses that store.
--- Errors:    internal_error if the blocks do not cover a prefix of the range; lock_not_available.
+--            NULL: the partition is locked; try again.
+-- Errors:    internal_error if the blocks do not cover a prefix of the range.
 -- Tables:    remote_objects, partition_states, cleaner_states (written), topic_definitions (read), and as the functions
 --            it calls.
 CREATE OR REPLACE FUNCTION pgcursus_internal.finish_upload(
@@ -17,7 +18,6 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
-SET lock_timeout = '100ms'  -- the broker retries, and meanwhile uses the connection for other partitions
 AS $$
 #print_strict_params off
 DECLARE
@@ -34,7 +34,10 @@ BEGIN
     FROM remote_objects o
     JOIN partition_states p USING (log_id, partition)
    WHERE o.key = _key
-     FOR NO KEY UPDATE OF p;
+     FOR NO KEY UPDATE OF p SKIP LOCKED;
+  IF NOT FOUND AND EXISTS (SELECT FROM remote_objects o JOIN partition_states p USING (log_id, partition) WHERE o.key = _key) THEN
+    RETURN NULL;
+  END IF;
   SELECT o.* INTO _object FROM remote_objects o WHERE o.key = _key FOR UPDATE;
   IF _object.state = 'stored' THEN
     RETURN true;
