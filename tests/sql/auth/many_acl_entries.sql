@@ -10,12 +10,19 @@ INSERT INTO acl_entries VALUES ('topic', 't', 'prefixed', 'User:*', '*', 'read',
                                ('topic', 'team.secret', 'prefixed', 'User:*', '*', 'all', 'deny'),
                                ('topic', 'ope', 'literal', 'User:*', '*', 'all', 'deny'),
                                ('topic', 'other', 'literal', 'User:*', '*', 'all', 'deny');
-ANALYZE acl_entries;
 CREATE TEMP VIEW reads AS
 SELECT pg_stat_get_xact_tuples_returned('acl_entries'::regclass)
        + pg_stat_get_xact_tuples_returned('acl_entries_pkey'::regclass) AS total;
-SELECT total AS before FROM reads \gset
 
+-- Autovacuum has not analyzed the table yet.
+SELECT total AS before FROM reads \gset
+SET SESSION AUTHORIZATION pgcursus_reader;
+SELECT count(*) FROM pgcursus.topics \g /dev/null
+RESET SESSION AUTHORIZATION;
+SELECT cmp_ok(total - :before, '<', 100::bigint, 'other_entries_are_not_read_without_statistics') FROM reads;
+
+ANALYZE acl_entries;
+SELECT total AS before FROM reads \gset
 SET SESSION AUTHORIZATION pgcursus_reader;
 SELECT string_agg(topic, ' ' ORDER BY topic) AS visible FROM pgcursus.topics \gset
 RESET SESSION AUTHORIZATION;
