@@ -225,7 +225,8 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.dead_letter_id, pgcursus_internal.is_dead_letter
 '),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
-  pgcursus.configure_queue, pgcursus.retry, pgcursus.redrive, pgcursus.discard, pgcursus.cancel_job, pgcursus.run_job_now
+  pgcursus.configure_queue, pgcursus.retry, pgcursus.postpone, pgcursus.isolate, pgcursus.redrive, pgcursus.discard,
+  pgcursus.cancel_job, pgcursus.run_job_now
 '),
 
 -- The management API's routes for buckets and objects. The broker authorizes the client.

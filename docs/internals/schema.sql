@@ -1471,7 +1471,8 @@ CREATE TABLE queue_deliveries (
   batch_size bigint NOT NULL DEFAULT 1,
   -- The last permitted attempt contained only this record, so a failure is its own.
   is_isolated boolean NOT NULL DEFAULT false,
-  -- The records are waiting for the dead-letter topic to be created.
+  -- The records are not delivered again. They wait for the dead-letter topic to be created, or for the lease that
+  -- isolate() has marked to end.
   is_rejected boolean NOT NULL DEFAULT false,
   -- The records are in redriven_records.
   is_redriven boolean NOT NULL DEFAULT false,
@@ -1499,6 +1500,8 @@ CREATE TABLE queue_deliveries (
   metadata text,
   -- Prefetched jobs: the column headers of take().
   headers jsonb,
+  -- available_at comes from postpone(), not from a failure.
+  is_postponed boolean NOT NULL DEFAULT false,
   CONSTRAINT queue_deliveries_pkey PRIMARY KEY (log_id, partition, group_id, first_offset)
 ) WITH (fillfactor=70, vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
 CREATE INDEX queue_deliveries_leased ON queue_deliveries (log_id, partition, group_id, leased_until) WHERE isfinite(leased_until);
@@ -2870,7 +2873,11 @@ CREATE TYPE queue_settings AS (
   reads_uncommitted boolean,
   is_ordered boolean,
   is_paused boolean,
-  uses_windows boolean
+  uses_windows boolean,
+  -- Not a config: the argument concurrent of take().
+  is_concurrent boolean,
+  -- Not a config: the jobs of this delivery share no row.
+  has_row_per_job boolean
 );
 
 -- A record, as take() returns it.
@@ -2890,7 +2897,9 @@ CREATE TYPE pgcursus.queued_record AS (
   -- Identifies this delivery to acknowledge(), retry(), release(), reject() and extend().
   receipt text,
   -- The result of publish(); negative for a record that was written otherwise.
-  id bigint
+  id bigint,
+  -- The queue's current setting.
+  max_attempts integer
 );
 
 -- The result of relaying the outbox records of one partition.

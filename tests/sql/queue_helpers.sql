@@ -17,9 +17,11 @@ CREATE FUNCTION pg_temp.ids(_names text) RETURNS bigint[] LANGUAGE sql AS $$
 $$;
 
 -- Takes jobs, keeps their receipts, and returns their names. A job whose ID is not that of publish() gets a "?".
-CREATE FUNCTION pg_temp.take(_group text, _topic text, _count int DEFAULT 100) RETURNS text LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.take(_group text, _topic text, _count int DEFAULT 100, _concurrent boolean DEFAULT false)
+RETURNS text LANGUAGE sql AS $$
   WITH taken AS (
-    SELECT pgcursus.text_of(t.payload) AS name, t.* FROM pgcursus.take(_group, _topic, _count) WITH ORDINALITY t
+    SELECT pgcursus.text_of(t.payload) AS name, t.*
+      FROM pgcursus.take(_group, _topic, _count, concurrent => _concurrent) WITH ORDINALITY t
   ), kept AS (
     INSERT INTO held SELECT name, _group, receipt FROM taken ON CONFLICT (name, "group") DO UPDATE SET receipt = excluded.receipt
   )

@@ -36,6 +36,8 @@ CALLS = {
     "release": ("consume", RECEIPT),
     "reject": ("consume", RECEIPT),
     "retry": ("consume", RECEIPT),
+    "isolate": ("consume", RECEIPT),
+    "postpone": ("consume", f"{RECEIPT}, '0'"),
     "redrive": ("consume", "'q', 'NAME'"),
     "discard": ("consume", "'q', 'NAME', '{1}'"),
     "job_status": ("consume", "'q', 'NAME', 1"),

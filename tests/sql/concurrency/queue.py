@@ -164,7 +164,7 @@ with Session() as first, Session() as second, Session() as observer:
     ok("the lease on the record is no longer held" in first.response(), "the_first_worker_gets_an_error_after_the_wait")
 
     # A worker acknowledges its records on several connections at once.
-    first.run("SELECT array_agg(receipt) AS jobs FROM pgcursus.take('many', 't', 3) \\gset\n")
+    first.run("SELECT array_agg(receipt) AS jobs FROM pgcursus.take('many', 't', 100) \\gset\n")
     jobs = first.run("SELECT :'jobs'")
     for name, step in ("extended", "extend('1 h', VARIADIC '{jobs}')"), (
         "given_back",

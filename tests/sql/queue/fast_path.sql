@@ -92,7 +92,7 @@ SELECT is(pg_temp.left_over(regexp_replace(:'jobs', '[0-9a-f]{32}', 'abc', 'g'):
 SELECT is(pg_temp.left_over(regexp_replace(:'jobs', '13-[0-9a-f]{32}', '13-abc')::text[]), 3, 'every_receipt_is_checked');
 SELECT is(pg_temp.left_over(ARRAY(SELECT format_receipt(:g, log_id, 0, n, 'abc') FROM topic_definition('w'), generate_series(9, 10) n)),
           0, 'the_fast_path_accepts_some_jobs_of_a_delivery');
-SELECT is(pg_temp.left_over(ARRAY(SELECT receipt FROM take('range', 't', 3) LIMIT 2)), 2, 'part_of_a_row_needs_the_general_path');
+SELECT is(pg_temp.left_over(ARRAY(SELECT receipt FROM take('range', 't', 100) LIMIT 2)), 2, 'part_of_a_row_needs_the_general_path');
 
 CREATE ROLE fast_path_worker IN ROLE pgcursus_reader, pgcursus_writer;
 UPDATE topic_definitions SET auth_policy = 'deny_read' WHERE name = 'w';
@@ -111,7 +111,7 @@ REVOKE pgcursus_reader FROM fast_path_worker;
 SET ROLE fast_path_worker;
 SELECT throws_ok($$SELECT pgcursus.take('g', 'w')$$, '42501', NULL, 'taking_needs_the_role_of_readers');
 RESET ROLE;
-SELECT throws_ok($$SELECT take_as('forged', 'g', 'w', 1, NULL, 1)$$, '42501', NULL, 'taking_needs_a_ticket');
+SELECT throws_ok($$SELECT take_as('forged', 'g', 'w', 1, NULL, 1, false)$$, '42501', NULL, 'taking_needs_a_ticket');
 SELECT is(pg_temp.left_over((:'jobs'::text[])[2:2]), 0, 'a_job_is_accepted');
 SELECT throws_ok(format('SELECT pgcursus.acknowledge(VARIADIC %L)', :'jobs'), '55000', NULL, 'only_once');
 

@@ -82,8 +82,9 @@ SELECT is((pg_temp.contents('c'), (SELECT count(*) FROM queue_holds))::text, '(3
 
 -- A dead letter returns between the leased records of one delivery.
 SELECT pg_temp.create_topic('u', 1) \g /dev/null
-SELECT pg_temp.append('u', '{a,b,c,d,e}') \g /dev/null
-CREATE TEMP TABLE taken AS SELECT array_agg(receipt ORDER BY "offset") AS r FROM take('h', 'u', 4);
+SELECT pg_temp.append('u', '{a,b,c,d}') \g /dev/null
+CREATE TEMP TABLE taken AS SELECT array_agg(receipt ORDER BY "offset") AS r FROM take('h', 'u', 100);
+SELECT pg_temp.append('u', '{e}') \g /dev/null
 SELECT acknowledge(r[2]) FROM taken \g /dev/null
 SELECT dead_letter_records(d, '{[1,2)}', 'lost') FROM queue_deliveries d WHERE d.offsets = '{[0,1),[2,4)}' \g /dev/null
 SELECT pg_temp.relay() \g /dev/null

@@ -41,11 +41,11 @@ SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 0))$$, '5
 
 -- Individual acknowledgements of each type.
 SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 3)) \g /dev/null
-SELECT is(pg_temp.left_over(), '{[2,3),[4,5)}*1', 'unacknowledged_records_remain');
+SELECT is(pg_temp.left_over(), '{[2,3)}*1 {[4,5)}*1', 'unacknowledged_records_remain');
 SELECT retry((pg_temp.receipts('bob', 2))[1], '0') \g /dev/null
 SELECT is(pg_temp.got('eve', 3), '2:c:2 5:f:1 6:g:1', 'returned_records_are_delivered_first');
 SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 2, 4))$$, '55000', NULL, 'the_first_worker_no_longer_holds_it');
-SELECT is(pg_temp.left_over(), '{[2,3)}*2 {[4,5)}*1 {[5,7)}*1', 'one_invalid_receipt_fails_the_whole_call');
+SELECT is(pg_temp.left_over(), '{[2,3)}*2 {[4,5)}*1 {[5,6)}*1 {[6,7)}*1', 'one_invalid_receipt_fails_the_whole_call');
 
 -- Leases
 SELECT pg_temp.expire() \g /dev/null

@@ -4,7 +4,8 @@
 --            object_not_in_prerequisite_state if the caller no longer holds a record.
 -- Tables:    topic_definitions, group_definitions (read), and as acknowledge_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_receipts(
-  _caller pgcursus_internal.sql_caller, _receipts text[], _outcome text, _duration_ms bigint, _error text)
+  _caller pgcursus_internal.sql_caller, _receipts text[], _outcome text, _duration_ms bigint, _error text,
+  _max_attempts int DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -27,8 +28,8 @@ BEGIN
     IF _topic IS NOT NULL THEN
       PERFORM readable_topic(_caller, 'consume', _topic, NULL);
       IF acknowledge_records(_batch.group_id, _batch.log_id, _batch.partition, _batch.holder, _batch.offsets, _batch.offsets,
-                        array_fill(_outcome, ARRAY[_batch.records]), _duration_ms, _error) THEN
-        IF _outcome IN ('release', 'retry') THEN  -- wake waiting share consumers
+                        array_fill(_outcome, ARRAY[_batch.records]), _duration_ms, _error, _max_attempts) THEN
+        IF _outcome IN ('release', 'postpone', 'retry') THEN  -- wake waiting share consumers
           PERFORM notify_brokers('control', 'group ' || _group);
         END IF;
         CONTINUE;

@@ -1,9 +1,9 @@
 -- acknowledge_records: applies a worker's acknowledgements in one partition.
 --
--- Arguments: _firsts, _lasts, _outcomes  offset ranges, each with accept, reject (dead-letter), extend, skip (a gap),
---              or one of the outcomes that return records, as in split_delivery();
---            _duration_ms  the new lease for extend, counted from now, or the delay for retry;
---            _error  the worker's error text, or NULL.
+-- Arguments: _firsts, _lasts, _outcomes  offset ranges, each with accept, reject (dead-letter), extend, isolate, skip (a
+--              gap), or one of the outcomes that return records, as in split_delivery();
+--            _duration_ms  the new lease for extend, counted from now, or the delay for retry and postpone;
+--            _error  the worker's error text, or NULL; _max_attempts  replaces the queue's for retry, unless it is NULL.
 -- Returns:   false, with nothing changed, if the worker no longer holds one of the records.
 -- Errors:    as dead_letter_records().
 -- Tables:    queue_deliveries (written).
@@ -12,7 +12,7 @@
 -- another worker polls the partition, so slightly late work is not wasted.
 CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_records(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _firsts bigint[], _lasts bigint[], _outcomes text[],
-  _duration_ms bigint, _error text)
+  _duration_ms bigint, _error text, _max_attempts int DEFAULT NULL)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET plan_cache_mode = force_generic_plan
@@ -32,7 +32,7 @@ DECLARE
 BEGIN
   SELECT coalesce(range_agg(s.r) FILTER (WHERE s.outcome <> 'skip'), '{}') AS held,
          coalesce(range_agg(s.r) FILTER (WHERE s.outcome IN ('accept', 'skip')), '{}') AS done,
-         coalesce(range_agg(s.r) FILTER (WHERE s.outcome = 'extend'), '{}') AS extended
+         coalesce(range_agg(s.r) FILTER (WHERE s.outcome IN ('extend', 'isolate')), '{}') AS leased
     INTO _request
     FROM (SELECT int8range(u.first, u.last, '[]') AS r, u.outcome
             FROM unnest(_firsts, _lasts, _outcomes) AS u (first, last, outcome)) s;
@@ -57,7 +57,7 @@ BEGIN
       FROM unnest(_rows) d
      CROSS JOIN unnest(d.offsets) AS o (r);
     _missing := _request.held - _had.held;
-    EXIT WHEN isempty(_missing) AND _request.extended <@ _had.leased;
+    EXIT WHEN isempty(_missing) AND _request.leased <@ _had.leased;
     -- Retry if a concurrent acknowledgement by the same worker split a row while this one waited for its lock.
     IF isempty(_missing)
        OR NOT EXISTS (SELECT
@@ -83,7 +83,7 @@ BEGIN
      WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
        AND d.first_offset = _row.first_offset;
     CONTINUE WHEN isempty(_rest);
-    PERFORM split_delivery(_row, _rest, _firsts, _lasts, _outcomes, _duration_ms, _error);
+    PERFORM split_delivery(_row, _rest, _firsts, _lasts, _outcomes, _duration_ms, _error, _max_attempts);
   END LOOP;
   RETURN true;
 END

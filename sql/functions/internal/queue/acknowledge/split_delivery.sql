@@ -2,16 +2,17 @@
 --
 -- Arguments: _row; _offsets  its offsets that were not accepted; the rest as in acknowledge_records().
 --            These outcomes return records to the queue:
---              release  at once. The worker has not attempted the job, so the delivery does not count;
---              retry    after _duration_ms, or else the queue's backoff. The worker blames the record itself;
---              fail     a share consumer's RELEASE: after the queue's backoff, or at once if none is configured.
+--              release   at once. The worker has not attempted the job, so the delivery does not count;
+--              postpone  likewise, but after _duration_ms;
+--              retry     after _duration_ms, or else the queue's backoff. The worker blames the record itself;
+--              fail      a share consumer's RELEASE: after the queue's backoff, or at once if none is configured.
 -- Errors:    as dead_letter_records().
 -- Tables:    queue_deliveries (written), group_definitions, group_configs (read), and as dead_letter_records().
 --
 -- A record that is returned from its last attempt is dead-lettered, unless it may have failed because of another.
 CREATE OR REPLACE FUNCTION pgcursus_internal.split_delivery(
   _row pgcursus_internal.queue_deliveries, _offsets int8multirange, _firsts bigint[], _lasts bigint[], _outcomes text[],
-  _duration_ms bigint, _error text)
+  _duration_ms bigint, _error text, _max_attempts int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -51,6 +52,8 @@ BEGIN
     _new.first_offset := lower(_run.offsets);
     IF _run.outcome = 'extend' THEN
       _new.leased_until := greatest(_row.leased_until, _now + _duration_ms * interval '1 millisecond');
+    ELSIF _run.outcome = 'isolate' THEN
+      _new.is_rejected := true;
     ELSIF _run.outcome <> 'keep' THEN
       IF _policy.max_attempts IS NULL THEN
         SELECT p.* INTO _policy FROM group_definitions g, queue_policy(g.name) p WHERE g.group_id = _row.group_id;
@@ -60,10 +63,11 @@ BEGIN
       _new.last_error := coalesce(left(_error, 4000), CASE _run.outcome WHEN 'reject' THEN 'rejected by the worker' END,
                                   _row.last_error);
       _new.is_isolated := false;
-      _new.delivery_count := _row.delivery_count - (_run.outcome = 'release')::int;
+      _new.is_postponed := _run.outcome = 'postpone';
+      _new.delivery_count := _row.delivery_count - (_run.outcome IN ('release', 'postpone'))::int;
       _new.is_rejected := _run.outcome = 'reject'
-                          OR (_row.delivery_count >= _policy.max_attempts
-                              AND (_run.outcome = 'retry' OR (_row.is_isolated AND _run.outcome <> 'release')));
+                          OR (_row.delivery_count >= coalesce(_max_attempts, _policy.max_attempts)
+                              AND (_run.outcome = 'retry' OR (_run.outcome = 'fail' AND _row.is_isolated)));
       IF _new.is_rejected THEN
         IF can_dead_letter(_row.log_id) THEN
           PERFORM dead_letter_records(_row, _run.offsets, coalesce(_new.last_error, 'released by the worker'));
@@ -73,6 +77,7 @@ BEGIN
       _delay_ms := CASE _run.outcome
                      WHEN 'retry' THEN coalesce(_duration_ms, backoff_ms(_row.delivery_count, coalesce(_policy.backoff_ms, 1000),
                                                                          _policy.max_backoff_ms))
+                     WHEN 'postpone' THEN _duration_ms
                      WHEN 'fail' THEN backoff_ms(_row.delivery_count, coalesce(_policy.backoff_ms, 0), _policy.max_backoff_ms)
                    END;
       IF _delay_ms > 0 AND NOT _new.is_rejected THEN

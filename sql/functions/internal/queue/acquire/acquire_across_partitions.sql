@@ -98,7 +98,7 @@ BEGIN
       RETURN NEXT;
     END LOOP;
   END IF;
-  IF _taken = 1 AND _attempt >= _policy.max_attempts THEN
+  IF _taken = 1 AND _attempt >= _policy.max_attempts AND NOT _policy.is_concurrent THEN
     UPDATE queue_deliveries d SET is_isolated = true
      WHERE d.log_id = acquire_across_partitions.log_id AND d.partition = acquire_across_partitions.partition
        AND d.group_id = _group_id AND d.first_offset = lower(_last);

@@ -89,7 +89,7 @@ BEGIN
                       AND d.leased_until IS NULL AND NOT d.is_prefetched AND d.available_at <= _now)
   LOOP
     _max_count := room;
-    IF redelivery_limit(delivery_count - 1, 1, _policy.max_attempts) IS NOT NULL THEN
+    IF redelivery_limit(delivery_count - 1, 1, _policy) IS NOT NULL THEN
       _withheld := 0;  -- the whole delivery is limited
     END IF;
     room := room + _withheld;
@@ -118,13 +118,15 @@ BEGIN
       _new := prefetch_jobs(_new, _seen.offsets, _seen.next_offset, _is_ordered => true);
       _has_prefetched := true;
     ELSE
-      SELECT n.* INTO offsets, _new.next_offset, byte_count
-        FROM next_jobs(_group_id, _log_id, _partition, _new.next_offset, _end, _max_count, _max_bytes, _policy.reads_uncommitted) n;
+      _seen := next_jobs(_group_id, _log_id, _partition, _new.next_offset, _end, _max_count, _max_bytes, _policy.reads_uncommitted);
       INSERT INTO queue_deliveries (
         log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, is_uncommitted)
-      SELECT _log_id, _partition, _group_id, lower(offsets), 1, _until, _holder, offsets, count_offsets(offsets),
-             _policy.reads_uncommitted
-       WHERE NOT isempty(offsets);
+      SELECT _log_id, _partition, _group_id, lower(r.offsets), 1, _until, _holder, r.offsets,
+             (SELECT count_offsets(_seen.offsets)), _policy.reads_uncommitted
+        FROM delivery_rows(_seen.offsets, _policy.has_row_per_job) r;
+      offsets := _seen.offsets;
+      byte_count := _seen.byte_count;
+      _new.next_offset := _seen.next_offset;
       _end := _new.next_offset;
     END IF;
     CONTINUE WHEN isempty(offsets);

@@ -54,7 +54,7 @@ BEGIN
       CONTINUE WHEN NOT _can_dead_letter;
       _count := _dead_letter_budget;
     ELSE
-      _limit := redelivery_limit(_row.delivery_count, _row.batch_size, _policy.max_attempts);
+      _limit := redelivery_limit(_row.delivery_count, _row.batch_size, _policy);
       EXIT WHEN _limit <= _taken;  -- the row comes first in a later delivery
       _count := least(_max_count, _limit - _taken);
     END IF;
@@ -89,8 +89,10 @@ BEGIN
     CONTINUE WHEN isempty(_seen.offsets);
     _count := count_offsets(_seen.offsets);
     IF _is_exhausted THEN
-      PERFORM dead_letter_records(_row, _seen.offsets, coalesce(
-        _row.last_error, CASE WHEN _row.holder IS NULL THEN 'released by the worker' ELSE 'lease expired' END));
+      PERFORM dead_letter_records(_row, _seen.offsets, CASE
+        WHEN _row.holder IS NULL THEN coalesce(_row.last_error, 'released by the worker')
+        WHEN _row.is_rejected THEN 'lease expired'
+        ELSE coalesce(_row.last_error, 'lease expired') END);
       _dead_letter_budget := _dead_letter_budget - _count;
       _dead_letter_bytes := _dead_letter_bytes - _seen.byte_count;
       CONTINUE;
@@ -102,9 +104,10 @@ BEGIN
     INSERT INTO queue_deliveries (
       log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, is_redriven,
       last_error, is_uncommitted, order_key)
-    VALUES (_log_id, _partition, _group_id, lower(_seen.offsets), _row.delivery_count + 1, _until, _holder, _seen.offsets,
-            coalesce(_limit, greatest(_row.batch_size, _count)), _row.is_redriven, _row.last_error,
-            _row.is_uncommitted, _row.order_key);
+    SELECT _log_id, _partition, _group_id, lower(r.offsets), _row.delivery_count + 1, _until, _holder, r.offsets,
+           coalesce(_limit, greatest(_row.batch_size, _count)), _row.is_redriven, _row.last_error,
+           _row.is_uncommitted, _row.order_key
+      FROM delivery_rows(_seen.offsets, _policy.has_row_per_job) r;
     _max_count := least(_max_count, _limit - _taken) - _count;
     _max_bytes := _max_bytes - byte_count;
     _taken := _taken + _count;

@@ -3,7 +3,7 @@
 -- Workers call it for every job, and starting a statement costs more than running it. If a window is open (see
 -- open_window()), or the queue is empty, one statement after the lookup suffices. take_without_window() does the rest.
 CREATE OR REPLACE FUNCTION pgcursus_internal.take_as(
-  _ticket text, "group" text, topic text, max_records int, lease interval, max_bytes bigint)
+  _ticket text, "group" text, topic text, max_records int, lease interval, max_bytes bigint, concurrent boolean)
 RETURNS SETOF pgcursus.queued_record
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -31,13 +31,13 @@ BEGIN
   FOR _round IN 1 .. 2 LOOP
     _now := clock_timestamp();
     SELECT g.group_id, t.log_id, t.partition_count, w.*, pg_advisory_xact_lock_shared(group_lock_key(g.name)),
-           (SELECT _now + coalesce(_lease_ms, p.lease_ms) * interval '1 millisecond'
-              FROM queue_policy(g.name) p
-             WHERE p.uses_windows) AS until,
+           CASE WHEN p.uses_windows THEN _now + coalesce(_lease_ms, p.lease_ms) * interval '1 millisecond' END AS until,
+           p.max_attempts,
            EXISTS (SELECT FROM open_to_all(t.name, t.auth_policy, true) s WHERE ticket_for(_role, s.signing_secret) = _ticket) AS is_open
       INTO _queue
       FROM group_definitions g
       JOIN topic_definitions t ON t.name = take_as.topic
+     CROSS JOIN queue_policy(take_as."group") p
       LEFT JOIN LATERAL (SELECT q.partition, q.prefetched_from, q.next_expiry, q.window_until
                            FROM queue_positions q
                           WHERE q.log_id = t.log_id AND q.group_id = g.group_id AND q.window_until > _now - interval '1 second'
@@ -72,7 +72,7 @@ BEGIN
                 LIMIT take_as.max_records
                   FOR UPDATE SKIP LOCKED))
       RETURNING take_as.topic, d.partition, d.first_offset, d.key, d.payload, d.created_at, d.event_type, d.metadata, d.headers,
-                1, format_receipt(d.group_id, d.log_id, d.partition, d.first_offset, _holder), d.job_id;
+                1, format_receipt(d.group_id, d.log_id, d.partition, d.first_offset, _holder), d.job_id, _queue.max_attempts;
       GET DIAGNOSTICS _count = ROW_COUNT;
       IF _count = take_as.max_records THEN
         RETURN;
@@ -96,6 +96,7 @@ BEGIN
     END IF;
   END IF;
   RETURN QUERY SELECT * FROM take_without_window(verified_caller(_ticket), take_as."group", take_as.topic,
-                                                 coalesce(_holder, new_holder()), take_as.max_records, _lease_ms, take_as.max_bytes, _count);
+                                                 coalesce(_holder, new_holder()), take_as.max_records, _lease_ms, take_as.max_bytes,
+                                                 take_as.concurrent IS TRUE, _count);
 END
 $$;

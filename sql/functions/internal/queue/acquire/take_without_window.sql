@@ -1,13 +1,13 @@
 -- take_without_window: the general case of take(), which also opens a window for the following calls if there is a backlog.
 --
--- Arguments: _caller, _group; _name  the topic; _lease_ms  NULL: the queue's lease;
+-- Arguments: _caller, _group; _name  the topic; _lease_ms  NULL: the queue's lease; _is_concurrent  as in take();
 --            _taken  the jobs that the call has from a window, which count against _max_count; the others as in
 --            acquire_across_partitions().
 -- Errors:    as take().
 -- Tables:    as lock_queue(), acquire_across_partitions() and open_window().
 CREATE OR REPLACE FUNCTION pgcursus_internal.take_without_window(
   _caller pgcursus_internal.sql_caller, _group text, _name text, _holder text, _max_count int,
-  _lease_ms bigint, _max_bytes bigint, _taken int)
+  _lease_ms bigint, _max_bytes bigint, _is_concurrent boolean, _taken int)
 RETURNS SETOF pgcursus.queued_record
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -37,6 +37,8 @@ BEGIN
   END IF;
 
   SELECT p.* INTO _policy FROM queue_policy(_group) p;
+  _policy.is_concurrent := _is_concurrent;
+  _policy.has_row_per_job := _is_concurrent OR _max_count <= _max_window_batch;
   FOR _run IN
     SELECT t.*
       FROM acquire_across_partitions(_group_id, array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
@@ -47,7 +49,8 @@ BEGIN
   LOOP
     RETURN QUERY
     SELECT _topic.name, _run.partition, j.record_offset, j.key, j.payload, j.created_at, j.event_type, j.metadata, j.headers,
-           _run.delivery_count, format_receipt(_group_id, _topic.log_id, _run.partition, j.record_offset, _holder), j.id
+           _run.delivery_count, format_receipt(_group_id, _topic.log_id, _run.partition, j.record_offset, _holder), j.id,
+           _policy.max_attempts
       FROM queued_jobs(_group_id, _topic.log_id, _run.partition, _run.offsets, _run.is_redriven) j
      WHERE (j.headers ? 'pgcursus-undecoded-headers') IS NOT TRUE;
     GET DIAGNOSTICS _count = ROW_COUNT;

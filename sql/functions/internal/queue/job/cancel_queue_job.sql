@@ -26,7 +26,7 @@ BEGIN
     IF _job.state NOT IN ('scheduled', 'waiting', 'retrying') THEN
       PERFORM force_synchronous_commit();
       RETURN _job.state = 'cancelled';
-    ELSIF _job.state = 'scheduled' THEN
+    ELSIF _job.state = 'scheduled' AND _job."offset" IS NULL THEN
       PERFORM FROM delayed_records d WHERE d.id = _id FOR SHARE;
       EXIT WHEN FOUND;
     ELSIF _job."offset" IS NULL THEN
