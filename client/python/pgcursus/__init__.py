@@ -1,13 +1,16 @@
 """Background jobs on the work queues of pgcursus. See docs/guides/python.md."""
 
 from .database import install_schema
-from .job import Job, JobStatus, PermanentError, RetryError, RunningJob, current_job
-from .queue import Queue, Task
+from .job import Job, JobStatus, NewJob, PermanentError, Postpone, RetryError, RunningJob, current_job
+from .queue import Queue
+from .task import Task
 
 __all__ = [
     "Job",
     "JobStatus",
+    "NewJob",
     "PermanentError",
+    "Postpone",
     "Queue",
     "RetryError",
     "RunningJob",

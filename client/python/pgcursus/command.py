@@ -1,20 +1,24 @@
 """The command line: `python -m pgcursus worker` and `python -m pgcursus setup`."""
 
 import argparse
+import asyncio
 import dataclasses
-import functools
 import importlib
+import logging
 import math
+import multiprocessing
 import os
 import sys
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Callable, Mapping
+from typing import Any, NoReturn
 
 import psycopg
 
+from . import runner
+from .connection import Connector, connector, redacted
 from .database import install_schema
 from .queue import Queue
-from .slot import Loader, configure_logging
+from .slot import SLOT_VARIABLE
 from .worker import Options, Worker
 
 
@@ -31,26 +35,60 @@ def seconds(text: str) -> float:
 
 
 def add_worker_arguments(parser: argparse.ArgumentParser) -> None:
-    def add(flag: str, type: Any, default: float, help: str) -> None:
-        parser.add_argument(flag, type=type, default=default, metavar=type.__name__.upper(), help=f"{help} ({default})")
+    def add(flag: str, type: Any, default: float | None, help: str) -> None:
+        help = f"{help} ({default or 'no limit'})"
+        parser.add_argument(flag, type=type, default=default, metavar=type.__name__.upper(), help=help)
 
     parser.add_argument("--queues", metavar="NAME,...", help="queues by descending priority (all, as declared)")
     parser.add_argument("--listen-database", metavar="DSN", help="a connection for LISTEN that bypasses a pooler")
-    add("--concurrency", count, 1, "jobs that run at once, each in a process of its own")
+    add("--concurrency", count, 1, "jobs that run at once; each function has a process, and coroutines share one")
+    add("--max-jobs-per-process", count, None, "jobs after which a process is replaced")
     add("--lease", seconds, 30, "time until the jobs of a dead worker run again")
     add("--poll-interval", seconds, 1, "time between checks for jobs without a notification")
     add("--shutdown-timeout", seconds, 25, "time for running jobs to finish after SIGTERM")
+    add("--stall-timeout", seconds, 60, "time without progress after which the worker exits with status 1")
 
 
-def run_worker(load: Loader, arguments: Mapping[str, Any]) -> None:
+def checked_connector(option: str, source: str) -> Connector:
+    try:
+        return connector(source)
+    except (ValueError, ImportError, AttributeError) as error:
+        sys.exit(f"{option}: {error}")
+
+
+def database_connector(arguments: Mapping[str, Any], default: Connector | None = None) -> Connector:
+    """Call it after the import of the application, which may have set DATABASE_URL."""
+    if arguments["database"] is not None:
+        return checked_connector("--database", arguments["database"])
+    return default or checked_connector("DATABASE_URL", os.environ.get("DATABASE_URL", ""))
+
+
+def run_worker(
+    load: Callable[[], list[Queue]], arguments: Mapping[str, Any], connect: Connector | None = None
+) -> NoReturn:
+    """`connect` replaces DATABASE_URL. The worker's processes come here too; see slot.py."""
+    descriptors = os.environ.pop(SLOT_VARIABLE, None)
     declared = {queue.name: queue for queue in load()}
-    names = arguments["queues"].split(",") if arguments["queues"] else list(declared)
+    names = dict.fromkeys(arguments["queues"].split(",") if arguments["queues"] else declared)
     for name in names:
         if name not in declared:
             sys.exit(f'unknown queue "{name}": the declared queues are {", ".join(declared)}')
-    configure_logging()
+    queues = [declared[name] for name in names]
+    # This has no effect if the application has configured the root logger.
+    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+    if descriptors:
+        runner.serve(queues, descriptors)
+        sys.exit(0)
+    if multiprocessing.parent_process():
+        sys.exit("the worker must be the main process of its command, because its processes repeat that command")
     options = Options(**{field.name: arguments[field.name] for field in dataclasses.fields(Options)})
-    Worker(load, [declared[name] for name in names], options).run()
+    database, listen = (database_connector(arguments, connect), arguments["listen_database"])
+    listen = listen and checked_connector("--listen-database", listen)
+
+    async def work() -> int:
+        return await Worker(queues, options, database, listen or None).run()
+
+    sys.exit(asyncio.run(work()))
 
 
 def load_queues(modules: list[str]) -> list[Queue]:
@@ -60,36 +98,44 @@ def load_queues(modules: list[str]) -> list[Queue]:
         if module.endswith(".py") and os.path.isfile(module):
             sys.exit(f'"{module}" is a file: specify the module, "{module[:-3].replace("/", ".")}"')
         for value in vars(importlib.import_module(module)).values():
-            if isinstance(value, Queue) and queues.setdefault(value.name, value) is not value:
+            if issubclass(type(value), Queue) and queues.setdefault(value.name, value) is not value:
                 sys.exit(f'queue "{value.name}" is declared twice')
     if not queues:
         sys.exit(f"no pgcursus.Queue found in {', '.join(modules)}")
     return list(queues.values())
 
 
+def set_up(queues: list[Queue], connect: Connector) -> None:
+    try:
+        db = connect()
+    except Exception as error:
+        sys.exit(f"setup failed: {redacted(error)}")
+    try:
+        with db, db.transaction():
+            install_schema(db)
+            for queue in queues:
+                queue.create(db)
+    except psycopg.Error as error:
+        hint = error.diag.message_hint
+        sys.exit(f"setup failed: {error.diag.message_primary or error}" + (f"\nHint: {hint}" if hint else ""))
+    print(f"queues are set up: {', '.join(queue.name for queue in queues)}", file=sys.stderr)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m pgcursus")
     commands = parser.add_subparsers(dest="command", required=True)
-    setup = commands.add_parser("setup", help="install the schema if it is missing, and create or update the queues")
+    setup = commands.add_parser("setup", help="install or upgrade the schema, and create or update the queues")
     worker = commands.add_parser("worker", help="run jobs until SIGTERM or SIGINT")
     for command in setup, worker:
         command.add_argument("modules", nargs="+", metavar="MODULE", help="a module that declares queues or tasks")
         command.add_argument(
             "--database",
             metavar="DSN",
-            default=os.environ.get("DATABASE_URL", ""),
-            help="a connection string or URI (DATABASE_URL, or else libpq's variables)",
+            help="a connection string, a URL, or MODULE:FUNCTION (DATABASE_URL, or else libpq's variables)",
         )
     add_worker_arguments(worker)
     arguments = parser.parse_args()
-    load = functools.partial(load_queues, arguments.modules)
     if arguments.command == "worker":
-        return run_worker(load, vars(arguments))
-    queues = load()
-    try:
-        with psycopg.connect(arguments.database, prepare_threshold=None) as db:
-            install_schema(db)
-            for queue in queues:
-                queue.create(db)
-    except psycopg.Error as error:
-        sys.exit(f"setup failed: {error}")
+        run_worker(lambda: load_queues(arguments.modules), vars(arguments))
+    queues = load_queues(arguments.modules)
+    set_up(queues, database_connector(vars(arguments)))

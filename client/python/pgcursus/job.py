@@ -1,14 +1,25 @@
-"""A job, as the application that enqueued it and the task that runs it see it."""
+"""A job, as the application that enqueues it and the task that runs it see it."""
 
+import contextlib
 import contextvars
 import dataclasses
 import traceback
-from datetime import datetime, timedelta
-from typing import Literal
+from collections.abc import Callable, Iterator
+from datetime import datetime, timedelta, timezone
+from typing import Literal, TypeAlias
 
-from .database import Database, Duration, interval, query
+from .database import AsyncDatabase, Call, Database, Duration, interval, query, query_async, seconds
 
 MAX_ERROR_CHARACTERS = 4000  # what retry() and reject() keep
+MAX_DELAY_SECONDS = 365 * 86400  # what retry() and postpone() accept
+
+# A value is bytes if it is not text that PostgreSQL can store.
+Headers: TypeAlias = dict[str, str | bytes | None]
+
+
+def bounded(delay: Duration) -> timedelta:
+    """A delay is often computed, for example from a Retry-After time that has passed."""
+    return timedelta(seconds=min(seconds(delay), MAX_DELAY_SECONDS) if seconds(delay) > 0 else 0)
 
 
 class PermanentError(Exception):
@@ -16,11 +27,33 @@ class PermanentError(Exception):
 
 
 class RetryError(Exception):
-    """A task raises this to replace the queue's backoff with a delay of its own. It counts as a failed attempt."""
+    """A task raises this to replace the backoff with a delay of its own. It counts as a failed attempt."""
 
-    def __init__(self, message: str, *, delay: Duration) -> None:
+    def __init__(self, message: str, *, delay: Duration | None) -> None:
         super().__init__(message)
-        self.delay = interval(delay)
+        self.delay = None if delay is None else bounded(delay)
+
+
+class Postpone(Exception):
+    """A task raises this to run again after a delay. It does not count as an attempt."""
+
+    def __init__(self, delay: Duration) -> None:
+        super().__init__(delay)
+        self.delay = bounded(delay)
+
+
+@dataclasses.dataclass
+class NewJob:
+    """A job that has not been enqueued, from Task.prepare(). The hook around_enqueue may change it."""
+
+    topic: str
+    task: str
+    payload: str  # JSON
+    headers: Headers
+    key: str | None = None
+    idempotency_key: str | None = None
+    at: datetime | None = None
+    delay: timedelta | None = None
 
 
 @dataclasses.dataclass(frozen=True)
@@ -29,6 +62,11 @@ class JobStatus:
     attempts: int | None
     error: str | None  # of the last failed attempt
     until: datetime | None  # when the delay, lease or backoff ends
+
+
+STATUS = "SELECT state, attempts, error, until FROM pgcursus.job_status(%s, %s, %s)"
+CANCEL = "SELECT pgcursus.cancel_job(%s, %s, %s)"
+ACKNOWLEDGE = "SELECT pgcursus.acknowledge(%s::text)"
 
 
 @dataclasses.dataclass
@@ -40,12 +78,17 @@ class Job:
     id: int
 
     def status(self, db: Database) -> JobStatus:
-        statement = "SELECT state, attempts, error, until FROM pgcursus.job_status(%s, %s, %s)"
-        return JobStatus(*query(db, statement, self.group, self.topic, self.id)[0])
+        return JobStatus(*query(db, STATUS, self.group, self.topic, self.id)[0])
+
+    async def status_async(self, db: AsyncDatabase) -> JobStatus:
+        return JobStatus(*(await query_async(db, STATUS, self.group, self.topic, self.id))[0])
 
     def cancel(self, db: Database) -> bool:
         """Returns True if the job will not run once the transaction commits. A running job cannot be cancelled."""
-        return bool(query(db, "SELECT pgcursus.cancel_job(%s, %s, %s)", self.group, self.topic, self.id)[0][0])
+        return bool(query(db, CANCEL, self.group, self.topic, self.id)[0][0])
+
+    async def cancel_async(self, db: AsyncDatabase) -> bool:
+        return bool((await query_async(db, CANCEL, self.group, self.topic, self.id))[0][0])
 
 
 @dataclasses.dataclass
@@ -54,21 +97,55 @@ class RunningJob(Job):
 
     task: str | None
     attempt: int  # starts at 1
+    max_attempts: int  # of the task, or else of the queue
     key: bytes | None
     payload: bytes | None
+    headers: Headers
     receipt: str
     is_acknowledged: bool = False
+    _report: Callable[["RunningJob"], None] | None = dataclasses.field(default=None, repr=False, compare=False)
 
     def __str__(self) -> str:
-        return f"job {self.id} ({self.task}, queue {self.topic}, attempt {self.attempt})"
+        task = self.task if self.task is None or self.task.isprintable() else repr(self.task)
+        return f"job {self.id} ({task!s:.200}, queue {self.topic}, attempt {self.attempt})"
+
+    @property
+    def scheduled_at(self) -> datetime | None:
+        """The time of this run in the schedule of a recurring job. None for other jobs."""
+        try:
+            milliseconds = int(self.headers.get("cursus-scheduled-at") or "")
+            return datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(milliseconds=milliseconds)
+        except (ValueError, OverflowError):
+            return None
 
     def acknowledge(self, db: Database) -> None:
         """Completes the job in the transaction of `db`, so that its writes are stored exactly once.
 
-        Call it last before the commit. It raises the driver's error if the job has lost its lease.
+        It raises the driver's error if the job has lost its lease.
         """
-        query(db, "SELECT pgcursus.acknowledge(%s)", self.receipt)
-        self.is_acknowledged = True
+        with self._acknowledging():
+            query(db, ACKNOWLEDGE, self.receipt)
+
+    async def acknowledge_async(self, db: AsyncDatabase) -> None:
+        with self._acknowledging():
+            await query_async(db, ACKNOWLEDGE, self.receipt)
+
+    @contextlib.contextmanager
+    def _acknowledging(self) -> Iterator[None]:
+        """Tells the worker first, because it would take the end of the lease for its loss."""
+
+        def report(is_acknowledged: bool) -> None:
+            self.is_acknowledged = is_acknowledged
+            if self._report:
+                self._report(self)
+
+        before = self.is_acknowledged
+        report(True)
+        try:
+            yield
+        except BaseException:
+            report(before)
+            raise
 
 
 running_job: contextvars.ContextVar[RunningJob] = contextvars.ContextVar("running_job")
@@ -82,30 +159,41 @@ def current_job() -> RunningJob:
         raise RuntimeError("no job is running: the task was not called by a worker or by run_jobs()") from None
 
 
+def describe(error: BaseException) -> str:
+    """The message comes first, because lists of jobs show only the beginning."""
+    text = "".join(traceback.format_exception_only(error) + traceback.format_exception(error))
+    text = text.replace("\0", "\\0").encode(errors="backslashreplace").decode()  # valid as PostgreSQL text
+    return text[:MAX_ERROR_CHARACTERS]
+
+
 @dataclasses.dataclass(frozen=True)
 class Outcome:
     """How an attempt ended. `action` names the SQL function that settles it, or is None if the task has done so."""
 
-    action: Literal["acknowledge", "release", "retry", "reject"] | None
+    action: Literal["acknowledge", "release", "postpone", "retry", "reject"] | None
     error: str | None = None
-    delay: timedelta | None = None
+    delay: Duration | None = None
+    may_be_last: bool = True  # False: another job may have caused the failure, so it must not dead-letter this one
 
     @classmethod
-    def of_success(cls, job: RunningJob) -> "Outcome":
-        return cls(None if job.is_acknowledged else "acknowledge")
+    def of(cls, job: RunningJob, error: BaseException | None) -> "Outcome":
+        if error is None:
+            return cls(None if job.is_acknowledged else "acknowledge")
+        if isinstance(error, Postpone):
+            return cls("postpone", delay=error.delay)
+        if isinstance(error, PermanentError):
+            return cls("reject", describe(error))
+        return cls("retry", describe(error), error.delay if isinstance(error, RetryError) else None)
 
-    @classmethod
-    def of_failure(cls, error: BaseException) -> "Outcome":
-        # The message comes first, because lists of jobs show only the beginning.
-        text = "".join(traceback.format_exception_only(error) + traceback.format_exception(error))
-        text = text.replace("\0", "\\0").encode(errors="backslashreplace").decode()  # valid as PostgreSQL text
-        action: Literal["retry", "reject"] = "reject" if isinstance(error, PermanentError) else "retry"
-        return cls(action, text[:MAX_ERROR_CHARACTERS], error.delay if isinstance(error, RetryError) else None)
-
-    def settle(self, db: Database, job: RunningJob) -> None:
+    def call(self, job: RunningJob, backoff: float | None = None) -> Call:
+        """The statement that settles the job. `backoff` is the task's, in seconds; None: the queue's."""
+        delay = interval(backoff if self.delay is None else self.delay)
         if self.action == "retry":
-            query(db, "SELECT pgcursus.retry(%s, %s::interval, %s)", job.receipt, self.delay, self.error)
-        elif self.action == "reject":
-            query(db, "SELECT pgcursus.reject(%s, reason => %s)", job.receipt, self.error)
-        elif self.action:
-            query(db, f"SELECT pgcursus.{self.action}(%s)", job.receipt)
+            limit = job.max_attempts if self.may_be_last else max(job.max_attempts, job.attempt + 1)
+            return ("SELECT pgcursus.retry(%s, %s::interval, %s, %s::int)", job.receipt, delay, self.error, limit)
+        if self.action == "postpone":
+            return "SELECT pgcursus.postpone(%s, %s::interval)", job.receipt, delay
+        if self.action == "reject":
+            return ("SELECT pgcursus.reject(%s::text, reason => %s::text)", job.receipt, self.error)
+        assert self.action
+        return f"SELECT pgcursus.{self.action}(%s::text)", job.receipt

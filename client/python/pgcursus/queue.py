@@ -1,33 +1,79 @@
-"""Queues and their tasks. A job is a record: its event type names the task, and its payload has the arguments."""
+"""Queues: their declaration, and the way of a job into and out of the database."""
 
 from __future__ import annotations
 
 import asyncio
+import base64
+import contextlib
 import dataclasses
+import functools
 import inspect
 import json
-from collections.abc import Callable
-from datetime import datetime, timedelta
-from typing import Any, Generic, ParamSpec, TypeVar, overload
+import math
+import random
+import warnings
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from datetime import timedelta
+from typing import Any, ParamSpec, TypeVar, overload
 
-from .database import Database, Duration, interval, query
-from .job import Job, PermanentError, RunningJob, running_job
+from .database import AsyncDatabase, Call, Database, Duration, Row, interval, query, query_async, seconds
+from .job import MAX_DELAY_SECONDS, Job, NewJob, Outcome, PermanentError, RunningJob, running_job
+from .task import Policy, Task, importable_name
 
 P = ParamSpec("P")
 R = TypeVar("R")
 
+DEFAULT_MAX_ATTEMPTS = 12  # with the default backoff, the last one comes after about 35 minutes
 
-def check_timeout(timeout: object) -> None:
-    seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
-    if not isinstance(seconds, (int, float)) or not seconds > 0:
-        raise ValueError(f"invalid timeout {timeout!r}: expected a positive number of seconds or a timedelta")
+PUBLISH = """
+    SELECT pgcursus.publish(%s, key => j.key, payload => j.payload, event_type => j.task, headers => j.headers,
+                            idempotency_key => j.idempotency_key,
+                            deliver_at => coalesce(j.at, clock_timestamp() + make_interval(secs => j.delay)))
+      FROM json_to_recordset(%s::text::json)
+           AS j (task text, payload text, headers jsonb, key text, idempotency_key text, at timestamptz, delay float8)"""
+TAKE = """
+    SELECT id, event_type, delivery, max_attempts, key, payload, headers::text, receipt
+      FROM pgcursus.take(%s, %s, %s::int, %s::interval, concurrent => %s)"""
+
+
+@functools.cache
+def event_loop() -> asyncio.AbstractEventLoop:
+    """The loop of this process for all its lifetime, because pools and clients stay bound to their first loop."""
+    with warnings.catch_warnings(), contextlib.suppress(RuntimeError):
+        warnings.simplefilter("ignore", DeprecationWarning)
+        if not (loop := asyncio.get_event_loop()).is_closed():  # the application may have used it during its import
+            return loop
+    return asyncio.new_event_loop()
+
+
+@dataclasses.dataclass(frozen=True)
+class Schedule:
+    cron: str
+    time_zone: str
+    job: NewJob
+
+
+def encode_headers(job: NewJob) -> dict[str, Any] | None:
+    for name, value in job.headers.items():
+        if not isinstance(value, (str, bytes, type(None))):
+            raise TypeError(
+                f'invalid value for header "{name}": expected str, bytes or None, not {type(value).__name__}'
+            )
+    return {
+        name: {"base64": base64.b64encode(value).decode()} if isinstance(value, bytes) else value
+        for name, value in job.headers.items()
+    } or None
 
 
 class Queue:
     """The topic `name`, and the group that works on it, which by default has the same name.
 
-    `timeout` limits each attempt, unless the task has its own. create() passes the other settings to
-    configure_queue(), where None keeps the current value.
+    `timeout` limits each attempt, unless the task has its own. create() passes `max_attempts`, `backoff`, `max_backoff`
+    and `ordered` to configure_queue(), where None keeps the current value.
+
+    The hooks return context managers. `lifespan` surrounds all jobs of a worker's process, and may be asynchronous.
+    `around_enqueue` surrounds the statement that enqueues a list of jobs, and `around_job` each attempt.
     """
 
     def __init__(
@@ -40,29 +86,40 @@ class Queue:
         backoff: Duration | None = None,
         max_backoff: Duration | None = None,
         ordered: bool | None = None,
+        lifespan: Callable[[], AbstractContextManager[Any] | AbstractAsyncContextManager[Any]] = contextlib.nullcontext,
+        around_enqueue: Callable[[list[NewJob]], AbstractContextManager[Any]] = contextlib.nullcontext,
+        around_job: Callable[[RunningJob], AbstractContextManager[Any]] = contextlib.nullcontext,
     ) -> None:
-        check_timeout(timeout)
+        Policy(timeout, max_attempts, backoff, max_backoff)  # validates them
         self.name, self.group, self.timeout = name, group or name, timeout
-        self.max_attempts, self.backoff, self.max_backoff, self.ordered = max_attempts, backoff, max_backoff, ordered
-        self.tasks: dict[str | None, Task[..., Any]] = {}
+        self.max_attempts, self.backoff, self.max_backoff, self.ordered = (max_attempts, backoff, max_backoff, ordered)
+        self.lifespan, self.around_enqueue, self.around_job = (lifespan, around_enqueue, around_job)
+        self.tasks: dict[str, Task[..., Any]] = {}
+        self.schedules: dict[str, Schedule] = {}  # by their names in the database
 
     def create(self, db: Database) -> None:
-        """Creates the topic for this group alone if it is missing, and stores the queue's settings."""
+        """Creates the topic for this group alone if it is missing, and stores the queue's settings and schedules."""
         is_new = not query(db, "SELECT 1 FROM pgcursus.topics WHERE topic = %s", self.name)
+        has_policy = query(db, 'SELECT 1 FROM pgcursus.queue_configs WHERE "group" = %s', self.group)
         if is_new:
-            settings = json.dumps({"pgcursus.declared.queues": [self.group]})
-            query(db, "SELECT pgcursus.create_topic(%s, settings => %s, if_not_exists => true)", self.name, settings)
+            query(
+                db,
+                "SELECT pgcursus.create_topic(%s, settings => %s::text::jsonb, if_not_exists => true)",
+                self.name,
+                json.dumps({"pgcursus.declared.queues": [self.group]}),
+            )
         query(
             db,
             """SELECT pgcursus.configure_queue(%s, topic => %s, max_attempts => %s, backoff => %s, max_backoff => %s,
                                                ordered => %s)""",
             self.group,
             self.name if is_new else None,  # with an old topic, it would restart a deleted queue and repeat its jobs
-            self.max_attempts,
+            self.max_attempts or (None if has_policy else DEFAULT_MAX_ATTEMPTS),
             interval(self.backoff),
             interval(self.max_backoff),
             self.ordered,
         )
+        self.store_schedules(db)
 
     @overload
     def task(self, function: Callable[P, R], /) -> Task[P, R]:
@@ -70,19 +127,29 @@ class Queue:
 
     @overload
     def task(
-        self, /, *, name: str | None = None, timeout: Duration | None = None
+        self,
+        /,
+        *,
+        name: str | None = None,
+        timeout: Duration | None = None,
+        max_attempts: int | None = None,
+        backoff: Duration | None = None,
+        max_backoff: Duration | None = None,
     ) -> Callable[[Callable[P, R]], Task[P, R]]:
         ...
 
-    def task(self, function: Any = None, /, *, name: str | None = None, timeout: Duration | None = None) -> Any:
+    def task(self, function: Any = None, /, *, name: str | None = None, **limits: Any) -> Any:
         """A decorator that declares a task. `name` defaults to the function's module and name."""
-        if timeout is not None:
-            check_timeout(timeout)
+        policy = Policy(**limits)
 
         def declare(function: Callable[P, R]) -> Task[P, R]:
-            task = Task(self, name or f"{function.__module__}.{function.__qualname__}", function, timeout)
+            task = Task(
+                self, name or f"{importable_name(function.__module__)}.{function.__qualname__}", function, policy
+            )
             if task.name in self.tasks:
                 raise ValueError(f'queue "{self.name}" already has a task "{task.name}"')
+            if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+                raise TypeError(f'task "{task.name}" is a generator, so calling it would not run it')
             for parameter in inspect.signature(function).parameters.values():
                 if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
                     raise TypeError(f'parameter "{parameter}" of task "{task.name}" cannot be passed by name')
@@ -91,96 +158,139 @@ class Queue:
 
         return declare(function) if function else declare
 
+    def schedule(
+        self, cron: str, *, time_zone: str = "UTC", arguments: Mapping[str, Any] | None = None, name: str | None = None
+    ) -> Callable[[Callable[P, R]], Task[P, R]]:
+        """A decorator for a task or a function, which runs with `arguments` at the times of a cron expression.
+
+        `name` distinguishes several schedules of one task. They take effect with create().
+        """
+
+        def declare(function: Any) -> Any:
+            task = function if isinstance(function, Task) else self.task(function)
+            full_name = self.schedule_prefix + task.name + (f":{name}" if name else "")
+            if task.queue is not self:
+                raise ValueError(f'task "{task.name}" belongs to queue "{task.queue.name}", not to "{self.name}"')
+            if full_name in self.schedules:
+                raise ValueError(f'schedule "{full_name}" is declared twice: give each schedule of a task a name')
+            if not task.name.startswith("__main__."):  # only a module that a worker can import declares schedules
+                self.schedules[full_name] = Schedule(cron, time_zone, task.prepare(**arguments or {}))
+            return task
+
+        return declare
+
+    def enqueue_many(self, db: Database, jobs: Iterable[NewJob]) -> list[Job]:
+        """Adds jobs from Task.prepare() with one statement, in this order and in the current transaction of `db`."""
+        jobs = list(jobs)
+        with self.around_enqueue(jobs):
+            return [self.job(id) for id, in query(db, *self.publish(jobs))]
+
+    async def enqueue_many_async(self, db: AsyncDatabase, jobs: Iterable[NewJob]) -> list[Job]:
+        jobs = list(jobs)
+        with self.around_enqueue(jobs):
+            return [self.job(id) for id, in await query_async(db, *self.publish(jobs))]
+
     def job(self, id: int) -> Job:
         return Job(self.group, self.name, id)
 
     # The remaining methods are internal to the package.
 
-    def publish(
-        self,
-        db: Database,
-        task: str,
-        arguments: dict[str, Any],
-        key: str | None = None,
-        at: datetime | None = None,
-        delay: timedelta | None = None,
-    ) -> Job:
-        [(id,)] = query(
-            db,
-            """SELECT pgcursus.publish(%s, key => %s::text, payload => %s::text, event_type => %s,
-                                       deliver_at => coalesce(%s::timestamptz, clock_timestamp() + %s::interval))""",
-            self.name,
-            key,
-            json.dumps(arguments, allow_nan=False),
-            task,
-            at,
-            delay,
-        )
-        return self.job(id)
+    @property
+    def schedule_prefix(self) -> str:
+        return f"python:{self.group}:{self.name}:"
 
-    def take(self, db: Database, count: int, lease: timedelta | None = None) -> list[RunningJob]:
-        statement = "SELECT id, event_type, delivery, key, payload, receipt FROM pgcursus.take(%s, %s, %s, %s)"
-        rows = query(db, statement, self.group, self.name, count, lease)
-        return [RunningJob(self.group, self.name, *row) for row in rows]
+    def stored_schedules(self) -> Call:
+        return ("SELECT name FROM pgcursus.schedules WHERE starts_with(name, %s)", self.schedule_prefix)
+
+    def store_schedules(self, db: Database) -> None:
+        for (name,) in query(db, *self.stored_schedules()):
+            if name not in self.schedules:
+                query(db, "SELECT pgcursus.unschedule(%s)", name)
+        for name, schedule in self.schedules.items():
+            job, headers = schedule.job, encode_headers(schedule.job)
+            query(
+                db,
+                "SELECT pgcursus.schedule(%s, %s, %s, %s, %s::text, %s, %s::text::jsonb, event_type => %s)",
+                *(name, self.name, schedule.cron, schedule.time_zone),
+                *(job.payload, job.key, headers and json.dumps(headers), job.task),
+            )
+
+    def publish(self, jobs: list[NewJob]) -> Call:
+        def encode(job: NewJob) -> dict[str, Any]:
+            if job.topic != self.name:
+                raise ValueError(f'task "{job.task}" belongs to queue "{job.topic}", not to "{self.name}"')
+            at, delay = (job.at and job.at.isoformat(), None if job.delay is None else job.delay.total_seconds())
+            return vars(job) | {"headers": encode_headers(job), "at": at, "delay": delay}
+
+        return (PUBLISH, self.name, json.dumps([encode(job) for job in jobs], default=str))
+
+    def take(self, count: int, lease: timedelta | None = None, is_concurrent: bool = False) -> Call:
+        """The statement whose rows running_job() converts."""
+        return TAKE, self.group, self.name, count, lease, is_concurrent
+
+    def running_job(self, row: Row) -> RunningJob:
+        id, task, attempt, max_attempts, key, payload, headers, receipt = row
+        return RunningJob(
+            *(self.group, self.name, id, task, attempt),
+            max_attempts=self.policy_of(task).max_attempts or max_attempts,
+            key=None if key is None else bytes(key),
+            payload=None if payload is None else bytes(payload),
+            headers={
+                name: base64.b64decode(value["base64"]) if isinstance(value, dict) else value
+                for name, value in json.loads(headers or "{}").items()
+            },
+            receipt=receipt,
+        )
+
+    def find_task(self, name: str | None) -> Task[..., Any] | None:
+        return self.tasks.get(name or "")
+
+    def policy_of(self, name: str | None) -> Policy:
+        return task.policy if (task := self.find_task(name)) else Policy()
 
     def timeout_of(self, job: RunningJob) -> float:
-        task = self.tasks.get(job.task)
-        timeout = self.timeout if task is None or task.timeout is None else task.timeout
-        return timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
+        return seconds(self.policy_of(job.task).timeout or self.timeout or math.inf)
 
-    def run(self, job: RunningJob) -> None:
-        """Runs a job in this process, and raises its error."""
-        if not job.task:
-            raise PermanentError("invalid job: the record has no event type, which names the task")
+    def settle(self, job: RunningJob, outcome: Outcome) -> Call:
+        policy = self.policy_of(job.task)
+        if policy.backoff is None and policy.max_backoff is None:
+            return outcome.call(job)
+        # The curve of the queue's backoff: it doubles, with up to a quarter of jitter.
+        first = next(seconds(value) for value in (policy.backoff, self.backoff, 1) if value is not None)
+        cap = next(seconds(v) for v in (policy.max_backoff, self.max_backoff, max(3600, first)) if v is not None)
+        delay = min(first * 2 ** min(job.attempt - 1, 62), max(first, cap * 0.8)) * random.uniform(1, 1.25)
+        return outcome.call(job, min(delay, cap, MAX_DELAY_SECONDS))
+
+    def decode(self, job: RunningJob) -> dict[str, Any]:
         try:
-            arguments = json.loads(bytes(job.payload or b"{}"))
-        except ValueError as error:
+            arguments = json.loads(job.payload or b"{}")
+        except (ValueError, RecursionError) as error:
             raise PermanentError(f"invalid job: the payload is not JSON: {error}") from None
         if not isinstance(arguments, dict):
             raise PermanentError("invalid job: the payload is not a JSON object")
+        return arguments
+
+    @contextlib.contextmanager
+    def running(self, job: RunningJob) -> Iterator[tuple[Task[..., Any], dict[str, Any]]]:
+        """Surrounds an attempt, and yields its task and arguments."""
+        if not job.task:
+            raise PermanentError("invalid job: the record has no event type, which names the task")
+        arguments, task = self.decode(job), self.find_task(job.task)
+        if task is None:  # not permanent: during a deployment, a newer worker may know it
+            raise LookupError(f'queue "{self.name}" has no task {json.dumps(job.task[:200], ensure_ascii=False)}')
         token = running_job.set(job)
         try:
-            self.call(job.task, arguments)
+            with self.around_job(job):
+                yield task, arguments
         finally:
             running_job.reset(token)
 
-    def call(self, task: str, arguments: dict[str, Any]) -> None:
-        if task not in self.tasks:  # not permanent: during a deployment, a newer worker may know it
-            raise LookupError(f'queue "{self.name}" has no task "{task}"')
-        result = self.tasks[task](**arguments)
-        if inspect.iscoroutine(result):
-            asyncio.run(result)
+    def run(self, job: RunningJob) -> None:
+        """Runs a job in this thread, and raises its error."""
+        with self.running(job) as (task, arguments):
+            if inspect.isawaitable(result := task.run(arguments)):
+                event_loop().run_until_complete(result)
 
-
-@dataclasses.dataclass(frozen=True)
-class Task(Generic[P, R]):
-    """A function that workers can run. Calling the task calls the function directly."""
-
-    queue: Queue
-    name: str
-    function: Callable[P, R]
-    timeout: Duration | None = None
-    key: str | None = None
-    at: datetime | None = None
-    after: timedelta | None = None
-
-    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
-        return self.function(*args, **kwargs)
-
-    def using(self, *, delay: Duration | None = None, at: datetime | None = None, key: str | None = None) -> Task[P, R]:
-        """Returns a copy whose jobs run after `delay` or at the time `at`, and have the record key `key`."""
-        if at is not None and delay is not None:
-            raise ValueError("at and delay cannot be used together")
-        if at is not None and at.utcoffset() is None:
-            raise ValueError(f'time "{at}" has no time zone')
-        task = self if key is None else dataclasses.replace(self, key=key)
-        return task if at is None and delay is None else dataclasses.replace(task, at=at, after=interval(delay))
-
-    def enqueue(self, db: Database, /, *args: P.args, **kwargs: P.kwargs) -> Job:
-        """Adds a job in the current transaction of `db`. Raises TypeError unless the arguments fit and are JSON."""
-        if isinstance(db, (str, int, float, list, dict)):
-            raise TypeError(f'expected a connection as the first argument of enqueue() for "{self.name}", not {db!r}')
-        signature = inspect.signature(self.function)
-        signature.bind(*args, **kwargs)
-        arguments = dict(zip(signature.parameters, args)) | kwargs
-        return self.queue.publish(db, self.name, arguments, self.key, self.at, self.after)
+    async def run_async(self, job: RunningJob) -> None:
+        with self.running(job) as (task, arguments):
+            await task.run_async(arguments)

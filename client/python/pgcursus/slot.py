@@ -1,93 +1,143 @@
-"""A child process of the worker, which runs one job at a time.
+"""The worker's end of a process that runs jobs: one function at a time, or any number of coroutines.
 
-Unlike a thread, a process can be stopped at a timeout, and cannot crash the worker or keep it from extending leases.
+Unlike a thread, a process can be stopped at a timeout, and cannot crash the worker or keep it from extending leases. It
+starts with the worker's own command line, so the application sets itself up in the same way, and shares no connection.
+run_worker() then finds SLOT_VARIABLE, and continues in runner.py.
 """
 
-import contextlib
-import logging
+import asyncio
 import math
-import multiprocessing
 import os
-import signal
-import threading
+import socket
+import subprocess
+import sys
+import time
 from collections.abc import Callable
-from multiprocessing.connection import Connection
+from typing import Any
 
-from .job import Outcome, RunningJob
-from .queue import Queue
+from . import channel, watchdog
 
-# Imports the application and returns its queues. Each child process calls it, so it must be picklable.
-Loader = Callable[[], list[Queue]]
+SLOT_VARIABLE = "PGCURSUS_SLOT"  # the descriptors of the channel and of the lifeline
+EXIT_SECONDS = 5  # for a process without jobs to leave its lifespan and exit
 
-log = logging.getLogger("pgcursus")
+# The application may change these later.
+DIRECTORY, ENVIRONMENT = os.getcwd(), dict(os.environ)
+
+
+def command_line() -> list[str]:
+    script = getattr(sys.modules["__main__"], "__file__", "")  # absolute, unlike the argument
+    words = [sys.executable, *sys.orig_argv[1:]]
+    if sys.argv[0] in words[1:] and os.path.basename(sys.argv[0]) == os.path.basename(script):
+        words[words.index(sys.argv[0], 1)] = script
+    return words
+
+
+class Watchdog:
+    """The worker's end of watchdog.py."""
+
+    def __init__(self) -> None:
+        self.deadlines: dict[int, float] = {}
+        self.start()
+
+    def start(self) -> None:
+        command = [sys.executable, "-I", "-S", watchdog.__file__]
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, start_new_session=True)
+
+    def set_deadline(self, group: int, deadline: float | None) -> None:
+        """Kills a process group at `deadline`, or when the worker ends. None forgets the group."""
+        self.deadlines.pop(group, None)
+        if deadline is not None:
+            self.deadlines[group] = deadline
+        changes = {group: deadline}
+        if self.process.poll() is not None:
+            self.close()
+            self.start()
+            changes |= self.deadlines
+        try:
+            assert self.process.stdin
+            self.process.stdin.write("".join(f"{group} {value}\n" for group, value in changes.items()).encode())
+        except BrokenPipeError:  # the next call replaces it
+            pass
+
+    def close(self) -> None:
+        assert self.process.stdin
+        self.process.stdin.close()
 
 
 class Slot:
-    """The worker's end. The child sends None when it is ready, and then an Outcome for each RunningJob."""
+    def __init__(self, guard: Watchdog, on_readable: Callable[[], None]) -> None:
+        self.loop, self.guard = asyncio.get_running_loop(), guard
+        self.socket, their_socket = socket.socketpair()
+        (self.lifeline, their_lifeline) = socket.socketpair()  # the process kills itself when this is closed
+        with their_socket, their_lifeline:
+            descriptors = their_socket.fileno(), their_lifeline.fileno()
+            self.process = subprocess.Popen(
+                command_line(),
+                cwd=DIRECTORY,
+                env={**ENVIRONMENT, SLOT_VARIABLE: "%d,%d" % descriptors},
+                stdin=subprocess.DEVNULL,
+                pass_fds=descriptors,
+                start_new_session=True,
+            )
+        self.deadline = math.inf
+        guard.set_deadline(self.process.pid, math.inf)
+        self.socket.setblocking(False)
+        self.receiver, self.unsent = channel.Receiver(self.socket), bytearray()
+        self.loop.add_reader(self.socket, on_readable)
+        self.is_ready = self.is_killed = self.is_closed = self.has_run_coroutines = False
+        self.job_count = 0
+        self.kill_at = math.inf  # if the process has not ended by itself
 
-    def __init__(self, load: Loader) -> None:
-        context = multiprocessing.get_context("spawn")  # a fork would share the application's connections
-        self.pipe, child_pipe = context.Pipe()
-        self.process = context.Process(target=serve, args=(load, child_pipe))
-        self.process.start()
-        child_pipe.close()
-        self.is_ready = False
-        self.job: RunningJob | None = None
-        self.timeout = math.inf
-        self.started_at = self.extend_at = 0.0  # on the monotonic clock
+    def send(self, *message: object) -> None:
+        self.unsent += channel.encode(*message)
+        self.flush()
 
-    def receive(self) -> Outcome | None:
-        """Returns the job's outcome if it has arrived. Raises EOFError or OSError if the process has ended."""
-        is_alive = self.process.is_alive()
-        if not self.pipe.poll():
-            if not is_alive:  # a process that the task has forked keeps the pipe open
-                raise EOFError
-            return None
-        outcome: Outcome | None = self.pipe.recv()
-        self.is_ready = True
-        return outcome
+    def flush(self) -> None:
+        """Never waits, because a task may be blocking the loop of the process."""
+        try:
+            del self.unsent[: self.socket.send(self.unsent)]
+        except BlockingIOError:
+            pass
+        except OSError:  # the process has ended, which has_ended() notices
+            self.unsent.clear()
+        if self.unsent:
+            self.loop.add_writer(self.socket, self.flush)
+        else:
+            self.loop.remove_writer(self.socket)
+
+    def receive(self) -> list[tuple[Any, ...]]:
+        messages = self.receiver.receive()
+        if self.receiver.is_closed:
+            self.loop.remove_reader(self.socket)
+        return messages
+
+    def set_deadline(self, deadline: float) -> None:
+        if deadline != self.deadline:
+            self.deadline = deadline
+            self.guard.set_deadline(self.process.pid, deadline)
+
+    def close(self) -> None:
+        """Lets a process without jobs exit."""
+        if not self.is_closed:
+            self.is_closed, self.kill_at = True, time.monotonic() + (EXIT_SECONDS if self.is_ready else 0)
+            self.socket.shutdown(socket.SHUT_WR)
 
     def kill(self) -> None:
-        """Ends the process, and those that its tasks have started."""
-        assert self.process.pid
-        with contextlib.suppress(ProcessLookupError, PermissionError):
-            os.killpg(self.process.pid, signal.SIGKILL)
-        self.process.kill()  # it has no process group while it starts
-        self.process.join()
-        self.pipe.close()
+        """Ends the process, those that its tasks have started, and their statements."""
+        if not self.is_killed:
+            self.is_killed = self.is_closed = True
+            self.kill_at = time.monotonic() + watchdog.GRACE_SECONDS
+            self.lifeline.close()
 
+    def has_ended(self) -> bool:
+        if time.monotonic() >= self.kill_at:
+            watchdog.kill_group(self.process.pid)
+        return self.process.poll() is not None  # not the socket's end: a process that a task has forked may hold it
 
-def configure_logging() -> None:
-    """Logs to stderr, unless the application has configured the root logger."""
-    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
-
-
-def serve(load: Loader, pipe: Connection) -> None:
-    """The main function of the child process."""
-    os.setpgrp()
-    for number in signal.SIGTERM, signal.SIGINT:  # systemd signals all processes, but the worker decides
-        signal.signal(number, lambda *_: None)
-    # A task must still be able to terminate the processes that it forks.
-    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
-    threading.Thread(target=exit_with_worker, daemon=True).start()
-    queues = {queue.name: queue for queue in load()}
-    configure_logging()
-    with contextlib.suppress(EOFError, ConnectionError):  # the worker closes the pipe when it stops
-        pipe.send(None)
-        while True:
-            job = pipe.recv()
-            try:
-                queues[job.topic].run(job)
-                outcome = Outcome.of_success(job)
-            except BaseException as error:
-                log.exception("%s failed", job)
-                outcome = Outcome.of_failure(error)
-            pipe.send(outcome)
-
-
-def exit_with_worker() -> None:
-    """Stops the job if the worker is killed, because its lease is no longer extended."""
-    worker = multiprocessing.parent_process()
-    assert worker
-    worker.join()
-    os.killpg(0, signal.SIGKILL)
+    def remove(self) -> None:
+        watchdog.kill_group(self.process.pid)
+        self.guard.set_deadline(self.process.pid, None)
+        self.loop.remove_reader(self.socket)
+        self.loop.remove_writer(self.socket)
+        self.socket.close()
+        self.lifeline.close()

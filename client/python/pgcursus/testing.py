@@ -3,13 +3,20 @@
 import contextlib
 import dataclasses
 from collections.abc import Iterator
-from datetime import timedelta
 
 import pytest
 
-from .database import Database, Duration, interval, query
+from .database import AsyncDatabase, Call, Database, Duration, interval, query, query_async
 from .job import Outcome, RunningJob
 from .queue import Queue
+
+RELAY = "SELECT pgcursus.relay_outbox(clock_timestamp() + %s::interval)"
+
+
+def settlement(queue: Queue, job: RunningJob, error: Exception | None) -> Call:
+    """The next call of the fixture repeats a failed or postponed job without a delay."""
+    outcome = dataclasses.replace(Outcome.of(job, error), delay=0)
+    return queue.settle(job, outcome) if outcome.action else ("SELECT 1",)
 
 
 @dataclasses.dataclass
@@ -26,18 +33,48 @@ class JobRunner:
         """
         done: list[RunningJob] = []
         while True:
-            query(self.db, "SELECT pgcursus.relay_outbox(clock_timestamp() + %s)", interval(after))
-            taken = next(((queue, job) for queue in self.queues for job in queue.take(self.db, 1)), None)
-            if taken is None:
+            query(self.db, RELAY, interval(after))
+            for queue in self.queues:
+                if rows := query(self.db, *queue.take(1)):
+                    break
+            else:
                 return done
-            queue, job = taken
+            job = queue.running_job(rows[0])
             try:
                 queue.run(job)
             except Exception as error:
                 with contextlib.suppress(Exception):  # the task's error may have aborted the transaction
-                    dataclasses.replace(Outcome.of_failure(error), delay=timedelta(0)).settle(self.db, job)
+                    query(self.db, *settlement(queue, job, error))
                 raise
-            Outcome.of_success(job).settle(self.db, job)
+            query(self.db, *settlement(queue, job, None))
+            done.append(job)
+
+
+@dataclasses.dataclass
+class AsyncJobRunner:
+    """The value of the fixture run_jobs_async."""
+
+    db: AsyncDatabase
+    queues: list[Queue]
+
+    async def __call__(self, *, after: Duration = 0) -> list[RunningJob]:
+        """As JobRunner, on the test's event loop."""
+        done: list[RunningJob] = []
+        while True:
+            await query_async(self.db, RELAY, interval(after))
+            for queue in self.queues:
+                if rows := await query_async(self.db, *queue.take(1)):
+                    break
+            else:
+                return done
+            job = queue.running_job(rows[0])
+            try:
+                await queue.run_async(job)
+            except Exception as error:
+                with contextlib.suppress(Exception):
+                    await query_async(self.db, *settlement(queue, job, error))
+                raise
+            await query_async(self.db, *settlement(queue, job, None))
             done.append(job)
 
 
@@ -45,6 +82,12 @@ class JobRunner:
 def run_jobs(pgcursus_db: Database, pgcursus_queues: list[Queue]) -> JobRunner:
     """run_jobs(after=0) runs the enqueued jobs in this process and in the test's transaction."""
     return JobRunner(pgcursus_db, pgcursus_queues)
+
+
+@pytest.fixture
+def run_jobs_async(pgcursus_db: AsyncDatabase, pgcursus_queues: list[Queue]) -> AsyncJobRunner:
+    """`await run_jobs_async(after=0)` is run_jobs for a test with an asynchronous connection."""
+    return AsyncJobRunner(pgcursus_db, pgcursus_queues)
 
 
 class DjangoFixtures:

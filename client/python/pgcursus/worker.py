@@ -1,39 +1,32 @@
-"""The worker: one thread that takes jobs for its free slots, extends their leases and settles them.
+"""The worker: takes jobs, extends their leases and settles them, while a Supervisor runs them.
 
-Every statement commits by itself and leaves no session state, so the connection may go through a transaction pooler.
+Both share one event loop, and the statements run in a thread. Timeouts, signals and the ends of leases therefore do not
+depend on the database. Times are on the monotonic clock.
 """
 
+import asyncio
 import contextlib
 import dataclasses
 import logging
 import math
-import multiprocessing.connection
+import os
 import signal
 import time
-from collections.abc import Iterator
 from datetime import timedelta
-from typing import Any
 
 import psycopg
-from psycopg.conninfo import conninfo_to_dict
-from psycopg.errors import (
-    InvalidSchemaName,
-    LockNotAvailable,
-    ObjectNotInPrerequisiteState,
-    ReadOnlySqlTransaction,
-    UndefinedObject,
-)
+from psycopg.errors import InvalidSchemaName, ObjectNotInPrerequisiteState, UndefinedFunction, UndefinedObject
 
-from .database import query
-from .job import Outcome, RunningJob
+from .connection import Connector, ThreadedConnection, Unavailable
 from .queue import Queue
-from .slot import Loader, Slot
+from .relay import RECONNECT_SECONDS, SETUP_HINT, Relay
+from .supervisor import Delivery, Supervisor
 
 TICK_SECONDS = 0.1  # the precision of all timers
-RECONNECT_SECONDS = 1
-ERROR_PAUSE_SECONDS = 5  # after listen(), a queue's take() or the start of a slot has failed
-# Without these, a server that has disappeared would block the worker for many minutes.
-CONNECTION_DEFAULTS = {"connect_timeout": 5, "keepalives_idle": 10, "tcp_user_timeout": 15000}
+ERROR_PAUSE_SECONDS = 5  # after take() has failed for a queue
+LOCK_WAIT_SECONDS = 0.4  # an empty take() that lasts longer has waited for a lock
+SETTLE_SECONDS = 2  # at the shutdown, for the database to answer after the last job has ended
+EXTEND = "SELECT pgcursus.extend(%s, VARIADIC %s::text[])"
 
 log = logging.getLogger("pgcursus")
 
@@ -42,250 +35,241 @@ log = logging.getLogger("pgcursus")
 class Options:
     """The options of the command line, which describes them. Times are in seconds."""
 
-    database: str
-    listen_database: str | None
     concurrency: int
     lease: float
     poll_interval: float
     shutdown_timeout: float
-
-
-class Cursor(psycopg.ClientCursor[Any]):
-    """Limits lock waits. A task that has acknowledged its job holds a lock, which must not block the other slots."""
-
-    def execute(self, query: Any, params: Any = None, **_: Any) -> "Cursor":
-        super().execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 500;" + query, params)
-        while self.nextset():
-            pass
-        return self
-
-
-def connect(dsn: str) -> psycopg.Connection[Any]:
-    parameters: dict[str, Any] = CONNECTION_DEFAULTS | conninfo_to_dict(dsn)
-    parameters.setdefault("fallback_application_name", "pgcursus worker")
-    return psycopg.connect(autocommit=True, prepare_threshold=None, cursor_factory=Cursor, **parameters)
-
-
-class Listener:
-    """A connection that waits for new records. It only saves time: without it, polling finds every job."""
-
-    def __init__(self, options: Options, queues: list[Queue]) -> None:
-        self.options, self.queues = options, queues
-        self.db: psycopg.Connection[Any] | None = None
-        self.connect_at = 0.0
-
-    def has_notifications(self) -> bool:
-        try:
-            if self.db is None and time.monotonic() >= self.connect_at:
-                self.listen()
-            if self.db is None:
-                return False
-            self.db.pgconn.consume_input()
-            return bool(list(iter(self.db.pgconn.notifies, None)))
-        except psycopg.Error as error:
-            log.warning("could not listen for new jobs: %s", error)
-            self.close()
-            self.connect_at = time.monotonic() + ERROR_PAUSE_SECONDS
-            return False
-
-    def listen(self) -> None:
-        self.db = connect(self.options.listen_database or self.options.database)
-        # A pooler reports a process ID of its own. In transaction mode, LISTEN would stay behind in its pool.
-        is_pooled = query(self.db, "SELECT pg_backend_pid()") != [(self.db.info.backend_pid,)]
-        if is_pooled and not self.options.listen_database:
-            log.info("connected through a pooler: polling for jobs, because --listen-database is not set")
-            self.close()
-            self.connect_at = math.inf
-            return
-        query(self.db, "SELECT pgcursus.listen(t) FROM unnest(%s::text[]) t", [queue.name for queue in self.queues])
-
-    def close(self) -> None:
-        if self.db:
-            self.db.close()
-        self.db = None
-
-
-class Unavailable(Exception):
-    """A statement has failed, but may succeed on a new connection."""
+    stall_timeout: float
+    max_jobs_per_process: int | None
 
 
 class Worker:
-    """Runs the jobs of `queues`, of which the first has the highest priority. Times are on the monotonic clock."""
+    """Runs the jobs of `queues`, of which the first has the highest priority."""
 
-    def __init__(self, load: Loader, queues: list[Queue], options: Options) -> None:
-        self.load, self.queues, self.options = load, queues, options
-        self.lease = timedelta(seconds=options.lease)
-        self.slots: list[Slot] = []
-        self.unsettled: list[tuple[RunningJob, Outcome]] = []
-        self.listener = Listener(options, queues)
-        self.db: psycopg.Connection[Any] | None = None
-        self.connect_at = self.poll_at = self.spawn_at = 0.0
+    def __init__(self, queues: list[Queue], options: Options, connect: Connector, listen: Connector | None) -> None:
+        self.queues, self.options, self.lease = (queues, options, timedelta(seconds=options.lease))
+        self.loop = asyncio.get_running_loop()
+        self.db = ThreadedConnection(connect)
+        self.relay = Relay(listen or connect, listen is None, queues, options.poll_interval, self.wake_from_thread)
+        self.jobs = Supervisor(options.lease, options.max_jobs_per_process or math.inf, self.step)
+        self.may_have_work = asyncio.Event()  # for serve_database()
+        self.poll_at = 0.0
         self.paused_until = {queue: 0.0 for queue in queues}
-        self.stop_at = math.inf  # when running jobs are interrupted
+        self.failing: set[Queue] = set()
+        self.is_taking = False
+        self.healthy_at = time.monotonic()
+        self.exit_status = 0
 
-    @property
-    def is_stopping(self) -> bool:
-        return self.stop_at < math.inf
-
-    def stop(self, *_: object) -> None:
-        """The first signal lets running jobs finish, and the second interrupts them."""
-        self.stop_at = 0 if self.is_stopping else time.monotonic() + self.options.shutdown_timeout
-
-    def run(self) -> None:
-        """Works until SIGTERM or SIGINT."""
+    async def run(self) -> int:
+        """Works until SIGTERM or SIGINT, or until it can make no progress. Returns the exit status."""
         for number in signal.SIGTERM, signal.SIGINT:
-            signal.signal(number, self.stop)
+            self.loop.add_signal_handler(number, self.stop)
         log.info("worker started for queues %s", ", ".join(queue.name for queue in self.queues))
+        self.relay.start()
+        database = asyncio.create_task(self.serve_database())
         try:
-            while not self.is_stopping:
-                if time.monotonic() >= self.spawn_at:
-                    self.slots += [Slot(self.load) for _ in range(self.options.concurrency - len(self.slots))]
-                self.step()
-            log.info("worker is stopping")
-            while (self.unsettled or any(slot.job for slot in self.slots)) and time.monotonic() < self.stop_at:
-                self.step()
-            self.interrupt_jobs()
+            while not self.jobs.is_stopping or self.jobs.running:
+                await self.tick(database)
+                self.check_progress()
+            deadline = time.monotonic() + SETTLE_SECONDS
+            while (self.jobs.ended or self.jobs.waiting or self.is_taking) and time.monotonic() < (
+                max(deadline, self.jobs.stop_at) if self.jobs.ended else deadline
+            ):
+                await self.tick(database)
+            for delivery in self.jobs.ended:
+                log.error("could not settle %s: it runs again when its lease expires", delivery.job)
         finally:
-            self.close()
+            database.cancel()
+            self.jobs.close()
+            self.relay.stop()
+            with contextlib.suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(self.db.run(self.db.connection.close), 0.5)
+            self.relay.join(1)
+        return self.exit_status
+
+    async def tick(self, database: asyncio.Task[None]) -> None:
+        self.step()
+        await asyncio.sleep(min(TICK_SECONDS, self.jobs.margin / 2))
+        if database.done():
+            database.result()  # raises its error
+        if os.getpid() == 1:
+            self.jobs.reap_orphans()
 
     def step(self) -> None:
-        sources: list[Any] = [slot.pipe for slot in self.slots] + ([self.listener.db] if self.listener.db else [])
-        multiprocessing.connection.wait(sources, TICK_SECONDS)
-        for slot in list(self.slots):
-            self.check(slot)
-        if self.listener.has_notifications():
-            self.poll_at = 0
-        if time.monotonic() >= self.connect_at:
-            with contextlib.suppress(Unavailable):
-                self.extend_leases()
-                self.settle_jobs()
-                self.take_jobs()
+        self.jobs.step()
+        self.may_have_work.set()
 
-    def interrupt_jobs(self) -> None:
-        for slot in list(self.slots):
-            self.check(slot)
-        for slot in [slot for slot in self.slots if slot.job]:
-            log.warning("%s was interrupted by the shutdown", slot.job)
-            self.remove(slot, Outcome("release"))
-        with contextlib.suppress(Unavailable):
-            self.settle_jobs()
-        for job, _ in self.unsettled:
-            log.error("could not settle %s: it runs again when its lease expires", job)
+    def wake(self) -> None:
+        self.poll_at = 0
+        self.may_have_work.set()
 
-    def close(self) -> None:
-        """Also runs after an unexpected error. The jobs then run again when their leases expire."""
-        for slot in self.slots:
-            slot.pipe.close()
-        deadline = time.monotonic() + 1  # for the processes to flush their output
-        for slot in self.slots:
-            slot.process.join(max(0, deadline - time.monotonic()))
-            slot.kill()
-        self.listener.close()
-        if self.db:
-            self.db.close()
+    def wake_from_thread(self) -> None:
+        with contextlib.suppress(RuntimeError):  # the worker has stopped
+            self.loop.call_soon_threadsafe(self.wake)
 
-    # ---- slots
+    def stop(self) -> None:
+        """The first signal lets running jobs finish, and the second interrupts them."""
+        if not self.jobs.is_stopping:
+            log.info("worker is stopping")
+        self.jobs.stop_at = 0 if self.jobs.is_stopping else time.monotonic() + self.options.shutdown_timeout
+        self.step()
 
-    def start(self, slot: Slot, queue: Queue, job: RunningJob) -> None:
-        with contextlib.suppress(OSError):  # the process has ended, which check() notices
-            if not self.is_stopping:
-                slot.pipe.send(job)
-                slot.job, slot.timeout, slot.started_at = job, queue.timeout_of(job), time.monotonic()
-                slot.extend_at = slot.started_at + self.options.lease / 3
-                return
-        self.unsettled.append((job, Outcome("release")))
-
-    def check(self, slot: Slot) -> None:
-        """Collects the slot's outcome, and removes the slot if its process has ended or its job has timed out."""
-        try:
-            outcome = slot.receive()
-        except (EOFError, OSError):
-            slot.process.join(1)
-            error = f"the process ended with exit code {slot.process.exitcode}"
-            log.error("%s: %s", slot.job or "slot without a job", error)
-            self.remove(slot, Outcome("retry", error))
-            if not slot.is_ready:  # the application cannot be imported at present
-                self.spawn_at = time.monotonic() + ERROR_PAUSE_SECONDS
-            return
-        seconds = time.monotonic() - slot.started_at
-        if slot.job and outcome:
-            if not outcome.error:
-                log.info("%s succeeded in %.3f s", slot.job, seconds)
-            self.unsettled.append((slot.job, outcome))
-            slot.job, self.poll_at = None, 0
-        elif slot.job and seconds > slot.timeout:
-            error = f"timed out after {slot.timeout:g} s"
-            log.error("%s %s", slot.job, error)
-            self.remove(slot, Outcome("retry", error))
-
-    def remove(self, slot: Slot, outcome: Outcome) -> None:
-        slot.kill()
-        self.slots.remove(slot)
-        if slot.job:
-            self.unsettled.append((slot.job, outcome))
+    def check_progress(self) -> None:
+        now, is_busy = time.monotonic(), any(self.jobs.running.values())
+        if now - self.db.unanswered_since > 1:
+            problem: str | None = "the database is unavailable or does not answer"
+        elif is_busy:
+            problem = None
+        elif not self.jobs.can_run_jobs():
+            problem = "no process has loaded the application"
+        elif self.failing == set(self.queues):
+            problem = "no queue can be read"
+        else:
+            problem = self.relay.problem
+        if problem is None:
+            self.healthy_at = now
+        elif now - self.healthy_at > self.options.stall_timeout and not is_busy and not self.jobs.is_stopping:
+            log.critical("worker is exiting after %g s without progress: %s", self.options.stall_timeout, problem)
+            self.jobs.stop_at, self.exit_status = 0, 1
 
     # ---- the database
 
-    @contextlib.contextmanager
-    def connection(self) -> Iterator[psycopg.Connection[Any]]:
-        """Yields the connection. Raises Unavailable for a transient error, and psycopg.Error for a rejected call."""
-        try:
-            self.db = self.db or connect(self.options.database)
-            yield self.db
-        except (ObjectNotInPrerequisiteState, LockNotAvailable):
-            raise
-        except (psycopg.OperationalError, ReadOnlySqlTransaction) as error:  # the latter after a failover
-            log.warning("database error, reconnecting: %s", error)
-            if self.db:
-                self.db.close()
-            self.db, self.connect_at = None, time.monotonic() + RECONNECT_SECONDS
-            raise Unavailable from error
-
-    def extend_leases(self) -> None:
-        for slot in self.slots:
-            if slot.job and time.monotonic() >= slot.extend_at:
-                try:
-                    with self.connection() as db:
-                        query(db, "SELECT pgcursus.extend(%s, %s)", self.lease, slot.job.receipt)
-                    slot.extend_at = time.monotonic() + self.options.lease / 3
-                except ObjectNotInPrerequisiteState:
-                    log.warning("%s is still running, but was acknowledged or has lost its lease", slot.job)
-                    slot.extend_at = math.inf
-                except psycopg.Error as error:
-                    log.warning("could not extend the lease of %s: %s", slot.job, error)
-                    slot.extend_at = time.monotonic() + self.options.lease / 10
-
-    def settle_jobs(self) -> None:
-        for job, outcome in list(self.unsettled):
+    async def serve_database(self) -> None:
+        while True:
+            await self.may_have_work.wait()
+            self.may_have_work.clear()
             try:
-                with self.connection() as db:
-                    outcome.settle(db, job)
-            except psycopg.Error as error:
-                log.warning("could not %s %s: %s", outcome.action, job, error)
-                if isinstance(error, LockNotAvailable):
-                    continue
-            self.unsettled.remove((job, outcome))
+                await self.extend_leases()
+                await self.settle_jobs()
+                await self.isolate_job()
+                await self.take_jobs()
+            except Unavailable as error:
+                log.warning("database error, reconnecting: %s", error)
+                await asyncio.sleep(min(RECONNECT_SECONDS, self.options.lease / 10))
 
-    def take_jobs(self) -> None:
-        free = [slot for slot in self.slots if slot.is_ready and not slot.job]
-        if time.monotonic() < self.poll_at:
+    def note_lease(self, delivery: Delivery) -> None:
+        """The database began the lease after the statement was sent, so it ends later than this."""
+        delivery.lease_ends_at = self.db.connection.sent_at + self.options.lease
+        delivery.extend_at = self.db.connection.sent_at + self.options.lease / 3
+
+    async def extend_leases(self) -> None:
+        now, held = time.monotonic(), self.jobs.waiting + self.jobs.running_jobs()
+        if all(now < delivery.extend_at for delivery in held):
             return
-        for queue in self.queues:
-            # A short batch does not mean that the queue is empty.
-            while free and not self.is_stopping and (jobs := self.take(queue, len(free))):
-                for job in jobs:
-                    self.start(free.pop(), queue, job)
-        if free:
-            self.poll_at = time.monotonic() + self.options.poll_interval
+        due = [delivery for delivery in held if now + self.options.lease / 6 >= delivery.extend_at]
+        together = [delivery for delivery in due if not delivery.is_acknowledged]
+        if len(together) > 1:
+            with contextlib.suppress(psycopg.Error):
+                await self.db.query(EXTEND, self.lease, [each.job.receipt for each in together], lock_timeout_ms=100)
+                for delivery in together:
+                    self.note_lease(delivery)
+                due = [delivery for delivery in due if delivery not in together]
+        for delivery in sorted(due, key=lambda delivery: delivery.is_acknowledged):
+            await self.extend_lease(delivery)
 
-    def take(self, queue: Queue, count: int) -> list[RunningJob]:
-        if time.monotonic() >= self.paused_until[queue]:
+    async def extend_lease(self, delivery: Delivery) -> None:
+        try:
+            # A task's acknowledgement locks the job until it commits, which must not delay the other leases.
+            wait_ms = 1 if delivery.is_acknowledged else 100
+            await self.db.query(EXTEND, self.lease, [delivery.job.receipt], lock_timeout_ms=wait_ms)
+            self.note_lease(delivery)
+        except ObjectNotInPrerequisiteState:
+            self.note_loss(delivery)
+        except psycopg.Error as error:
+            if not delivery.is_acknowledged:
+                log.warning("could not extend the lease of %s: %s", delivery.job, error)
+            delivery.extend_at = time.monotonic() + self.options.lease / 10
+
+    def note_loss(self, delivery: Delivery) -> None:
+        """The supervisor ends the job, unless its own acknowledgement is the cause."""
+        margins = 3 if delivery.is_coroutine or delivery in self.jobs.waiting else 2
+        delivery.lease_ends_at = min(delivery.lease_ends_at, time.monotonic() + margins * self.jobs.margin)
+        delivery.extend_at = math.inf
+        self.step()
+
+    async def settle_jobs(self) -> None:
+        due = [delivery for delivery in self.jobs.ended if time.monotonic() >= delivery.settle_at]
+        completed = [delivery for delivery in due if delivery.outcome.action == "acknowledge"]
+        if len(completed) > 1:
+            with contextlib.suppress(psycopg.Error):
+                receipts = [delivery.job.receipt for delivery in completed]
+                await self.db.query("SELECT pgcursus.acknowledge(VARIADIC %s::text[])", receipts)
+                self.jobs.ended = [delivery for delivery in self.jobs.ended if delivery not in completed]
+                due, self.poll_at = [delivery for delivery in due if delivery not in completed], 0
+        for delivery in due:
+            await self.settle_job(delivery)
+            await self.extend_leases()
+
+    async def settle_job(self, delivery: Delivery) -> None:
+        job, outcome = delivery.job, delivery.outcome
+        try:
+            if outcome.action:
+                await self.db.query(*delivery.queue.settle(job, outcome))
+        except psycopg.Error as error:
+            log.warning("could not %s %s: %s", outcome.action, job, error)
+            if not isinstance(error, ObjectNotInPrerequisiteState) and time.monotonic() < delivery.lease_ends_at:
+                delivery.settle_at = time.monotonic() + 1
+                return
+        self.jobs.ended.remove(delivery)
+        self.poll_at = 0  # the next job of its key may be available now
+
+    async def isolate_job(self) -> None:
+        """Lets a job that must run alone start, after all others have ended."""
+        waiting = self.jobs.waiting
+        if any(self.jobs.running.values()) or any(each.is_isolated or not each.runs_alone for each in waiting):
+            return
+        for delivery in waiting[:1]:
             try:
-                with self.connection() as db:
-                    return queue.take(db, count, self.lease)
+                await self.db.query("SELECT pgcursus.isolate(%s)", delivery.job.receipt)
+                delivery.is_isolated = True
+                self.step()
             except psycopg.Error as error:
-                log.error('could not take jobs from queue "%s": %s', queue.name, error)
-                if isinstance(error, (InvalidSchemaName, UndefinedObject)):
-                    log.error('create the queue with "python -m pgcursus setup", or with Django\'s "migrate"')
-                self.paused_until[queue] = time.monotonic() + ERROR_PAUSE_SECONDS
-        return []
+                log.warning("could not start %s: %s", delivery.job, error)
+                self.note_loss(delivery)
+
+    def capacity(self) -> int:
+        held = self.jobs.waiting + self.jobs.running_jobs()
+        if self.jobs.is_stopping or not self.jobs.can_run_jobs() or any(delivery.runs_alone for delivery in held):
+            return 0
+        return self.options.concurrency - len(held)
+
+    async def take_jobs(self) -> None:
+        if time.monotonic() < self.poll_at or not self.capacity():
+            return
+        self.poll_at = time.monotonic() + self.options.poll_interval
+        for queue in self.queues:
+            if time.monotonic() >= self.paused_until[queue] and (count := self.capacity()):
+                if await self.take(queue, count):
+                    return self.wake()  # a short batch does not mean that the queue is empty
+                await self.extend_leases()
+
+    async def take(self, queue: Queue, count: int) -> bool:
+        self.is_taking = True
+        try:
+            rows = await self.db.query(*queue.take(count, self.lease, is_concurrent=True))
+        except psycopg.Error as error:
+            is_missing = isinstance(error, (InvalidSchemaName, UndefinedObject, UndefinedFunction))
+            log.error('could not take jobs from queue "%s": %s%s', queue.name, error, f"\n{SETUP_HINT}" * is_missing)
+            self.failing.add(queue)
+            self.pause(queue, ERROR_PAUSE_SECONDS)
+            return False
+        except Unavailable:
+            self.poll_at = 0
+            raise
+        finally:
+            self.is_taking = False
+        self.failing.discard(queue)
+        if not rows and len(self.queues) > 1 and time.monotonic() - self.db.connection.sent_at > LOCK_WAIT_SECONDS:
+            self.pause(queue, ERROR_PAUSE_SECONDS)  # so that it does not throttle the other queues
+        for row in rows:
+            delivery = Delivery(queue, queue.running_job(row), self.options.concurrency > 1)
+            self.note_lease(delivery)
+            self.jobs.waiting.append(delivery)
+            self.healthy_at = time.monotonic()
+        if rows:
+            self.step()
+        return bool(rows)
+
+    def pause(self, queue: Queue, seconds: float) -> None:
+        self.paused_until[queue] = time.monotonic() + seconds
+        self.loop.call_later(seconds + TICK_SECONDS, self.wake)

@@ -1,16 +1,73 @@
 """A Django application with a backend for django.tasks, or for its backport django-tasks."""
 
-import django
-import django.apps
+import importlib
+import pkgutil
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
 
+from django.apps import apps
+from django.utils.module_loading import module_has_submodule
+
+from ..database import Duration
 from ..queue import Queue
+from ..task import Policy, Task
+
+T = TypeVar("T")
 
 
 def load_queues() -> list[Queue]:
-    """Returns the queues of the pgcursus backends in the setting TASKS. In a new process, it sets up Django."""
-    if not django.apps.apps.ready:
-        django.setup()
+    """Imports the module or package `tasks` of each application, and returns the queues in the setting TASKS."""
     from .backend import Backend, tasks
 
+    for app in apps.get_app_configs():
+        if module_has_submodule(app.module, "tasks"):
+            module = importlib.import_module(f"{app.name}.tasks")
+            for part in pkgutil.iter_modules(getattr(module, "__path__", [])):
+                if not part.name.startswith(("test", "conftest", "__")):
+                    importlib.import_module(f"{module.__name__}.{part.name}")
     backends = [backend for backend in tasks.task_backends.all() if isinstance(backend, Backend)]
     return [queue for backend in backends for queue in backend.job_queues.values()]
+
+
+def options(
+    *,
+    timeout: Duration | None = None,
+    max_attempts: int | None = None,
+    backoff: Duration | None = None,
+    max_backoff: Duration | None = None,
+) -> Callable[[T], T]:
+    """A decorator for a task of Django, which replaces the queue's values as the arguments of Queue.task() do."""
+    policy = Policy(timeout, max_attempts, backoff, max_backoff)
+
+    def declare(task: Any) -> Any:
+        getattr(task, "func", task).pgcursus_policy = policy
+        return task
+
+    return declare
+
+
+def schedule(
+    cron: str, *, time_zone: str = "UTC", arguments: Mapping[str, Any] | None = None, name: str | None = None
+) -> Callable[[T], T]:
+    """Queue.schedule() for a task of Django. It goes above @task, and `migrate` stores it."""
+
+    def declare(task: Any) -> Any:
+        from .backend import Backend
+
+        if not hasattr(task, "get_backend"):
+            raise TypeError(f"{task!r} is not a task: put @schedule above @task")
+        if isinstance(backend := task.get_backend(), Backend):  # the settings of a test may have another
+            queue = backend.job_queues[task.queue_name]
+            queue.schedule(cron, time_zone=time_zone, arguments=arguments, name=name)(queue.wrap(task))
+        return task
+
+    return declare
+
+
+def as_task(task: Any) -> Task[..., Any]:
+    """Returns a task of Django as a pgcursus.Task, for the options of using() and for prepare()."""
+    from .backend import Backend
+
+    if not isinstance(backend := task.get_backend(), Backend):
+        raise TypeError(f'task "{task.module_path}" does not use a backend of pgcursus')
+    return backend.as_task(task)

@@ -1,28 +1,38 @@
 """The task backend. A job's event type is the task's import path, and its payload has "args" and "kwargs"."""
 
+import collections
+import dataclasses
 import sys
 from typing import Any
 
 import django
+from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction, sync_to_async
 from django.apps import apps
 from django.core.exceptions import ImproperlyConfigured
-from django.db import close_old_connections, connection, reset_queries
+from django.db import close_old_connections, connection, connections, reset_queries
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
-from ..job import Outcome, current_job
-from ..queue import Queue
+from ..job import PermanentError, Postpone, RunningJob, current_job, describe
+from ..queue import Queue, Schedule
+from ..task import Policy, Task
 
 if django.VERSION < (6, 0) or apps.is_installed("django_tasks"):
     import django_tasks as tasks
-    from django_tasks import base, signals
+    from django_tasks import base, exceptions, signals
     from django_tasks.backends.base import BaseTaskBackend
     from django_tasks.utils import normalize_json
 else:
     from django import tasks
-    from django.tasks import base, signals
+    from django.tasks import base, exceptions, signals
     from django.tasks.backends.base import BaseTaskBackend
     from django.utils.json import normalize_json
+
+InvalidTask = getattr(exceptions, "InvalidTask", None) or exceptions.InvalidTaskError
+HOOKS = "lifespan", "around_enqueue", "around_job"
+
+# By backend and queue. Django creates a backend for each thread.
+schedules: dict[tuple[str, str], dict[str, Schedule]] = collections.defaultdict(dict)
 
 
 class Backend(BaseTaskBackend):
@@ -36,27 +46,76 @@ class Backend(BaseTaskBackend):
         names = params.get("QUEUES", [tasks.DEFAULT_TASK_QUEUE_NAME])  # self.queues has lost their order
         if not names:
             raise ImproperlyConfigured(f'QUEUES of task backend "{alias}" must name at least one queue')
-        self.job_queues = {name: DjangoQueue(name, **self.options) for name in names}
+        hooks = {name: LazyHook(path) for name in HOOKS if isinstance(path := self.options.get(name), str)}
+        self.job_queues = {name: DjangoQueue(alias, name, **self.options | hooks) for name in names}
+
+    def as_task(self, task: Any) -> Task[..., Any]:
+        self.validate_task(task)
+        declared = self.job_queues[task.queue_name].find_task(task.module_path)
+        if declared is None:
+            raise InvalidTask(
+                f'task "{task.module_path}" is not declared for queue "{task.queue_name}" of backend "{self.alias}": '
+                "assign the result of using() to a global variable in the module of the task"
+            )
+        at = task.run_after
+        return declared.using(at=timezone.make_aware(at) if at and timezone.is_naive(at) else at)
 
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
-        self.validate_task(task)
+        job = self.as_task(task).enqueue(connection, *args, **kwargs)
         arguments = normalize_json({"args": args, "kwargs": kwargs})
-        at = task.run_after
-        if at and timezone.is_naive(at):  # only with USE_TZ = False
-            at = timezone.make_aware(at)
-        job = self.job_queues[task.queue_name].publish(connection, task.module_path, arguments, at=at)
         result = task_result(task, job.id, arguments, status=base.TaskResultStatus.READY, enqueued_at=timezone.now())
         signals.task_enqueued.send(type(self), task_result=result)
         return result
 
 
+@dataclasses.dataclass(frozen=True)
+class LazyHook:
+    """A function that is imported when it is called, because its module may itself declare tasks."""
+
+    path: str
+
+    def __call__(self, *arguments: Any) -> Any:
+        return import_string(self.path)(*arguments)
+
+
 class DjangoQueue(Queue):
-    def call(self, task: str, arguments: dict[str, Any]) -> None:
+    def __init__(self, alias: str, name: str, **options: Any) -> None:
+        super().__init__(name, **options)
+        self.alias, self.schedules = alias, schedules[alias, name]
+
+    def wrap(self, task: Any) -> Task[..., Any]:
+        policy = getattr(task.func, "pgcursus_policy", Policy())
+        return DjangoTask(self, task.module_path, task.func, policy, declaration=task)
+
+    def find_task(self, name: str | None) -> Task[..., Any] | None:
+        """The name comes from a record, so it must not import a module, or select a task of another queue."""
+        if name and name not in self.tasks:
+            for value in list(getattr(sys.modules.get(name.rpartition(".")[0]), "__dict__", {}).values()):
+                is_task = issubclass(type(value), base.Task)  # isinstance() would evaluate lazy objects
+                if is_task and (value.module_path, value.backend, value.queue_name) == (name, self.alias, self.name):
+                    self.tasks[name] = self.wrap(value)
+        return super().find_task(name)
+
+    def decode(self, job: RunningJob) -> dict[str, Any]:
+        arguments = {"args": [], "kwargs": {}} | super().decode(job)
+        if [type(value) for value in arguments.values()] != [list, dict]:
+            raise PermanentError('invalid job: the payload of a task of Django is {"args": [...], "kwargs": {...}}')
+        return arguments
+
+    def run(self, job: RunningJob) -> None:
         clean_connections()
         try:
-            run_task(find_task(task), arguments)
+            super().run(job)
         finally:
             clean_connections()
+
+    async def run_async(self, job: RunningJob) -> None:
+        # As for a request under ASGI, the job's synchronous calls have a thread, and so a connection, of their own.
+        async with ThreadSensitiveContext():
+            try:
+                await super().run_async(job)
+            finally:
+                await sync_to_async(close_connections)()
 
 
 def clean_connections() -> None:
@@ -66,40 +125,63 @@ def clean_connections() -> None:
         close_old_connections()
 
 
-def find_task(path: str) -> Any:
-    # The path comes from a record, so it must not import an arbitrary module or call an arbitrary function.
-    module = path.rpartition(".")[0]
-    if module in sys.modules or apps.get_containing_app_config(module):
-        task = import_string(path)
-        if isinstance(task, base.Task):
-            return task
-    raise LookupError(f'"{path}" is not a task of an installed application')
+def close_connections() -> None:
+    if not connection.in_atomic_block:
+        connections.close_all()
 
 
-def run_task(task: Any, arguments: dict[str, Any]) -> None:
-    job, now = current_job(), timezone.now()
-    result = task_result(
-        task,
-        job.id,
-        arguments,
-        status=base.TaskResultStatus.RUNNING,
-        started_at=now,
-        last_attempted_at=now,
-        worker_ids=[""] * job.attempt,  # Django counts the attempts by this list
-    )
-    signals.task_started.send(Backend, task_result=result)
-    context = [base.TaskContext(task_result=result)] if task.takes_context else []
-    try:
-        value = task.call(*context, *result.args, **result.kwargs)
-    except BaseException as error:
+@dataclasses.dataclass(frozen=True)
+class DjangoTask(Task[..., Any]):
+    declaration: Any = None  # Django's Task
+
+    @property
+    def is_coroutine(self) -> bool:
+        return bool(iscoroutinefunction(self.function))
+
+    def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        return normalize_json({"args": args, "kwargs": kwargs})
+
+    def run(self, arguments: dict[str, Any]) -> None:
+        result, context = self.start(arguments)
+        try:
+            value = self.declaration.call(*context, *result.args, **result.kwargs)
+        except BaseException as error:
+            finish(result, None, error)
+            raise
+        finish(result, value, None)
+
+    async def run_async(self, arguments: dict[str, Any]) -> None:
+        result, context = await sync_to_async(self.start)(arguments)  # signal receivers may use the database
+        try:
+            value = await self.declaration.acall(*context, *result.args, **result.kwargs)
+        except BaseException as error:
+            await sync_to_async(finish)(result, None, error)
+            raise
+        await sync_to_async(finish)(result, value, None)
+
+    def start(self, arguments: dict[str, Any]) -> tuple[Any, list[Any]]:
+        """Returns the TaskResult, and the arguments that precede the job's own."""
+        job, now = current_job(), timezone.now()
+        result = task_result(
+            self.declaration,
+            job.id,
+            arguments,
+            status=base.TaskResultStatus.RUNNING,
+            started_at=now,
+            last_attempted_at=now,
+            worker_ids=[""] * job.attempt,  # Django counts the attempts by this list
+        )
+        signals.task_started.send(Backend, task_result=result)
+        return (result, [base.TaskContext(task_result=result)] if self.declaration.takes_context else [])
+
+
+def finish(result: Any, value: Any, error: BaseException | None) -> None:
+    if isinstance(error, Postpone):  # the job has not finished
+        return
+    status = base.TaskResultStatus.SUCCESSFUL if error is None else base.TaskResultStatus.FAILED
+    if error is not None:
         path = f"{type(error).__module__}.{type(error).__qualname__}"
-        result.errors.append(base.TaskError(exception_class_path=path, traceback=Outcome.of_failure(error).error))
-        finish(result, base.TaskResultStatus.FAILED, None)
-        raise
-    finish(result, base.TaskResultStatus.SUCCESSFUL, value)
-
-
-def finish(result: Any, status: Any, value: Any) -> None:
+        result.errors.append(base.TaskError(exception_class_path=path, traceback=describe(error)))
     for name, field in {"status": status, "finished_at": timezone.now(), "_return_value": value}.items():
         object.__setattr__(result, name, field)  # a TaskResult is frozen
     signals.task_finished.send(Backend, task_result=result)
@@ -110,8 +192,8 @@ def task_result(task: Any, id: int, arguments: dict[str, Any], **fields: Any) ->
     return base.TaskResult(
         task=task,
         id=str(id),
-        args=arguments.get("args", []),
-        kwargs=arguments.get("kwargs", {}),
+        args=arguments["args"],
+        kwargs=arguments["kwargs"],
         backend=task.backend,
         **times | {"errors": [], "worker_ids": []} | fields,
     )

@@ -1,0 +1,203 @@
+"""Runs the jobs that the worker holds, and ends them in time. Nothing here waits for the database or for a process.
+
+Times are on the monotonic clock.
+"""
+
+import dataclasses
+import logging
+import math
+import os
+import time
+from collections.abc import Callable
+
+from .job import Outcome, RunningJob
+from .queue import Queue
+from .slot import Slot, Watchdog
+
+CANCEL_SECONDS = 5  # for a coroutine to end after a timeout, before its process is killed
+SHUTDOWN_CANCEL_SECONDS = 1  # likewise, after the shutdown timeout
+START_PAUSE_SECONDS = 5  # after a process has failed to start
+
+log = logging.getLogger("pgcursus")
+
+
+class Delivery:
+    """A job from take() until it is settled."""
+
+    def __init__(self, queue: Queue, job: RunningJob, is_worker_shared: bool) -> None:
+        task = queue.find_task(job.task)
+        self.queue, self.job = queue, job
+        self.is_coroutine = task is not None and task.is_coroutine
+        # A crash dead-letters only a job that ran alone. A job whose last attempt was shared therefore gets another.
+        self.runs_alone = job.attempt >= job.max_attempts + is_worker_shared
+        self.is_isolated = False  # the database knows that it runs alone
+        self.is_acknowledged = False  # by the task, in a transaction that may still be open
+        self.lease_ends_at = self.extend_at = self.started_at = self.settle_at = 0.0
+        self.timeout_at = self.kill_at = math.inf
+        self.interruption: Outcome | None = None  # the outcome of a job that the worker is ending
+        self.outcome = Outcome("release")
+
+
+class Supervisor:
+    """A job moves from `waiting` to a slot in `running`, and then to `ended`, which the worker empties."""
+
+    def __init__(self, lease: float, max_jobs_per_process: float, on_event: Callable[[], None]) -> None:
+        self.max_jobs_per_process, self.on_event = max_jobs_per_process, on_event
+        # A coroutine is cancelled three margins before its lease ends, and any job is killed two margins before. The
+        # watchdog acts one margin before.
+        self.margin = min(lease / 10, 1)
+        self.watchdog = Watchdog()
+        self.waiting: list[Delivery] = []
+        self.running: dict[Slot, dict[str, Delivery]] = {}  # by receipt
+        self.ended: list[Delivery] = []
+        self.start_at = 0.0  # of the next process
+        self.stop_at = math.inf  # when running jobs are interrupted
+
+    @property
+    def is_stopping(self) -> bool:
+        return self.stop_at < math.inf
+
+    def running_jobs(self) -> list[Delivery]:
+        return [delivery for deliveries in self.running.values() for delivery in deliveries.values()]
+
+    def is_open(self, slot: Slot) -> bool:
+        """Whether the process will accept more jobs."""
+        return not slot.is_closed and slot.job_count < self.max_jobs_per_process
+
+    def can_run_jobs(self) -> bool:
+        return any(slot.is_ready and self.is_open(slot) for slot in self.running)
+
+    def step(self) -> None:
+        """Derives the next actions from the state alone, so it is safe to call at any time."""
+        now = time.monotonic()
+        for slot in list(self.running):
+            self.check(slot, now)
+        cannot_start = self.is_stopping or (now < self.start_at and not self.can_run_jobs())
+        for delivery in list(self.waiting):
+            if cannot_start or now >= delivery.lease_ends_at - 3 * self.margin:
+                self.waiting.remove(delivery)
+                self.ended.append(delivery)
+        self.start_jobs(now)
+
+    # ---- starting
+
+    def start_jobs(self, now: float) -> None:
+        startable = [delivery for delivery in self.waiting if delivery.is_isolated or not delivery.runs_alone]
+        for delivery in startable[:]:
+            if slot := self.choose_slot(delivery):
+                startable.remove(delivery)
+                self.waiting.remove(delivery)
+                self.start(delivery, slot, now)
+        if self.is_stopping or now < self.start_at:
+            return
+        # Each function needs a process, and the coroutines share one. Starting one keeps a core busy.
+        kinds = [delivery.is_coroutine for delivery in startable]
+        needed = max(kinds.count(False) + any(kinds), not any(map(self.is_open, self.running)))
+        starting = sum(not slot.is_ready for slot in self.running)
+        try:
+            for _ in range(min(needed, os.cpu_count() or 1) - starting):
+                self.running[Slot(self.watchdog, self.on_event)] = {}
+        except OSError as error:
+            log.error("could not start a process: %s", error)
+            self.start_at = now + START_PAUSE_SECONDS
+
+    def choose_slot(self, delivery: Delivery) -> Slot | None:
+        def fits(slot: Slot) -> bool:
+            other = next(iter(self.running[slot].values()), None)
+            is_free = other is None or (other.is_coroutine and delivery.is_coroutine and not other.interruption)
+            return slot.is_ready and self.is_open(slot) and is_free
+
+        def rank(slot: Slot) -> tuple[int, bool]:
+            return (len(self.running[slot]), slot.has_run_coroutines == delivery.is_coroutine)
+
+        return max(filter(fits, self.running), key=rank, default=None)
+
+    def start(self, delivery: Delivery, slot: Slot, now: float) -> None:
+        delivery.started_at, delivery.timeout_at = now, now + delivery.queue.timeout_of(delivery.job)
+        self.running[slot][delivery.job.receipt] = delivery
+        slot.job_count += 1
+        slot.has_run_coroutines |= delivery.is_coroutine
+        slot.set_deadline(min(slot.deadline, delivery.lease_ends_at - self.margin))
+        slot.send("run", delivery.job, delivery.is_coroutine)
+
+    # ---- ending
+
+    def check(self, slot: Slot, now: float) -> None:
+        has_ended = slot.has_ended()  # first, so that its last messages count
+        self.receive(slot, now)
+        deliveries, lease_ends_at = self.running[slot], math.inf
+        for delivery in deliveries.values():
+            # After an acknowledgement, no other worker can take the job unless that is rolled back.
+            ends_at = math.inf if delivery.is_acknowledged else delivery.lease_ends_at
+            lease_ends_at = min(lease_ends_at, ends_at)
+            if not delivery.interruption:
+                self.check_limits(slot, delivery, ends_at, now)
+            if now >= min(delivery.kill_at, ends_at - 2 * self.margin):
+                slot.kill()
+        slot.set_deadline(lease_ends_at - self.margin)
+        if has_ended:
+            self.remove(slot, now)
+        elif not deliveries and (self.is_stopping or not self.is_open(slot)):
+            slot.close()
+
+    def receive(self, slot: Slot, now: float) -> None:
+        for kind, receipt, value in slot.receive():
+            if kind == "ready":
+                slot.is_ready = True
+            elif receipt not in self.running[slot]:  # from a thread that has outlived its job
+                continue
+            elif kind == "acknowledged":
+                self.running[slot][receipt].is_acknowledged = value
+            else:
+                delivery = self.running[slot].pop(receipt)
+                delivery.outcome = value
+                self.ended.append(delivery)
+                if value.action in ("acknowledge", None):
+                    log.info("%s succeeded in %.3f s", delivery.job, now - delivery.started_at)
+                elif value.action == "postpone":
+                    log.info("%s was postponed by %s", delivery.job, value.delay)
+
+    def check_limits(self, slot: Slot, delivery: Delivery, lease_ends_at: float, now: float) -> None:
+        if now >= delivery.timeout_at:
+            error = f"timed out after {delivery.queue.timeout_of(delivery.job):g} s"
+            log.error("%s %s", delivery.job, error)
+            delivery.interruption, grace = Outcome("retry", error), CANCEL_SECONDS
+        elif now >= lease_ends_at - (3 if delivery.is_coroutine else 2) * self.margin:
+            log.error("%s was interrupted, because its lease was lost or could not be extended", delivery.job)
+            delivery.interruption, grace = Outcome("release"), CANCEL_SECONDS
+        elif now >= self.stop_at:
+            log.warning("%s was interrupted by the shutdown", delivery.job)
+            delivery.interruption, grace = Outcome("release"), SHUTDOWN_CANCEL_SECONDS
+        else:
+            return
+        delivery.kill_at = now + grace * delivery.is_coroutine
+        if delivery.is_coroutine:
+            slot.send("cancel", delivery.job.receipt, delivery.interruption)
+
+    def remove(self, slot: Slot, now: float) -> None:
+        slot.remove()
+        deliveries = self.running.pop(slot).values()
+        error = f"the process ended with exit code {slot.process.returncode}"
+        if not slot.is_closed:
+            log.error("%s: %s", ", ".join(str(delivery.job) for delivery in deliveries) or "no job was running", error)
+        elif slot.is_killed and any(delivery.is_coroutine for delivery in deliveries):
+            log.error("killed a process with %d coroutines, because one did not end when cancelled", len(deliveries))
+        if not slot.is_ready:  # the application cannot be imported at present
+            self.start_at = now + START_PAUSE_SECONDS
+        for delivery in deliveries:
+            outcome = delivery.interruption or (Outcome("release") if slot.is_killed else Outcome("retry", error))
+            # Any of the coroutines may have crashed the process or blocked its loop.
+            delivery.outcome = dataclasses.replace(outcome, may_be_last=len(deliveries) == 1)
+            self.ended.append(delivery)
+
+    def reap_orphans(self) -> None:
+        """As the first process of a container, the worker inherits the processes that killed tasks have started."""
+        known = {self.watchdog.process.pid, *(slot.process.pid for slot in self.running)}
+        while (child := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)) and child.si_pid not in known:
+            os.waitpid(child.si_pid, 0)
+
+    def close(self) -> None:
+        """Also runs after an unexpected error. The jobs then run again when their leases expire."""
+        for slot in self.running:
+            slot.kill()
+        self.watchdog.close()

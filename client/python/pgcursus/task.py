@@ -1,0 +1,146 @@
+"""Tasks. A job is a record: its event type names the task, and its payload has the arguments."""
+
+from __future__ import annotations
+
+import dataclasses
+import inspect
+import json
+import pathlib
+import sys
+from collections.abc import Callable, Mapping
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
+
+from .database import AsyncDatabase, Database, Duration, interval, seconds
+from .job import Headers, Job, NewJob
+
+if TYPE_CHECKING:
+    from .queue import Queue
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+
+@dataclasses.dataclass(frozen=True)
+class Policy:
+    """The limits for the jobs of a task. None stands for the queue's value."""
+
+    timeout: Duration | None = None
+    max_attempts: int | None = None
+    backoff: Duration | None = None
+    max_backoff: Duration | None = None
+
+    def __post_init__(self) -> None:
+        for name in "timeout", "backoff", "max_backoff":
+            value, kind = (getattr(self, name), "positive" if name == "timeout" else "non-negative")
+            is_duration = isinstance(value, (int, float, timedelta)) and seconds(value) >= 0
+            if value is not None and not (is_duration and (value or name != "timeout")):
+                raise ValueError(f"invalid {name} {value!r}: expected a {kind} number of seconds or a timedelta")
+        if self.max_attempts is not None and not (type(self.max_attempts) is int and 1 <= self.max_attempts <= 10000):
+            raise ValueError(f"invalid max_attempts {self.max_attempts!r}: expected an integer from 1 to 10000")
+
+
+def importable_name(module: str) -> str:
+    """The name under which a worker imports a module. It stays `__main__` for a script whose name is ambiguous."""
+    if module not in ("__main__", "__mp_main__"):
+        return module
+    main = sys.modules[module]
+    if main.__spec__:  # python -m
+        return main.__spec__.name
+    file = pathlib.Path(getattr(main, "__file__", "")).absolute()
+    if file.suffix != ".py":
+        return "__main__"
+    folder, names = file.parent, [file.stem]
+    while (folder / "__init__.py").exists():
+        folder, names = folder.parent, [folder.name, *names]
+    return ".".join(names) if folder.samefile(".") else "__main__"
+
+
+@dataclasses.dataclass(frozen=True)
+class Task(Generic[P, R]):
+    """A function that workers can run. Calling the task calls the function directly."""
+
+    queue: Queue
+    name: str
+    function: Callable[P, R]
+    policy: Policy = Policy()
+    key: str | None = None
+    at: datetime | None = None
+    after: timedelta | None = None
+    idempotency_key: str | None = None
+    headers: Headers = dataclasses.field(default_factory=dict, hash=False)
+
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        return self.function(*args, **kwargs)
+
+    def using(
+        self,
+        *,
+        delay: Duration | None = None,
+        at: datetime | None = None,
+        key: str | None = None,
+        idempotency_key: str | None = None,
+        headers: Mapping[str, str | bytes | None] | None = None,
+    ) -> Task[P, R]:
+        """Returns a copy whose jobs run after `delay` or at the time `at`, and have these arguments of publish()."""
+        if at is not None and delay is not None:
+            raise ValueError("at and delay cannot be used together")
+        if at is not None and at.utcoffset() is None:
+            raise ValueError(f'time "{at}" has no time zone')
+        task = dataclasses.replace(
+            self,
+            key=self.key if key is None else key,
+            idempotency_key=self.idempotency_key if idempotency_key is None else idempotency_key,
+            headers={**self.headers, **(headers or {})},
+        )
+        return task if at is None and delay is None else dataclasses.replace(task, at=at, after=interval(delay))
+
+    def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> NewJob:
+        """Returns a job for Queue.enqueue_many(). Raises TypeError unless the arguments fit and are JSON."""
+        return NewJob(
+            self.queue.name,
+            self.name,
+            json.dumps(self.encode(args, kwargs), allow_nan=False),
+            dict(self.headers),
+            self.key,
+            self.idempotency_key,
+            self.at,
+            self.after,
+        )
+
+    def enqueue(self, db: Database, /, *args: P.args, **kwargs: P.kwargs) -> Job:
+        """Adds a job in the current transaction of `db`. Raises TypeError unless the arguments fit and are JSON."""
+        self.check_connection(db)
+        return self.queue.enqueue_many(db, [self.prepare(*args, **kwargs)])[0]
+
+    async def enqueue_async(self, db: AsyncDatabase, /, *args: P.args, **kwargs: P.kwargs) -> Job:
+        self.check_connection(db)
+        return (await self.queue.enqueue_many_async(db, [self.prepare(*args, **kwargs)]))[0]
+
+    # The remaining methods are internal to the package.
+
+    def check_connection(self, db: object) -> None:
+        """A forgotten connection would otherwise be reported as a missing argument of the task."""
+        if isinstance(db, (str, int, float, list, dict)):
+            raise TypeError(f'expected a connection as the first argument for "{self.name}", not {type(db).__name__}')
+
+    def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        if self.name.startswith("__main__."):
+            raise ValueError(
+                f'no worker can know task "{self.name}": import it from a module, or declare it with name='
+            )
+        signature = inspect.signature(self.function)
+        signature.bind(*args, **kwargs)
+        return dict(zip(signature.parameters, args)) | kwargs
+
+    @property
+    def is_coroutine(self) -> bool:
+        return inspect.iscoroutinefunction(self.function)
+
+    def run(self, arguments: dict[str, Any]) -> Any:
+        function: Any = self.function
+        return function(**arguments)
+
+    async def run_async(self, arguments: dict[str, Any]) -> None:
+        if inspect.isawaitable(result := self.run(arguments)):
+            await result
