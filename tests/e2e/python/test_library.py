@@ -1,7 +1,9 @@
 """Declaring, enqueueing and cancelling with the Python library, on Debian's psycopg and without a broker."""
 
 import asyncio
+import contextlib
 import datetime
+import subprocess
 import sys
 
 import psycopg
@@ -12,7 +14,7 @@ from harness import ROOT, sql
 
 sys.path.insert(0, str(ROOT / "client/python"))
 import pgcursus  # noqa: E402
-from pgcursus.testing import JobRunner  # noqa: E402
+from pgcursus.testing import AsyncJobRunner, JobRunner  # noqa: E402
 
 queue = pgcursus.Queue("mails", group="mailers", max_attempts=2, backoff=5, max_backoff=datetime.timedelta(hours=2))
 
@@ -26,6 +28,14 @@ def send(to, subject="hello", **more):
 @queue.task(name="fan-out")
 def fan_out(db):
     """Has a parameter with the name of enqueue()'s own."""
+
+
+loops = []
+
+
+@queue.task
+async def remember_loop():
+    loops.append(asyncio.get_running_loop())
 
 
 @pytest.fixture(scope="module")
@@ -132,6 +142,13 @@ def test_an_application_role_can_set_up_what_an_administrator_has_created(db, ds
         (lambda db: send.using(at=datetime.datetime.now().astimezone(), delay=1), "cannot be used together"),
         (lambda db: queue.task(send.function), "already has a task"),
         (lambda db: queue.task(lambda *names: None), "cannot be passed by name"),
+        (lambda db: queue.task(max_attempts=0), "invalid max_attempts 0"),
+        (lambda db: queue.task(backoff=-1), "invalid backoff -1"),
+        (lambda db: queue.task(lambda: (yield)), "is a generator"),
+        (lambda db: queue.schedule("@daily")(send), "missing a required argument: 'to'"),
+        (lambda db: send.using(headers={"n": 1}).enqueue(db, "ann"), 'invalid value for header "n"'),
+        (lambda db: pgcursus.Queue("other").enqueue_many(db, [send.prepare("ann")]), 'belongs to queue "mails"'),
+        (lambda db: asyncio.run(send.enqueue_async(db, "ann")), "expected an asynchronous connection"),
         (lambda db: pgcursus.current_job(), "no job is running"),
     ],
 )
@@ -141,10 +158,112 @@ def test_a_wrong_call_fails_before_anything_is_enqueued(db, call, message):
     assert pending(db) == []
 
 
-def test_an_asynchronous_connection_is_rejected(dsn):
-    async def enqueue():
-        async with await psycopg.AsyncConnection.connect(dsn) as db:
+def test_everything_can_be_awaited_on_an_asynchronous_connection(dsn):
+    async def use(db):
+        with pytest.raises(TypeError, match='ends in "_async"'):
             send.enqueue(db, "ann")
+        cancelled = await send.using(delay=60).enqueue_async(db, "ann")
+        kept = await queue.enqueue_many_async(db, [send.prepare("bob"), send.prepare("eve")])
+        assert await cancelled.cancel_async(db)
+        assert [job.id for job in await AsyncJobRunner(db, [queue])(after=60)] == [job.id for job in kept]
+        assert (await kept[0].status_async(db)).state == "completed"
 
-    with pytest.raises(TypeError, match="asynchronous connections are not supported"):
-        asyncio.run(enqueue())
+    async def main():
+        async with await psycopg.AsyncConnection.connect(dsn, row_factory=dict_row) as db:
+            async with db.transaction(force_rollback=True):
+                await use(db)
+
+    asyncio.run(main())
+
+
+def test_many_jobs_keep_their_order_and_their_own_options(db, run_jobs):
+    new = [
+        send.using(key=str(n), headers={"n": str(n), "raw": b"\xff", "none": None}).prepare("ann") for n in range(50)
+    ]
+    jobs = queue.enqueue_many(db, [*new, send.using(delay=60).prepare("bob")])
+    done = run_jobs()
+    assert [job.id for job in done] == [job.id for job in jobs[:-1]] and queue.enqueue_many(db, []) == []
+    assert (done[7].key, done[7].headers) == (b"7", {"n": "7", "raw": b"\xff", "none": None})
+
+
+def test_an_idempotency_key_drops_the_second_job(db, run_jobs):
+    first, second = [send.using(idempotency_key="order-7").enqueue(db, to) for to in ("ann", "bob")]
+    assert [job.id for job in run_jobs()] == [first.id]
+    assert second.status(db).state != "completed"
+
+
+def test_the_hook_around_enqueueing_can_add_headers_and_sees_errors(db, run_jobs, monkeypatch):
+    seen = []
+
+    @contextlib.contextmanager
+    def around_enqueue(jobs):
+        for job in jobs:
+            job.headers["trace"] = "t1"
+        try:
+            yield
+        except Exception as error:
+            seen.append(error)
+            raise
+
+    monkeypatch.setattr(queue, "around_enqueue", around_enqueue)
+    send.enqueue(db, "ann")
+    assert run_jobs()[0].headers == {"trace": "t1"} and send.headers == {}
+    with pytest.raises(psycopg.Error) as error:
+        send.using(key="\0").enqueue(db, "ann")
+    assert seen == [error.value]
+
+
+def test_create_stores_the_declared_schedules_and_removes_the_others(db):
+    def stored():
+        rows = db.execute("SELECT name, cron, pgcursus.text_of(payload), event_type FROM pgcursus.schedules ORDER BY 1")
+        return [tuple(row.values()) for row in rows]
+
+    db.execute("SELECT pgcursus.schedule('by-hand', 'mails', '@daily')")
+    declared = pgcursus.Queue("mails", group="mailers")
+
+    @declared.schedule("0 7 * * *", arguments={"to": "staff"}, name="early")
+    @declared.schedule("0 19 * * *", time_zone="Europe/Berlin")
+    def digest(to="all"):
+        pass
+
+    declared.create(db)
+    assert [row[1:] for row in stored()[1:]] == [
+        ("0 19 * * *", "{}", digest.name),
+        ("0 7 * * *", '{"to": "staff"}', digest.name),
+    ]
+    queue.create(db)
+    assert [row[0] for row in stored()] == ["by-hand"]
+
+
+def test_the_default_retries_of_a_new_queue_last_half_an_hour(db):
+    pgcursus.Queue("new").create(db)
+    row = db.execute("""SELECT max_attempts FROM pgcursus.queue_configs WHERE "group" = 'new'""").fetchone()
+    assert sum(2**attempt for attempt in range(row["max_attempts"] - 1)) > 1800
+
+
+def test_coroutine_tasks_share_one_event_loop_in_tests(db, run_jobs):
+    for _ in range(2):
+        remember_loop.enqueue(db)
+        run_jobs()
+    assert len(loops) == 2 and loops[0] is loops[1]
+
+
+@pytest.mark.parametrize(
+    "command, output",
+    [
+        (["tasks.py"], "tasks.note"),
+        (["shop/tasks.py"], "shop.tasks.note"),
+        (["-m", "shop.tasks"], "shop.tasks.note"),
+        (["folder/tasks.py"], 'no worker can know task "__main__.note"'),
+    ],
+)
+def test_a_task_of_a_script_has_the_name_that_the_worker_knows(tmp_path, command, output):
+    for file in "tasks.py", "shop/tasks.py", "folder/tasks.py":
+        (tmp_path / file).parent.mkdir(exist_ok=True)
+        (tmp_path / file).write_text(
+            "import pgcursus\n@pgcursus.Queue('q').task\ndef note(): pass\nprint(note.prepare().task)"
+        )
+    (tmp_path / "shop/__init__.py").touch()
+    environment = {"PYTHONPATH": str(ROOT / "client/python"), "PYTHONDONTWRITEBYTECODE": "1"}
+    done = subprocess.run([sys.executable, *command], cwd=tmp_path, env=environment, capture_output=True, text=True)
+    assert done.stdout == f"{output}\n" or (done.returncode and output in done.stderr)

@@ -1,133 +1,20 @@
 """The worker of the Python library, with a broker, Debian's psycopg and a role that may only read and write."""
 
+import contextlib
 import fcntl
-import json
 import os
-import pathlib
 import signal
 import subprocess
-import sys
 
 import psycopg
 import pytest
+from psycopg.conninfo import conninfo_to_dict
+from worker_app import SHORT_LEASE, is_running, stop
 
 from deployment import PgBouncer
-from harness import ROOT, SLOWNESS, die_with_parent, dsn_with, sql, wait_until
+from harness import SLOWNESS, dsn_with, sql, wait_until
 
 pytestmark = pytest.mark.slow
-
-PYTHONPATH = f"{ROOT / 'client/python'}:{pathlib.Path(__file__).parent}"
-SHORT_LEASE = "--lease=1"  # for tests that pass even if it expires too early
-
-
-class Application:
-    """The queues of worker_tasks.py under a name of their own, and the workers that a test has started."""
-
-    def __init__(self, dsn, db, queue, directory):
-        self.dsn, self.db, self.queue, self.directory, self.workers = dsn, db, queue, directory, []
-        self.environment = os.environ | {
-            "PYTHONPATH": PYTHONPATH,
-            "PYTHONDONTWRITEBYTECODE": "1",
-            "QUEUE": queue,
-            "DATABASE_URL": dsn_with(dsn, user="worker"),
-            "PGAPPNAME": queue[-60:],
-        }
-        (directory / "started").touch()
-        self.value("SELECT pgcursus.create_topic(%s), pgcursus.create_topic(%s)", queue, queue + ".urgent")
-        self.value("SELECT pgcursus.configure_queue(%s, 3, backoff => '10 ms', topic => %s)", queue, queue)
-
-    def start(self, *options):
-        command = [sys.executable, "-m", "pgcursus", "worker", "worker_tasks"]
-        command += ["--poll-interval=0.05", "--shutdown-timeout=3600", *options]
-        with open(self.directory / "log", "a") as log:
-            self.workers.append(
-                subprocess.Popen(
-                    command, cwd=self.directory, env=self.environment, stderr=log, preexec_fn=die_with_parent
-                )
-            )
-        return self.workers[-1]
-
-    def start_blocked(self, task, *options, **arguments):
-        """Returns a worker and the ID of a job that it is running, until touch("continue")."""
-        job, worker = self.enqueue(task, name="blocked", **arguments), self.start(*options)
-        wait_until(self.started, what="a running job")
-        return worker, job
-
-    def value(self, statement, *parameters):
-        return self.db.execute(statement, parameters).fetchone()[0]
-
-    def publish(self, task, payload, suffix=""):
-        statement = "SELECT pgcursus.publish(%s, payload => %s::bytea, event_type => %s)"
-        return self.value(statement, self.queue + suffix, payload, task)
-
-    def enqueue(self, task, suffix="", **arguments):
-        return self.publish(task, json.dumps(arguments).encode(), suffix)
-
-    def status(self, job, column="state"):
-        return self.value(f"SELECT {column} FROM pgcursus.job_status(%s, %s, %s)", self.queue, self.queue, job)
-
-    def wait_for(self, job, state):
-        wait_until(lambda: self.status(job) == state, what=f"the state {state}")
-
-    def wait_for_relay(self):
-        wait_until(lambda: self.value("SELECT count(*) = 0 FROM pgcursus_internal.outbox_records"))
-
-    def wait_for_log(self, text):
-        wait_until(lambda: text in self.log(), what=f'"{text}" in the log')
-
-    def sessions(self, expression="pid"):
-        statement = f"SELECT ARRAY(SELECT {expression} FROM pg_stat_activity WHERE application_name = %s)"
-        return self.value(statement, self.environment["PGAPPNAME"])
-
-    def lines(self):
-        return [line.split() for line in (self.directory / "started").read_text().splitlines()]
-
-    def started(self):
-        """The name and the attempt of each start of a task."""
-        return [(name, int(attempt)) for name, attempt, _ in self.lines()]
-
-    def results(self):
-        return self.value("SELECT ARRAY(SELECT attempt FROM results WHERE queue = %s)", self.queue)
-
-    def touch(self, file):
-        (self.directory / file).touch()
-
-    def log(self):
-        return (self.directory / "log").read_text()
-
-
-@pytest.fixture(scope="module")
-def dsn(shared):
-    sql(
-        shared.dsn,
-        """CREATE ROLE worker LOGIN IN ROLE pgcursus_reader, pgcursus_writer;
-           CREATE TABLE results (queue text, attempt int);
-           GRANT INSERT ON results TO worker""",
-    )
-    return shared.dsn
-
-
-@pytest.fixture
-def app(dsn, broker, new_name, tmp_path):
-    with psycopg.connect(dsn, autocommit=True) as db:
-        app = Application(dsn, db, new_name(), tmp_path)
-        yield app
-        for worker in app.workers:
-            worker.kill()
-            worker.wait()
-        print(app.log())
-
-
-def stop(worker):
-    worker.terminate()
-    assert worker.wait(10 * SLOWNESS) == 0
-
-
-def is_running(pid):
-    try:
-        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
-    except (FileNotFoundError, ProcessLookupError):
-        return False
 
 
 # ---- taking jobs ---------------------------------------------------------------------------------
@@ -172,10 +59,16 @@ def test_a_job_can_come_from_a_kafka_client(app, broker):
     assert wait_until(app.started) == [("kafka", 1)]
 
 
-def test_a_coroutine_is_awaited_and_needs_no_payload(app):
-    app.start()
-    app.wait_for(app.publish("coroutine", None), "completed")
-    assert app.started() == [("coroutine", 1)]
+def test_an_open_cancellation_does_not_hold_up_the_jobs_of_any_queue(app):
+    unwanted = app.enqueue("note", ".urgent", name="unwanted")
+    app.value("SELECT pgcursus.configure_queue(%s, topic => %s)", *[app.queue + ".urgent"] * 2)
+    jobs = [app.enqueue("note", name="a") for _ in range(200)]
+    app.wait_for_relay()
+    with psycopg.connect(app.dsn) as request:
+        request.execute("SELECT pgcursus.cancel_job(%s, %s, %s)", [*[app.queue + ".urgent"] * 2, unwanted])
+        app.start()
+        app.wait_for(jobs[-1], "completed")  # with a lock wait for each job, this takes 100 s
+    assert ("unwanted", 1) not in app.started()
 
 
 def test_a_missing_topic_does_not_hold_up_other_queues(app):
@@ -207,6 +100,7 @@ def test_every_failure_is_recorded_and_the_worker_continues(app):
         app.publish("note", b"[1]"): (1, "the payload is not a JSON object"),
     }
     later = app.enqueue("fail", how="later")
+    expected[app.enqueue("fail", how="overdue")] = (3, "RetryError: rate limit")
     worker = app.start()
     for job, (attempts, error) in expected.items():
         app.wait_for(job, "dead")
@@ -224,6 +118,58 @@ def test_a_timeout_ends_the_task_and_its_subprocesses(app):
     assert app.status(job, "error") == "timed out after 0.2 s"
     with open(app.directory / "lock", "a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # waits while a subprocess is alive
+
+
+def test_a_task_has_its_own_attempts_and_backoff(app):
+    jobs = [app.enqueue(task) for task in ("once", "often", "slowly")]
+    app.start()
+    for job, attempts in zip(jobs, [1, 6]):
+        app.wait_for(job, "dead")
+        assert app.status(job, "attempts") == attempts
+    app.wait_for(jobs[2], "retrying")
+    assert app.status(jobs[2], "until BETWEEN now() + interval '50 min' AND now() + interval '76 min'")
+
+
+def test_postponing_uses_no_attempt(app):
+    job = app.enqueue("postpone")
+    app.start()
+    wait_until(lambda: len(app.started()) > 5)
+    app.touch("continue")
+    app.wait_for(job, "scheduled")
+    wait_until(lambda: app.status(job, "until > now() + interval '50 min'"))
+    assert set(app.started()) == {("postpone", 1)}
+
+
+@pytest.mark.parametrize("attempts", [1, 2])
+def test_a_job_that_kills_the_worker_dead_letters_no_other(app, attempts):
+    app.value("SELECT pgcursus.configure_queue(%s, %s)", app.queue, attempts)
+    jobs = [app.enqueue("until_attempt", attempt=attempts + 1), app.enqueue("kill_worker", beside=attempts)]
+    jobs.append(app.enqueue("until_attempt", attempt=attempts + 1))
+    app.wait_for_relay()
+
+    def restart_until_settled():
+        if not app.workers or app.workers[-1].poll() is not None:
+            app.start(f"--lease={SLOWNESS}", "--concurrency=3")
+        return all(app.status(job) in ("dead", "completed") for job in jobs)
+
+    wait_until(restart_until_settled, 30 * SLOWNESS)
+    assert list(map(app.status, jobs)) == ["completed", "dead", "completed"]
+
+
+@pytest.mark.parametrize("how", ["timeout", "pooler", "killed worker", "shutdown"])
+def test_a_killed_task_leaves_no_statement_running(app, scratch, how):
+    statements = "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query = 'SELECT pg_sleep(3600)'"
+    with PgBouncer(app.dsn, scratch, "transaction", pool_size=3) as pooler:
+        task = "statement_with_timeout" if how in ("timeout", "pooler") else "statement"
+        job = app.enqueue(task, dsn=pooler.dsn if how == "pooler" else app.dsn)
+        worker = app.start("--shutdown-timeout=0.1")
+        wait_until(lambda: app.value(statements))
+        if task == "statement":
+            worker.send_signal(signal.SIGTERM if how == "shutdown" else signal.SIGKILL)
+        else:
+            app.wait_for(job, "dead")
+        wait_until(lambda: not app.value(statements))
+    assert [name for name, _ in app.started()] == ["statement"], "the task did not see the cancellation"
 
 
 def test_a_slot_that_cannot_import_the_application_uses_no_attempts(app):
@@ -260,27 +206,93 @@ def test_an_acknowledgement_is_rolled_back_with_the_writes_of_its_task(app):
     assert len(app.started()) == 3 and app.results() == []
 
 
-def test_a_job_that_lost_its_lease_stores_one_result(app):
-    frozen, job = app.start_blocked("store", SHORT_LEASE)
-    frozen.send_signal(signal.SIGSTOP)
-    app.start()
-    wait_until(lambda: len(app.started()) == 2)
-    frozen.send_signal(signal.SIGCONT)
-    app.wait_for_log("has lost its lease")
+@pytest.mark.parametrize("task", ["block", "wait", "wait_in_thread", "ignore_cancellation"])
+@pytest.mark.parametrize("fault", ["cut off", "frozen"])
+def test_a_task_has_ended_when_another_worker_gets_its_job(app, task, fault):
+    first, job = app.start_blocked(task, f"--lease={SLOWNESS}")
+    if fault == "frozen":
+        first.send_signal(signal.SIGSTOP)
+    with app.cut_off() if fault == "cut off" else contextlib.nullcontext():
+        wait_until(lambda: app.value("SELECT count(*) FROM pgcursus.take(%s, %s)", app.queue, app.queue), every=0.01)
+        assert not is_running(app.pids()[0]) or ("cancelled", 1) in app.started()
+    first.send_signal(signal.SIGCONT)
+    app.wait_for(app.enqueue("note", name="a"), "completed")
+
+
+def test_a_task_ends_when_the_database_says_that_its_lease_is_lost(app):
+    app.start_blocked("block", f"--lease={SLOWNESS}")
+    app.db.execute(
+        """UPDATE pgcursus_internal.queue_deliveries SET holder = 'ab', leased_until = now() + interval '1 hour'
+            WHERE log_id = (SELECT log_id FROM pgcursus.topics WHERE topic = %s)""",
+        [app.queue],
+    )
+    wait_until(lambda: not is_running(app.pids()[0]))
+
+
+def test_a_task_may_continue_after_its_acknowledgement(app):
+    _, job = app.start_blocked("acknowledge_first", f"--lease={SLOWNESS / 2}")
+    app.value("SELECT pg_sleep(%s)", SLOWNESS)
     app.touch("continue")
-    app.wait_for(job, "completed")
-    stop(frozen)
-    assert app.results() == [2]
+    app.wait_for_log("succeeded")
+    assert app.status(job) == "completed" and len(app.started()) == 1
+
+
+def test_unrelated_jobs_can_acknowledge_at_repeatable_read(app):
+    jobs = [app.enqueue("store", name=str(number), isolation="REPEATABLE READ") for number in range(3)]
+    app.wait_for_relay()
+    app.start("--concurrency=3", "--lease=3600")
+    wait_until(lambda: len(app.started()) == 3)
+    app.touch("continue")
+    for job in jobs:
+        app.wait_for(job, "completed")
+    assert app.results() == [1, 1, 1]
 
 
 def test_an_uncommitted_acknowledgement_does_not_block_other_slots(app):
     app.touch("continue")
     _, job = app.start_blocked("store", SHORT_LEASE, "--concurrency=2", commit_after="commit")
-    app.wait_for_log("could not extend the lease")
+    app.value("SELECT pg_sleep(3)")  # longer than the lease
     app.wait_for(app.enqueue("note", name="a"), "completed")
     app.touch("commit")
     app.wait_for(job, "completed")
     assert len(app.results()) == 1
+
+
+# ---- processes -----------------------------------------------------------------------------------
+
+
+def test_a_process_is_replaced_after_its_jobs_and_leaves_its_lifespan(app):
+    jobs = [app.enqueue(task, name="a") for task in ["note", "wait"] * 3]
+    app.touch("continue")
+    worker = app.start("--max-jobs-per-process=2")
+    app.wait_for(jobs[-1], "completed")
+    stop(worker)
+    assert [app.pids().count(pid) for pid in app.pids()] == [2] * 6
+    for pid in app.pids():
+        assert f"lifespan of {pid} has ended" in app.log()
+
+
+def test_a_function_runs_as_in_a_script(app):
+    app.start()
+    app.touch("continue")
+    for task in "wait", "like_a_script", "wait":
+        app.wait_for(app.enqueue(task, name="a"), "completed")
+    assert len(app.started()) == 3 and len(set(app.pids())) == 1
+
+
+def test_the_output_of_a_task_reaches_the_log_before_it_is_killed(app):
+    app.start_blocked("block")
+    assert "blocked is waiting" in app.log()
+
+
+def test_the_hook_surrounds_each_job_with_its_headers(app):
+    app.start()
+    headers = '{"trace": "t1", "raw": {"base64": "/w=="}, "cursus-scheduled-at": "1592222400000"}'
+    statement = (
+        """SELECT pgcursus.publish(%s, payload => '{"how": "permanent"}', event_type => 'fail', headers => %s)"""
+    )
+    app.wait_for(app.value(statement, app.queue, headers), "dead")
+    assert r"hook: t1 b'\xff' 2020-06-15 12:00:00+00:00 PermanentError" in app.log()
 
 
 # ---- stopping ------------------------------------------------------------------------------------
@@ -317,8 +329,9 @@ def test_a_job_that_the_shutdown_interrupts_is_released(app, timeout):
     assert not is_running(app.lines()[0][2])
 
 
-def test_a_killed_worker_leaves_no_task_running(app):
-    worker, _ = app.start_blocked("block")
+@pytest.mark.parametrize("task", ["block", "hold_interpreter_lock"])
+def test_a_killed_worker_leaves_no_task_running(app, task):
+    worker, _ = app.start_blocked(task, "--lease=3600")
     worker.kill()
     wait_until(lambda: not is_running(app.lines()[0][2]))
 
@@ -328,15 +341,73 @@ def test_a_killed_worker_leaves_no_task_running(app):
 
 def test_a_job_that_ends_during_an_outage_is_acknowledged_afterwards(app):
     _, job = app.start_blocked("block", "--lease=3600")
-    app.db.execute("ALTER ROLE worker NOLOGIN")
-    try:
-        app.sessions("pg_terminate_backend(pid, 60000)")
+    with app.cut_off():
         app.touch("continue")
         wait_until(lambda: app.log().partition("succeeded")[2].count("reconnecting") >= 2)
-    finally:
-        app.db.execute("ALTER ROLE worker LOGIN")
     app.wait_for(job, "completed")
     assert app.started() == [("blocked", 1)]
+
+
+def test_timeouts_and_signals_work_while_the_database_does_not_answer(app):
+    job, worker = app.enqueue("block_with_timeout", name="a"), app.start("--concurrency=2", "--shutdown-timeout=0.1")
+    wait_until(app.started)
+    backends = app.sessions()
+    for pid in backends:
+        os.kill(pid, signal.SIGSTOP)
+    try:
+        wait_until(lambda: not is_running(app.pids()[0]))
+        stop(worker)
+    finally:
+        for pid in backends:
+            os.kill(pid, signal.SIGCONT)
+    assert f"could not settle job {job} " in app.log()
+
+
+@pytest.mark.parametrize("fault", ["login", "topics", "start"])
+def test_a_worker_that_can_make_no_progress_exits(app, fault):
+    if fault == "topics":
+        app.value("SELECT pgcursus.drop_topic(%s), pgcursus.drop_topic(%s)", app.queue, app.queue + ".urgent")
+    app.touch("broken-lifespan" if fault == "start" else "nothing")
+    with app.cut_off() if fault == "login" else contextlib.nullcontext():
+        assert app.start(f"--stall-timeout={SLOWNESS}").wait(10 * SLOWNESS) == 1
+    reason = {"login": "the database is unavailable", "topics": "no queue can be read", "start": "no process has"}
+    assert f"without progress: {reason[fault]}" in app.log()
+
+
+def test_a_function_supplies_each_connection(app):
+    (app.directory / "dsn").write_text(dsn_with(app.dsn, user="worker"))
+    app.environment["DATABASE_URL"] = "invalid"
+    app.start("--database=worker_tasks:current_dsn")
+    app.wait_for(app.enqueue("note", name="a"), "completed")
+    (app.directory / "dsn").write_text(app.dsn)
+    with app.cut_off():
+        app.wait_for(app.enqueue("note", name="b"), "completed")
+
+
+def test_a_url_of_sqlalchemy_works(app):
+    server = conninfo_to_dict(app.dsn)
+    url = "postgresql+asyncpg://worker:s3c@r/et@{host}:{port}/{dbname}?ssl=prefer&prepared_statement_cache_size=0"
+    app.environment["DATABASE_URL"] = url.format(**server)
+    app.start()
+    app.wait_for(app.enqueue("note", name="a"), "completed")
+
+
+@pytest.mark.parametrize(
+    "dsn",
+    [
+        "mysql://worker:s3cret@127.0.0.1/shop",
+        "postgresql://worker:s3cret/shop",
+        "postgresql://worker:a@s3cret@127.0.0.1:1/shop",
+        "postgresql://worker:%zzs3cret@127.0.0.1:1/shop",
+        "postgresql://worker:a?b=s3cret@127.0.0.1:1/shop",
+        "postgresql://127.0.0.1:1/shop?password=%zzs3cret",
+        "port=1 password=a s3cret",
+    ],
+)
+def test_no_password_reaches_the_log(app, dsn):
+    app.environment["DATABASE_URL"] = dsn
+    assert app.start("--stall-timeout=0.1").wait(10 * SLOWNESS) == 1
+    assert app.log() and "s3cret" not in app.log()
 
 
 @pytest.mark.parametrize("listens", [False, True], ids=["polling", "listening"])

@@ -1,28 +1,54 @@
-"""The application of test_worker.py. Its tasks record their starts in the current directory."""
+"""The application of the worker's tests. Its tasks record their starts in the current directory."""
 
+import asyncio
+import contextlib
+import multiprocessing
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import time
 
 import psycopg
 
+import pgcursus.supervisor
 import pgcursus.worker
 
-pgcursus.worker.ERROR_PAUSE_SECONDS = 0.2
+pgcursus.worker.ERROR_PAUSE_SECONDS = pgcursus.supervisor.START_PAUSE_SECONDS = 0.2
+pgcursus.supervisor.CANCEL_SECONDS = 2
 
 
 class Queue(pgcursus.Queue):
-    def take(self, *arguments):
-        jobs = super().take(*arguments)
-        if jobs and os.path.exists("stop-while-taking"):
+    def running_job(self, row):
+        if os.path.exists("stop-while-taking"):
             signal.raise_signal(signal.SIGTERM)
-        return jobs
+        return super().running_job(row)
+
+
+@contextlib.asynccontextmanager
+async def lifespan():
+    assert not os.path.exists("broken-lifespan")
+    lifespan.loop = asyncio.get_running_loop()
+    yield
+    print(f"lifespan of {os.getpid()} has ended")
+
+
+@contextlib.contextmanager
+def around_job(job):
+    try:
+        yield
+    except Exception as error:
+        print("hook:", job.headers.get("trace"), job.headers.get("raw"), job.scheduled_at, type(error).__name__)
+        raise
+
+
+def current_dsn():
+    return pathlib.Path("dsn").read_text()
 
 
 urgent = Queue(os.environ["QUEUE"] + ".urgent")
-main = Queue(os.environ["QUEUE"])
+main = Queue(os.environ["QUEUE"], lifespan=lifespan, around_job=around_job)
 
 if os.path.exists("broken-deployment"):
     pathlib.Path("import-failed").touch()
@@ -45,14 +71,17 @@ def wait_for(file):
 
 @main.task(name="block")
 def block(name):
+    print(name, "is waiting")
     note(name)
     wait_for("continue")
 
 
 @main.task(name="store")
-def store(name, error=None, commit_after="."):
-    block(name)
+def store(name, error=None, commit_after=".", isolation=None):
     with psycopg.connect(os.environ["DATABASE_URL"]) as db:
+        if isolation:
+            db.execute(f"SET TRANSACTION ISOLATION LEVEL {isolation}; SELECT")
+        block(name)
         db.execute("INSERT INTO results VALUES (%s, %s)", [main.name, pgcursus.current_job().attempt])
         pgcursus.current_job().acknowledge(db)
         wait_for(commit_after)
@@ -71,6 +100,7 @@ def fail(how):
         "exit": SystemExit(3),
         "permanent": pgcursus.PermanentError("no such address"),
         "later": pgcursus.RetryError("rate limit", delay=86400),
+        "overdue": pgcursus.RetryError("rate limit", delay=-0.2),
     }[how]
 
 
@@ -79,6 +109,137 @@ def hang():
     subprocess.run(["flock", "--shared", "lock", "sleep", "3600"])
 
 
-@main.task(name="coroutine")
-async def coroutine():
-    note("coroutine")
+main.task(name="block_with_timeout", timeout=3)(block.function)
+main.task(name="once", max_attempts=1)(lambda: 1 / 0)
+main.task(name="often", max_attempts=6)(lambda: 1 / 0)
+main.task(name="slowly", backoff=3600, max_backoff=7200)(lambda: 1 / 0)
+
+
+@main.task(name="postpone")
+def postpone():
+    note("postpone")
+    raise pgcursus.Postpone(3600 if os.path.exists("continue") else 0.01)
+
+
+@main.task(name="acknowledge_first")
+def acknowledge_first(name):
+    with psycopg.connect(os.environ["DATABASE_URL"], autocommit=True) as db:
+        pgcursus.current_job().acknowledge(db)
+    block(name)
+
+
+@main.task(name="until_attempt")
+def until_attempt(attempt):
+    note("healthy")
+    if pgcursus.current_job().attempt < attempt:
+        time.sleep(3600)
+
+
+@main.task(name="kill_worker")
+def kill_worker(beside):
+    """In its first `beside` attempts, it waits until two other jobs have started as often."""
+    attempt = pgcursus.current_job().attempt
+    while attempt <= beside and pathlib.Path("started").read_text().count(f"healthy {attempt} ") < 2:
+        time.sleep(0.01)
+    os.kill(os.getppid(), signal.SIGKILL)
+    time.sleep(3600)
+
+
+@main.task(name="hold_interpreter_lock")
+def hold_interpreter_lock(name):
+    signal.alarm(600)  # in case the test is interrupted
+    note(name)
+    re.match("(a+)+$", "a" * 60 + "b")
+
+
+@main.task(name="statement")
+def statement(dsn):
+    with psycopg.connect(dsn, autocommit=True) as db:
+        note("statement")
+        with contextlib.suppress(psycopg.Error):
+            db.execute("SELECT pg_sleep(3600)")
+        note("continued")
+
+
+main.task(name="statement_with_timeout", timeout=3, max_attempts=1)(statement.function)
+
+
+@main.task(name="like_a_script")
+def like_a_script(name):
+    asyncio.run(asyncio.sleep(0))
+    signal.signal(signal.SIGALRM, signal.SIG_DFL)  # works only in the main thread
+    child = multiprocessing.get_context().Process(target=lambda: None)  # a lambda needs the start method fork
+    child.start()
+    child.join()
+    with multiprocessing.Pool(1) as pool:
+        assert pool.map(abs, [-1]) == [1] and child.exitcode == 0
+    note(name)
+
+
+# ---- coroutines
+
+
+async def wait_for_async(file):
+    while not os.path.exists(file):
+        await asyncio.sleep(0.05)
+
+
+@main.task(name="wait")
+async def wait(name="coroutine"):
+    assert asyncio.get_running_loop() is lifespan.loop
+    note(name)
+    try:
+        await wait_for_async("continue")
+    except asyncio.CancelledError:
+        note("cancelled")
+        raise
+
+
+@main.task(name="wait_in_thread")
+async def wait_in_thread(name):
+    note(name)
+    await asyncio.to_thread(time.sleep, 3600)
+
+
+@main.task(name="ignore_cancellation")
+async def ignore_cancellation(name):
+    note(name)
+    while True:
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.sleep(3600)
+
+
+@main.task(name="swallow_cancellation")
+async def swallow_cancellation(name):
+    note(name)
+    with contextlib.suppress(asyncio.CancelledError):
+        await asyncio.sleep(3600)
+
+
+@main.task(name="block_loop")
+async def block_loop(name):
+    note(name)
+    time.sleep(3600)
+
+
+for task in wait, wait_in_thread, ignore_cancellation, swallow_cancellation, block_loop:
+    main.task(name=f"{task.name}_briefly", timeout=0.5, max_attempts=1)(task.function)
+
+
+@main.task(name="fail_async")
+async def fail_async(how):
+    await wait_for_async("fail")
+    if how == "cancelled":
+        raise asyncio.CancelledError
+    fail(how)
+
+
+@main.task(name="store_async")
+async def store_async():
+    async with await psycopg.AsyncConnection.connect(os.environ["DATABASE_URL"]) as db:
+        await db.execute("INSERT INTO results VALUES (%s, %s)", [main.name, pgcursus.current_job().attempt])
+        await pgcursus.current_job().acknowledge_async(db)
+
+
+if os.path.exists("recurring"):
+    main.schedule("@yearly", arguments={"name": "recurring"})(note)

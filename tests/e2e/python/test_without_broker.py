@@ -1,0 +1,90 @@
+"""The worker of the Python library while no broker is running. tests/e2e/sql/test_maintain.py tests its SQL."""
+
+import re
+import subprocess
+import sys
+
+import pytest
+from worker_app import stop
+
+from deployment import PgBouncer
+from harness import SLOWNESS, wait_until
+
+pytestmark = pytest.mark.slow
+
+RELAYS = "this worker relays jobs"
+
+
+@pytest.fixture
+def app(make_app, database):
+    return make_app(database)
+
+
+@pytest.fixture
+def granted(app):
+    app.db.execute("GRANT EXECUTE ON FUNCTION pgcursus.maintain TO worker")
+
+
+def test_published_delayed_and_recurring_jobs_run_and_failed_ones_become_dead_letters(app, granted):
+    app.touch("recurring")
+    subprocess.run([sys.executable, "-m", "pgcursus", "setup", "worker_tasks"], cwd=app.directory, env=app.environment)
+    app.db.execute("UPDATE pgcursus_internal.schedule_definitions SET (next_run_at, due_at) = (now(), now())")
+    app.start("--poll-interval=3600")
+    wait_until(lambda: ("recurring", 1) in app.started())
+    app.wait_for(app.enqueue("note", name="published"), "completed")
+    later = (
+        """SELECT pgcursus.publish(%s, payload => '{"name": "a"}', event_type => 'note', deliver_at => now() + '1 s')"""
+    )
+    app.wait_for(app.value(later, app.queue), "completed")
+    app.enqueue("fail", how="permanent")
+    wait_until(lambda: app.value("SELECT count(*) FROM pgcursus.dead_letters"))
+
+
+def test_a_worker_without_the_grant_says_why_jobs_are_waiting(app):
+    job = app.enqueue("note", name="a")
+    app.start()
+    app.wait_for_log("no broker is running")
+    assert app.status(job) == "waiting"
+    app.db.execute(re.search('"(GRANT .*)"', app.log())[1])
+    app.wait_for(job, "completed")
+
+
+def test_a_worker_exits_if_nothing_relays_its_jobs(app):
+    assert app.start(f"--stall-timeout={SLOWNESS}").wait(10 * SLOWNESS) == 1
+    assert "without progress: new jobs are waiting" in app.log()
+
+
+def test_a_worker_warns_of_a_schedule_that_setup_has_not_stored(app, granted):
+    app.touch("recurring")
+    app.start()
+    app.wait_for_log("is declared, but not stored")
+
+
+def test_a_broker_takes_over_and_the_worker_continues_after_it(app, granted, start_broker):
+    app.start()
+    app.wait_for_log(RELAYS)
+    broker = start_broker(app.dsn)
+    app.wait_for_log("a broker has taken over")
+    app.wait_for(app.enqueue("note", name="a"), "completed")
+    broker.stop()
+    app.wait_for(app.enqueue("note", name="b"), "completed")
+    assert app.log().count(RELAYS) == 2
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_one_worker_relays_and_another_replaces_it(app, granted, is_killed):
+    first = app.start()
+    app.wait_for_log(RELAYS)
+    app.start()
+    wait_until(lambda: len(app.sessions()) == 4)
+    app.wait_for(app.enqueue("note", name="a"), "completed")
+    assert app.log().count(RELAYS) == 1
+    first.kill() if is_killed else stop(first)
+    app.wait_for(app.enqueue("note", name="b"), "completed")
+
+
+def test_a_worker_relays_through_a_transaction_pool(app, scratch):
+    with PgBouncer(app.dsn, scratch, "transaction", pool_size=2) as pooler:
+        app.start(f"--database={pooler.dsn}")
+        for name in "abc":
+            app.wait_for(app.enqueue("note", name=name), "completed")
