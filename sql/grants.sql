@@ -293,7 +293,8 @@ WITH administrative (names) AS (VALUES ('
 
 -- The outbox relay.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.relay_outbox_records, pgcursus_internal.relay_held_records, pgcursus_internal.set_relay_idle, pgcursus_internal.check_outbox_delay
+  pgcursus_internal.relay_outbox_records, pgcursus_internal.relay_held_records, pgcursus_internal.set_relay_idle, pgcursus_internal.check_outbox_delay,
+  pgcursus_internal.notify_listeners
 '),
 ('pgcursus_broker', 'EXECUTE', 'PROCEDURE', 'pgcursus.drain_outbox'),
 -- Delayed delivery.

@@ -12,6 +12,7 @@
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
+#include "db/array.h"
 #include "db/connection.h"
 #include "db/database.h"
 #include "db/health.h"
@@ -30,6 +31,7 @@
 #define BROKER_IDLE_INTERVAL_US 3000000
 #define BROKER_IDLE_CHECK_INTERVAL_US 15000000
 #define DELIVER_INTERVAL_US 100000 /* how often a polling relay checks for new delayed records */
+#define NO_LISTENERS_US 200000     /* how long the relay assumes that there are still none */
 #define ERROR_PAUSE_US 1000000
 #define RESPONSE_TIMEOUT_MS 15000
 #define MAX_PARTITIONS 256 /* per result; limited by the SQL function */
@@ -38,7 +40,7 @@
 static const char *const setup[] = {"SET statement_timeout = '10s'",
                                     "SET idle_session_timeout = '5s'", NULL};
 
-enum statement { TAKE_LOCK, RELAY, RELAY_HELD, DELIVER, CHECK, GO_IDLE, WAKE_UP };
+enum statement { TAKE_LOCK, RELAY, RELAY_HELD, DELIVER, CHECK, GO_IDLE, WAKE_UP, NOTIFY };
 
 #define COLUMNS                                                                        \
   "log_id, partition, end_offset, record_count, is_held, more, topic, dropped_count, " \
@@ -75,6 +77,11 @@ static const struct db_statement statements[] = {
                {0}},
     [GO_IDLE] = {"outbox_rest", "SELECT pgcursus_internal.set_relay_idle(true)", {0}},
     [WAKE_UP] = {"outbox_wake_up", "SELECT pgcursus_internal.set_relay_idle(false)", {0}},
+    /* A transaction of its own, because NOTIFY holds a global lock during the commit. */
+    [NOTIFY] = {"outbox_notify",
+                "SELECT pgcursus_internal.notify_listeners($1), set_config('synchronous_commit', "
+                "'off', true)",
+                {DB_TEXT_ARRAY}},
 };
 
 /* Records of one partition that were not appended. */
@@ -98,6 +105,7 @@ struct outbox {
   bool is_idle;                   /* publish() notifies */
   bool was_notified;              /* since the last poll began */
   bool must_wake_up;              /* notifications must be switched off */
+  bool must_notify;               /* the listeners of `topics` */
   bool has_held;                  /* records are waiting for a locked partition */
   int64_t pause_us;               /* nothing is sent before this time */
   int64_t sent_us;                /* when the latest statement was sent */
@@ -105,6 +113,7 @@ struct outbox {
   int64_t deliver_us;             /* when DELIVER is due */
   bool has_backlog;               /* the last poll left records in the outbox */
   int64_t notified_us, record_us; /* time of the last notification and record */
+  int64_t no_listeners_us;        /* until then, only wake_listeners() notifies SQL sessions */
   int64_t check_us;               /* due time of the oldest-record check */
   int64_t oldest_us;              /* when that record was published; the check time if none */
   int64_t held_log_id;            /* the partition last waited for */
@@ -112,6 +121,7 @@ struct outbox {
   /* Results of the statement in flight, applied once it commits. */
   struct partition_end ends[MAX_PARTITIONS];
   unsigned end_count;
+  struct db_array topics; /* of `ends` */
   struct rejection rejections[MAX_PARTITIONS];
   unsigned rejection_count;
   int64_t record_count, duplicate_count, delay_us, wait_us;
@@ -138,6 +148,12 @@ static void outbox_send(struct outbox *outbox, enum statement statement) {
   }
   outbox->parameters[0] = db_int8(&outbox->scalars[0], outbox->held_log_id);
   outbox->parameters[1] = db_int4(&outbox->scalars[1], outbox->held_partition);
+  if (statement == NOTIFY) {
+    outbox->parameters[0] = db_array_parameter(&outbox->topics);
+  } else {
+    db_array_begin(&outbox->topics, DB_TEXT);
+  }
+  outbox->must_notify = false;
   outbox->call = (struct db_call){.statement = statement, .parameters = outbox->parameters};
   db_connection_send(outbox->connection, &outbox->batch, &outbox->call, 1);
 }
@@ -148,7 +164,9 @@ static bool outbox_choose(const struct outbox *outbox, int64_t now, enum stateme
     *statement = TAKE_LOCK;
     return now >= outbox->poll_us;
   }
-  if (outbox->must_wake_up) {
+  if (outbox->must_notify) {
+    *statement = NOTIFY;
+  } else if (outbox->must_wake_up) {
     *statement = WAKE_UP;
   } else if (now >= outbox->check_us) {
     *statement = CHECK;
@@ -252,6 +270,7 @@ static void outbox_on_result(struct db_batch *batch, unsigned call, const PGresu
       outbox->held_partition = db_get_int4(result, row, COLUMN_PARTITION);
     }
     if (db_is_null(result, row, COLUMN_END_OFFSET) || outbox->end_count == MAX_PARTITIONS) continue;
+    db_array_add_bytes(&outbox->topics, db_get_bytes(result, row, COLUMN_TOPIC));
     outbox->ends[outbox->end_count++] =
         (struct partition_end){.log_id = db_get_int8(result, row, COLUMN_LOG_ID),
                                .partition = db_get_int4(result, row, COLUMN_PARTITION),
@@ -337,6 +356,7 @@ static void outbox_note_records(struct outbox *outbox, int64_t now) {
     const struct partition_end *end = &outbox->ends[i];
     notify_end_offset(outbox->options.notifier, end->log_id, end->partition, end->end_offset);
   }
+  outbox->must_notify = outbox->end_count > 0 && now >= outbox->no_listeners_us;
   if (outbox->found_any) outbox->record_us = now;
   if (was_poll) {
     outbox->poll_us = outbox_next_poll(outbox, now);
@@ -373,6 +393,9 @@ static void outbox_note_result(struct outbox *outbox, int64_t now) {
       break;
     case CHECK:
       outbox_note_check(outbox, now);
+      break;
+    case NOTIFY:
+      if (!outbox->found_true) outbox->no_listeners_us = now + NO_LISTENERS_US;
       break;
     case GO_IDLE:
       outbox->is_idle = outbox->found_true;
@@ -469,5 +492,6 @@ void outbox_close(struct outbox *outbox) {
   outbox->is_closing = true;
   ev_timer_stop(outbox->options.database->loop, &outbox->timer);
   db_connection_close(outbox->connection);
+  db_array_release(&outbox->topics);
   free(outbox);
 }

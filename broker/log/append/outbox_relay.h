@@ -8,10 +8,15 @@
  * commits. After a second without records the relay goes idle. publish() then notifies, and
  * outbox_wake() resumes polling.
  *
+ * After each commit that has appended records, the relay notifies the SQL sessions that listen to
+ * their topics.
+ *
  * The relay also moves delayed records into the outbox. PostgreSQL tells it when the next is due.
  *
  * Once a second the relay also reads the oldest record in the outbox, for the delay metric and to
- * detect records that it has missed. */
+ * detect records that it has missed.
+ *
+ * While no broker is live, pgcursus.maintain() runs the same statements; see run_stand_in.sql. */
 #ifndef PGCURSUS_LOG_APPEND_OUTBOX_RELAY_H
 #define PGCURSUS_LOG_APPEND_OUTBOX_RELAY_H
 

@@ -8,7 +8,8 @@
 --            send_deferred_notifications().
 --
 -- Appends do not notify, because NOTIFY serializes the commits of all transactions that use it. The offsets of the last
--- check are kept in a session setting to avoid writes, so a new session first notifies every listener once.
+-- check are kept in a session setting to avoid writes, so a new session first notifies every listener once. The
+-- outbox relay calls notify_listeners() as well, so its records are announced twice.
 CREATE OR REPLACE FUNCTION pgcursus_internal.wake_listeners(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -16,17 +17,13 @@ SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 #print_strict_params off
 DECLARE
-  _listened int[];
+  _listened CONSTANT int[] := listened_topic_keys();
   _before   pg_catalog.jsonb;
   _now      pg_catalog.jsonb := '{}'::jsonb;
   _source   pg_catalog.record;
 BEGIN
   done := 0::bigint;
   more := send_deferred_notifications();
-  SELECT array_agg(DISTINCT l.objid::int) INTO _listened
-    FROM pg_locks l
-   WHERE l.locktype = 'advisory' AND l.classid = 1885823845 AND l.objsubid = 2
-     AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database());
   IF _listened IS NULL THEN
     RETURN;
   END IF;
