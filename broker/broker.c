@@ -51,6 +51,7 @@
 #include "log/read/standby_read.h"
 #include "log/read/tail_cache.h"
 #include "log/remote/remote_storage.h"
+#include "log/transactions.h"
 #include "log/wake.h"
 #include "log/watermarks.h"
 #include "net/budget.h"
@@ -450,12 +451,16 @@ static void open_buckets(struct broker_process *broker) {
   broker->parts.bucket_watch = bucket_watch_open(broker->parts.loop, broker->parts.control);
 }
 
+static void on_housekeeping_step(const PGresult *rows) {
+  transaction_report_abort(rows);
+  connector_runner_report_overdue(rows);
+}
+
 static void open_housekeeping(struct broker_process *broker) {
   const struct housekeeping_options options = {
       .database = &broker->database,
       .config = broker->parts.config,
-      .tasks = housekeeping_tasks,
-      .task_count = housekeeping_task_count,
+      .on_committed = on_housekeeping_step,
   };
   broker->housekeeping = housekeeping_open(&options);
 }

@@ -95,6 +95,9 @@ BEGIN
   INSERT INTO pgcursus_internal.cluster_settings DEFAULT VALUES;
   INSERT INTO pgcursus_internal.broker_limits DEFAULT VALUES;
   INSERT INTO pgcursus_internal.limit_locks SELECT generate_series(0, 255);
+  IF to_regclass('pgcursus_internal.housekeeping_settings') IS NOT NULL THEN
+    INSERT INTO pgcursus_internal.housekeeping_settings DEFAULT VALUES;
+  END IF;
   PERFORM pgcursus_internal.create_disk_reserve(2097152);
   RAISE NOTICE 'the tables of pgcursus were empty, as in a schema-only dump: this is now a new cluster without topics';
 END

@@ -149,10 +149,10 @@ static void lane_on_done(struct db_batch *batch, enum db_outcome outcome,
 }
 
 void connector_runner_report_overdue(const PGresult *rows) {
-  enum { OVERDUE_CONNECTOR = 2 };
-  if (db_is_null(rows, 0, OVERDUE_CONNECTOR)) return;
+  int column = PQfnumber(rows, "connector");
+  if (db_is_null(rows, 0, column)) return;
   report_event(REPORT_WARN, "terminated the session of a connector that ignored its timeout",
-               "connector", PQgetvalue(rows, 0, OVERDUE_CONNECTOR), NULL);
+               "connector", PQgetvalue(rows, 0, column), NULL);
 }
 
 static struct metric_series *counter(const char *name, const char *help) {

@@ -1,10 +1,12 @@
-/* Leader election and task scheduling. The tasks are defined in log/housekeeping_tasks.c. */
+/* Leader election and task scheduling. The tasks are defined in housekeeping_tasks.sql. */
 #include "cluster/housekeeping.h"
 
 #include <ev.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metrics.h"
@@ -34,35 +36,52 @@
 static const char *const setup[] = {"SET statement_timeout = '10s'", "SET lock_timeout = '150ms'",
                                     "SET idle_session_timeout = '10s'", NULL};
 
-/* The task statements follow the fixed ones. */
-enum { STATEMENT_LOCK, STATEMENT_PING, STATEMENT_SERIALIZABLE, STATEMENT_TASKS };
+enum statement { LOCK, PING, STORE_SETTINGS, LIST_TASKS, SET_SERIALIZABLE, STEP };
 
-static const struct db_statement fixed_statements[STATEMENT_TASKS] = {
-    {"housekeeping_lock", LOCK_SQL, {0}},
-    {"housekeeping_ping", "SELECT pgcursus_internal.dormant_housekeeping_tasks()", {0}},
+static const struct db_statement statements[] = {
+    [LOCK] = {"housekeeping_lock", LOCK_SQL, {0}},
+    [PING] = {"housekeeping_ping", "SELECT pgcursus_internal.dormant_housekeeping_tasks()", {0}},
+    [STORE_SETTINGS] = {"housekeeping_settings",
+                        "SELECT pgcursus_internal.store_housekeeping_settings($1::jsonb)",
+                        {DB_TEXT}},
+    [LIST_TASKS] = {"housekeeping_tasks",
+                    "SELECT name, interval_ms, 'serializable' = ANY (flags), "
+                    "'may_be_late' = ANY (flags), 'counts_removed' = ANY (flags) "
+                    "FROM pgcursus_internal.housekeeping_tasks()",
+                    {0}},
     /* Applies only to the current transaction. */
-    {"housekeeping_serializable", "SET transaction_isolation = 'serializable'", {0}},
+    [SET_SERIALIZABLE] = {"housekeeping_serializable",
+                          "SET transaction_isolation = 'serializable'",
+                          {0}},
+    [STEP] = {"housekeeping_step",
+              "SELECT done, more, records, bytes, due_ms, aborted_id, abort_reason, connector "
+              "FROM pgcursus_internal.run_housekeeping_task($1)",
+              {DB_TEXT}},
 };
 
-struct task_state {
-  const struct housekeeping_task *task;
+enum { TASK_NAME, TASK_INTERVAL_MS, TASK_IS_SERIALIZABLE, TASK_MAY_BE_LATE, TASK_COUNTS_REMOVED };
+enum { STEP_DONE, STEP_MORE, STEP_RECORDS, STEP_BYTES, STEP_DUE_MS };
+
+struct task {
+  char name[64];
+  int64_t interval_us;
+  bool is_serializable, may_be_late;
   int64_t due_us;
   int64_t idle_due_us; /* applies instead while the broker is idle */
   bool is_dormant;     /* according to the last ping */
   struct metric_series *steps, *rows, *errors, *seconds;
-  struct metric_series *records, *bytes; /* NULL unless `counts_removed` */
+  struct metric_series *records, *bytes; /* NULL unless the task counts them */
 };
-
-/* The statement in flight, of which there is at most one. */
-enum activity { IDLE, LOCKING, PINGING, STEPPING };
 
 struct housekeeping {
   struct db_batch batch;
   struct housekeeping_options options;
   struct db_connection *connection;
-  struct db_statement *statements;
-  struct task_state *tasks;
-  enum activity activity;
+  struct task *tasks;
+  unsigned task_count;
+  bool must_list; /* the tasks must be read, after the leader has stored its settings */
+  bool is_busy;
+  enum statement statement; /* the last one of the transaction in flight */
   bool holds_lock;
   bool was_reported_lost;
   bool closing;
@@ -71,82 +90,43 @@ struct housekeeping {
   int64_t pause_until_us;
   ev_timer timer;
   struct db_call calls[2];
-  struct db_parameter parameters[HOUSEKEEPING_MAX_PARAMETERS];
-  union db_scalar scalars[HOUSEKEEPING_MAX_PARAMETERS];
-  struct task_state *running;
-  int64_t rows_done, records_removed, bytes_removed; /* counted once the step commits */
-  PGresult *rows;                                    /* likewise, for on_committed */
-  bool is_more;
-  int64_t next_step_us; /* the delay if no work remains */
-  bool got_lock;
+  struct db_parameter parameter;
+  struct buffer settings; /* as JSON */
+  struct task *running;
+  PGresult *rows; /* of `statement`; applied once it commits */
   struct metric_series *active;
+  struct metric *steps, *changed_rows, *records, *bytes, *errors, *seconds;
 };
 
 static void housekeeping_proceed(struct housekeeping *housekeeping);
 
-/* ------------------------------------------------------------------ settings */
-
-static const void *setting_address(const struct config *config,
-                                   const struct housekeeping_setting *setting) {
-  return (const char *)config + setting->offset;
-}
-
-static int64_t interval_us(const struct housekeeping *housekeeping,
-                           const struct task_state *state) {
-  int64_t milliseconds;
-  memcpy(&milliseconds, setting_address(housekeeping->options.config, &state->task->interval),
-         sizeof milliseconds);
-  return milliseconds * 1000;
-}
-
-static struct db_parameter setting_value(const struct config *config,
-                                         const struct housekeeping_setting *setting,
-                                         union db_scalar *room) {
-  const void *address = setting_address(config, setting);
-  switch (setting->type) {
-    case DB_INT8:
-      return db_int8(room, *(const int64_t *)address);
-    case DB_FLOAT8:
-      return db_float8(room, *(const double *)address);
-    default:
-      return db_bytes(slice_text(*(char *const *)address));
-  }
-}
-
-static unsigned parameter_count(const struct housekeeping_task *task) {
-  unsigned count = 0;
-  while (count < HOUSEKEEPING_MAX_PARAMETERS && task->parameters[count].type) count++;
-  return count;
-}
-
 /* ------------------------------------------------------------------ sending */
 
-static void housekeeping_send_statement(struct housekeeping *housekeeping, enum activity activity,
-                                        unsigned statement) {
-  housekeeping->activity = activity;
+/* Sends one transaction: `statement`, after `first` if that is another one. */
+static void housekeeping_send(struct housekeeping *housekeeping, enum statement first,
+                              enum statement statement) {
+  housekeeping->is_busy = true;
+  housekeeping->statement = statement;
   housekeeping->sent_us = clock_monotonic_us();
-  bool is_serializable = activity == STEPPING && housekeeping->running->task->is_serializable;
-  unsigned count = 0;
-  if (is_serializable) {
-    housekeeping->calls[count++] = (struct db_call){.statement = STATEMENT_SERIALIZABLE};
-  }
-  housekeeping->calls[count++] =
-      (struct db_call){.statement = statement, .parameters = housekeeping->parameters};
-  db_connection_send(housekeeping->connection, &housekeeping->batch, housekeeping->calls, count);
+  housekeeping->calls[0] = (struct db_call){first, &housekeeping->parameter};
+  housekeeping->calls[1] = (struct db_call){statement, &housekeeping->parameter};
+  db_connection_send(housekeeping->connection, &housekeeping->batch, housekeeping->calls,
+                     first == statement ? 1 : 2);
 }
 
-static void start_step(struct housekeeping *housekeeping, struct task_state *state) {
-  const struct housekeeping_task *task = state->task;
-  for (unsigned i = 0; i < parameter_count(task); i++) {
-    housekeeping->parameters[i] = setting_value(housekeeping->options.config, &task->parameters[i],
-                                                &housekeeping->scalars[i]);
-  }
-  housekeeping->running = state;
-  housekeeping->rows_done = housekeeping->records_removed = housekeeping->bytes_removed = 0;
-  housekeeping->is_more = false;
-  housekeeping->next_step_us = interval_us(housekeeping, state);
-  housekeeping_send_statement(housekeeping, STEPPING,
-                              STATEMENT_TASKS + (unsigned)(state - housekeeping->tasks));
+static void list_tasks(struct housekeeping *housekeeping) {
+  housekeeping->must_list = false;
+  housekeeping->settings.length = 0;
+  config_append_numbers(housekeeping->options.config, &housekeeping->settings);
+  housekeeping->parameter = db_bytes(buffer_slice(&housekeeping->settings));
+  housekeeping_send(housekeeping, housekeeping->holds_lock ? STORE_SETTINGS : LIST_TASKS,
+                    LIST_TASKS);
+}
+
+static void start_step(struct housekeeping *housekeeping, struct task *task) {
+  housekeeping->running = task;
+  housekeeping->parameter = db_bytes(slice_text(task->name));
+  housekeeping_send(housekeeping, task->is_serializable ? SET_SERIALIZABLE : STEP, STEP);
 }
 
 /* ------------------------------------------------------------------ scheduling */
@@ -158,54 +138,61 @@ static void wait_until(struct housekeeping *housekeeping, int64_t when_us, int64
   ev_timer_start(housekeeping->options.database->loop, &housekeeping->timer);
 }
 
-static int64_t due_us(const struct housekeeping *housekeeping, const struct task_state *state) {
-  if (!db_health_is_idle(housekeeping->options.database->health)) return state->due_us;
-  return state->is_dormant ? INT64_MAX : state->idle_due_us;
+static int64_t due_us(const struct housekeeping *housekeeping, const struct task *task) {
+  if (!db_health_is_idle(housekeeping->options.database->health)) return task->due_us;
+  return task->is_dormant ? INT64_MAX : task->idle_due_us;
 }
 
-static struct task_state *most_overdue(struct housekeeping *housekeeping) {
-  struct task_state *first = NULL;
-  for (unsigned i = 0; i < housekeeping->options.task_count; i++) {
-    struct task_state *state = &housekeeping->tasks[i];
-    if (first == NULL || due_us(housekeeping, state) < due_us(housekeeping, first)) first = state;
+static struct task *most_overdue(struct housekeeping *housekeeping) {
+  struct task *first = NULL;
+  for (unsigned i = 0; i < housekeeping->task_count; i++) {
+    struct task *task = &housekeeping->tasks[i];
+    if (first == NULL || due_us(housekeeping, task) < due_us(housekeeping, first)) first = task;
   }
   return first;
 }
 
 static void send_ping(struct housekeeping *housekeeping, int64_t now_us) {
   housekeeping->pinged_us = now_us;
-  for (unsigned i = 0; i < housekeeping->options.task_count; i++)
-    housekeeping->tasks[i].is_dormant = false;
-  housekeeping_send_statement(housekeeping, PINGING, STATEMENT_PING);
+  for (unsigned i = 0; i < housekeeping->task_count; i++) housekeeping->tasks[i].is_dormant = false;
+  housekeeping_send(housekeeping, PING, PING);
 }
 
 /* Derives the next action from the state alone, so it is safe to call at any time. */
 static void housekeeping_proceed(struct housekeeping *housekeeping) {
-  if (housekeeping->closing || housekeeping->activity != IDLE ||
+  if (housekeeping->closing || housekeeping->is_busy ||
       !db_connection_can_send(housekeeping->connection)) {
     return;
   }
   int64_t now = clock_monotonic_us();
   const struct db_health *health = housekeeping->options.database->health;
+  if (housekeeping->must_list) {
+    if (now >= housekeeping->pause_until_us) {
+      list_tasks(housekeeping);
+    } else {
+      wait_until(housekeeping, housekeeping->pause_until_us, now);
+    }
+    return;
+  }
   if (!housekeeping->holds_lock) {
     int64_t lock_us = housekeeping->sent_us +
                       (db_health_is_idle(health) ? IDLE_LOCK_INTERVAL_US : LOCK_INTERVAL_US);
     if (now >= lock_us) {
-      housekeeping_send_statement(housekeeping, LOCKING, STATEMENT_LOCK);
+      housekeeping_send(housekeeping, LOCK, LOCK);
     } else {
       wait_until(housekeeping, lock_us, now);
     }
     return;
   }
-  struct task_state *state = most_overdue(housekeeping);
+  struct task *task = most_overdue(housekeeping);
   /* While the broker is idle, the ping also refreshes the dormant tasks, so steps do not replace
    * it. */
   int64_t ping_us = PING_INTERVAL_US +
                     (db_health_is_idle(health) ? housekeeping->pinged_us : housekeeping->sent_us);
-  int64_t step_us = state ? due_us(housekeeping, state) : INT64_MAX;
+  int64_t step_us = task ? due_us(housekeeping, task) : INT64_MAX;
   if (step_us < housekeeping->pause_until_us) step_us = housekeeping->pause_until_us;
   if (step_us <= now) {
-    start_step(housekeeping, state);
+    start_step(housekeeping, task);
   } else if (ping_us <= now) {
     send_ping(housekeeping, now);
   } else {
@@ -219,109 +206,137 @@ static void housekeeping_on_timer(struct ev_loop *loop, ev_timer *timer, int eve
   housekeeping_proceed(timer->data);
 }
 
-static void become_leader(struct housekeeping *housekeeping) {
-  housekeeping->holds_lock = true;
-  metric_set(housekeeping->active, 1);
-  int64_t now = clock_monotonic_us();
-  housekeeping->pause_until_us = now;
-  for (unsigned i = 0; i < housekeeping->options.task_count; i++)
-    housekeeping->tasks[i].due_us = housekeeping->tasks[i].idle_due_us = now;
-  report_event(REPORT_INFO, "this broker is now the housekeeping leader", NULL);
-}
-
 /* ------------------------------------------------------------------ results */
-
-static void note_dormant_tasks(struct housekeeping *housekeeping, const PGresult *names) {
-  for (int row = 0; row < PQntuples(names); row++) {
-    for (unsigned i = 0; i < housekeeping->options.task_count; i++) {
-      struct task_state *state = &housekeeping->tasks[i];
-      if (strcmp(state->task->name, PQgetvalue(names, row, 0)) == 0) state->is_dormant = true;
-    }
-  }
-}
 
 static void housekeeping_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
   struct housekeeping *housekeeping = container_of(batch, struct housekeeping, batch);
-  (void)call;
-  if (housekeeping->activity == PINGING) note_dormant_tasks(housekeeping, result);
-  if (PQntuples(result) != 1) return;
-  if (housekeeping->activity == LOCKING) {
-    housekeeping->got_lock = db_get_bool(result, 0, 0);
-  } else if (housekeeping->activity == STEPPING) {
-    housekeeping->rows_done = db_get_int8(result, 0, 0);
-    housekeeping->is_more = db_get_bool(result, 0, 1);
-    if (housekeeping->running->task->reports_due && !db_is_null(result, 0, 2)) {
-      int64_t due = db_get_int8(result, 0, 2) * 1000;
-      if (due < MIN_DUE_US) due = MIN_DUE_US;
-      if (due < housekeeping->next_step_us) housekeeping->next_step_us = due;
-    }
-    if (housekeeping->running->task->on_committed) {
-      PQclear(housekeeping->rows);
-      housekeeping->rows = PQcopyResult(result, PG_COPYRES_TUPLES);
-    }
-    if (!housekeeping->running->task->counts_removed) return;
-    housekeeping->records_removed = db_get_int8(result, 0, 2);
-    housekeeping->bytes_removed = db_get_int8(result, 0, 3);
+  if (housekeeping->calls[call].statement != housekeeping->statement) return;
+  PQclear(housekeeping->rows);
+  housekeeping->rows = PQcopyResult(result, PG_COPYRES_TUPLES);
+}
+
+static void note_lock(struct housekeeping *housekeeping, const PGresult *rows) {
+  housekeeping->holds_lock = db_get_bool(rows, 0, 0);
+  /* Every broker lists the tasks once, so that it exports their metrics. */
+  housekeeping->must_list = housekeeping->holds_lock || housekeeping->task_count == 0;
+  if (!housekeeping->holds_lock) return;
+  metric_set(housekeeping->active, 1);
+  report_event(REPORT_INFO, "this broker is now the housekeeping leader", NULL);
+}
+
+/* Replaces the tasks. All of them are due. */
+static void note_tasks(struct housekeeping *housekeeping, const PGresult *rows) {
+  int64_t now = clock_monotonic_us();
+  free(housekeeping->tasks);
+  housekeeping->task_count = (unsigned)PQntuples(rows);
+  housekeeping->tasks = memory_allocate_zeroed(housekeeping->task_count, sizeof(struct task));
+  for (int row = 0; row < PQntuples(rows); row++) {
+    struct task *task = &housekeeping->tasks[row];
+    snprintf(task->name, sizeof task->name, "%s", PQgetvalue(rows, row, TASK_NAME));
+    task->interval_us = db_get_int8(rows, row, TASK_INTERVAL_MS) * 1000;
+    task->is_serializable = db_get_bool(rows, row, TASK_IS_SERIALIZABLE);
+    task->may_be_late = db_get_bool(rows, row, TASK_MAY_BE_LATE);
+    task->due_us = task->idle_due_us = now;
+    task->steps = metric_with(housekeeping->steps, task->name, NULL);
+    task->rows = metric_with(housekeeping->changed_rows, task->name, NULL);
+    task->errors = metric_with(housekeeping->errors, task->name, NULL);
+    task->seconds = metric_with(housekeeping->seconds, task->name, NULL);
+    if (!db_get_bool(rows, row, TASK_COUNTS_REMOVED)) continue;
+    task->records = metric_with(housekeeping->records, task->name, NULL);
+    task->bytes = metric_with(housekeeping->bytes, task->name, NULL);
   }
 }
 
-/* The delay before a failed step is retried. */
-static int64_t pause_after_failure(struct housekeeping *housekeeping, enum db_outcome outcome,
-                                   const struct db_failure *failure) {
-  const struct task_state *state = housekeeping->running;
+static void note_dormant_tasks(struct housekeeping *housekeeping, const PGresult *names) {
+  for (int row = 0; row < PQntuples(names); row++) {
+    for (unsigned i = 0; i < housekeeping->task_count; i++) {
+      struct task *task = &housekeeping->tasks[i];
+      if (strcmp(task->name, PQgetvalue(names, row, 0)) == 0) task->is_dormant = true;
+    }
+  }
+}
+
+/* Counts a failed step, and returns the delay before it is retried. */
+static int64_t note_failed_step(const struct task *task, enum db_outcome outcome,
+                                const struct db_failure *failure) {
   /* Serialization failures and lock timeouts are expected. */
   bool conflict = db_fault_is_conflict(failure->fault);
   if (outcome == DB_ROLLED_BACK) {
-    metric_add(state->errors, 1);
+    metric_add(task->errors, 1);
     report_event(conflict ? REPORT_DEBUG : REPORT_ERROR, "a housekeeping step failed", "task",
-                 state->task->name, "sqlstate", failure->sqlstate, "reason", failure->message,
-                 NULL);
+                 task->name, "sqlstate", failure->sqlstate, "reason", failure->message, NULL);
   }
   if (conflict) return (int64_t)(CONFLICT_PAUSE_US * (0.5 + drand48()));
-  int64_t interval = interval_us(housekeeping, state);
-  return interval > ERROR_PAUSE_US ? interval : ERROR_PAUSE_US;
+  return task->interval_us > ERROR_PAUSE_US ? task->interval_us : ERROR_PAUSE_US;
+}
+
+/* Counts a committed step, and returns the delay before the next one if no work remains. */
+static int64_t note_committed_step(const struct task *task, const PGresult *rows) {
+  metric_add(task->rows, (double)db_get_int8(rows, 0, STEP_DONE));
+  if (task->records) metric_add(task->records, (double)db_get_int8(rows, 0, STEP_RECORDS));
+  if (task->bytes) metric_add(task->bytes, (double)db_get_int8(rows, 0, STEP_BYTES));
+  if (db_is_null(rows, 0, STEP_DUE_MS)) return task->interval_us;
+  int64_t delay_us = db_get_int8(rows, 0, STEP_DUE_MS) * 1000;
+  if (delay_us < MIN_DUE_US) delay_us = MIN_DUE_US;
+  return delay_us < task->interval_us ? delay_us : task->interval_us;
 }
 
 static void finish_step(struct housekeeping *housekeeping, enum db_outcome outcome,
                         const struct db_failure *failure) {
-  struct task_state *state = housekeeping->running;
+  struct task *task = housekeeping->running;
+  const PGresult *rows = housekeeping->rows;
   int64_t now = clock_monotonic_us();
   int64_t took = now - housekeeping->sent_us;
   int64_t pause_us = took * PAUSE_FACTOR;
   if (pause_us < PAUSE_MIN_US) pause_us = PAUSE_MIN_US;
   if (pause_us > PAUSE_MAX_US) pause_us = PAUSE_MAX_US;
-  metric_add(state->steps, 1);
-  metric_observe(state->seconds, (double)took / 1e6);
+  metric_add(task->steps, 1);
+  metric_observe(task->seconds, (double)took / 1e6);
+  bool is_late = false;
   if (outcome != DB_COMMITTED) {
-    state->due_us = now + pause_after_failure(housekeeping, outcome, failure);
+    task->due_us = now + note_failed_step(task, outcome, failure);
   } else {
-    metric_add(state->rows, (double)housekeeping->rows_done);
-    if (state->records) metric_add(state->records, (double)housekeeping->records_removed);
-    if (state->bytes) metric_add(state->bytes, (double)housekeeping->bytes_removed);
-    if (housekeeping->rows) state->task->on_committed(housekeeping->rows);
+    int64_t delay_us = note_committed_step(task, rows);
+    housekeeping->options.on_committed(rows);
     /* If work remains, the task is due again after the pause. Tasks that are due earlier run
      * first. */
-    state->due_us = now + (housekeeping->is_more ? pause_us : housekeeping->next_step_us);
+    bool is_more = db_get_bool(rows, 0, STEP_MORE);
+    task->due_us = now + (is_more ? pause_us : delay_us);
+    is_late = task->may_be_late && !is_more && db_get_int8(rows, 0, STEP_DONE) == 0;
   }
-  bool is_late = state->task->may_be_late && outcome == DB_COMMITTED && !housekeeping->is_more &&
-                 housekeeping->rows_done == 0;
-  state->idle_due_us =
-      is_late ? now + IDLE_LATE_FACTOR * interval_us(housekeeping, state) : state->due_us;
-  PQclear(housekeeping->rows);
-  housekeeping->rows = NULL;
+  task->idle_due_us = is_late ? now + IDLE_LATE_FACTOR * task->interval_us : task->due_us;
   housekeeping->pause_until_us = now + pause_us;
   housekeeping->running = NULL;
+}
+
+/* No step runs until the leader has stored its settings. */
+static void retry_listing(struct housekeeping *housekeeping, enum db_outcome outcome,
+                          const struct db_failure *failure) {
+  housekeeping->must_list = true;
+  housekeeping->pause_until_us = clock_monotonic_us() + ERROR_PAUSE_US;
+  if (outcome != DB_ROLLED_BACK) return;
+  report_event(REPORT_ERROR, "could not load the housekeeping tasks", "sqlstate", failure->sqlstate,
+               "reason", failure->message, NULL);
 }
 
 static void housekeeping_on_done(struct db_batch *batch, enum db_outcome outcome,
                                  const struct db_failure *failure) {
   struct housekeeping *housekeeping = container_of(batch, struct housekeeping, batch);
-  enum activity activity = housekeeping->activity;
-  housekeeping->activity = IDLE;
-  if (activity == STEPPING) finish_step(housekeeping, outcome, failure);
-  if (activity == LOCKING && outcome == DB_COMMITTED && housekeeping->got_lock) {
-    become_leader(housekeeping);
+  enum statement statement = housekeeping->statement;
+  housekeeping->is_busy = false;
+  if (statement == STEP) {
+    finish_step(housekeeping, outcome, failure);
+  } else if (outcome != DB_COMMITTED) {
+    if (statement == LIST_TASKS) retry_listing(housekeeping, outcome, failure);
+  } else if (statement == LIST_TASKS) {
+    note_tasks(housekeeping, housekeeping->rows);
+  } else if (statement == PING) {
+    note_dormant_tasks(housekeeping, housekeeping->rows);
+  } else {
+    note_lock(housekeeping, housekeeping->rows);
   }
+  PQclear(housekeeping->rows);
+  housekeeping->rows = NULL;
   housekeeping_proceed(housekeeping);
 }
 
@@ -336,8 +351,7 @@ static void housekeeping_on_state(struct db_connection *connection, void *owner,
                  reason, NULL);
   }
   housekeeping->was_reported_lost = !ready;
-  housekeeping->holds_lock = false;
-  housekeeping->got_lock = false;
+  housekeeping->holds_lock = housekeeping->must_list = false;
   metric_set(housekeeping->active, 0);
   if (!ready) return;
   housekeeping->sent_us = clock_monotonic_us() - IDLE_LOCK_INTERVAL_US;
@@ -353,48 +367,21 @@ static void register_metrics(struct housekeeping *housekeeping) {
       metric_with(metric_gauge("pgcursus_housekeeping_active",
                                "1 if this broker is the housekeeping leader.", NULL, NULL),
                   NULL, NULL);
-  struct metric *steps = metric_counter("pgcursus_housekeeping_steps_total",
-                                        "Housekeeping transactions.", "task", NULL);
-  struct metric *rows = metric_counter("pgcursus_housekeeping_rows_total",
-                                       "Rows removed or changed by housekeeping.", "task", NULL);
-  struct metric *records = metric_counter("pgcursus_housekeeping_records_total",
-                                          "Records removed by housekeeping.", "task", NULL);
-  struct metric *bytes =
+  housekeeping->steps = metric_counter("pgcursus_housekeeping_steps_total",
+                                       "Housekeeping transactions.", "task", NULL);
+  housekeeping->changed_rows = metric_counter(
+      "pgcursus_housekeeping_rows_total", "Rows removed or changed by housekeeping.", "task", NULL);
+  housekeeping->records = metric_counter("pgcursus_housekeeping_records_total",
+                                         "Records removed by housekeeping.", "task", NULL);
+  housekeeping->bytes =
       metric_counter("pgcursus_housekeeping_bytes_total",
                      "Payload and key bytes removed by housekeeping.", "task", NULL);
-  struct metric *errors =
+  housekeeping->errors =
       metric_counter("pgcursus_housekeeping_errors_total",
                      "Housekeeping transactions that failed and will be retried.", "task", NULL);
-  struct metric *seconds = metric_histogram("pgcursus_housekeeping_step_seconds",
-                                            "Duration of housekeeping transactions.", "task", NULL,
-                                            step_bounds, sizeof step_bounds / sizeof *step_bounds);
-  for (unsigned i = 0; i < housekeeping->options.task_count; i++) {
-    struct task_state *state = &housekeeping->tasks[i];
-    state->steps = metric_with(steps, state->task->name, NULL);
-    state->rows = metric_with(rows, state->task->name, NULL);
-    state->errors = metric_with(errors, state->task->name, NULL);
-    state->seconds = metric_with(seconds, state->task->name, NULL);
-    if (!state->task->counts_removed) continue;
-    state->records = metric_with(records, state->task->name, NULL);
-    state->bytes = metric_with(bytes, state->task->name, NULL);
-  }
-}
-
-static void make_statements(struct housekeeping *housekeeping) {
-  unsigned count = housekeeping->options.task_count;
-  housekeeping->tasks = memory_allocate_zeroed(count, sizeof *housekeeping->tasks);
-  housekeeping->statements =
-      memory_allocate_zeroed(STATEMENT_TASKS + count, sizeof *housekeeping->statements);
-  memcpy(housekeeping->statements, fixed_statements, sizeof fixed_statements);
-  for (unsigned i = 0; i < count; i++) {
-    struct task_state *state = &housekeeping->tasks[i];
-    state->task = &housekeeping->options.tasks[i];
-    struct db_statement *statement = &housekeeping->statements[STATEMENT_TASKS + i];
-    *statement = (struct db_statement){.name = state->task->name, .sql = state->task->statement};
-    for (unsigned j = 0; j < parameter_count(state->task); j++) {
-      statement->types[j] = state->task->parameters[j].type;
-    }
-  }
+  housekeeping->seconds = metric_histogram("pgcursus_housekeeping_step_seconds",
+                                           "Duration of housekeeping transactions.", "task", NULL,
+                                           step_bounds, sizeof step_bounds / sizeof *step_bounds);
 }
 
 struct housekeeping *housekeeping_open(const struct housekeeping_options *options) {
@@ -402,7 +389,6 @@ struct housekeeping *housekeeping_open(const struct housekeeping_options *option
   housekeeping->options = *options;
   housekeeping->batch.on_result = housekeeping_on_result;
   housekeeping->batch.on_done = housekeeping_on_done;
-  make_statements(housekeeping);
   register_metrics(housekeeping);
   ev_timer_init(&housekeeping->timer, housekeeping_on_timer, 0., 0.);
   housekeeping->timer.data = housekeeping;
@@ -410,8 +396,8 @@ struct housekeeping *housekeeping_open(const struct housekeeping_options *option
       .database = options->database,
       .workload = DB_WORKLOAD_DEDICATED,
       .setup = setup,
-      .statements = housekeeping->statements,
-      .statement_count = STATEMENT_TASKS + options->task_count,
+      .statements = statements,
+      .statement_count = sizeof statements / sizeof *statements,
       .response_timeout_ms = RESPONSE_TIMEOUT_MS,
       .on_state = housekeeping_on_state,
       .owner = housekeeping,
@@ -422,6 +408,8 @@ struct housekeeping *housekeeping_open(const struct housekeeping_options *option
 
 void housekeeping_set_config(struct housekeeping *housekeeping, const struct config *config) {
   housekeeping->options.config = config;
+  housekeeping->must_list |= housekeeping->holds_lock;
+  housekeeping_proceed(housekeeping);
 }
 
 bool housekeeping_is_active(const struct housekeeping *housekeeping) {
@@ -433,7 +421,7 @@ void housekeeping_close(struct housekeeping *housekeeping) {
   ev_timer_stop(housekeeping->options.database->loop, &housekeeping->timer);
   db_connection_close(housekeeping->connection);
   PQclear(housekeeping->rows);
-  free(housekeeping->statements);
+  buffer_release(&housekeeping->settings);
   free(housekeeping->tasks);
   free(housekeeping);
 }

@@ -16,6 +16,8 @@
 #include "base/report.h"
 #include "base/subnet.h"
 
+struct buffer;
+
 enum config_action {
   CONFIG_RUN,          /* pgcursusd ...              */
   CONFIG_MIGRATE,      /* pgcursusd migrate ...      */
@@ -333,6 +335,9 @@ void config_free(struct config *config);
 /* Prints every setting with its value and origin as YAML, for check-config. Secrets appear as
  * ***. */
 void config_print_effective(const struct config *config, FILE *out);
+
+/* Appends a JSON object with the settings that are 64-bit integers or real numbers. */
+void config_append_numbers(const struct config *config, struct buffer *json);
 
 /* The effective value of a setting. */
 struct config_view {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "base/memory.h"
 #include "config/config_private.h"
 
@@ -121,6 +122,25 @@ void config_print_effective(const struct config *config, FILE *out) {
     fprintf(out, "  # %s\n", value->origin);
     free(masked);
   }
+}
+
+void config_append_numbers(const struct config *config, struct buffer *json) {
+  char separator = '{';
+  for (unsigned row = 0; row < config_setting_count; row++) {
+    const struct config_setting *setting = &config_settings[row];
+    const void *field = (const char *)config + setting->offset;
+    if (setting->kind == CONFIG_REAL) {
+      buffer_append_format(json, "%c\"%s\":%.17g", separator, setting->name,
+                           *(const double *)field);
+    } else if (setting->kind == CONFIG_NUMBER && setting->size == sizeof(int64_t)) {
+      buffer_append_format(json, "%c\"%s\":%lld", separator, setting->name,
+                           (long long)*(const int64_t *)field);
+    } else {
+      continue;
+    }
+    separator = ',';
+  }
+  buffer_append_u8(json, '}');
 }
 
 bool config_next(const struct config *config, unsigned *row, struct config_view *view) {

@@ -38,7 +38,8 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
               -- These run the caller's function, create triggers on the caller's tables, or commit.
               AND o.proname NOT IN ('project', 'outbox', 'outbox_approval', 'drop_outbox', 'collect_rows', 'drain_outbox')
               -- They see and terminate the sessions of their caller's role.
-              AND o.proname NOT IN ('broker_sessions', 'terminate_stalled_sessions', 'terminate_overdue_connectors')
+              AND o.proname NOT IN ('broker_sessions', 'terminate_stalled_sessions', 'terminate_overdue_connectors',
+                                    'run_housekeeping_task')
               -- These manage or use the gateway of the caller's table or function.
               AND o.proname !~ '^(grant|revoke)_connector_'
               AND o.proname NOT IN ('set_connector_gateway', 'connector_gateways', 'take_table_rows', 'table_rows_statement',

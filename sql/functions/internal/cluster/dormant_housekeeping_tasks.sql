@@ -1,8 +1,8 @@
--- dormant_housekeeping_tasks: lists the frequent housekeeping tasks that have nothing to watch. An idle broker calls it
--- every three seconds instead of running those tasks.
+-- dormant_housekeeping_tasks: lists the frequent housekeeping tasks that have nothing to watch. An idle broker and
+-- maintain() call it at least every three seconds instead of running those tasks.
 --
 -- Arguments: none.
--- Returns:   names of tasks in broker/log/housekeeping_tasks.c.
+-- Returns:   names of tasks in housekeeping_tasks().
 -- Errors:    none.
 -- Tables:    pg_locks, high_watermarks, kv_cleaner_states, group_members, transaction_states (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.dormant_housekeeping_tasks()
@@ -13,9 +13,7 @@ SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   IF current_setting('max_prepared_transactions') = '0'  -- see notify_brokers()
-     AND NOT EXISTS (SELECT FROM pg_locks l
-                      WHERE l.locktype = 'advisory' AND l.classid = 1885823845 AND l.objsubid = 2
-                        AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())) THEN
+     AND listened_topic_keys() IS NULL THEN
     RETURN NEXT 'sql_listeners'::text;
   END IF;
   IF NOT EXISTS (SELECT FROM pg_locks l WHERE l.locktype = 'advisory' AND l.classid = 1885823846 AND l.objsubid = 2) THEN
