@@ -297,6 +297,8 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.relay_outbox_records, pgcursus_internal.relay_held_records, pgcursus_internal.set_relay_idle, pgcursus_internal.check_outbox_delay,
   pgcursus_internal.notify_listeners
 '),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.relay_status'),
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus.relay_status'),
 ('pgcursus_broker', 'EXECUTE', 'PROCEDURE', 'pgcursus.drain_outbox'),
 -- Delayed delivery.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.deliver_due_records'),

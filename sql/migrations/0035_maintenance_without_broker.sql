@@ -37,4 +37,41 @@ UPDATE pgcursus_internal.housekeeping_settings
  WHERE EXISTS (SELECT FROM pgcursus_internal.schema_migrations m WHERE m.applied_at < now())
     OR EXISTS (SELECT FROM pgcursus_internal.topic_definitions);
 
+-- The caller of maintain() that stands in for a broker, and its schedule. There is at most one row, and none after a
+-- crash or a failover. The relay's advisory lock protects it.
+CREATE UNLOGGED TABLE pgcursus_internal.stand_in_leases (
+  -- Each change increments it, so a lookup in descending order skips the rows that an old snapshot keeps.
+  version           bigint      PRIMARY KEY,
+  worker            text        NOT NULL,                 -- The holder, as passed to maintain().
+  expires_at        timestamptz NOT NULL DEFAULT now(),   -- The end of the lease.
+  poll_at           timestamptz NOT NULL DEFAULT now(),   -- After a failure, the outbox is not polled earlier.
+  skips_poll        boolean     NOT NULL DEFAULT false,   -- The next call belongs to another step.
+  has_backlog       boolean     NOT NULL DEFAULT false,   -- The next poll will find records.
+  deliver_at        timestamptz NOT NULL DEFAULT now(),   -- When deliver_due_records() is due.
+  delivery_position text        NOT NULL DEFAULT '',      -- The setting pgcursus.delivery_position.
+  check_at          timestamptz NOT NULL DEFAULT now(),   -- When check_outbox_delay() is due.
+  held_at           timestamptz DEFAULT now(),            -- When relay_held_records() is due. NULL: no records are held.
+  held_log_id       bigint      NOT NULL DEFAULT 0,       -- The log of its last call.
+  held_partition    int         NOT NULL DEFAULT 0,       -- The partition of its last call.
+  unnotified_topics text[],                               -- Topics whose listeners the next call notifies.
+  last_record_id    bigint,                               -- The last value of outbox_records_id_seq that was seen.
+  published_at      timestamptz NOT NULL DEFAULT now(),   -- When that changed.
+  write_count       bigint,                               -- The last value of unnotified_writes that was seen.
+  written_at        timestamptz NOT NULL DEFAULT '-infinity',  -- When that changed.
+  task              text,                                 -- The next housekeeping task. NULL: it has to be chosen.
+  task_at           timestamptz NOT NULL DEFAULT now()    -- When that is due.
+) WITH (vacuum_truncate = off, autovacuum_vacuum_threshold = 1000);
+
+-- The housekeeping schedule of the holder of stand_in_leases.
+CREATE UNLOGGED TABLE pgcursus_internal.stand_in_tasks (
+  name        text        COLLATE "C" PRIMARY KEY, -- As in housekeeping_tasks().
+  due_at      timestamptz NOT NULL DEFAULT now(),  -- When the next step is due.
+  idle_due_at timestamptz NOT NULL DEFAULT now(),  -- Applies instead while nothing is being written.
+  state       text        NOT NULL DEFAULT ''      -- The value of the task's state_setting.
+) WITH (fillfactor = 50, vacuum_truncate = off);
+
+-- 1 if publishers notify a caller of maintain(), 0 if they notify the brokers.
+CREATE SEQUENCE pgcursus_internal.outbox_relay_is_stand_in MINVALUE 0 MAXVALUE 1 START 0;
+
+DROP FUNCTION IF EXISTS pgcursus_internal.set_relay_idle(boolean);
 DROP FUNCTION IF EXISTS pgcursus_internal.find_unreplicated();

@@ -30,7 +30,8 @@ CREATE TEMP VIEW administrative AS
 SELECT p.proname::text AS name, p.prosrc
   FROM pg_proc p
  WHERE p.pronamespace = 'pgcursus'::regnamespace AND p.prokind = 'f' AND p.provolatile = 'v'
-   AND NOT has_function_privilege('test_app', p.oid, 'EXECUTE');
+   AND NOT has_function_privilege('test_app', p.oid, 'EXECUTE')
+   AND p.proname <> 'maintain';  -- it runs as the owner, so PostgreSQL checks its grant
 SELECT set_eq('SELECT name FROM calls', 'SELECT name FROM administrative', 'every_administrative_function_has_a_call');
 
 -- The role has all other administrative functions, and a copy of this one, which calls the same internal function.

@@ -82,7 +82,7 @@ SELECT p.*
 SELECT set_eq($$SELECT proname::text FROM entry_points WHERE proargnames[1] IS DISTINCT FROM '_ticket'$$, ARRAY[
   -- These use no topic's data.
   'other_headers', 'unpack_records', 'fail_unsupported_codec',
-  'check_storage_snapshot', 'registered_brokers', 'relay_outbox', 'dead_letter_id', 'is_dead_letter',
+  'check_storage_snapshot', 'registered_brokers', 'relay_outbox', 'relay_status', 'dead_letter_id', 'is_dead_letter',
   -- These serve the views.
   'is_authorized', 'partition_end', 'group_state', 'count_live_members',
   -- These act for the owner of a table or function.

@@ -1,15 +1,15 @@
 -- set_relay_idle: switches the outbox relay between polling and waiting for a notification.
 --
--- Arguments: _idle  true: the relay wants to stop polling.
+-- Arguments: _idle  true: the relay wants to stop polling; _is_stand_in  the relay is maintain(), not a broker.
 -- Returns:   true if publishers will notify it; false if it must keep polling.
 -- Errors:    none.
--- Tables:    outbox_relay_idle (written), outbox_records (read).
+-- Tables:    outbox_relay_idle, outbox_relay_is_stand_in (written), outbox_records (read).
 --
 -- A publisher reads outbox_relay_idle after its insert, and holds a lock on the table until it commits. This function
 -- sets the flag, then checks for that lock, then for committed records, so it misses no publisher. A transaction that
 -- has run NOTIFY cannot be prepared, so the relay always polls if prepared transactions are enabled. For delayed records
 -- and schedules, the caller makes the last check, with deliver_due_records().
-CREATE OR REPLACE FUNCTION pgcursus_internal.set_relay_idle(_idle boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.set_relay_idle(_idle boolean, _is_stand_in boolean DEFAULT false)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -19,6 +19,9 @@ DECLARE
   _may_idle boolean := _idle AND current_setting('max_prepared_transactions') = '0';
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);  -- setval() would wait for an unavailable standby
+  IF coalesce(pg_sequence_last_value('outbox_relay_is_stand_in'), 0) <> _is_stand_in::int THEN
+    PERFORM setval('outbox_relay_is_stand_in', _is_stand_in::int);
+  END IF;
   IF _may_idle THEN
     PERFORM setval('outbox_relay_idle', 1);
     _may_idle := NOT EXISTS (SELECT FROM pg_locks l

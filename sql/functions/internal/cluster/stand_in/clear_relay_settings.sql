@@ -1,0 +1,16 @@
+-- clear_relay_settings: clears the custom settings that the steps of maintain() read, which its caller can forge.
+--
+-- A pooler passes the session to other clients, so maintain() also leaves none behind. run_stand_in_task() does the
+-- same for the state of a housekeeping task.
+CREATE OR REPLACE FUNCTION pgcursus_internal.clear_relay_settings()
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  PERFORM set_config(s.name, '', false)
+     FROM unnest(ARRAY['pgcursus.outbox_snapshot', 'pgcursus.delivery_position', 'pgcursus.log_epoch', 'pgcursus.busy_partition',
+                       'pgcursus.standby_is_missing', 'pgcursus.ends_soon', 'pgcursus.relay_notified',
+                       'pgcursus.delayed_counts']) AS s (name)
+    WHERE current_setting(s.name, true) <> '';
+END
+$$;
