@@ -5,16 +5,5 @@ from .job import Job, JobStatus, NewJob, PermanentError, Postpone, RetryError, R
 from .queue import Queue
 from .task import Task
 
-__all__ = [
-    "Job",
-    "JobStatus",
-    "NewJob",
-    "PermanentError",
-    "Postpone",
-    "Queue",
-    "RetryError",
-    "RunningJob",
-    "Task",
-    "current_job",
-    "install_schema",
-]
+__all__ = ["Job", "JobStatus", "NewJob", "RunningJob", "Queue", "Task", "current_job", "install_schema"]
+__all__ += ["PermanentError", "Postpone", "RetryError"]

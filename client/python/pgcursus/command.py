@@ -49,23 +49,16 @@ def add_worker_arguments(parser: argparse.ArgumentParser) -> None:
     add("--stall-timeout", seconds, 60, "time without progress after which the worker exits with status 1")
 
 
-def checked_connector(option: str, source: str) -> Connector:
-    try:
-        return connector(source)
-    except (ValueError, ImportError, AttributeError) as error:
-        sys.exit(f"{option}: {error}")
-
-
-def database_connector(arguments: Mapping[str, Any], default: Connector | None = None) -> Connector:
+def connector_of(arguments: Mapping[str, Any], name: str, default: Connector | None = None) -> Connector:
     """Call it after the import of the application, which may have set DATABASE_URL."""
-    if arguments["database"] is not None:
-        return checked_connector("--database", arguments["database"])
-    return default or checked_connector("DATABASE_URL", os.environ.get("DATABASE_URL", ""))
+    source = arguments[name]
+    try:
+        return connector(source) if source is not None else default or connector(os.environ.get("DATABASE_URL", ""))
+    except (ValueError, ImportError, AttributeError) as error:
+        sys.exit(f"{'DATABASE_URL' if source is None else '--' + name.replace('_', '-')}: {error}")
 
 
-def run_worker(
-    load: Callable[[], list[Queue]], arguments: Mapping[str, Any], connect: Connector | None = None
-) -> NoReturn:
+def run_worker(load: Callable[[], list[Queue]], arguments: Mapping[str, Any], connect: Connector | None) -> NoReturn:
     """`connect` replaces DATABASE_URL. The worker's processes come here too; see slot.py."""
     descriptors = os.environ.pop(SLOT_VARIABLE, None)
     declared = {queue.name: queue for queue in load()}
@@ -76,17 +69,18 @@ def run_worker(
     queues = [declared[name] for name in names]
     # This has no effect if the application has configured the root logger.
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+    logging.getLogger("pgcursus").disabled = False  # dictConfig() disables the loggers that precede it
     if descriptors:
         runner.serve(queues, descriptors)
         sys.exit(0)
     if multiprocessing.parent_process():
         sys.exit("the worker must be the main process of its command, because its processes repeat that command")
     options = Options(**{field.name: arguments[field.name] for field in dataclasses.fields(Options)})
-    database, listen = (database_connector(arguments, connect), arguments["listen_database"])
-    listen = listen and checked_connector("--listen-database", listen)
+    database = connector_of(arguments, "database", connect)
+    listen = connector_of(arguments, "listen_database") if arguments["listen_database"] else None
 
     async def work() -> int:
-        return await Worker(queues, options, database, listen or None).run()
+        return await Worker(queues, options, database, listen).run()
 
     sys.exit(asyncio.run(work()))
 
@@ -107,17 +101,12 @@ def load_queues(modules: list[str]) -> list[Queue]:
 
 def set_up(queues: list[Queue], connect: Connector) -> None:
     try:
-        db = connect()
-    except Exception as error:
-        sys.exit(f"setup failed: {redacted(error)}")
-    try:
-        with db, db.transaction():
+        with connect() as db, db.transaction():
             install_schema(db)
             for queue in queues:
                 queue.create(db)
-    except psycopg.Error as error:
-        hint = error.diag.message_hint
-        sys.exit(f"setup failed: {error.diag.message_primary or error}" + (f"\nHint: {hint}" if hint else ""))
+    except (psycopg.Error, ValueError) as error:
+        sys.exit("setup failed: " + redacted(error).partition("\nCONTEXT:")[0])
     print(f"queues are set up: {', '.join(queue.name for queue in queues)}", file=sys.stderr)
 
 
@@ -128,14 +117,11 @@ def main() -> None:
     worker = commands.add_parser("worker", help="run jobs until SIGTERM or SIGINT")
     for command in setup, worker:
         command.add_argument("modules", nargs="+", metavar="MODULE", help="a module that declares queues or tasks")
-        command.add_argument(
-            "--database",
-            metavar="DSN",
-            help="a connection string, a URL, or MODULE:FUNCTION (DATABASE_URL, or else libpq's variables)",
-        )
+        help = "a connection string, a URL, or MODULE:FUNCTION (DATABASE_URL, or else libpq's variables)"
+        command.add_argument("--database", metavar="DSN", help=help)
     add_worker_arguments(worker)
     arguments = parser.parse_args()
     if arguments.command == "worker":
-        run_worker(lambda: load_queues(arguments.modules), vars(arguments))
+        run_worker(lambda: load_queues(arguments.modules), vars(arguments), None)
     queues = load_queues(arguments.modules)
-    set_up(queues, database_connector(vars(arguments)))
+    set_up(queues, connector_of(vars(arguments), "database"))

@@ -1,8 +1,8 @@
 """The worker's own connections, and the ways to specify them. No message here contains a password."""
 
 import asyncio
-import contextlib
 import functools
+import logging
 import math
 import pkgutil
 import re
@@ -10,6 +10,7 @@ import threading
 import time
 import urllib.parse
 from collections.abc import Callable
+from concurrent.futures import Future
 from queue import SimpleQueue
 from typing import Any, TypeAlias
 
@@ -23,23 +24,15 @@ from .database import Row
 # Opens a new connection, with the credentials that are valid now.
 Connector: TypeAlias = Callable[[], psycopg.Connection[Any]]
 
-# Without the first three, a server that has disappeared would block a connection for many minutes.
-DEFAULTS = {
-    "connect_timeout": 5,
-    "keepalives_idle": 10,
-    "tcp_user_timeout": 15000,
-    "fallback_application_name": "pgcursus worker",
-}
+# Without these, a server that has disappeared would block a connection for many minutes.
+DEFAULTS: dict[str, Any] = {"connect_timeout": 5, "keepalives_idle": 10, "tcp_user_timeout": 15000}
+DEFAULTS["fallback_application_name"] = "pgcursus worker"
 # The parameters of a URL for asyncpg, and those of libpq that replace them.
-ASYNCPG_PARAMETERS = {
-    "ssl": "sslmode",
-    "database": "dbname",
-    "timeout": "connect_timeout",
-    "command_timeout": None,
-    "statement_cache_size": None,
-    "prepared_statement_cache_size": None,
-}
+ASYNCPG_PARAMETERS = {"ssl": "sslmode", "database": "dbname", "timeout": "connect_timeout"}
+ASYNCPG_PARAMETERS |= dict.fromkeys(["command_timeout", "statement_cache_size", "prepared_statement_cache_size"], "")
 INVALID_DSN = "invalid connection string (not shown, because it may contain a password)"
+
+log = logging.getLogger("pgcursus")
 
 
 def parse_dsn(dsn: str) -> dict[str, Any]:
@@ -104,6 +97,7 @@ class Connection:
                 self.db = self.connect()
                 self.db.commit()  # the application may have prepared the session
                 self.db.autocommit = True
+                self.db.add_notice_handler(lambda notice: log.warning("PostgreSQL: %s", notice.message_primary))
             except Exception as error:
                 self.close()
                 raise Unavailable(redacted(error)) from None
@@ -138,35 +132,24 @@ class ThreadedConnection:
 
     def __init__(self, connect: Connector) -> None:
         self.connection = Connection(connect)
-        self.requests: SimpleQueue[Callable[[], None]] = SimpleQueue()
+        self.requests: SimpleQueue[tuple[Callable[[], Any], Future[Any]]] = SimpleQueue()
         self.unanswered_since = math.inf  # on the monotonic clock
         threading.Thread(target=self.serve, name="pgcursus-queues", daemon=True).start()
 
     def serve(self) -> None:
-        while True:
-            self.requests.get()()
-
-    async def run(self, function: Callable[[], Any]) -> Any:
-        loop = asyncio.get_running_loop()
-        future = loop.create_future()
-
-        def request() -> None:
-            try:
-                finish = functools.partial(future.set_result, function())
-            except Exception as error:
-                finish = functools.partial(future.set_exception, error)
-            with contextlib.suppress(RuntimeError):  # the worker has stopped
-                loop.call_soon_threadsafe(lambda: future.done() or finish())
-
-        self.requests.put(request)
-        return await future
+        for function, future in iter(self.requests.get, None):
+            if future.set_running_or_notify_cancel():
+                try:
+                    future.set_result(function())
+                except Exception as error:
+                    future.set_exception(error)
 
     async def query(self, *call: Any, **options: Any) -> list[Row]:
         self.unanswered_since = min(self.unanswered_since, time.monotonic())
+        future: Future[list[Row]] = Future()
+        self.requests.put((functools.partial(self.connection.query, *call, **options), future))
         try:
-            rows: list[Row] = await self.run(functools.partial(self.connection.query, *call, **options))
-        except psycopg.Error:
-            self.unanswered_since = math.inf
-            raise
-        self.unanswered_since = math.inf
-        return rows
+            return await asyncio.wrap_future(future)
+        finally:
+            if future.done() and self.connection.db:
+                self.unanswered_since = math.inf

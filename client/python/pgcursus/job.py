@@ -190,10 +190,10 @@ class Outcome:
         delay = interval(backoff if self.delay is None else self.delay)
         if self.action == "retry":
             limit = job.max_attempts if self.may_be_last else max(job.max_attempts, job.attempt + 1)
-            return ("SELECT pgcursus.retry(%s, %s::interval, %s, %s::int)", job.receipt, delay, self.error, limit)
+            return "SELECT pgcursus.retry(%s, %s::interval, %s, %s::int)", job.receipt, delay, self.error, limit
         if self.action == "postpone":
             return "SELECT pgcursus.postpone(%s, %s::interval)", job.receipt, delay
         if self.action == "reject":
-            return ("SELECT pgcursus.reject(%s::text, reason => %s::text)", job.receipt, self.error)
+            return "SELECT pgcursus.reject(%s::text, reason => %s::text)", job.receipt, self.error
         assert self.action
         return f"SELECT pgcursus.{self.action}(%s::text)", job.receipt

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
-import dataclasses
 import functools
 import inspect
 import json
@@ -26,6 +25,11 @@ R = TypeVar("R")
 
 DEFAULT_MAX_ATTEMPTS = 12  # with the default backoff, the last one comes after about 35 minutes
 
+CREATE_TOPIC = "SELECT pgcursus.create_topic(%s, settings => %s::text::jsonb, if_not_exists => true)"
+CONFIGURE = """SELECT pgcursus.configure_queue(%s, topic => %s, max_attempts => %s, backoff => %s, max_backoff => %s,
+                                               ordered => %s)"""
+SCHEDULE = "SELECT pgcursus.schedule(%s, %s, %s, %s, payload => %s::text, event_type => %s)"
+SCHEDULES = "SELECT name FROM pgcursus.schedules WHERE starts_with(name, %s)"
 PUBLISH = """
     SELECT pgcursus.publish(%s, key => j.key, payload => j.payload, event_type => j.task, headers => j.headers,
                             idempotency_key => j.idempotency_key,
@@ -47,23 +51,10 @@ def event_loop() -> asyncio.AbstractEventLoop:
     return asyncio.new_event_loop()
 
 
-@dataclasses.dataclass(frozen=True)
-class Schedule:
-    cron: str
-    time_zone: str
-    job: NewJob
-
-
-def encode_headers(job: NewJob) -> dict[str, Any] | None:
-    for name, value in job.headers.items():
-        if not isinstance(value, (str, bytes, type(None))):
-            raise TypeError(
-                f'invalid value for header "{name}": expected str, bytes or None, not {type(value).__name__}'
-            )
-    return {
-        name: {"base64": base64.b64encode(value).decode()} if isinstance(value, bytes) else value
-        for name, value in job.headers.items()
-    } or None
+def encode_header(name: str, value: object) -> object:
+    if not isinstance(value, (str, bytes, type(None))):
+        raise TypeError(f'invalid value for header "{name}": expected str, bytes or None, not {type(value).__name__}')
+    return {"base64": base64.b64encode(value).decode()} if isinstance(value, bytes) else value
 
 
 class Queue:
@@ -92,34 +83,27 @@ class Queue:
     ) -> None:
         Policy(timeout, max_attempts, backoff, max_backoff)  # validates them
         self.name, self.group, self.timeout = name, group or name, timeout
-        self.max_attempts, self.backoff, self.max_backoff, self.ordered = (max_attempts, backoff, max_backoff, ordered)
-        self.lifespan, self.around_enqueue, self.around_job = (lifespan, around_enqueue, around_job)
+        self.max_attempts, self.backoff, self.max_backoff, self.ordered = max_attempts, backoff, max_backoff, ordered
+        self.lifespan, self.around_enqueue, self.around_job = lifespan, around_enqueue, around_job
         self.tasks: dict[str, Task[..., Any]] = {}
-        self.schedules: dict[str, Schedule] = {}  # by their names in the database
+        self.schedules: dict[str, Call] = {}  # the statements that store them, by name
 
     def create(self, db: Database) -> None:
         """Creates the topic for this group alone if it is missing, and stores the queue's settings and schedules."""
         is_new = not query(db, "SELECT 1 FROM pgcursus.topics WHERE topic = %s", self.name)
         has_policy = query(db, 'SELECT 1 FROM pgcursus.queue_configs WHERE "group" = %s', self.group)
         if is_new:
-            query(
-                db,
-                "SELECT pgcursus.create_topic(%s, settings => %s::text::jsonb, if_not_exists => true)",
-                self.name,
-                json.dumps({"pgcursus.declared.queues": [self.group]}),
-            )
-        query(
-            db,
-            """SELECT pgcursus.configure_queue(%s, topic => %s, max_attempts => %s, backoff => %s, max_backoff => %s,
-                                               ordered => %s)""",
-            self.group,
-            self.name if is_new else None,  # with an old topic, it would restart a deleted queue and repeat its jobs
-            self.max_attempts or (None if has_policy else DEFAULT_MAX_ATTEMPTS),
-            interval(self.backoff),
-            interval(self.max_backoff),
-            self.ordered,
-        )
-        self.store_schedules(db)
+            settings = json.dumps({"pgcursus.declared.queues": [self.group]})
+            query(db, CREATE_TOPIC, self.name, settings)
+        topic = self.name if is_new else None  # with an old topic, it would restart a deleted queue and repeat its jobs
+        attempts = self.max_attempts or (None if has_policy else DEFAULT_MAX_ATTEMPTS)
+        backoff, max_backoff = interval(self.backoff), interval(self.max_backoff)
+        query(db, CONFIGURE, self.group, topic, attempts, backoff, max_backoff, self.ordered)
+        for (name,) in query(db, SCHEDULES, self.schedule_prefix):
+            if name not in self.schedules:
+                query(db, "SELECT pgcursus.unschedule(%s)", name)
+        for call in self.schedules.values():
+            query(db, *call)
 
     @overload
     def task(self, function: Callable[P, R], /) -> Task[P, R]:
@@ -143,9 +127,7 @@ class Queue:
         policy = Policy(**limits)
 
         def declare(function: Callable[P, R]) -> Task[P, R]:
-            task = Task(
-                self, name or f"{importable_name(function.__module__)}.{function.__qualname__}", function, policy
-            )
+            task = Task(self, name or importable_name(function), function, policy)
             if task.name in self.tasks:
                 raise ValueError(f'queue "{self.name}" already has a task "{task.name}"')
             if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
@@ -174,7 +156,8 @@ class Queue:
             if full_name in self.schedules:
                 raise ValueError(f'schedule "{full_name}" is declared twice: give each schedule of a task a name')
             if not task.name.startswith("__main__."):  # only a module that a worker can import declares schedules
-                self.schedules[full_name] = Schedule(cron, time_zone, task.prepare(**arguments or {}))
+                job = task.prepare(**arguments or {})
+                self.schedules[full_name] = SCHEDULE, full_name, self.name, cron, time_zone, job.payload, job.task
             return task
 
         return declare
@@ -199,30 +182,14 @@ class Queue:
     def schedule_prefix(self) -> str:
         return f"python:{self.group}:{self.name}:"
 
-    def stored_schedules(self) -> Call:
-        return ("SELECT name FROM pgcursus.schedules WHERE starts_with(name, %s)", self.schedule_prefix)
-
-    def store_schedules(self, db: Database) -> None:
-        for (name,) in query(db, *self.stored_schedules()):
-            if name not in self.schedules:
-                query(db, "SELECT pgcursus.unschedule(%s)", name)
-        for name, schedule in self.schedules.items():
-            job, headers = schedule.job, encode_headers(schedule.job)
-            query(
-                db,
-                "SELECT pgcursus.schedule(%s, %s, %s, %s, %s::text, %s, %s::text::jsonb, event_type => %s)",
-                *(name, self.name, schedule.cron, schedule.time_zone),
-                *(job.payload, job.key, headers and json.dumps(headers), job.task),
-            )
-
     def publish(self, jobs: list[NewJob]) -> Call:
         def encode(job: NewJob) -> dict[str, Any]:
             if job.topic != self.name:
                 raise ValueError(f'task "{job.task}" belongs to queue "{job.topic}", not to "{self.name}"')
-            at, delay = (job.at and job.at.isoformat(), None if job.delay is None else job.delay.total_seconds())
-            return vars(job) | {"headers": encode_headers(job), "at": at, "delay": delay}
+            headers = {name: encode_header(name, value) for name, value in job.headers.items()}
+            return vars(job) | {"headers": headers or None, "delay": job.delay.total_seconds() if job.delay else None}
 
-        return (PUBLISH, self.name, json.dumps([encode(job) for job in jobs], default=str))
+        return PUBLISH, self.name, json.dumps([encode(job) for job in jobs], default=str)
 
     def take(self, count: int, lease: timedelta | None = None, is_concurrent: bool = False) -> Call:
         """The statement whose rows running_job() converts."""
@@ -230,17 +197,13 @@ class Queue:
 
     def running_job(self, row: Row) -> RunningJob:
         id, task, attempt, max_attempts, key, payload, headers, receipt = row
-        return RunningJob(
-            *(self.group, self.name, id, task, attempt),
-            max_attempts=self.policy_of(task).max_attempts or max_attempts,
-            key=None if key is None else bytes(key),
-            payload=None if payload is None else bytes(payload),
-            headers={
-                name: base64.b64decode(value["base64"]) if isinstance(value, dict) else value
-                for name, value in json.loads(headers or "{}").items()
-            },
-            receipt=receipt,
-        )
+        limit = self.policy_of(task).max_attempts or max_attempts
+        key, payload = (None if value is None else bytes(value) for value in (key, payload))
+        headers = {
+            name: base64.b64decode(value["base64"]) if isinstance(value, dict) else value
+            for name, value in json.loads(headers or "{}").items()
+        }
+        return RunningJob(self.group, self.name, id, task, attempt, limit, key, payload, headers, receipt)
 
     def find_task(self, name: str | None) -> Task[..., Any] | None:
         return self.tasks.get(name or "")

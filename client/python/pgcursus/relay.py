@@ -18,32 +18,30 @@ from psycopg import sql
 from psycopg.errors import InsufficientPrivilege, InvalidSchemaName, LockNotAvailable, UndefinedFunction
 
 from .connection import Connection, Connector, Unavailable
-from .queue import Queue
+from .queue import SCHEDULES, Queue
 
 RECONNECT_SECONDS = 1
 CHECK_SECONDS = 5  # between attempts to listen, and between checks for a relay by a worker that may not be one
+MAINTAIN = "SELECT relay, extract(epoch FROM wait)::float8, channel, relayed, warning FROM pgcursus.maintain(%s)"
 SETUP_HINT = 'run "python -m pgcursus setup", or Django\'s "migrate"'
+RELAYS = {"self": "no broker is running: this worker", "other": "another worker", "broker": "a broker"}
 
 log = logging.getLogger("pgcursus")
 
 
 class Relay(threading.Thread):
-    """Calls `wake` from its thread when a queue may have new jobs. Times are on the monotonic clock."""
+    """Calls `wake` from its thread when a queue may have new jobs. Behind a pooler, it polls every `interval`."""
 
     def __init__(
-        self,
-        connect: Connector,
-        may_be_pooled: bool,
-        queues: list[Queue],
-        poll_interval: float,
-        wake: Callable[[], None],
+        self, connect: Connector, may_be_pooled: bool, queues: list[Queue], interval: float, wake: Callable[[], None]
     ) -> None:
         super().__init__(name="pgcursus-relay", daemon=True)
         self.connection, self.may_be_pooled = Connection(connect), may_be_pooled
-        self.queues, self.poll_interval, self.wake = queues, poll_interval, wake
+        self.queues, self.interval, self.wake = queues, interval, wake
         self.id = str(uuid.uuid4())
         self.stop_sender, self.stop_receiver = socket.socketpair()
-        self.is_stopping = self.is_relaying = self.may_maintain = False
+        self.is_stopping = self.may_maintain = False
+        self.relay = "broker"  # as maintain() has last reported
         self.channel: str | None = None  # on which publishers notify the relay
         self.maintain_at = 0.0
         self.problem: str | None = None  # why new jobs do not reach the queues
@@ -51,6 +49,7 @@ class Relay(threading.Thread):
     def stop(self) -> None:
         self.is_stopping = True
         self.stop_sender.close()
+        self.join(1)
 
     def run(self) -> None:
         while not self.is_stopping:
@@ -61,7 +60,7 @@ class Relay(threading.Thread):
                 self.connection.close()
                 time.sleep(RECONNECT_SECONDS)
         with contextlib.suppress(Unavailable, psycopg.Error):
-            if self.is_relaying and self.connection.db:
+            if self.relay == "self" and self.connection.db:
                 self.connection.query("SELECT FROM pgcursus.maintain(%s, stop => true)", self.id)
         self.connection.close()
 
@@ -103,7 +102,7 @@ class Relay(threading.Thread):
         """Only saves time: without it, polling finds every job, and reports what is wrong with the queue."""
         try:
             self.connection.query("SELECT pgcursus.listen(%s)", queue.name)
-            stored = self.connection.query(*queue.stored_schedules()) if queue.schedules else []
+            stored = self.connection.query(SCHEDULES, queue.schedule_prefix) if queue.schedules else []
         except psycopg.Error:
             return False
         for name in queue.schedules.keys() - {name for name, in stored}:
@@ -122,7 +121,7 @@ class Relay(threading.Thread):
         except (InvalidSchemaName, UndefinedFunction):
             self.report(f"the schema pgcursus is missing or older than this package: {SETUP_HINT}")
         except psycopg.Error as error:
-            self.may_maintain, wait = (not isinstance(error, InsufficientPrivilege), RECONNECT_SECONDS)
+            self.may_maintain, wait = not isinstance(error, InsufficientPrivilege), RECONNECT_SECONDS
             self.report(f"jobs are waiting, because no broker is running and relaying them failed: {error}")
         self.maintain_at = min(self.maintain_at, time.monotonic() + wait)
 
@@ -140,24 +139,17 @@ class Relay(threading.Thread):
 
     def step(self, is_pooled: bool) -> float:
         """Returns the seconds until the next step."""
-        [(relay, wait, channel, relayed, warning)] = self.connection.query(
-            "SELECT relay, extract(epoch FROM wait)::float8, channel, relayed, warning FROM pgcursus.maintain(%s)",
-            self.id,
-        )
+        [(relay, wait, channel, relayed, warning)] = self.connection.query(MAINTAIN, self.id)
         self.report(None)
         if relayed:
             self.wake()
         if warning:
             log.warning("%s", warning)
-        if self.is_relaying != (relay == "self"):
-            self.is_relaying = not self.is_relaying
-            log.info(
-                "no broker is running: this worker relays jobs and does the housekeeping"
-                if self.is_relaying
-                else f"{'a broker' if relay == 'broker' else 'another worker'} has taken over the relay"
-            )
+        if relay != self.relay:
+            self.relay = relay
+            log.info("%s relays jobs and does the housekeeping", RELAYS[relay])
         if is_pooled:
-            return float(min(wait, self.poll_interval, 1) if self.is_relaying else wait)
+            return float(min(wait, self.interval, 1) if relay == "self" else wait)
         if channel != self.channel:
             for command, name in ("UNLISTEN", self.channel), ("LISTEN", channel):
                 if name:

@@ -33,8 +33,9 @@ log = logging.getLogger("pgcursus")
 class Attempt:
     """A job whose task is a coroutine function."""
 
+    task: asyncio.Task[None]
+
     def __init__(self) -> None:
-        self.task: asyncio.Task[None] | None = None
         self.interruption: Outcome | None = None
         self.executor_calls: set[asyncio.Future[Any]] = set()
 
@@ -62,7 +63,7 @@ def track_executor_calls(loop: Any) -> None:
 class Runner:
     def __init__(self, queues: list[Queue], worker: socket.socket) -> None:
         self.queues = {queue.name: queue for queue in queues}
-        self.worker, self.receiver, self.send_lock = (worker, channel.Receiver(worker), threading.Lock())
+        self.worker, self.receiver, self.send_lock = worker, channel.Receiver(worker), threading.Lock()
         self.loop = event_loop()
         self.functions: asyncio.Queue[RunningJob | None] = asyncio.Queue()  # None ends the process
         self.attempts: dict[str, Attempt] = {}  # by receipt
@@ -105,7 +106,7 @@ class Runner:
         for kind, subject, value in self.receiver.receive():
             if kind == "run":
                 self.start(subject, is_coroutine=value)
-            elif (attempt := self.attempts.get(subject)) and attempt.task:
+            elif attempt := self.attempts.get(subject):
                 attempt.interruption = value
                 self.loop.call_soon(attempt.task.cancel)  # after its first step, or it would not report
         if self.receiver.is_closed:
@@ -151,13 +152,11 @@ class Runner:
 
 def cancel_on_asyncpg(connection: Any) -> None:
     """asyncpg cancels only through its event loop, which is gone."""
-    request = struct.pack(
-        "!iiii", 16, CANCEL_REQUEST_CODE, connection.get_server_pid(), connection._protocol.backend_secret
-    )
+    key = connection.get_server_pid(), connection._protocol.backend_secret
     used = connection._transport.get_extra_info("socket")
     with socket.socket(used.family) as server:
         server.connect(used.getpeername())
-        server.sendall(request)
+        server.sendall(struct.pack("!iiii", 16, CANCEL_REQUEST_CODE, *key))
         server.recv(1)
 
 

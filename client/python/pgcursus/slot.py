@@ -6,6 +6,7 @@ run_worker() then finds SLOT_VARIABLE, and continues in runner.py.
 """
 
 import asyncio
+import contextlib
 import math
 import os
 import socket
@@ -32,55 +33,23 @@ def command_line() -> list[str]:
     return words
 
 
-class Watchdog:
-    """The worker's end of watchdog.py."""
-
-    def __init__(self) -> None:
-        self.deadlines: dict[int, float] = {}
-        self.start()
-
-    def start(self) -> None:
-        command = [sys.executable, "-I", "-S", watchdog.__file__]
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, start_new_session=True)
-
-    def set_deadline(self, group: int, deadline: float | None) -> None:
-        """Kills a process group at `deadline`, or when the worker ends. None forgets the group."""
-        self.deadlines.pop(group, None)
-        if deadline is not None:
-            self.deadlines[group] = deadline
-        changes = {group: deadline}
-        if self.process.poll() is not None:
-            self.close()
-            self.start()
-            changes |= self.deadlines
-        try:
-            assert self.process.stdin
-            self.process.stdin.write("".join(f"{group} {value}\n" for group, value in changes.items()).encode())
-        except BrokenPipeError:  # the next call replaces it
-            pass
-
-    def close(self) -> None:
-        assert self.process.stdin
-        self.process.stdin.close()
+def start_watchdog() -> subprocess.Popen[bytes]:
+    command = [sys.executable, "-I", "-S", watchdog.__file__]
+    return subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, start_new_session=True)
 
 
 class Slot:
-    def __init__(self, guard: Watchdog, on_readable: Callable[[], None]) -> None:
+    def __init__(self, guard: subprocess.Popen[bytes], on_readable: Callable[[], None]) -> None:
         self.loop, self.guard = asyncio.get_running_loop(), guard
         self.socket, their_socket = socket.socketpair()
         (self.lifeline, their_lifeline) = socket.socketpair()  # the process kills itself when this is closed
         with their_socket, their_lifeline:
             descriptors = their_socket.fileno(), their_lifeline.fileno()
-            self.process = subprocess.Popen(
-                command_line(),
-                cwd=DIRECTORY,
-                env={**ENVIRONMENT, SLOT_VARIABLE: "%d,%d" % descriptors},
-                stdin=subprocess.DEVNULL,
-                pass_fds=descriptors,
-                start_new_session=True,
-            )
-        self.deadline = math.inf
-        guard.set_deadline(self.process.pid, math.inf)
+            options: dict[str, Any] = {"stdin": subprocess.DEVNULL, "pass_fds": descriptors, "start_new_session": True}
+            environment = ENVIRONMENT | {SLOT_VARIABLE: "%d,%d" % descriptors}
+            self.process = subprocess.Popen(command_line(), cwd=DIRECTORY, env=environment, **options)
+        self.deadline: float | None = None
+        self.set_deadline(math.inf)
         self.socket.setblocking(False)
         self.receiver, self.unsent = channel.Receiver(self.socket), bytearray()
         self.loop.add_reader(self.socket, on_readable)
@@ -111,10 +80,12 @@ class Slot:
             self.loop.remove_reader(self.socket)
         return messages
 
-    def set_deadline(self, deadline: float) -> None:
-        if deadline != self.deadline:
+    def set_deadline(self, deadline: float | None) -> None:
+        """The watchdog kills the process group at `deadline`, or when the worker ends. None: the group has ended."""
+        if deadline != self.deadline and self.guard.stdin:
             self.deadline = deadline
-            self.guard.set_deadline(self.process.pid, deadline)
+            with contextlib.suppress(BrokenPipeError):  # Worker.check_progress() reports that
+                self.guard.stdin.write(f"{self.process.pid} {deadline}\n".encode())
 
     def close(self) -> None:
         """Lets a process without jobs exit."""
@@ -136,7 +107,7 @@ class Slot:
 
     def remove(self) -> None:
         watchdog.kill_group(self.process.pid)
-        self.guard.set_deadline(self.process.pid, None)
+        self.set_deadline(None)
         self.loop.remove_reader(self.socket)
         self.loop.remove_writer(self.socket)
         self.socket.close()

@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 from .job import Outcome, RunningJob
 from .queue import Queue
-from .slot import Slot, Watchdog
+from .slot import Slot, start_watchdog
 
 CANCEL_SECONDS = 5  # for a coroutine to end after a timeout, before its process is killed
 SHUTDOWN_CANCEL_SECONDS = 1  # likewise, after the shutdown timeout
@@ -46,7 +46,7 @@ class Supervisor:
         # A coroutine is cancelled three margins before its lease ends, and any job is killed two margins before. The
         # watchdog acts one margin before.
         self.margin = min(lease / 10, 1)
-        self.watchdog = Watchdog()
+        self.watchdog = start_watchdog()
         self.waiting: list[Delivery] = []
         self.running: dict[Slot, dict[str, Delivery]] = {}  # by receipt
         self.ended: list[Delivery] = []
@@ -65,19 +65,20 @@ class Supervisor:
         return not slot.is_closed and slot.job_count < self.max_jobs_per_process
 
     def can_run_jobs(self) -> bool:
-        return any(slot.is_ready and self.is_open(slot) for slot in self.running)
+        may_start = time.monotonic() >= self.start_at
+        return any(s.is_ready and self.is_open(s) and (may_start or not jobs) for s, jobs in self.running.items())
 
     def step(self) -> None:
         """Derives the next actions from the state alone, so it is safe to call at any time."""
         now = time.monotonic()
         for slot in list(self.running):
             self.check(slot, now)
-        cannot_start = self.is_stopping or (now < self.start_at and not self.can_run_jobs())
-        for delivery in list(self.waiting):
-            if cannot_start or now >= delivery.lease_ends_at - 3 * self.margin:
-                self.waiting.remove(delivery)
-                self.ended.append(delivery)
+        self.release([each for each in self.waiting if self.is_stopping or now >= each.lease_ends_at - 3 * self.margin])
         self.start_jobs(now)
+
+    def release(self, deliveries: list[Delivery]) -> None:
+        self.waiting = [delivery for delivery in self.waiting if delivery not in deliveries]
+        self.ended += deliveries
 
     # ---- starting
 
@@ -89,7 +90,7 @@ class Supervisor:
                 self.waiting.remove(delivery)
                 self.start(delivery, slot, now)
         if self.is_stopping or now < self.start_at:
-            return
+            return self.release(startable)
         # Each function needs a process, and the coroutines share one. Starting one keeps a core busy.
         kinds = [delivery.is_coroutine for delivery in startable]
         needed = max(kinds.count(False) + any(kinds), not any(map(self.is_open, self.running)))
@@ -117,7 +118,7 @@ class Supervisor:
         self.running[slot][delivery.job.receipt] = delivery
         slot.job_count += 1
         slot.has_run_coroutines |= delivery.is_coroutine
-        slot.set_deadline(min(slot.deadline, delivery.lease_ends_at - self.margin))
+        slot.set_deadline(min(slot.deadline or math.inf, delivery.lease_ends_at - self.margin))
         slot.send("run", delivery.job, delivery.is_coroutine)
 
     # ---- ending
@@ -192,12 +193,6 @@ class Supervisor:
 
     def reap_orphans(self) -> None:
         """As the first process of a container, the worker inherits the processes that killed tasks have started."""
-        known = {self.watchdog.process.pid, *(slot.process.pid for slot in self.running)}
+        known = {self.watchdog.pid, *(slot.process.pid for slot in self.running)}
         while (child := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)) and child.si_pid not in known:
             os.waitpid(child.si_pid, 0)
-
-    def close(self) -> None:
-        """Also runs after an unexpected error. The jobs then run again when their leases expire."""
-        for slot in self.running:
-            slot.kill()
-        self.watchdog.close()

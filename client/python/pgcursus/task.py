@@ -32,7 +32,7 @@ class Policy:
 
     def __post_init__(self) -> None:
         for name in "timeout", "backoff", "max_backoff":
-            value, kind = (getattr(self, name), "positive" if name == "timeout" else "non-negative")
+            value, kind = getattr(self, name), "positive" if name == "timeout" else "non-negative"
             is_duration = isinstance(value, (int, float, timedelta)) and seconds(value) >= 0
             if value is not None and not (is_duration and (value or name != "timeout")):
                 raise ValueError(f"invalid {name} {value!r}: expected a {kind} number of seconds or a timedelta")
@@ -40,20 +40,18 @@ class Policy:
             raise ValueError(f"invalid max_attempts {self.max_attempts!r}: expected an integer from 1 to 10000")
 
 
-def importable_name(module: str) -> str:
-    """The name under which a worker imports a module. It stays `__main__` for a script whose name is ambiguous."""
-    if module not in ("__main__", "__mp_main__"):
-        return module
-    main = sys.modules[module]
-    if main.__spec__:  # python -m
-        return main.__spec__.name
-    file = pathlib.Path(getattr(main, "__file__", "")).absolute()
-    if file.suffix != ".py":
-        return "__main__"
-    folder, names = file.parent, [file.stem]
-    while (folder / "__init__.py").exists():
-        folder, names = folder.parent, [folder.name, *names]
-    return ".".join(names) if folder.samefile(".") else "__main__"
+def importable_name(function: Any) -> str:
+    """The name under which a worker knows a function. For a script, it begins with `__main__` if that is ambiguous."""
+    module = function.__module__
+    if module in ("__main__", "__mp_main__"):
+        main = sys.modules[module]
+        file = pathlib.Path(getattr(main, "__file__", "")).absolute()
+        folder, names = file.parent, [file.stem]
+        while (folder / "__init__.py").exists():
+            folder, names = folder.parent, [folder.name, *names]
+        module = ".".join(names) if file.suffix == ".py" and folder.samefile(".") else "__main__"
+        module = main.__spec__.name if main.__spec__ else module  # python -m
+    return f"{module}.{function.__qualname__}"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -87,26 +85,16 @@ class Task(Generic[P, R]):
             raise ValueError("at and delay cannot be used together")
         if at is not None and at.utcoffset() is None:
             raise ValueError(f'time "{at}" has no time zone')
-        task = dataclasses.replace(
-            self,
-            key=self.key if key is None else key,
-            idempotency_key=self.idempotency_key if idempotency_key is None else idempotency_key,
-            headers={**self.headers, **(headers or {})},
-        )
-        return task if at is None and delay is None else dataclasses.replace(task, at=at, after=interval(delay))
+        changes: dict[str, Any] = {"key": key, "idempotency_key": idempotency_key}
+        changes = {name: value for name, value in changes.items() if value is not None}
+        if at is not None or delay is not None:
+            changes |= {"at": at, "after": interval(delay)}
+        return dataclasses.replace(self, headers={**self.headers, **(headers or {})}, **changes)
 
     def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> NewJob:
         """Returns a job for Queue.enqueue_many(). Raises TypeError unless the arguments fit and are JSON."""
-        return NewJob(
-            self.queue.name,
-            self.name,
-            json.dumps(self.encode(args, kwargs), allow_nan=False),
-            dict(self.headers),
-            self.key,
-            self.idempotency_key,
-            self.at,
-            self.after,
-        )
+        payload, headers = json.dumps(self.encode(args, kwargs), allow_nan=False), dict(self.headers)
+        return NewJob(self.queue.name, self.name, payload, headers, self.key, self.idempotency_key, self.at, self.after)
 
     def enqueue(self, db: Database, /, *args: P.args, **kwargs: P.kwargs) -> Job:
         """Adds a job in the current transaction of `db`. Raises TypeError unless the arguments fit and are JSON."""
@@ -126,9 +114,7 @@ class Task(Generic[P, R]):
 
     def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         if self.name.startswith("__main__."):
-            raise ValueError(
-                f'no worker can know task "{self.name}": import it from a module, or declare it with name='
-            )
+            raise ValueError(f'no worker can know task "{self.name}": import it from a module, or give it a name')
         signature = inspect.signature(self.function)
         signature.bind(*args, **kwargs)
         return dict(zip(signature.parameters, args)) | kwargs

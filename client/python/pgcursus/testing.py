@@ -3,51 +3,13 @@
 import contextlib
 import dataclasses
 from collections.abc import Iterator
+from typing import Any
 
 import pytest
 
-from .database import AsyncDatabase, Call, Database, Duration, interval, query, query_async
+from .database import AsyncDatabase, Database, Duration, Row, interval, query, query_async
 from .job import Outcome, RunningJob
 from .queue import Queue
-
-RELAY = "SELECT pgcursus.relay_outbox(clock_timestamp() + %s::interval)"
-
-
-def settlement(queue: Queue, job: RunningJob, error: Exception | None) -> Call:
-    """The next call of the fixture repeats a failed or postponed job without a delay."""
-    outcome = dataclasses.replace(Outcome.of(job, error), delay=0)
-    return queue.settle(job, outcome) if outcome.action else ("SELECT 1",)
-
-
-@dataclasses.dataclass
-class JobRunner:
-    """The value of the fixture run_jobs."""
-
-    db: Database
-    queues: list[Queue]
-
-    def __call__(self, *, after: Duration = 0) -> list[RunningJob]:
-        """Runs the jobs that are due within `after`, including those that they enqueue, and returns them.
-
-        The first error of a task is raised. Its job then has a failed attempt, and the next call retries it.
-        """
-        done: list[RunningJob] = []
-        while True:
-            query(self.db, RELAY, interval(after))
-            for queue in self.queues:
-                if rows := query(self.db, *queue.take(1)):
-                    break
-            else:
-                return done
-            job = queue.running_job(rows[0])
-            try:
-                queue.run(job)
-            except Exception as error:
-                with contextlib.suppress(Exception):  # the task's error may have aborted the transaction
-                    query(self.db, *settlement(queue, job, error))
-                raise
-            query(self.db, *settlement(queue, job, None))
-            done.append(job)
 
 
 @dataclasses.dataclass
@@ -58,24 +20,50 @@ class AsyncJobRunner:
     queues: list[Queue]
 
     async def __call__(self, *, after: Duration = 0) -> list[RunningJob]:
-        """As JobRunner, on the test's event loop."""
+        """Runs the jobs that are due within `after`, including those that they enqueue, and returns them.
+
+        The first error of a task is raised. Its job then has a failed attempt, and the next call retries it.
+        """
         done: list[RunningJob] = []
         while True:
-            await query_async(self.db, RELAY, interval(after))
+            await self.query("SELECT pgcursus.relay_outbox(clock_timestamp() + %s::interval)", interval(after))
             for queue in self.queues:
-                if rows := await query_async(self.db, *queue.take(1)):
+                if rows := await self.query(*queue.take(1)):
                     break
             else:
                 return done
             job = queue.running_job(rows[0])
             try:
-                await queue.run_async(job)
+                await self.run(queue, job)
             except Exception as error:
-                with contextlib.suppress(Exception):
-                    await query_async(self.db, *settlement(queue, job, error))
+                with contextlib.suppress(Exception):  # the task's error may have aborted the transaction
+                    await self.query(*queue.settle(job, dataclasses.replace(Outcome.of(job, error), delay=0)))
                 raise
-            await query_async(self.db, *settlement(queue, job, None))
+            if not job.is_acknowledged:
+                await self.query(*queue.settle(job, Outcome("acknowledge")))
             done.append(job)
+
+    async def query(self, *call: Any) -> list[Row]:
+        return await query_async(self.db, *call)
+
+    async def run(self, queue: Queue, job: RunningJob) -> None:
+        await queue.run_async(job)
+
+
+class JobRunner(AsyncJobRunner):
+    """The value of the fixture run_jobs. Its coroutines never suspend, so tasks find no running event loop."""
+
+    def __call__(self, *, after: Duration = 0) -> Any:
+        try:
+            super().__call__(after=after).send(None)
+        except StopIteration as end:
+            return end.value
+
+    async def query(self, *call: Any) -> list[Row]:
+        return query(self.db, *call)
+
+    async def run(self, queue: Queue, job: RunningJob) -> None:
+        queue.run(job)
 
 
 @pytest.fixture

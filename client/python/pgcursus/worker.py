@@ -47,7 +47,7 @@ class Worker:
     """Runs the jobs of `queues`, of which the first has the highest priority."""
 
     def __init__(self, queues: list[Queue], options: Options, connect: Connector, listen: Connector | None) -> None:
-        self.queues, self.options, self.lease = (queues, options, timedelta(seconds=options.lease))
+        self.queues, self.options, self.lease = queues, options, timedelta(seconds=options.lease)
         self.loop = asyncio.get_running_loop()
         self.db = ThreadedConnection(connect)
         self.relay = Relay(listen or connect, listen is None, queues, options.poll_interval, self.wake_from_thread)
@@ -56,7 +56,6 @@ class Worker:
         self.poll_at = 0.0
         self.paused_until = {queue: 0.0 for queue in queues}
         self.failing: set[Queue] = set()
-        self.is_taking = False
         self.healthy_at = time.monotonic()
         self.exit_status = 0
 
@@ -71,20 +70,15 @@ class Worker:
             while not self.jobs.is_stopping or self.jobs.running:
                 await self.tick(database)
                 self.check_progress()
-            deadline = time.monotonic() + SETTLE_SECONDS
-            while (self.jobs.ended or self.jobs.waiting or self.is_taking) and time.monotonic() < (
-                max(deadline, self.jobs.stop_at) if self.jobs.ended else deadline
-            ):
+            self.jobs.stop_at = max(self.jobs.stop_at if self.jobs.ended else 0, time.monotonic() + SETTLE_SECONDS)
+            while (self.jobs.ended or self.db.unanswered_since < math.inf) and time.monotonic() < self.jobs.stop_at:
                 await self.tick(database)
             for delivery in self.jobs.ended:
                 log.error("could not settle %s: it runs again when its lease expires", delivery.job)
         finally:
-            database.cancel()
-            self.jobs.close()
             self.relay.stop()
-            with contextlib.suppress(asyncio.TimeoutError):
-                await asyncio.wait_for(self.db.run(self.db.connection.close), 0.5)
-            self.relay.join(1)
+            if self.db.unanswered_since == math.inf:
+                self.db.connection.close()
         return self.exit_status
 
     async def tick(self, database: asyncio.Task[None]) -> None:
@@ -118,6 +112,8 @@ class Worker:
         now, is_busy = time.monotonic(), any(self.jobs.running.values())
         if now - self.db.unanswered_since > 1:
             problem: str | None = "the database is unavailable or does not answer"
+        elif self.jobs.watchdog.poll() is not None:
+            problem = "the watchdog process has ended"
         elif is_busy:
             problem = None
         elif not self.jobs.can_run_jobs():
@@ -244,7 +240,6 @@ class Worker:
                 await self.extend_leases()
 
     async def take(self, queue: Queue, count: int) -> bool:
-        self.is_taking = True
         try:
             rows = await self.db.query(*queue.take(count, self.lease, is_concurrent=True))
         except psycopg.Error as error:
@@ -256,8 +251,6 @@ class Worker:
         except Unavailable:
             self.poll_at = 0
             raise
-        finally:
-            self.is_taking = False
         self.failing.discard(queue)
         if not rows and len(self.queues) > 1 and time.monotonic() - self.db.connection.sent_at > LOCK_WAIT_SECONDS:
             self.pause(queue, ERROR_PAUSE_SECONDS)  # so that it does not throttle the other queues

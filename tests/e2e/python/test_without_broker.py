@@ -64,7 +64,7 @@ def test_a_broker_takes_over_and_the_worker_continues_after_it(app, granted, sta
     app.start()
     app.wait_for_log(RELAYS)
     broker = start_broker(app.dsn)
-    app.wait_for_log("a broker has taken over")
+    app.wait_for_log("a broker relays jobs")
     app.wait_for(app.enqueue("note", name="a"), "completed")
     broker.stop()
     app.wait_for(app.enqueue("note", name="b"), "completed")

@@ -2,6 +2,7 @@
 
 import contextlib
 import fcntl
+import itertools
 import os
 import signal
 import subprocess
@@ -313,6 +314,7 @@ def test_after_sigterm_the_worker_finishes_its_job_and_takes_no_other(app):
 def test_a_job_that_was_taken_but_not_started_is_released(app):
     app.touch("stop-while-taking")
     job = app.enqueue("note", name="a")
+    app.wait_for_relay()
     assert app.start().wait(10 * SLOWNESS) == 0
     assert (app.status(job), app.status(job, "attempts"), app.started()) == ("waiting", 0, [])
 
@@ -403,6 +405,7 @@ def test_a_url_of_sqlalchemy_works(app):
         "postgresql://127.0.0.1:1/shop?password=%zzs3cret",
         "port=1 password=a s3cret",
     ],
+    ids=itertools.count(),  # the name of the queue would contain the password
 )
 def test_no_password_reaches_the_log(app, dsn):
     app.environment["DATABASE_URL"] = dsn

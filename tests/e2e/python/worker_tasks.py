@@ -20,10 +20,11 @@ pgcursus.supervisor.CANCEL_SECONDS = 2
 
 
 class Queue(pgcursus.Queue):
-    def running_job(self, row):
-        if os.path.exists("stop-while-taking"):
+    def take(self, *arguments, **options):
+        if self is main and os.path.exists("stop-while-taking"):
             signal.raise_signal(signal.SIGTERM)
-        return super().running_job(row)
+            os.unlink("stop-while-taking")
+        return super().take(*arguments, **options)
 
 
 @contextlib.asynccontextmanager

@@ -2,13 +2,12 @@
 
 import importlib
 import pkgutil
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any, TypeVar
 
 from django.apps import apps
 from django.utils.module_loading import module_has_submodule
 
-from ..database import Duration
 from ..queue import Queue
 from ..task import Policy, Task
 
@@ -29,15 +28,9 @@ def load_queues() -> list[Queue]:
     return [queue for backend in backends for queue in backend.job_queues.values()]
 
 
-def options(
-    *,
-    timeout: Duration | None = None,
-    max_attempts: int | None = None,
-    backoff: Duration | None = None,
-    max_backoff: Duration | None = None,
-) -> Callable[[T], T]:
-    """A decorator for a task of Django, which replaces the queue's values as the arguments of Queue.task() do."""
-    policy = Policy(timeout, max_attempts, backoff, max_backoff)
+def options(**limits: Any) -> Callable[[T], T]:
+    """A decorator that gives a task of Django the timeout, max_attempts, backoff and max_backoff of Queue.task()."""
+    policy = Policy(**limits)
 
     def declare(task: Any) -> Any:
         getattr(task, "func", task).pgcursus_policy = policy
@@ -46,9 +39,7 @@ def options(
     return declare
 
 
-def schedule(
-    cron: str, *, time_zone: str = "UTC", arguments: Mapping[str, Any] | None = None, name: str | None = None
-) -> Callable[[T], T]:
+def schedule(cron: str, **options: Any) -> Callable[[T], T]:
     """Queue.schedule() for a task of Django. It goes above @task, and `migrate` stores it."""
 
     def declare(task: Any) -> Any:
@@ -58,7 +49,7 @@ def schedule(
             raise TypeError(f"{task!r} is not a task: put @schedule above @task")
         if isinstance(backend := task.get_backend(), Backend):  # the settings of a test may have another
             queue = backend.job_queues[task.queue_name]
-            queue.schedule(cron, time_zone=time_zone, arguments=arguments, name=name)(queue.wrap(task))
+            queue.schedule(cron, **options)(queue.wrap(task))
         return task
 
     return declare

@@ -13,8 +13,9 @@ from django.db import close_old_connections, connection, connections, reset_quer
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
+from ..database import Call
 from ..job import PermanentError, Postpone, RunningJob, current_job, describe
-from ..queue import Queue, Schedule
+from ..queue import Queue
 from ..task import Policy, Task
 
 if django.VERSION < (6, 0) or apps.is_installed("django_tasks"):
@@ -32,7 +33,7 @@ InvalidTask = getattr(exceptions, "InvalidTask", None) or exceptions.InvalidTask
 HOOKS = "lifespan", "around_enqueue", "around_job"
 
 # By backend and queue. Django creates a backend for each thread.
-schedules: dict[tuple[str, str], dict[str, Schedule]] = collections.defaultdict(dict)
+schedules: dict[tuple[str, str], dict[str, Call]] = collections.defaultdict(dict)
 
 
 class Backend(BaseTaskBackend):
@@ -162,15 +163,9 @@ class DjangoTask(Task[..., Any]):
     def start(self, arguments: dict[str, Any]) -> tuple[Any, list[Any]]:
         """Returns the TaskResult, and the arguments that precede the job's own."""
         job, now = current_job(), timezone.now()
-        result = task_result(
-            self.declaration,
-            job.id,
-            arguments,
-            status=base.TaskResultStatus.RUNNING,
-            started_at=now,
-            last_attempted_at=now,
-            worker_ids=[""] * job.attempt,  # Django counts the attempts by this list
-        )
+        # Django counts the attempts by the list of workers.
+        fields = {"started_at": now, "last_attempted_at": now, "worker_ids": [""] * job.attempt}
+        result = task_result(self.declaration, job.id, arguments, status=base.TaskResultStatus.RUNNING, **fields)
         signals.task_started.send(Backend, task_result=result)
         return (result, [base.TaskContext(task_result=result)] if self.declaration.takes_context else [])
 
@@ -189,11 +184,5 @@ def finish(result: Any, value: Any, error: BaseException | None) -> None:
 
 def task_result(task: Any, id: int, arguments: dict[str, Any], **fields: Any) -> Any:
     times = dict.fromkeys(["enqueued_at", "started_at", "last_attempted_at", "finished_at"])
-    return base.TaskResult(
-        task=task,
-        id=str(id),
-        args=arguments["args"],
-        kwargs=arguments["kwargs"],
-        backend=task.backend,
-        **times | {"errors": [], "worker_ids": []} | fields,
-    )
+    fields = times | {"errors": [], "worker_ids": []} | fields
+    return base.TaskResult(task=task, id=str(id), backend=task.backend, **arguments, **fields)
