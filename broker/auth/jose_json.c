@@ -34,16 +34,11 @@ static bool names_are_distinct(struct slice text, struct json_object *parsed, st
 }
 
 struct json_object *jose_json_parse(struct slice text) {
-  size_t containers = 0, position;
+  size_t containers = 0;
   text = text_trim(text);
   for (size_t i = 0; i < text.length; i++) containers += text.data[i] == '{' || text.data[i] == '[';
-  if (containers == 0 || containers > MAX_CONTAINERS || !json_scan_is_valid(text, &position))
-    return NULL;
-  struct json_tokener *tokener = json_tokener_new_ex(MAX_DEPTH);
-  if (tokener == NULL) return NULL;
-  json_tokener_set_flags(tokener, JSON_TOKENER_STRICT);
-  struct json_object *object = json_scan_parse(tokener, text);
-  json_tokener_free(tokener);
+  struct json_object *object;
+  if (containers > MAX_CONTAINERS || !json_scan_parse(text, MAX_DEPTH, &object, NULL)) return NULL;
   struct arena arena = {0};
   bool is_valid = text.data[0] == '{' && names_are_distinct(text, object, &arena);
   arena_release(&arena);

@@ -12,7 +12,6 @@
 #include "base/slice.h"
 
 struct json_object;
-struct json_tokener;
 
 enum { JSON_SCAN_MAX_DEPTH = 64 };
 
@@ -25,15 +24,19 @@ struct json_scan {
  * JSON_SCAN_MAX_DEPTH deep. Otherwise `*position` is the approximate byte offset of the error. */
 bool json_scan_is_valid(struct slice text, size_t *position) __attribute__((warn_unused_result));
 
-/* The same with another limit. The functions below cannot walk deeper values. */
-bool json_scan_is_valid_to_depth(struct slice text, unsigned max_depth, size_t *position)
-    __attribute__((warn_unused_result));
+/* Parses text from another program into a tree of json-c, which the caller puts. `*value` is NULL
+ * for null. Returns false as json_scan_is_valid() does, with `max_depth` as the limit; `position`
+ * may be NULL. As in json-c, an integer is clamped to 64 bits, a member's name ends at NUL, and the
+ * last of the members with one name remains.
+ *
+ * It does not use json-c's parser, whose results differ by version: 0.16 decodes some surrogate
+ * pairs as U+FFFD, and the strict mode of 0.18 rejects every character outside ASCII. */
+bool json_scan_parse(struct slice text, unsigned max_depth, struct json_object **value,
+                     size_t *position);
 
-/* Like json_tokener_parse_ex(), for text from other programs, which may escape any character.
- * json-c 0.16 decodes a surrogate pair as U+FFFD if the low 16 bits of its code point look like a
- * surrogate, as in U+2D800. The text need not be valid, and must not be longer than INT_MAX. */
-struct json_object *json_scan_parse(struct json_tokener *tokener, struct slice text)
-    __attribute__((warn_unused_result));
+/* Parses an object or array that this project or PostgreSQL has written, whose strings need not be
+ * UTF-8. Returns NULL if the text is empty or invalid. */
+struct json_object *json_scan_parse_own(struct slice text) __attribute__((warn_unused_result));
 
 /* The functions below take a valid value without surrounding white space. Its first byte gives its
  * type. */

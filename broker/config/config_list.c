@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/json_scan.h"
 #include "base/memory.h"
 #include "base/text.h"
 #include "config/config_private.h"
@@ -102,7 +103,7 @@ static char *read_user(struct json_object *item, struct config_user *user) {
 }
 
 char *config_mask_users(const char *text) {
-  struct json_object *list = json_tokener_parse(text);
+  struct json_object *list = json_scan_parse_own(slice_text(text));
   for (size_t i = 0; i < json_object_array_length(list); i++) {
     struct json_object *user = json_object_array_get_idx(list, i);
     json_object_object_foreach(user, name, value) {
@@ -194,7 +195,7 @@ char *config_list_parse(struct config *config, const struct config_setting *sett
   struct config_users *users = setting->kind == CONFIG_USERS ? field : NULL;
   struct config_groups *groups = field;
   config_list_free(config, setting);
-  struct json_object *list = json_tokener_parse(text);
+  struct json_object *list = json_scan_parse_own(slice_text(text));
   size_t count = json_object_array_length(list);
   char *error = NULL;
   if (users) {

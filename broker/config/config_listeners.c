@@ -11,6 +11,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "base/json_scan.h"
 #include "base/text.h"
 #include "config/config_private.h"
 
@@ -174,7 +175,7 @@ static char *read_listener(const struct config *config, struct json_object *item
 char *config_listeners_parse(struct config *config, const char *text) {
   struct config_listeners *listeners = &config->listeners;
   config_listeners_free(listeners);
-  struct json_object *list = json_tokener_parse(text);
+  struct json_object *list = json_scan_parse_own(slice_text(text));
   size_t count = json_object_array_length(list);
   listeners->items = memory_allocate_zeroed(count + 1, sizeof *listeners->items);
   listeners->is_listed = count > 0;

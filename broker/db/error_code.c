@@ -3,6 +3,8 @@
 
 #include <json-c/json.h>
 
+#include "base/json_scan.h"
+
 static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_TOPIC_NOT_FOUND] = "topic_not_found",
     [DB_ERROR_TOPIC_EXISTS] = "topic_exists",
@@ -92,7 +94,7 @@ static struct slice copy(const char *text, struct arena *arena) {
 
 struct db_error db_error_parse(const char *code_name, const char *fields, struct arena *arena) {
   struct db_error error = {.code = db_error_code_of(slice_text(code_name))};
-  struct json_object *object = *fields ? json_tokener_parse(fields) : NULL;
+  struct json_object *object = json_scan_parse_own(slice_text(fields));
   if (json_object_is_type(object, json_type_object)) {
     json_object_object_foreach(object, name, value) {
       if (error.field_count == DB_ERROR_MAX_FIELDS) break;

@@ -1,5 +1,6 @@
 #include "group/streams_json.h"
 
+#include "base/json_scan.h"
 #include "base/text.h"
 #include "group/classic_group.h"
 
@@ -182,11 +183,7 @@ const char *streams_json_write_heartbeat(struct request *request,
 /* ------------------------------------------------------------------ reading */
 
 struct json_object *streams_json_parse(struct slice text) {
-  struct json_tokener *tokener = json_tokener_new();
-  struct json_object *value =
-      json_tokener_parse_ex(tokener, (const char *)text.data, (int)text.length);
-  json_tokener_free(tokener);
-  return value;
+  return json_scan_parse_own(text);
 }
 
 static struct json_object *member_of(struct json_object *object, const char *name) {

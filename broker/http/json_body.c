@@ -1,5 +1,5 @@
-/* The scan accepts only the tokens of RFC 8259. json-c also accepts single quotes and comments,
- * which could hide containers from the count, and numbers that PostgreSQL rejects. */
+/* A scan of the tokens bounds the memory of the tree, and finds the strings and numbers that
+ * PostgreSQL rejects. */
 #include "http/json_body.h"
 
 #include <ctype.h>
@@ -12,11 +12,12 @@
 #include "base/text.h"
 
 enum {
+  MAX_DEPTH = 32,
   MAX_CONTAINERS = 2000,
   MAX_VALUES = 20000,
   MAX_NUMBER_LENGTH = 40,
-  /* Upper bounds for json-c. Text is held by the tokener's buffer, which doubles, and the tree. */
-  TOKENER_BYTES = 4096,
+  /* Upper bounds for json-c. A string is copied while it is decoded. */
+  BASE_BYTES = 4096,
   CONTAINER_BYTES = 1024,
   VALUE_BYTES = 384,
   TEXT_COPIES = 4,
@@ -92,8 +93,8 @@ const char *json_body_measure(struct slice text, size_t *bytes) {
     }
     if (problem) return problem;
   }
-  *bytes = TOKENER_BYTES + containers * CONTAINER_BYTES + values * VALUE_BYTES +
-           text.length * TEXT_COPIES;
+  *bytes =
+      BASE_BYTES + containers * CONTAINER_BYTES + values * VALUE_BYTES + text.length * TEXT_COPIES;
   return NULL;
 }
 
@@ -103,10 +104,8 @@ const char *json_body_parse(struct slice text, struct json_object **object) {
   const char *problem = json_body_measure(text, &bytes);
   if (problem) return problem;
   if (!text_is_utf8(text)) return "The body must be UTF-8.";
-  struct json_tokener *tokener = json_tokener_new();
-  json_tokener_set_flags(tokener, JSON_TOKENER_STRICT);
-  struct json_object *value = json_scan_parse(tokener, text);
-  json_tokener_free(tokener);
+  struct json_object *value;
+  json_scan_parse(text, MAX_DEPTH, &value, NULL);
   if (!json_object_is_type(value, json_type_object)) {
     json_object_put(value);
     return not_an_object;

@@ -224,15 +224,13 @@ static char *copy_member(struct json_object *object, const char *name) {
 static void on_json_keys(struct s3_exchange *exchange) {
   struct s3_credentials *credentials = check_response(exchange);
   if (!credentials) return;
-  struct json_tokener *tokener = json_tokener_new();
-  struct slice body = buffer_slice(&exchange->response);
-  struct json_object *object = tokener && body.length ? json_scan_parse(tokener, body) : NULL;
+  struct json_object *object;
+  json_scan_parse(buffer_slice(&exchange->response), JSON_SCAN_MAX_DEPTH, &object, NULL);
   struct s3_keys keys = {.id = copy_member(object, "AccessKeyId"),
                          .secret = copy_member(object, "SecretAccessKey"),
                          .session_token = copy_member(object, "Token")};
   char *expiration = copy_member(object, "Expiration");
   json_object_put(object);
-  if (tokener) json_tokener_free(tokener);
   end_renewal(credentials, adopt_temporary_keys(credentials, keys, expiration));
 }
 

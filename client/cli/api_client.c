@@ -8,11 +8,11 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json_scan.h"
 #include "base/memory.h"
 
 enum {
   JSON_FORMAT = JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE,
-  JSON_MAX_DEPTH = 1024, /* responses contain decoded records */
   RETRY_PAUSE_US = 250000,
 };
 
@@ -96,10 +96,8 @@ static int call_once(struct cli *cli, const struct cli_field fields[static 3],
   struct pgcursus_reply reply;
   int status = cli_request(cli, "API_REQUEST", fields, 3, &reply);
   if (status != EXIT_DONE) return status;
-  struct json_tokener *parser = json_tokener_new_ex(JSON_MAX_DEPTH);
   struct json_object *envelope =
-      json_tokener_parse_ex(parser, reply.payload.data, (int)reply.payload.length);
-  json_tokener_free(parser);
+      json_scan_parse_own(slice_of(reply.payload.data, reply.payload.length));
   *http_status = (int)api_integer(envelope, "status");
   *response = json_object_get(api_member(envelope, "body"));
   json_object_put(envelope);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "db/server.h"
 #include "db/session_settings.h"
 #include "db/sqlstate.h"
@@ -65,7 +66,8 @@ PGconn *database_connect(struct cli *cli, int *status) {
 /* Reports SQLSTATE PC001. Its message is an error code such as "group_not_found", and its detail is
  * a JSON object. */
 static int report_rejection(const char *word, const char *detail) {
-  struct json_object *fields = json_tokener_parse(detail ? detail : "{}"), *group = NULL;
+  struct json_object *fields = json_scan_parse_own(slice_text(detail ? detail : "{}"));
+  struct json_object *group = NULL;
   (void)json_object_object_get_ex(fields, "group", &group);
   const char *name = group ? json_object_get_string(group) : "";
   if (strcmp(word, "group_not_found") == 0) {

@@ -8,6 +8,7 @@
 
 #include "api_client.h"
 #include "base/clock.h"
+#include "base/json_scan.h"
 #include "base/memory.h"
 #include "groups.h"
 
@@ -54,7 +55,7 @@ static int query_brokers(struct cli *cli, struct overview *overview) {
   if (status != EXIT_DONE) return status;
   char *text = memory_copy_slice(slice_of(reply.payload.data, reply.payload.length));
   const char *document = strchr(text, '=');
-  struct json_object *cluster = document ? json_tokener_parse(document + 1) : NULL;
+  struct json_object *cluster = document ? json_scan_parse_own(slice_text(document + 1)) : NULL;
   free(text);
   if (!cluster) return cli_error("CLUSTER_STATUS response is not valid JSON");
   overview->taken_at = clock_monotonic_us();

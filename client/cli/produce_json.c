@@ -3,7 +3,6 @@
 #include "produce_json.h"
 
 #include <json-c/json.h>
-#include <limits.h>
 
 #include "base/base64.h"
 #include "base/json_scan.h"
@@ -134,17 +133,14 @@ static void take_record(struct parser *parser, struct json_object *object, struc
 const char *produce_json_parse(struct slice line, struct arena *arena, struct buffer *headers,
                                struct input_record *record) {
   struct parser parser = {.arena = arena};
-  struct json_tokener *tokener = json_tokener_new();
-  json_tokener_set_flags(tokener, JSON_TOKENER_STRICT);
-  struct json_object *object = line.length > INT_MAX ? NULL : json_scan_parse(tokener, line);
-  if (json_object_is_type(object, json_type_object) &&
-      json_tokener_get_parse_end(tokener) == line.length) {
+  struct json_object *object;
+  json_scan_parse(line, JSON_SCAN_MAX_DEPTH, &object, NULL);
+  if (json_object_is_type(object, json_type_object)) {
     take_record(&parser, object, headers, record);
   } else {
     parser.problem =
         "expected a JSON object, as from consume --json. For plain lines, add -f lines";
   }
   json_object_put(object);
-  json_tokener_free(tokener);
   return parser.problem;
 }

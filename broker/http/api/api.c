@@ -10,6 +10,7 @@
 #include <strings.h>
 
 #include "auth/users.h"
+#include "base/json_scan.h"
 #include "base/memory.h"
 #include "base/text.h"
 #include "db/error_code.h"
@@ -265,8 +266,7 @@ struct json_object *api_parse_row(struct api_call *call, const struct control_re
   }
   struct buffer text = {0};
   json_append_row(&text, result->rows, 0);
-  buffer_append_u8(&text, 0);
-  struct json_object *row = json_tokener_parse((const char *)text.data);
+  struct json_object *row = json_scan_parse_own(buffer_slice(&text));
   buffer_release(&text);
   if (row == NULL) {
     api_reject(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed",

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "base/text.h"
 #include "base/version.h"
 #include "db/array.h"
@@ -235,8 +236,7 @@ static void respond_schema_in_format(struct api_call *call, struct slice type, s
     return;
   }
   struct reshaped *schema = arena_allocate_zeroed(&call->request.arena, sizeof *schema);
-  struct json_object *list =
-      refers_to.data ? json_tokener_parse((const char *)refers_to.data) : NULL;
+  struct json_object *list = json_scan_parse_own(refers_to);
   schema->draft.type = is_resolved ? SCHEMA_AVRO : SCHEMA_PROTOBUF;
   schema->draft.text = text;
   schema->draft.on_done = on_serialized;
@@ -496,8 +496,7 @@ static void on_latest_schema(struct request *request, const struct control_resul
   struct api_call *call = api_call_of(request);
   if (result->status == CONTROL_OK) {
     struct slice refers_to = db_get_bytes(result->rows, 0, SCHEMA_REFERS_TO);
-    struct json_object *list =
-        refers_to.data ? json_tokener_parse((const char *)refers_to.data) : NULL;
+    struct json_object *list = json_scan_parse_own(refers_to);
     schema_type_find(db_get_bytes(result->rows, 0, SCHEMA_TYPE), &draft->type);
     if (registry_read_references(request, list, &draft->references, &draft->reference_count)) {
       draft->text = db_get_bytes(result->rows, 0, SCHEMA_TEXT);

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/json_scan.h"
 #include "http/registry_api/schemas.h"
 
 struct setting {
@@ -62,7 +63,7 @@ static bool check_subject_or_all(struct api_call *call) {
  */
 static void respond_settings(struct api_call *call, struct slice text, const char *missing) {
   const struct setting_list *list = settings_of(call);
-  struct json_object *columns = json_tokener_parse((const char *)text.data);
+  struct json_object *columns = json_scan_parse_own(text);
   struct buffer *out = &call->reply.body;
   for (const struct setting *setting = list->settings; setting->name; setting++) {
     struct json_object *value = json_object_object_get(columns, setting->column);

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/json_scan.h"
 #include "base/text.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
@@ -121,7 +122,7 @@ void srwv_handle_register_schema(struct srwv_call *call) {
 
 static void schema_show_references(struct srwv_call *call, struct slice text) {
   struct srwv_get_schema_by_id_response *response = call->response;
-  struct json_object *list = text.data ? json_tokener_parse((const char *)text.data) : NULL;
+  struct json_object *list = json_scan_parse_own(text);
   const struct registry_reference *references;
   size_t count;
   if (!registry_read_references(&call->request, list, &references, &count)) count = 0;

@@ -1,6 +1,6 @@
-/* Parses JSON with json-c and reports error positions. A pre-scan guards against properties of
- * json-c: each object takes several hundred bytes, oversized integers are silently clamped, and a
- * member's name ends at NUL. json-c also accepts text that is not JSON, such as NaN.
+/* Parses JSON into a tree of json-c and reports error positions. A pre-scan guards against
+ * properties of json-c: each object takes several hundred bytes, oversized integers are silently
+ * clamped, and a member's name ends at NUL.
  *
  * Schemas that parse alike share an ID and the text of the first. So a text that other parsers read
  * differently must be rejected, or it would replace the schema of another subject. */
@@ -81,7 +81,6 @@ static bool check_content(struct schema *schema, const struct schema_source *sou
                           (int)(length < 100 ? length : 100), (const char *)at);
     if (*at == '"' && is_name_with_nul(at, end))
       return schema_error(source, "the name of a JSON member must not contain \\u0000");
-    /* json-c accepts single-quoted names, which could hide the rest of the text from this scan. */
     if (*at == '\'') return schema_error(source, "JSON strings must use double quotes");
     if (*at == '{' || *at == '[') schema->containers++;
     if (*at == '{') schema->json_bytes += OBJECT_BYTES;
@@ -94,6 +93,16 @@ static bool check_content(struct schema *schema, const struct schema_source *sou
                         MAX_JSON_BYTES);
   if (schema->containers <= MAX_CONTAINERS) return true;
   return schema_error(source, "the schema has more than %d objects and arrays", MAX_CONTAINERS);
+}
+
+/* The number of objects and arrays that are open after `offset` bytes. */
+static int depth_at(struct slice text, size_t offset) {
+  int depth = 0;
+  for (const uint8_t *at = text.data, *end = at + offset; at < end;) {
+    depth += (*at == '{' || *at == '[') - (*at == '}' || *at == ']');
+    at += *at == '"' ? string_length(at, end) : 1;
+  }
+  return depth;
 }
 
 static void error_at(const struct schema_source *source, struct slice text, size_t offset,
@@ -110,30 +119,20 @@ struct json_object *json_parse(struct schema *schema, const struct schema_source
                                struct slice text) {
   if (text.length == 0) text = slice_text("");
   if (!check_content(schema, source, text)) return NULL;
-  struct json_tokener *tokener = json_tokener_new_ex(MAX_DEPTH);
-  json_tokener_set_flags(tokener, JSON_TOKENER_STRICT);
-  struct json_object *value = json_scan_parse(tokener, text);
-  size_t offset = json_tokener_get_parse_end(tokener);
-  /* A trailing number or keyword needs a delimiter to end. */
-  if (json_tokener_get_error(tokener) == json_tokener_continue)
-    value = json_tokener_parse_ex(tokener, " ", 1);
-  enum json_tokener_error error = json_tokener_get_error(tokener);
-  json_tokener_free(tokener);
-  if (value && !json_scan_is_valid_to_depth(text, MAX_DEPTH, &offset)) {
-    json_object_put(value);
-    value = NULL;
-    error = json_tokener_error_parse_unexpected;
-  }
+  struct json_object *value;
+  size_t offset;
+  bool is_valid = json_scan_parse(text, MAX_DEPTH, &value, &offset);
   if (value) {
     struct json_document *document = arena_allocate(&schema->arena, sizeof *document);
     *document = (struct json_document){schema->documents, value};
     schema->documents = document;
-  } else if (error == json_tokener_success) {
+  } else if (is_valid) {
     schema_error(source, "null is not a valid schema");
+  } else if (offset == text.length) {
+    error_at(source, text, offset, "unexpected end of input");
   } else {
-    error_at(source, text, offset,
-             error == json_tokener_continue ? "unexpected end of input"
-                                            : json_tokener_error_desc(error));
+    bool is_too_deep = depth_at(text, offset) > MAX_DEPTH;
+    error_at(source, text, offset, is_too_deep ? "nesting too deep" : "unexpected character");
   }
   return value;
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/json_scan.h"
 #include "base/memory.h"
 #include "cli.h"
 #include "groups.h"
@@ -74,9 +75,8 @@ int cmd_txn_list(struct cli *cli, int argc, char **argv) {
   struct pgcursus_reply reply;
   status = cli_request(cli, "TXN_STATUS", fields, 1, &reply);
   if (status != EXIT_DONE) return status;
-  char *text = memory_copy_slice(slice_of(reply.payload.data, reply.payload.length));
-  struct json_object *list = json_tokener_parse(text);
-  free(text);
+  struct json_object *list =
+      json_scan_parse_own(slice_of(reply.payload.data, reply.payload.length));
   if (!json_object_is_type(list, json_type_array)) {
     json_object_put(list);
     return cli_error("TXN_STATUS response is not a list");

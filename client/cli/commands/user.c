@@ -10,6 +10,7 @@
 #include "api_client.h"
 #include "base/buffer.h"
 #include "base/credential.h"
+#include "base/json_scan.h"
 #include "cli.h"
 #include "database.h"
 #include "settings.h"
@@ -302,7 +303,7 @@ static int list_from_database(struct cli *cli, struct json_object **response) {
              " 'database' AS source, to_char(changed_at AT TIME ZONE 'UTC',"
              " 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"') AS changed_at FROM pgcursus.list_users()) u");
   if (PQresultStatus(result) == PGRES_TUPLES_OK) {
-    *response = json_tokener_parse(PQgetvalue(result, 0, 0));
+    *response = json_scan_parse_own(slice_text(PQgetvalue(result, 0, 0)));
   } else {
     status = database_report(database, result);
   }

@@ -71,10 +71,8 @@ int registry_client_call(struct registry_client *client, struct registry_request
   CURLcode code = perform(client, &request, path, &body);
   long http_status = 0;
   curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, &http_status);
-  struct json_tokener *tokener = json_tokener_new();
-  struct json_object *parsed =
-      http_status == 200 ? json_scan_parse(tokener, buffer_slice(&body)) : NULL;
-  json_tokener_free(tokener);
+  struct json_object *parsed = NULL;
+  if (http_status == 200) json_scan_parse(buffer_slice(&body), JSON_SCAN_MAX_DEPTH, &parsed, NULL);
   int status = EXIT_DONE;
   if (code != CURLE_OK) {
     status = cli_error("cannot reach the %s registry: %s", client->name, curl_easy_strerror(code));
