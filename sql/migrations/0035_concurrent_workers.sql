@@ -1,4 +1,5 @@
 -- A worker can run the jobs of several take() calls at once, and decide itself when a job has had its last attempt.
+-- Ordered queues mark their blocked jobs (docs/internals/queues.md).
 
 ALTER TYPE pgcursus.queued_record ADD ATTRIBUTE max_attempts int CASCADE;
 COMMENT ON COLUMN pgcursus.queued_record.max_attempts IS 'The queue''s current setting.';
@@ -13,6 +14,33 @@ ALTER TABLE pgcursus_internal.queue_deliveries ADD COLUMN is_postponed boolean N
 COMMENT ON COLUMN pgcursus_internal.queue_deliveries.is_postponed IS 'available_at comes from postpone(), not from a failure.';
 COMMENT ON COLUMN pgcursus_internal.queue_deliveries.is_rejected IS
   'The records are not delivered again. They wait for the dead-letter topic to be created, or for the lease that isolate() has marked to end.';
+
+ALTER TABLE pgcursus_internal.queue_deliveries ADD COLUMN is_blocked boolean NOT NULL DEFAULT false;
+COMMENT ON COLUMN pgcursus_internal.queue_deliveries.is_blocked IS
+  'Ordered queues: the job is not the first of its key; see mark_blocked_jobs(). A leased job is never marked.';
+DROP INDEX pgcursus_internal.queue_deliveries_order_key;
+CREATE INDEX queue_deliveries_order_key ON pgcursus_internal.queue_deliveries (order_key, is_blocked, first_offset)
+  WHERE order_key IS NOT NULL;
+CREATE INDEX queue_deliveries_unblocked
+  ON pgcursus_internal.queue_deliveries (log_id, partition, group_id, is_prefetched, available_at, first_offset)
+  WHERE order_key IS NOT NULL AND NOT is_blocked AND leased_until IS NULL;
+
+-- The keys of ordered queues that may have another first job, until mark_blocked_jobs() has checked them.
+CREATE TABLE pgcursus_internal.order_key_changes (
+  log_id         bigint  NOT NULL,                            -- Log ID.
+  partition      int     NOT NULL,                            -- Partition number.
+  group_id       bigint  NOT NULL,                            -- See group_definitions.
+  first_offset   bigint  NOT NULL,                            -- Of the job's row in queue_deliveries; 0 for a new row.
+  order_key      bytea   NOT NULL,                            -- Of that row.
+  was_prefetched boolean NOT NULL DEFAULT false,              -- A prefetched job was removed.
+  id             uuid    NOT NULL DEFAULT gen_random_uuid(),  -- Keeps inserts from conflicting.
+  PRIMARY KEY (log_id, partition, group_id, first_offset, id)
+) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 5000,
+        autovacuum_vacuum_cost_delay = 0, autovacuum_vacuum_insert_threshold = -1);
+
+ALTER TABLE pgcursus_internal.queue_positions ADD COLUMN prefetched_count bigint NOT NULL DEFAULT 0;
+COMMENT ON COLUMN pgcursus_internal.queue_positions.prefetched_count IS
+  'Ordered queues: the approximate number of prefetched jobs, which acquire_records() limits.';
 
 -- PostgreSQL cannot add an argument. As in 0016, the function is replaced by an empty one with the old grants.
 DO $$
@@ -49,5 +77,6 @@ END
 $$;
 
 DROP FUNCTION IF EXISTS
-  pgcursus_internal.acknowledge_receipts, pgcursus_internal.acknowledge_records, pgcursus_internal.redelivery_limit,
+  pgcursus_internal.acknowledge_receipts, pgcursus_internal.acknowledge_records, pgcursus_internal.lease_prefetched_jobs,
+  pgcursus_internal.lease_returned_jobs, pgcursus_internal.redelivery_limit,
   pgcursus_internal.settle_receipts, pgcursus_internal.split_delivery, pgcursus_internal.take_as, pgcursus_internal.take_without_window;

@@ -251,6 +251,7 @@ def populate(broker):
         "delayed_count_changes",
         "skipped_outbox_records",
         "job_state_cleanups",
+        "order_key_changes",
     }
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
     wait_until(lambda: empty_tables(broker.dsn) <= transient | after_replication_events, what="rows in every table")

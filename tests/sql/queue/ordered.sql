@@ -4,7 +4,7 @@ BEGIN;
 \ir ../queue_helpers.sql
 SELECT no_plan();
 SET client_min_messages = error;
-SELECT pg_temp.create_topic(t, 1) FROM unnest('{t,s,hot}'::text[]) t \g /dev/null
+SELECT pg_temp.create_topic(t, 1) FROM unnest('{t,s,r,hot}'::text[]) t \g /dev/null
 SELECT configure_queue('g', ordered => true, max_attempts => 3) \g /dev/null
 SELECT pg_temp.publish('t', 'a1 a2 b1 _1 _2 a3 b2 a4 a5'), relay_outbox() \g /dev/null
 
@@ -36,12 +36,29 @@ SELECT is(pg_temp.acknowledge('s', 'c1'), 1, 'their_receipts_stay_valid');
 SELECT configure_queue('s', ordered => false) \g /dev/null
 SELECT is(concat_ws(' ', pg_temp.take('s', 's', 3), pg_temp.take('s', 's', 1), pg_temp.take('s', 's', 1)), 'c2 d2 e2 e3 e4',
           'the_order_can_be_switched_off');
+SELECT configure_queue('s', ordered => true), pg_temp.acknowledge('s', 'e1 e2 e3') \g /dev/null
+SELECT is(pg_temp.take('s', 's'), '', 'and_on_again');
+SELECT pg_temp.acknowledge('s', 'e4') \g /dev/null
+SELECT is(pg_temp.take('s', 's'), 'e5', 'the_key_then_continues');
+
+-- A redriven job before one that has been delivered
+SELECT pg_temp.publish('r', 'f1 f2 f3 f4'), relay_outbox(), pg_temp.take('g', 'r'), reject(pg_temp.receipt('g', 'f1')),
+       pg_temp.take('g', 'r'), redrive('g', 'r'), pg_temp.take('g', 'r'), pg_temp.wait() \g /dev/null
+SELECT is(pg_temp.take('g', 'r'), 'f1', 'a_redriven_job_precedes_one_whose_lease_has_expired');
+SELECT reject(pg_temp.receipt('g', 'f1')), pg_temp.take('g', 'r'), redrive('g', 'r'), retry(pg_temp.receipt('g', 'f2'), '0') \g /dev/null
+SELECT is(pg_temp.take('g', 'r'), 'f1', 'and_one_that_is_retried');
+SELECT pg_temp.acknowledge('g', 'f1') \g /dev/null
+SELECT is(pg_temp.take('g', 'r'), 'f2', 'which_follows_it');
+SELECT expire_jobs(g.group_id, 'g', t.log_id, 0, 3, 'late') FROM group_definitions g, topic_definition('r') t WHERE g.name = 'g' \g /dev/null
+SELECT is(pg_temp.take('g', 'r'), 'f4', 'jobs_that_max_hold_ends_unblock_their_key');
 
 -- The limit on blocked jobs
-SELECT count(publish('hot', 'h', 'h')) FROM generate_series(1, 1000) \g /dev/null
-SELECT pg_temp.publish('hot', 'x1'), publish('hot', 'h', 'h'), pg_temp.publish('hot', 'y1'), relay_outbox() \g /dev/null
-SELECT is(pg_temp.take('g', 'hot'), 'h x1', 'other_keys_pass_999_blocked_jobs_but_not_1000');
-SELECT pg_temp.acknowledge('g', 'h') \g /dev/null
+SELECT publish_batch_now('hot', array_fill('h'::text, '{1000}'), array_fill('h'::text, '{1000}')) FROM generate_series(1, 10) \g /dev/null
+SELECT pg_temp.publish('hot', 'x1 h1 h2'), relay_outbox() \g /dev/null
+SELECT is(pg_temp.take('g', 'hot'), 'h x1', 'other_keys_pass_9999_blocked_jobs');
+SELECT pg_temp.publish('hot', 'y1'), relay_outbox() \g /dev/null
+SELECT is(pg_temp.take('g', 'hot'), '', 'but_not_10001');
+SELECT cancel_job('g', 'hot', pg_temp.id('h1')), pg_temp.acknowledge('g', 'h') \g /dev/null
 SELECT is(pg_temp.take('g', 'hot'), 'h y1', 'they_continue_when_there_are_fewer');
 
 SELECT is(set_group_configs('g', '{"share.isolation.level": "read_uncommitted"}', false, false),

@@ -2,7 +2,7 @@
 --
 -- Arguments: _offset  NULL deletes the partition's state.
 -- Tables:    queue_positions, queue_deliveries, redriven_records, redrive_progress, queue_holds, lost_offsets,
---            job_outcomes (written), group_definitions (read).
+--            order_key_changes, job_outcomes (written), group_definitions (read).
 --
 -- Unsettled redriven jobs become dead letters again, because the log may no longer have them. Cancelled jobs stay
 -- cancelled, unless the state is deleted. Dead and discarded jobs from _offset on return to the queue. The caller holds
@@ -25,6 +25,7 @@ BEGIN
         DO UPDATE SET (next_offset, lost_at) = (excluded.next_offset, excluded.lost_at);
   END IF;
   DELETE FROM queue_deliveries d WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id;
+  DELETE FROM order_key_changes c WHERE c.log_id = _log_id AND c.partition = _partition AND c.group_id = _group_id;
   WITH discarded AS (
     DELETE FROM redriven_records r WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
     RETURNING r.letter_log_id, r.letter_offset, r.job_id

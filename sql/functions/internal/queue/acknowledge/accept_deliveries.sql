@@ -3,7 +3,8 @@
 -- Arguments: _ticket  from caller_ticket(), or NULL to save its cost: then only if the topic is open to every caller.
 -- Returns:   the receipts that it has not accepted, or NULL. acknowledge_receipts() decides on those, and raises the
 --            errors.
--- Tables:    queue_deliveries (written), group_definitions, topic_definitions (read), and as find_denial().
+-- Tables:    queue_deliveries, order_key_changes (written), group_definitions, topic_definitions (read), and as
+--            find_denial().
 CREATE OR REPLACE FUNCTION pgcursus_internal.accept_deliveries(_ticket text, _receipts text[])
 RETURNS text[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -22,6 +23,7 @@ DECLARE
   _end           bigint;
   _is_authorized boolean;
   _offsets       pg_catalog.int8multirange;
+  _order_key     pg_catalog.bytea;
   _accepted      pg_catalog.int8multirange;
 BEGIN
   IF is_receipt(_receipt) IS NOT TRUE THEN
@@ -43,7 +45,7 @@ BEGIN
       FROM verified_caller(_ticket) c, group_definitions g, topic_definitions t
      WHERE g.group_id = _ids[1] AND t.log_id = _ids[2];
   END IF;
-  FOR _offsets IN
+  FOR _offsets, _order_key IN
     DELETE FROM queue_deliveries d
      WHERE d.log_id = _ids[2] AND d.partition = _ids[3]::int AND d.group_id = _ids[1]
        AND d.first_offset >= _ids[4] AND d.first_offset < _end
@@ -54,9 +56,12 @@ BEGIN
        AND (SELECT pg_advisory_xact_lock_shared(group_lock_key(g.name))  -- evaluated before the scan
               FROM group_definitions g
              WHERE g.group_id = _ids[1]) IS NOT NULL
-    RETURNING d.offsets
+    RETURNING d.offsets, d.order_key
   LOOP
     _accepted := coalesce(_accepted + _offsets, _offsets);
+    IF _order_key IS NOT NULL THEN  -- as in remove_delivery()
+      INSERT INTO order_key_changes VALUES (_ids[2], _ids[3]::int, _ids[1], lower(_offsets), _order_key);
+    END IF;
   END LOOP;
   IF _accepted @> int8range(_ids[4], _end) THEN
     RETURN NULL;

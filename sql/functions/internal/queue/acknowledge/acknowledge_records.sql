@@ -38,19 +38,23 @@ BEGIN
             FROM unnest(_firsts, _lasts, _outcomes) AS u (first, last, outcome)) s;
   _all := _request.held + _request.done;
   LOOP
-    _rows := ARRAY(
-      SELECT d
-        FROM queue_deliveries d
-       WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-         AND d.holder = _holder AND d.first_offset < upper(_all) AND d.offsets && _all
-         AND d.first_offset >= coalesce((SELECT f.first_offset
-                                           FROM queue_deliveries f
-                                          WHERE f.log_id = _log_id AND f.partition = _partition
-                                            AND f.group_id = _group_id AND f.first_offset <= lower(_all)
-                                          ORDER BY f.first_offset DESC
-                                          LIMIT 1), 0)
-       ORDER BY d.first_offset
-         FOR UPDATE);
+    _rows := ARRAY(  -- by range, because the jobs of an ordered queue can be far apart
+      SELECT DISTINCT ON (l.first_offset) l.delivery
+        FROM unnest(_all) AS u (r)
+       CROSS JOIN LATERAL (
+          SELECT d.first_offset, d AS delivery
+            FROM queue_deliveries d
+           WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+             AND d.holder = _holder AND d.first_offset < upper(u.r) AND d.offsets && u.r
+             AND d.first_offset >= coalesce((SELECT f.first_offset
+                                               FROM queue_deliveries f
+                                              WHERE f.log_id = _log_id AND f.partition = _partition
+                                                AND f.group_id = _group_id AND f.first_offset <= lower(u.r)
+                                              ORDER BY f.first_offset DESC
+                                              LIMIT 1), 0)
+           ORDER BY d.first_offset
+             FOR UPDATE) l
+       ORDER BY l.first_offset);
     SELECT coalesce(range_agg(o.r), '{}') AS held,
            coalesce(range_agg(o.r) FILTER (WHERE d.leased_until IS NOT NULL), '{}') AS leased
       INTO _had
@@ -60,10 +64,7 @@ BEGIN
     EXIT WHEN isempty(_missing) AND _request.leased <@ _had.leased;
     -- Retry if a concurrent acknowledgement by the same worker split a row while this one waited for its lock.
     IF isempty(_missing)
-       OR NOT EXISTS (SELECT
-                        FROM queue_deliveries d
-                       WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-                         AND d.holder = _holder AND d.offsets && _missing) THEN
+       OR NOT EXISTS (SELECT FROM delivery_at(_group_id, _log_id, _partition, lower(range_merge(_missing))) d WHERE d.holder = _holder) THEN
       RETURN false;
     END IF;
   END LOOP;
@@ -79,9 +80,7 @@ BEGIN
          AND d.first_offset = _row.first_offset;
       CONTINUE;
     END IF;
-    DELETE FROM queue_deliveries d
-     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-       AND d.first_offset = _row.first_offset;
+    PERFORM remove_delivery(_row);
     CONTINUE WHEN isempty(_rest);
     PERFORM split_delivery(_row, _rest, _firsts, _lasts, _outcomes, _duration_ms, _error, _max_attempts);
   END LOOP;

@@ -21,7 +21,7 @@ AS $$
 #print_strict_params off
 #variable_conflict use_column
 DECLARE
-  _max_prefetched CONSTANT int := 1000;  -- so many blocked jobs hold back the partition of an ordered queue
+  _max_prefetched CONSTANT int := 10000;  -- so many blocked jobs hold back the partition of an ordered queue
   _now            CONSTANT timestamptz := clock_timestamp();
   _old            queue_positions;
   _new            queue_positions;
@@ -29,7 +29,6 @@ DECLARE
   _earliest       bigint;
   _end            bigint;
   _seen           record;
-  _prefetched     bigint := 0::bigint;
   _has_prefetched boolean := true;      -- some of them may be available
   _withheld       bigint := 0::bigint;  -- the part of _max_count that exceeds the limit on leased records
 BEGIN
@@ -68,6 +67,8 @@ BEGIN
          AND d.first_offset >= coalesce(_new.keyed_from, 0)
        ORDER BY d.first_offset
        LIMIT 1));
+    -- Changes that commit later belong to rows that still existed just now.
+    _new := mark_blocked_jobs(_new, coalesce(_old.keyed_from, 0));
   ELSE
     _max_count := 0;
   END IF;
@@ -76,14 +77,13 @@ BEGIN
     SELECT least(_max_count, greatest(_max_count - _policy.max_leased + coalesce(sum(count_offsets(d.offsets)), 0), 0))::bigint
       INTO _withheld
       FROM queue_deliveries d
-     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.leased_until IS NOT NULL;
+     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND isfinite(d.leased_until);
     _max_count := _max_count - _withheld;
   END IF;
 
   FOR offsets, delivery_count, is_redriven, byte_count, room IN
     SELECT a.*
-      FROM lease_returned_jobs(_group_id, _log_id, _partition, _holder, _max_count, _max_bytes, _until, _policy, _taken,
-                               _new.keyed_from) a
+      FROM lease_returned_jobs(_group_id, _log_id, _partition, _holder, _max_count, _max_bytes, _until, _policy, _taken, _new) a
      WHERE EXISTS (SELECT FROM queue_deliveries d  -- usually saves the call
                     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
                       AND d.leased_until IS NULL AND NOT d.is_prefetched AND d.available_at <= _now)
@@ -101,19 +101,24 @@ BEGIN
   IF _max_count > 0 AND _max_bytes > 0 AND least(_new.prefetched_from, _new.next_offset) < _earliest THEN
     _new := skip_deleted_jobs(_new, _earliest);
   END IF;
+  IF _new.keyed_from IS NOT NULL THEN  -- for the jobs that were dead-lettered or dropped above
+    _new := mark_blocked_jobs(_new, _new.keyed_from);
+  END IF;
   delivery_count := 1;
   is_redriven := false;
   -- Each round delivers prefetched jobs, or else new ones. An ordered queue must prefetch those, to learn their keys.
   WHILE _max_count > 0 AND _max_bytes > 0 LOOP
     offsets := '{}';
     IF _new.prefetched_from IS NOT NULL AND _has_prefetched THEN
-      SELECT l.* INTO offsets, byte_count, _prefetched, _new.prefetched_from
+      SELECT l.* INTO offsets, byte_count, _new.prefetched_from
         FROM lease_prefetched_jobs(_new, _earliest, _holder, _max_count, _max_bytes, _until) l;
+      _new.prefetched_count := CASE WHEN _new.prefetched_from IS NULL THEN 0
+                                    ELSE greatest(_new.prefetched_count - count_offsets(offsets), 0) END;
       _has_prefetched := false;
-    ELSIF _new.next_offset >= _end OR (_policy.is_ordered AND _prefetched >= _max_prefetched) THEN
+    ELSIF _new.next_offset >= _end OR (_policy.is_ordered AND _new.prefetched_count >= _max_prefetched) THEN
       EXIT;
     ELSIF _policy.is_ordered THEN
-      _seen := next_jobs(_group_id, _log_id, _partition, _new.next_offset, _end, _max_prefetched - _prefetched, 16777216);
+      _seen := next_jobs(_group_id, _log_id, _partition, _new.next_offset, _end, 1000, 16777216);
       EXIT WHEN _seen.next_offset = _new.next_offset;  -- an open transaction
       _new := prefetch_jobs(_new, _seen.offsets, _seen.next_offset, _is_ordered => true);
       _has_prefetched := true;

@@ -1,7 +1,7 @@
 -- add_order_keys: gives each job of an ordered queue's partition a row of its own, with its order_key_of().
 --
 -- Returns:   false if rows without one remain, because they are many or locked.
--- Tables:    queue_deliveries (written), and as queued_jobs().
+-- Tables:    queue_deliveries, order_key_changes (written), and as queued_jobs().
 --
 -- Such rows come from redrives, and from before the queue was ordered. The caller holds lock_queue_partition().
 CREATE OR REPLACE FUNCTION pgcursus_internal.add_order_keys(_group_id bigint, _log_id bigint, _partition int)
@@ -20,10 +20,10 @@ BEGIN
      LIMIT 1000
        FOR UPDATE SKIP LOCKED
   LOOP
-    DELETE FROM queue_deliveries d
-     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.first_offset = _row.first_offset;
+    PERFORM remove_delivery(_row);
     _offsets := _row.offsets;
     _row := without_record_copy(_row);
+    _row.is_blocked := _row.leased_until IS NULL;  -- until mark_blocked_jobs() finds the first
     FOR _row.first_offset, _key IN  -- deleted records stay, for lease_returned_jobs() to report
       SELECT n.n, j.key
         FROM unnest(_offsets) AS u (r)
@@ -33,6 +33,8 @@ BEGIN
       _row.offsets := int8multirange(int8range(_row.first_offset, _row.first_offset + 1));
       _row.order_key := order_key_of(_group_id, _log_id, _partition, _row.first_offset, _key);
       INSERT INTO queue_deliveries VALUES (_row.*);
+      -- At offset 0, later searches do not have to pass the dead index entries.
+      INSERT INTO order_key_changes VALUES (_log_id, _partition, _group_id, 0, _row.order_key);
     END LOOP;
   END LOOP;
   RETURN NOT EXISTS (SELECT FROM queue_deliveries d

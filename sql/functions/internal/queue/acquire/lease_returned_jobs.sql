@@ -1,15 +1,16 @@
 -- lease_returned_jobs: leases released, expired and redriven records to a worker. Arguments and result are those of
--- acquire_records(), and _keyed_from is that of an ordered queue's position.
+-- acquire_records(), and _position is the queue's.
 --
 -- Errors:    as dead_letter_records().
--- Tables:    queue_deliveries (written), and as visible_offsets(), redriven_offsets() and dead_letter_records().
+-- Tables:    queue_deliveries (written), and as unblocked_jobs(), visible_offsets(), redriven_offsets() and
+--            dead_letter_records().
 --
 -- Records whose last attempt has failed are dead-lettered instead, a limited number per call, so that they cannot stall
 -- the queue. If that attempt was shared with other records, each gets one more on its own. Records that an
 -- administrator has deleted are dropped. So are aborted ones, if the queue has been switched to read_committed.
 CREATE OR REPLACE FUNCTION pgcursus_internal.lease_returned_jobs(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
-  _policy pgcursus_internal.queue_settings, _taken bigint, _keyed_from bigint)
+  _policy pgcursus_internal.queue_settings, _taken bigint, _position pgcursus_internal.queue_positions)
 RETURNS TABLE (offsets int8multirange, delivery_count int, is_redriven boolean, byte_count bigint, room bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -29,13 +30,15 @@ DECLARE
   _seen               record;
 BEGIN
   FOR _row IN
-    SELECT d.*
-      FROM queue_deliveries d
-     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.leased_until IS NULL
-       AND NOT d.is_prefetched AND d.available_at <= _now
-       AND (_keyed_from IS NULL OR NOT EXISTS (SELECT FROM key_blockers(d.order_key, d.first_offset, _keyed_from)))
-     ORDER BY d.available_at, d.first_offset
-       FOR UPDATE SKIP LOCKED
+    SELECT u.*
+      FROM (SELECT d.*
+              FROM queue_deliveries d
+             WHERE _position.keyed_from IS NULL AND d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+               AND d.leased_until IS NULL AND NOT d.is_prefetched AND d.available_at <= _now
+             ORDER BY d.available_at, d.first_offset
+               FOR UPDATE SKIP LOCKED) u
+     UNION ALL
+    SELECT (j.job).* FROM unblocked_jobs(_position, false, _position.keyed_from, _max_count) j WHERE _position.keyed_from IS NOT NULL
   LOOP
     EXIT WHEN _max_count <= 0 OR _max_bytes <= 0;
     IF _row.is_uncommitted THEN
@@ -78,9 +81,7 @@ BEGIN
         count_offsets(_row.offsets - _seen.offsets - _rest),
         (SELECT g.name FROM group_definitions g WHERE g.group_id = _group_id), _partition, topic_of_log(_log_id);
     END IF;
-    DELETE FROM queue_deliveries d
-     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-       AND d.first_offset = _row.first_offset;
+    PERFORM remove_delivery(_row);
     IF NOT isempty(_rest) THEN
       _row.offsets := _rest;
       _row.first_offset := lower(_rest);

@@ -1,7 +1,7 @@
 -- prefetch_jobs: gives each of some new jobs a row of queue_deliveries, without delivering it.
 --
 -- Arguments: _position  the queue's position, before the jobs; _offsets, _next_offset  from next_jobs();
---            _is_ordered  store each job's order key instead of a copy of its record.
+--            _is_ordered  store each job's order key, and whether it is blocked, instead of a copy of its record.
 -- Returns:   the new position, which the caller stores.
 -- Tables:    queue_deliveries (written), and as logged_jobs().
 --
@@ -14,18 +14,30 @@ SET enable_sort = off
 SET jit = off
 AS $$
 BEGIN
-  INSERT INTO queue_deliveries (
-    log_id, partition, group_id, first_offset, delivery_count, offsets, is_prefetched, byte_count, job_id, created_at,
-    order_key, key, payload, event_type, metadata, headers)
-  SELECT _position.log_id, _position.partition, _position.group_id, j.record_offset, 0,
-         int8multirange(int8range(j.record_offset, j.record_offset + 1)), true,
-         j.byte_count, j.id, j.created_at,
-         CASE WHEN _is_ordered
-              THEN order_key_of(_position.group_id, _position.log_id, _position.partition, j.record_offset, j.key) END,
-         CASE WHEN NOT _is_ordered THEN j.key END, CASE WHEN NOT _is_ordered THEN j.payload END,
-         CASE WHEN NOT _is_ordered THEN j.event_type END, CASE WHEN NOT _is_ordered THEN j.metadata END,
-         CASE WHEN NOT _is_ordered THEN j.headers END
-    FROM logged_jobs(_position.log_id, _position.partition, _offsets) j;
+  IF _is_ordered THEN
+    WITH jobs AS MATERIALIZED (
+      SELECT j.record_offset, j.byte_count,
+             order_key_of(_position.group_id, _position.log_id, _position.partition, j.record_offset, j.key) AS order_key
+        FROM logged_jobs(_position.log_id, _position.partition, _offsets) j
+    )
+    INSERT INTO queue_deliveries (
+      log_id, partition, group_id, first_offset, delivery_count, offsets, is_prefetched, byte_count, order_key, is_blocked)
+    SELECT _position.log_id, _position.partition, _position.group_id, j.record_offset, 0,
+           int8multirange(int8range(j.record_offset, j.record_offset + 1)), true, j.byte_count, j.order_key,
+           j.record_offset > min(j.record_offset) OVER (PARTITION BY j.order_key)
+             OR EXISTS (SELECT FROM key_blockers(j.order_key, j.record_offset, _position.keyed_from))
+      FROM jobs j
+     ORDER BY j.record_offset;
+    _position.prefetched_count := _position.prefetched_count + count_offsets(_offsets);
+  ELSE
+    INSERT INTO queue_deliveries (
+      log_id, partition, group_id, first_offset, delivery_count, offsets, is_prefetched, byte_count, job_id, created_at,
+      key, payload, event_type, metadata, headers)
+    SELECT _position.log_id, _position.partition, _position.group_id, j.record_offset, 0,
+           int8multirange(int8range(j.record_offset, j.record_offset + 1)), true, j.byte_count, j.id, j.created_at,
+           j.key, j.payload, j.event_type, j.metadata, j.headers
+      FROM logged_jobs(_position.log_id, _position.partition, _offsets) j;
+  END IF;
   _position.prefetched_from := least(_position.prefetched_from, lower(_offsets));
   _position.next_offset := _next_offset;
   RETURN _position;

@@ -1,7 +1,7 @@
 -- skip_deleted_jobs: moves a queue's position to the log start offset, and drops the prefetched jobs below it.
 --
 -- Returns:   the new position, which the caller stores.
--- Tables:    queue_deliveries (written).
+-- Tables:    as remove_delivery().
 --
 -- DeleteRecords is how an administrator purges a queue. A job that a worker has locked stays for the next call. The
 -- caller holds lock_queue_partition().
@@ -9,21 +9,20 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.skip_deleted_jobs(_position pgcursu
 RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
-#print_strict_params off
 DECLARE
-  _first bigint;
+  _first bigint := CASE WHEN _position.next_offset < _earliest THEN _position.next_offset END;
+  _row   queue_deliveries;
 BEGIN
-  WITH dropped AS (
-    DELETE FROM queue_deliveries d
-     WHERE d.ctid = ANY (ARRAY(SELECT o.ctid
-                                 FROM queue_deliveries o
-                                WHERE o.log_id = _position.log_id AND o.partition = _position.partition
-                                  AND o.group_id = _position.group_id AND o.is_prefetched AND o.first_offset < _earliest
-                                  FOR UPDATE SKIP LOCKED))
-    RETURNING d.first_offset
-  )
-  SELECT least(min(d.first_offset), CASE WHEN _position.next_offset < _earliest THEN _position.next_offset END) INTO _first
-    FROM dropped d;
+  FOR _row IN
+    SELECT d.*
+      FROM queue_deliveries d
+     WHERE d.log_id = _position.log_id AND d.partition = _position.partition AND d.group_id = _position.group_id
+       AND d.is_prefetched AND d.first_offset < _earliest
+       FOR UPDATE SKIP LOCKED
+  LOOP
+    PERFORM remove_delivery(_row);
+    _first := least(_first, _row.first_offset);
+  END LOOP;
   IF _first IS NOT NULL THEN
     RAISE WARNING 'queue "%" skips offsets % to %, which were deleted from partition % of topic "%"',
       (SELECT g.name FROM group_definitions g WHERE g.group_id = _position.group_id), _first, _earliest - 1,

@@ -15,14 +15,16 @@ DECLARE
   _offsets int8multirange;
   _side    int8range;
 BEGIN
-  DELETE FROM queue_deliveries d
+  SELECT d.* INTO _row
+    FROM queue_deliveries d
    WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
      AND d.first_offset = (SELECT a.first_offset FROM delivery_at(_group_id, _log_id, _partition, _offset) a)
      AND d.offsets @> _offset AND (d.leased_until > clock_timestamp()) IS NOT TRUE
-  RETURNING d.* INTO _row;
+     FOR UPDATE;
   IF NOT FOUND THEN
     RETURN NULL;
   END IF;
+  PERFORM remove_delivery(_row);
   _offsets := _row.offsets;
   FOREACH _side IN ARRAY ARRAY[int8range(NULL, _offset), int8range(_offset + 1, NULL)] LOOP
     _row.offsets := _offsets * int8multirange(_side);

@@ -46,8 +46,7 @@ BEGIN
       _bytes := _bytes - _seen.byte_count;
       _row.offsets := _row.offsets * int8multirange(int8range(_seen.next_offset, NULL));
     END LOOP;
-    DELETE FROM queue_deliveries d
-     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.first_offset = _row.first_offset;
+    PERFORM remove_delivery(_row);
     INSERT INTO queue_deliveries SELECT _row.* WHERE NOT isempty(_row.offsets);
     IF _count >= _limit OR _bytes <= 0 THEN
       RETURN _count;
