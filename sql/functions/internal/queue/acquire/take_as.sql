@@ -52,27 +52,30 @@ BEGIN
     IF _queue.window_until > _now AND _queue.next_expiry BETWEEN _now AND _queue.until THEN
       _holder := new_holder();
       RETURN QUERY
-      UPDATE queue_deliveries d
-         SET is_prefetched = false, delivery_count = 1, leased_until = _queue.until, holder = _holder,
-             batch_size = take_as.max_records
-       WHERE d.ctid = ANY (ARRAY(
-               SELECT c.ctid
-                 FROM queue_deliveries c
-                WHERE c.log_id = _queue.log_id AND c.partition = _queue.partition AND c.group_id = _queue.group_id
-                  AND c.is_prefetched AND c.order_key IS NULL AND (c.headers ? 'pgcursus-undecoded-headers') IS NOT TRUE
-                  AND c.first_offset >= (SELECT greatest(_queue.prefetched_from, p.earliest_offset)
-                                           FROM partition_states p
-                                          WHERE p.log_id = _queue.log_id AND p.partition = _queue.partition)
-                  AND NOT EXISTS (SELECT
-                                    FROM queue_deliveries r
-                                   WHERE r.log_id = _queue.log_id AND r.partition = _queue.partition
-                                     AND r.group_id = _queue.group_id AND r.leased_until IS NULL AND NOT r.is_prefetched
-                                     AND r.available_at <= _now)
-                ORDER BY c.first_offset
-                LIMIT take_as.max_records
-                  FOR UPDATE SKIP LOCKED))
-      RETURNING take_as.topic, d.partition, d.first_offset, d.key, d.payload, d.created_at, d.event_type, d.metadata, d.headers,
-                1, format_receipt(d.group_id, d.log_id, d.partition, d.first_offset, _holder), d.job_id, _queue.max_attempts;
+      WITH leased AS (
+        UPDATE queue_deliveries d
+           SET is_prefetched = false, delivery_count = 1, leased_until = _queue.until, holder = _holder,
+               batch_size = take_as.max_records
+         WHERE d.ctid = ANY (ARRAY(
+                 SELECT c.ctid
+                   FROM queue_deliveries c
+                  WHERE c.log_id = _queue.log_id AND c.partition = _queue.partition AND c.group_id = _queue.group_id
+                    AND c.is_prefetched AND c.order_key IS NULL AND (c.headers ? 'pgcursus-undecoded-headers') IS NOT TRUE
+                    AND c.first_offset >= (SELECT greatest(_queue.prefetched_from, p.earliest_offset)
+                                             FROM partition_states p
+                                            WHERE p.log_id = _queue.log_id AND p.partition = _queue.partition)
+                    AND NOT EXISTS (SELECT
+                                      FROM queue_deliveries r
+                                     WHERE r.log_id = _queue.log_id AND r.partition = _queue.partition
+                                       AND r.group_id = _queue.group_id AND r.leased_until IS NULL AND NOT r.is_prefetched
+                                       AND r.available_at <= _now)
+                  ORDER BY c.first_offset
+                  LIMIT take_as.max_records
+                    FOR UPDATE SKIP LOCKED))
+        RETURNING take_as.topic, d.partition, d.first_offset, d.key, d.payload, d.created_at, d.event_type, d.metadata, d.headers,
+                  1, format_receipt(d.group_id, d.log_id, d.partition, d.first_offset, _holder), d.job_id, _queue.max_attempts
+      )
+      SELECT l.* FROM leased l ORDER BY l.first_offset;
       GET DIAGNOSTICS _count = ROW_COUNT;
       IF _count = take_as.max_records THEN
         RETURN;
