@@ -1,5 +1,5 @@
--- A worker can run the jobs of several take() calls at once, and decide itself when a job has had its last attempt.
--- Ordered queues mark their blocked jobs (docs/internals/queues.md).
+-- Work queues: workers that run the jobs of several take() calls at once, marks on blocked jobs, and more exact state for
+-- job_status(), idempotency keys and max_hold (docs/internals/queues.md).
 
 ALTER TYPE pgcursus.queued_record ADD ATTRIBUTE max_attempts int CASCADE;
 COMMENT ON COLUMN pgcursus.queued_record.max_attempts IS 'The queue''s current setting.';
@@ -41,6 +41,8 @@ CREATE TABLE pgcursus_internal.order_key_changes (
 ALTER TABLE pgcursus_internal.queue_positions ADD COLUMN prefetched_count bigint NOT NULL DEFAULT 0;
 COMMENT ON COLUMN pgcursus_internal.queue_positions.prefetched_count IS
   'Ordered queues: the approximate number of prefetched jobs, which acquire_records() limits.';
+
+CREATE INDEX published_keys_record_id ON pgcursus_internal.published_keys (record_id);  -- for forget_job_states()
 
 -- PostgreSQL cannot add an argument. As in 0016, the function is replaced by an empty one with the old grants.
 DO $$

@@ -7,7 +7,9 @@
 -- Errors:    as job_status() and take().
 -- Tables:    as cancel_queue_job().
 --
--- The record stays in the topic, and other groups still receive it. Keep the transaction short: if the job was waiting
+-- The record stays in the topic, and other groups still receive it. Its idempotency key can be used again.
+--
+-- Keep the transaction short: if the job was waiting
 -- in the log, workers may receive no new jobs from its partition until the caller commits. If it was committed but
 -- still in the outbox, the call appends it, and producers wait for the partition as they do after publish_now().
 CREATE OR REPLACE FUNCTION pgcursus.cancel_job("group" text, topic text, id bigint)

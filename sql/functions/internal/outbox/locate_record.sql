@@ -1,7 +1,8 @@
 -- locate_record: finds the record that has an ID; see publish_status().
 --
 -- Arguments: _id  as job_id_at() returns it.
--- Tables:    record_ids, partition_states, outbox_records, delayed_records, published_keys, dropped_records (read).
+-- Tables:    record_ids, partition_states, outbox_records, delayed_records, published_keys, job_outcomes,
+--            dropped_records (read).
 --
 -- It is STABLE, so its statements share a snapshot and cannot miss a record that the relay is moving.
 CREATE OR REPLACE FUNCTION pgcursus_internal.locate_record(_log_id bigint, _id bigint)
@@ -31,7 +32,10 @@ BEGIN
       WHERE p.log_id = _log_id AND p.partition = _found.partition AND p.earliest_offset <= _found."offset";
   ELSE
     SELECT r.state, r.partition, NULL::bigint, r.deliver_at,
-           (SELECT nullif(k.record_id, _id) FROM published_keys k WHERE k.log_id = _log_id AND k.idempotency_key = r.idempotency_key)
+           (SELECT nullif(k.record_id, _id)
+              FROM published_keys k
+             WHERE k.log_id = _log_id AND k.idempotency_key = r.idempotency_key
+               AND NOT EXISTS (SELECT FROM job_cancellations(_log_id, k.record_id)))
       INTO _found
       FROM (SELECT 'pending' AS state, o.log_id, o.partition, NULL::timestamptz AS deliver_at, o.idempotency_key
               FROM outbox_records o
