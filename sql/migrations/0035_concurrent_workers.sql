@@ -44,6 +44,10 @@ COMMENT ON COLUMN pgcursus_internal.queue_positions.prefetched_count IS
 
 CREATE INDEX published_keys_record_id ON pgcursus_internal.published_keys (record_id);  -- for forget_job_states()
 
+ALTER TABLE pgcursus_internal.queue_positions ADD COLUMN skipped int8multirange NOT NULL DEFAULT '{}';
+COMMENT ON COLUMN pgcursus_internal.queue_positions.skipped IS
+  'Includes the offsets that the queue has passed without settling them: at its start, or in an offset reset.';
+
 -- PostgreSQL cannot add an argument. As in 0016, the function is replaced by an empty one with the old grants.
 DO $$
 DECLARE

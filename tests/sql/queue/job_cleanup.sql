@@ -20,6 +20,33 @@ SELECT is(pg_temp.status('state', 'state', 'a1 a2 b1 a4 a6'), 'unknown dead/1/re
           'compaction_deletes_ids_and_outcomes_unless_a_record_or_a_dead_letter_remains');
 SELECT is(pg_temp.take('again', 'state'), 'b1 a5 a6', 'the_remaining_records_keep_their_ids');
 
+-- Compaction keeps the IDs of a batch while one of its records remains.
+SELECT pg_temp.make('part', '{"cleanup.policy": "compact"}'), configure_queue('part', topic => 'part') \g /dev/null
+SELECT pg_temp.publish('part', n), relay_outbox() FROM unnest('{p1 q1,p2,p3,p4}'::text[]) n \g /dev/null
+SELECT cancel_job('part', 'part', pg_temp.id('p1')), pg_temp.take('part', 'part'), pg_temp.acknowledge('part', 'q1 p2 p3 p4'),
+       pg_temp.compacted(0, 1) \g /dev/null
+SELECT is(pg_temp.status('part', 'part', 'p1 q1'), 'unknown completed', 'a_cancelled_job_is_not_completed_after_compaction');
+SELECT configure_queue('later', topic => 'part') \g /dev/null
+SELECT is(pg_temp.status('later', 'part', 'p1 q1'), 'unknown waiting/0', 'a_compacted_job_is_not_waiting_in_a_new_queue');
+SELECT pg_temp.take('later', 'part') \g /dev/null
+SELECT is(pg_temp.status('later', 'part', 'p1'), 'unknown', 'nor_completed_when_that_has_passed_it');
+
+-- Jobs that a queue skips
+SELECT create_topic('skip', 1), pg_temp.publish('skip', 's0 s1 s2 s3 s4'), relay_outbox() \g /dev/null
+SELECT pg_sleep(0.01), set_group_configs(q, jsonb_build_object('share.auto.offset.reset', start), false, false), pg_temp.take(q, 'skip')
+  FROM (VALUES ('latest', 'latest'), ('recent', 'by_duration:PT0.001S')) AS c (q, start) \g /dev/null
+SELECT is(pg_temp.status(q, 'skip', 's0'), 'unknown', 'a_job_before_the_start_is_not_completed_' || q) FROM unnest('{latest,recent}'::text[]) q;
+SELECT alter_queue_offsets('created', '{skip}', '{0}', '{1}', true) \g /dev/null
+SELECT is(pg_temp.status('created', 'skip', 's0 s1'), 'unknown waiting/0', 'nor_is_one_before_an_initial_offset');
+SELECT pg_temp.take('skip', 'skip', 3), pg_temp.acknowledge('skip', 's0'), reject(pg_temp.receipt('skip', 's2'), 'no') \g /dev/null
+SELECT reset_offset('skip', 'skip', 0, '4') \g /dev/null
+SELECT is(pg_temp.status('skip', 'skip', 's0 s1 s2 s3 s4'), 'completed unknown dead/1/no unknown waiting/0', 'a_reset_completes_no_job');
+SELECT reset_offset('skip', 'skip', 0, '3') \g /dev/null
+SELECT pg_temp.take('skip', 'skip'), pg_temp.acknowledge('skip', 's3') \g /dev/null
+SELECT is(pg_temp.status('skip', 'skip', 's1 s3'), 'unknown completed', 'a_skipped_job_can_be_completed_after_a_rewind');
+SELECT redrive('skip', 'skip'), pg_temp.take('skip', 'skip'), pg_temp.acknowledge('skip', 's2') \g /dev/null
+SELECT is(pg_temp.status('skip', 'skip', 's2'), 'completed', 'or_after_a_redrive');
+
 -- A queue that is rewound
 SELECT create_topic('r', 1), pg_temp.publish('r', 'r0 r1 r2 r3 r4 r5'), relay_outbox(), pg_temp.take('r', 'r') \g /dev/null
 SELECT reject(receipt, 'no') FROM held WHERE "group" = 'r' ORDER BY name \g /dev/null

@@ -3,5 +3,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.first_queue_position(_group_id bigi
 RETURNS pgcursus_internal.queue_positions
 LANGUAGE sql STABLE
 AS $$
-  SELECT ROW(_log_id, _partition, _group_id, 0, _offset, 'infinity', now(), NULL, NULL, NULL, 0)::pgcursus_internal.queue_positions
+  SELECT ROW(_log_id, _partition, _group_id, 0, _offset, 'infinity', now(), NULL, NULL, NULL, 0,
+             int8multirange(int8range(0, _offset)))::pgcursus_internal.queue_positions
 $$;

@@ -12,11 +12,12 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+#print_strict_params off
 DECLARE
-  _version  CONSTANT bigint := (SELECT q.version FROM queue_position(_group_id, _log_id, _partition) q);
+  _old      CONSTANT queue_positions := (SELECT q FROM queue_position(_group_id, _log_id, _partition) q);
   _position queue_positions := first_queue_position(_group_id, _log_id, _partition, _offset);
 BEGIN
-  IF _offset IS NULL AND _version IS NOT NULL THEN
+  IF _offset IS NULL AND _old.version IS NOT NULL THEN
     INSERT INTO lost_offsets (log_id, partition, group_name, next_offset)
     SELECT _log_id, _partition, g.name, queue_start(_group_id, _log_id, _partition)
       FROM group_definitions g
@@ -24,7 +25,17 @@ BEGIN
         ON CONFLICT (log_id, partition, group_name)
         DO UPDATE SET (next_offset, lost_at) = (excluded.next_offset, excluded.lost_at);
   END IF;
-  DELETE FROM queue_deliveries d WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id;
+  WITH unsettled AS (
+    DELETE FROM queue_deliveries d WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+    RETURNING d.offsets
+  )
+  SELECT _position.skipped * (coalesce(range_agg(u.offsets), '{}') + coalesce(_old.skipped, '{}')
+                              + int8multirange(int8range(_old.next_offset, NULL)))
+    INTO _position.skipped
+    FROM unsettled u;
+  IF pg_column_size(_position.skipped) > 1000 THEN  -- every version of the position has a copy
+    _position.skipped := multirange(range_merge(_position.skipped));
+  END IF;
   DELETE FROM order_key_changes c WHERE c.log_id = _log_id AND c.partition = _partition AND c.group_id = _group_id;
   WITH discarded AS (
     DELETE FROM redriven_records r WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
@@ -54,7 +65,7 @@ BEGIN
                                 WHERE p.log_id = _log_id AND p.partition = _partition);
     DELETE FROM lost_offsets l USING group_definitions g
      WHERE g.group_id = _group_id AND l.group_name = g.name AND l.log_id = _log_id AND l.partition = _partition;
-    _position.version := coalesce(_version, 0);
+    _position.version := coalesce(_old.version, 0);
     PERFORM store_queue_position(_position);
   END IF;
 END

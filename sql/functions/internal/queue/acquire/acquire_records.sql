@@ -41,13 +41,11 @@ BEGIN
   END IF;
   _new := _old;
   IF _old.version IS NULL THEN
-    _new := first_queue_position(_group_id, _log_id, _partition, _earliest);
-    IF _policy.from_age IS NOT NULL THEN
-      _new.next_offset := least(_end, offset_at_timestamp(
-        _log_id, _partition, (extract(epoch FROM _now) - extract(epoch FROM _policy.from_age)) * 1000));
-    ELSIF coalesce(_policy.from_end, _from_end) THEN
-      _new.next_offset := _end;
-    END IF;
+    _new := first_queue_position(_group_id, _log_id, _partition, CASE
+      WHEN _policy.from_age IS NOT NULL THEN least(_end, offset_at_timestamp(
+        _log_id, _partition, (extract(epoch FROM _now) - extract(epoch FROM _policy.from_age)) * 1000))
+      WHEN coalesce(_policy.from_end, _from_end) THEN _end
+      ELSE _earliest END);
     IF _log_start < _earliest AND _new.next_offset <= _earliest AND NOT coalesce(_policy.from_end, _from_end) THEN
       RAISE WARNING 'queue "%" skips offsets % to % of partition % of topic "%", which are only in remote storage',
         (SELECT g.name FROM group_definitions g WHERE g.group_id = _group_id), _log_start, _earliest - 1, _partition,

@@ -4,7 +4,8 @@
 -- Tables:    job_outcomes, queue_positions, queue_deliveries, redriven_records (read), and as locate_record() and
 --            visible_offsets().
 --
--- It is STABLE, so its statements share a snapshot.
+-- An acknowledgement leaves no row, so a job is completed only if every other way past the position is ruled out. It is
+-- STABLE, so its statements share a snapshot.
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_job(_group_id bigint, _log_id bigint, _id bigint)
 RETURNS pgcursus.job_state
 LANGUAGE plpgsql STABLE
@@ -17,6 +18,7 @@ DECLARE
   _record   CONSTANT publish_state := locate_record(_log_id, _id);
   _outcome  job_outcomes;
   _delivery queue_deliveries;
+  _position queue_positions;
   _job      job_state;
 BEGIN
   -- A rewound job is in the log like any other, and can be deleted with it.
@@ -26,6 +28,7 @@ BEGIN
   _job.id := _id;
   _job.partition := coalesce(_record.partition, _outcome.partition);
   _job."offset" := coalesce(_record."offset", _outcome.record_offset);
+  SELECT q.* INTO _position FROM queue_position(_group_id, _log_id, _job.partition) q;
   -- A job that is redriven after the topic was re-created has the offset of another record.
   SELECT d.* INTO _delivery
     FROM delivery_at(_group_id, _log_id, _job.partition, _job."offset") d
@@ -45,16 +48,17 @@ BEGIN
     SELECT CASE _record.state WHEN 'delayed' THEN 'scheduled' ELSE 'waiting' END, 0,
            'has the idempotency key of job ' || _record.duplicate_of, _record.deliver_at
       INTO _job.state, _job.attempts, _job.error, _job.until;
-  ELSIF _id < 0 AND _outcome.outcome IS NULL
-        AND isempty((visible_offsets(_log_id, _job.partition, _job."offset", _job."offset" + 1, 1, 1)).offsets) THEN
-    _job.state := 'unknown';  -- a marker, or a record that is aborted, uncommitted or compacted
-  ELSIF _record."offset" >= coalesce((SELECT q.next_offset FROM queue_position(_group_id, _log_id, _job.partition) q), 0) THEN
+  ELSIF _outcome.outcome IS NULL
+        AND (_job."offset" IS NULL OR _position.skipped @> _job."offset"
+             OR isempty((visible_offsets(_log_id, _job.partition, _job."offset", _job."offset" + 1, 1, 1)).offsets)) THEN
+    _job.state := 'unknown';  -- the last case: a marker, or a record that is aborted, uncommitted or compacted
+  ELSIF _record."offset" >= coalesce(_position.next_offset, 0) THEN
     SELECT 'waiting', 0 INTO _job.state, _job.attempts;
   ELSIF _outcome.outcome IN ('dead', 'discarded') THEN
     SELECT CASE _outcome.outcome WHEN 'dead' THEN 'dead' ELSE 'cancelled' END, _outcome.attempts, _outcome.error
       INTO _job.state, _job.attempts, _job.error;
   ELSE
-    _job.state := CASE WHEN _job."offset" IS NULL THEN 'unknown' ELSE 'completed' END;
+    _job.state := 'completed';
   END IF;
   RETURN _job;
 END
