@@ -48,6 +48,12 @@ ALTER TABLE pgcursus_internal.queue_positions ADD COLUMN skipped int8multirange 
 COMMENT ON COLUMN pgcursus_internal.queue_positions.skipped IS
   'Includes the offsets that the queue has passed without settling them: at its start, or in an offset reset.';
 
+ALTER TABLE pgcursus_internal.queue_holds
+  ADD COLUMN end_offset bigint NOT NULL DEFAULT 0,
+  DROP CONSTRAINT queue_holds_pkey,
+  ADD PRIMARY KEY (log_id, partition, group_id, cleanup, end_offset);
+COMMENT ON COLUMN pgcursus_internal.queue_holds.end_offset IS 'The jobs below this offset have been in the way since held_since.';
+
 -- PostgreSQL cannot add an argument. As in 0016, the function is replaced by an empty one with the old grants.
 DO $$
 DECLARE

@@ -71,6 +71,22 @@ UPDATE topic_definitions SET configs = configs - 'retention.bytes' WHERE name = 
 SELECT pg_temp.clean() \g /dev/null
 SELECT is_empty('SELECT FROM queue_holds', 'a_hold_ends_when_the_limit_is_raised');
 
+-- A queue that keeps up, but always has a job in a backoff
+SELECT pg_temp.create_topic('b', 1), pgcursus.alter_topic('b', settings => '{"retention.bytes": 0}'), configure_queue('b', topic => 'b') \g /dev/null
+CREATE FUNCTION pg_temp.fail_then(_payload text, _days int) RETURNS void LANGUAGE sql AS $$
+  SELECT pg_temp.append('b', ARRAY[_payload]);
+  SELECT retry(receipt, '1 h', 'busy'), pg_sleep(0.01) FROM take('b', 'b');
+  SELECT pg_temp.clean();
+  UPDATE queue_holds SET held_since = held_since - _days * interval '1 day';
+$$;
+SELECT pg_temp.fail_then('first', 4), pg_temp.fail_then('second', 2), run_job_now('b', 'b', -1), pg_temp.work('b', 'b'),
+       pg_temp.fail_then('third', 2), pg_temp.clean() \g /dev/null
+SELECT is(pg_temp.letters('b'), NULL, 'a_job_does_not_inherit_the_hold_of_an_earlier_one');
+SELECT is((SELECT extract(day FROM clock_timestamp() - held_since)::int FROM queues WHERE topic = 'b'), 4, 'the_view_has_the_hold_of_the_oldest_job');
+SELECT pg_temp.fail_then('fourth', 4), pg_temp.clean() \g /dev/null
+SELECT is(pg_temp.letters('b'), 'second*1 not settled before retention; last error: busy', 'each_job_has_its_own_max_hold');
+SELECT remove_group('b') \g /dev/null
+
 -- Compaction
 SELECT pg_temp.create_topic('c', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('c', ARRAY[p], _keys => '{k}') FROM unnest('{a,b,c,d}'::text[]) p \g /dev/null
