@@ -89,6 +89,7 @@ END
 $$;
 
 DROP FUNCTION IF EXISTS
-  pgcursus_internal.acknowledge_receipts, pgcursus_internal.acknowledge_records, pgcursus_internal.lease_prefetched_jobs,
-  pgcursus_internal.lease_returned_jobs, pgcursus_internal.redelivery_limit,
-  pgcursus_internal.settle_receipts, pgcursus_internal.split_delivery, pgcursus_internal.take_as, pgcursus_internal.take_without_window;
+  pgcursus_internal.acknowledge_receipts, pgcursus_internal.acknowledge_records, pgcursus_internal.expire_leases,
+  pgcursus_internal.lease_prefetched_jobs, pgcursus_internal.lease_returned_jobs, pgcursus_internal.redelivery_limit,
+  pgcursus_internal.settle_receipts, pgcursus_internal.split_delivery, pgcursus_internal.take_as,
+  pgcursus_internal.take_without_window;

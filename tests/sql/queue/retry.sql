@@ -71,6 +71,8 @@ SELECT is(pg_temp.letters('slow'), '0*6 attempt 6', 'the_dead_letter_has_the_las
 SELECT is(pg_temp.fail('slow', '2 min'), 2::numeric, 'a_delay_may_be_shorter_than_the_lease_and_the_backoff');
 SELECT is((SELECT min("offset") FROM take('slow', 'one', 200)), 2::bigint, 'a_delayed_job_is_not_delivered');
 SELECT ok((SELECT next_lease_expiry > now() + interval '179 min' FROM queues WHERE "group" = 'slow'), 'take_uses_the_configured_lease');
+UPDATE queue_positions SET next_expiry = now();  -- the last check that was planned during the window
+SELECT FROM take('slow', 'one') \g /dev/null
 SELECT ok((SELECT wait_ms BETWEEN 60000 AND 120001
              FROM acquire_across_partitions((SELECT group_id FROM group_definitions WHERE name = 'slow'),
                                ARRAY[(SELECT log_id FROM topic_definition('one'))], '{0}', 'w', 1, 1, 1, false, 0, (SELECT p FROM queue_policy('slow') p))),

@@ -53,7 +53,7 @@ BEGIN
         USING HINT = 'Jobs are kept in PostgreSQL for the queues in the topic config "pgcursus.declared.queues".';
     END IF;
   ELSIF _old.next_expiry <= _now THEN
-    _new.next_expiry := expire_leases(_old, _policy.lease_ms);
+    _new.next_expiry := expire_leases(_old);
   END IF;
   IF NOT _policy.is_ordered THEN
     _new.keyed_from := NULL;

@@ -1,9 +1,9 @@
 -- expire_leases: makes the jobs of a partition whose leases have expired available again.
 --
--- Arguments: _position  the queue's position; _lease_ms  the queue's lease.
+-- Arguments: _position  the queue's position.
 -- Returns:   when to do so again.
 -- Tables:    queue_deliveries (written).
-CREATE OR REPLACE FUNCTION pgcursus_internal.expire_leases(_position pgcursus_internal.queue_positions, _lease_ms bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.expire_leases(_position pgcursus_internal.queue_positions)
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -23,8 +23,8 @@ BEGIN
        FROM first_lease_end(_position.group_id, _position.log_id, _position.partition, '-infinity') e
       WHERE e.at <= _now),
     (SELECT e.at FROM first_lease_end(_position.group_id, _position.log_id, _position.partition, _now) e),
-    -- Prefetched jobs are leased without the partition's lock, so some leases may not be visible yet.
-    CASE WHEN _position.prefetched_from IS NOT NULL THEN _now + _lease_ms * interval '1 millisecond' END,
+    -- The jobs of a window are leased without the partition's lock, so leases of any length may not be visible yet.
+    CASE WHEN _position.window_until IS NOT NULL THEN _now + interval '1 second' END,
     'infinity');
 END
 $$;

@@ -38,7 +38,7 @@ BEGIN
       FROM group_definitions g
       JOIN topic_definitions t ON t.name = take_as.topic
      CROSS JOIN queue_policy(take_as."group") p
-      LEFT JOIN LATERAL (SELECT q.partition, q.prefetched_from, q.next_expiry, q.window_until
+      LEFT JOIN LATERAL (SELECT q.partition, q.prefetched_from, q.next_offset, q.next_expiry, q.window_until
                            FROM queue_positions q
                           WHERE q.log_id = t.log_id AND q.group_id = g.group_id AND q.window_until > _now - interval '1 second'
                           ORDER BY q.window_until DESC
@@ -64,6 +64,7 @@ BEGIN
                     AND c.first_offset >= (SELECT greatest(_queue.prefetched_from, p.earliest_offset)
                                              FROM partition_states p
                                             WHERE p.log_id = _queue.log_id AND p.partition = _queue.partition)
+                    AND c.first_offset < _queue.next_offset  -- a later window may have a later next_expiry
                     AND NOT EXISTS (SELECT
                                       FROM queue_deliveries r
                                      WHERE r.log_id = _queue.log_id AND r.partition = _queue.partition
