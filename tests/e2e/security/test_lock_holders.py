@@ -36,6 +36,7 @@ KEYS = {
     'the configs of group "q"': "group_lock_key('configs of q')",
     'partition 0 of topic jobs for group "q"': CONSUMER % 0,
     'topic jobs for group "q"': CONSUMER % -1,
+    'the cancellation of jobs in topic jobs for group "q"': CONSUMER.replace("consumer", "cancellation") % 0,
     "schema migration": "1885823843, 1",
     "housekeeping": "1885823843, 2",
     "the outbox relay": "1885823843, 4",
@@ -159,7 +160,7 @@ def test_open_busy_and_prepared_holders_are_named_once_and_nothing_else_is(site,
     assert len(events(broker)) == 5
     assert (logged[writer.pid]["role"], logged[writer.pid]["objects"]) == ("app", "partition 1 of topic t")
     assert ("address" in logged[writer.pid]) == sees_activity
-    assert 'partition 0 of topic jobs for group "q"' in logged[worker.pid]["objects"]
+    assert 'the cancellation of jobs in topic jobs for group "q"' in logged[worker.pid]["objects"]
     assert found[None]["message"] == "A prepared transaction (role guest) has locked connector c."
     for pid in writer.pid, worker.pid, deaf.pid, None:
         sql(site.dsn, logged[pid]["remedy"])

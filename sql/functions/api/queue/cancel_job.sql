@@ -9,9 +9,9 @@
 --
 -- The record stays in the topic, and other groups still receive it. Its idempotency key can be used again.
 --
--- Keep the transaction short: if the job was waiting
--- in the log, workers may receive no new jobs from its partition until the caller commits. If it was committed but
--- still in the outbox, the call appends it, and producers wait for the partition as they do after publish_now().
+-- Keep the transaction short. If the job was waiting in the log, workers stop shortly before it in its partition until the
+-- caller commits. If it was committed but still in the outbox, the call appends it, and producers wait for the partition
+-- as they do after publish_now().
 CREATE OR REPLACE FUNCTION pgcursus.cancel_job("group" text, topic text, id bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE

@@ -53,6 +53,15 @@ AS $$
             JOIN topic_definitions t ON t.name = n.topic
            CROSS JOIN generate_series(-1, t.partition_count - 1) AS p (partition)
            WHERE g.registered
+           LIMIT _max_consumers)
+           UNION ALL
+         (SELECT cancellation_lock_key(g.group_id, t.log_id, p.part), 'the cancellation of jobs in topic %3$s for group %1$s',
+                 g.name, NULL, t.name
+            FROM group_definitions g
+           CROSS JOIN unnest(g.topics) AS n (topic)
+            JOIN topic_definitions t ON t.name = n.topic
+           CROSS JOIN generate_series(-32, t.partition_count - 1) AS p (part)
+           WHERE g.registered AND g.selector = 'queue'
            LIMIT _max_consumers)) AS o (key, pattern, name, partition, topic)
    WHERE EXISTS (SELECT FROM wanted w WHERE w.class IS NULL AND w.key < 0)
      AND (o.key IN (SELECT w.key FROM wanted w WHERE w.class IS NULL)) IS TRUE  -- a hashed subplan, whatever the estimates

@@ -79,6 +79,10 @@ BEGIN
       _attempt := delivery_count;
       RETURN NEXT;
     END LOOP;
+    CONTINUE WHEN _taken > 0 OR _partition_state.is_new;
+    IF NOT pg_try_advisory_xact_lock(cancellation_lock_key(_group_id, _partition_state.log_id, _partition_state.partition)) THEN
+      _next := least(_next, _now + interval '100 ms');  -- the end of a cancellation sends no notification
+    END IF;
   END LOOP;
 
   IF _taken = 0 AND _busy IS NOT NULL THEN

@@ -9,7 +9,7 @@
 -- Returns:   one row per set of offsets, with its delivery count, including this delivery, and approximate size;
 --            is_redriven  the records are in redriven_records; room  how many more the delivery may contain.
 -- Errors:    as dead_letter_records().
--- Tables:    queue_positions, queue_deliveries (written), and as partition_tail() and next_jobs().
+-- Tables:    queue_positions, queue_deliveries (written), and as partition_tail() and claim_next_jobs().
 --
 -- The caller holds lock_queue() and lock_queue_partition().
 CREATE OR REPLACE FUNCTION pgcursus_internal.acquire_records(
@@ -116,12 +116,13 @@ BEGIN
     ELSIF _new.next_offset >= _end OR (_policy.is_ordered AND _new.prefetched_count >= _max_prefetched) THEN
       EXIT;
     ELSIF _policy.is_ordered THEN
-      _seen := next_jobs(_group_id, _log_id, _partition, _new.next_offset, _end, 1000, 16777216);
-      EXIT WHEN _seen.next_offset = _new.next_offset;  -- an open transaction
+      _seen := claim_next_jobs(_group_id, _log_id, _partition, _new.next_offset, _end, 1000, 16777216);
+      EXIT WHEN _seen.next_offset = _new.next_offset;  -- an open transaction or cancellation
       _new := prefetch_jobs(_new, _seen.offsets, _seen.next_offset, _is_ordered => true);
       _has_prefetched := true;
     ELSE
-      _seen := next_jobs(_group_id, _log_id, _partition, _new.next_offset, _end, _max_count, _max_bytes, _policy.reads_uncommitted);
+      _seen := claim_next_jobs(_group_id, _log_id, _partition, _new.next_offset, _end, _max_count, _max_bytes,
+                               _policy.reads_uncommitted);
       INSERT INTO queue_deliveries (
         log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, is_uncommitted)
       SELECT _log_id, _partition, _group_id, lower(r.offsets), 1, _until, _holder, r.offsets,

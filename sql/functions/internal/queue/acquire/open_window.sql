@@ -1,7 +1,7 @@
 -- open_window: lets take() lease a partition's prefetched jobs directly for a short time, prefetching them if necessary.
 --
 -- Arguments: _topic; _partition  the caller has acquired records from it; _batch_size  the number that it asked for.
--- Tables:    queue_positions (written), and as queue_work(), next_jobs() and prefetch_jobs().
+-- Tables:    queue_positions (written), and as queue_work(), claim_next_jobs() and prefetch_jobs().
 --
 -- While a window is open, workers look at no other partition, so its length is the longest delay that it adds to the
 -- redeliveries there. It does not open while redeliveries are due, or for so few jobs that it would not pay.
@@ -35,7 +35,7 @@ BEGIN
     RETURN;
   END IF;
   IF _position.prefetched_from IS NULL THEN
-    _seen := next_jobs(_group_id, _topic.log_id, _partition, _position.next_offset, _end, _max_count, _max_bytes);
+    _seen := claim_next_jobs(_group_id, _topic.log_id, _partition, _position.next_offset, _end, _max_count, _max_bytes);
     IF count_offsets(_seen.offsets) < _min_count THEN
       RETURN;
     END IF;

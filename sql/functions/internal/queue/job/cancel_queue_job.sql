@@ -45,10 +45,9 @@ BEGIN
     ELSIF _is_locked THEN  -- a worker may have settled it since find_job()
       EXIT WHEN NOT EXISTS (SELECT FROM queue_position(_group.group_id, _topic.log_id, _job.partition) q
                              WHERE q.next_offset > _job."offset");
-    ELSE  -- as lock_queue_partition(), but cancellations do not exclude each other
-      PERFORM pg_advisory_xact_lock_shared(consumer_lock_key(_group.group_id, _topic.log_id, -1))
-        WHERE NOT EXISTS (SELECT FROM queue_position(_group.group_id, _topic.log_id, _job.partition));
-      PERFORM pg_advisory_xact_lock_shared(consumer_lock_key(_group.group_id, _topic.log_id, _job.partition));
+    ELSE  -- see claim_next_jobs(); cancellations do not exclude each other
+      PERFORM pg_advisory_xact_lock_shared(cancellation_lock_key(_group.group_id, _topic.log_id, _job.partition));
+      PERFORM pg_advisory_xact_lock_shared(cancellation_lock_key(_group.group_id, _topic.log_id, cancellation_stripe(_job."offset")));
       _is_locked := true;
     END IF;
   END LOOP;

@@ -3,7 +3,7 @@
 -- Arguments: _group_id, _group  the queue; _log_id, _partition, _end; _reason  the error text of the dead letters.
 -- Returns:   the number of jobs; 0 also if a worker has locked them or the dead-letter topic cannot be created.
 -- Errors:    as dead_letter_records().
--- Tables:    queue_deliveries, queue_positions (written), and as next_jobs() and dead_letter_records().
+-- Tables:    queue_deliveries, queue_positions (written), and as claim_next_jobs() and dead_letter_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_jobs(
   _group_id bigint, _group text, _log_id bigint, _partition int, _end bigint, _reason text)
 RETURNS bigint
@@ -59,7 +59,7 @@ BEGIN
     _position := first_queue_position(_group_id, _log_id, _partition, 0);
   END IF;
   IF _position.next_offset < _end THEN
-    _seen := next_jobs(_group_id, _log_id, _partition, _position.next_offset, _end, _limit - _count, _bytes);
+    _seen := claim_next_jobs(_group_id, _log_id, _partition, _position.next_offset, _end, _limit - _count, _bytes);
     _row := NULL;
     SELECT _log_id, _partition, _group_id, 0, false
       INTO _row.log_id, _row.partition, _row.group_id, _row.delivery_count, _row.is_redriven;
