@@ -13,7 +13,7 @@ from combined_workloads import Sql, Srwv, Unavailable, Workload
 from crs2_producer import Txn
 
 LETTERS = f"{TASKS}.dlq"
-LEASE = 1.0  # seconds
+LEASE, BACKOFF, POSTPONEMENT = 1.0, 0.03, 0.2  # seconds
 BURST = 60  # jobs; open_window() needs 32 beyond those of the first take()
 WINDOWS, PREFETCHED = "jobs taken from a window", "prefetched jobs acquired by share consumers"
 REQUIRED_COVERAGE = [WINDOWS, PREFETCHED, "jobs cancelled", "jobs redriven by ID", "jobs discarded", "schedules run"]
@@ -22,11 +22,11 @@ DUE_SCHEDULES = "SELECT name FROM pgcursus.schedules WHERE last_run_at IS NULL"
 
 def create(cluster):
     cluster.query("SELECT pgcursus.create_topic(%s, 2, settings => %s::jsonb)", [TASKS, '{"retention.ms": 1000}'])
-    for queue in JOB_QUEUES:  # only a rejection makes a dead letter, so the history shows each
+    for queue in JOB_QUEUES:  # only a worker makes a dead letter, so the history shows each
         cluster.query(
-            """SELECT pgcursus.configure_queue(%s, 10000, %s::interval, backoff => '30 ms', max_backoff => '100 ms',
+            """SELECT pgcursus.configure_queue(%s, 10000, %s::interval, backoff => %s, max_backoff => '100 ms',
                                                topic => %s, ordered => %s)""",
-            [queue, f"{LEASE} s", TASKS, queue == ORDERED_QUEUE],
+            [queue, f"{LEASE} s", datetime.timedelta(seconds=BACKOFF), TASKS, queue == ORDERED_QUEUE],
         )
 
 
@@ -184,13 +184,14 @@ def observe(client, queue, value, job_id):
 
 
 class Operator(Sql):
-    """Finds jobs in the views jobs and dead_letters, and cancels, redrives or discards some by their IDs."""
+    """Finds jobs in the views jobs and dead_letters, and cancels, redrives or discards some. It also pauses queues."""
 
     pause, is_steady = 0.12, False
     NAMES = 'SELECT pgcursus.text_of(payload), id FROM pgcursus.{} WHERE "group" = %s AND topic = %s'
     turns = 0
 
     def step(self):
+        self.pause_briefly()
         waiting = "SELECT coalesce(max(waiting), 0) FROM pgcursus.queues WHERE topic = %s"
         [[self.round.most_waiting_jobs]] = self.execute(waiting, TASKS)
         for queue in JOB_QUEUES:
@@ -213,8 +214,19 @@ class Operator(Sql):
             if self.random.random() < 0.5:
                 cancel(self, queue, *job)
             else:
-                self.execute("SELECT pgcursus.run_job_now(%s, %s, %s::bigint)", queue, TASKS, job[1])
+                call = "SELECT pgcursus.run_job_now(%s, %s, %s::bigint)"
+                operation = self.begin("RUN_NOW", queue=queue, jobs={job[0]})
+                self.perform(operation, lambda: self.execute(call, queue, TASKS, job[1]) and None)
             observe(self, queue, *job)
+
+    def pause_briefly(self):
+        if self.random.random() < 0.04:
+            queue = self.random.choice(JOB_QUEUES)
+            self.execute("SELECT pgcursus.configure_queue(%s, paused => true)", queue)
+            self.perform(self.begin("PAUSE", queue=queue), lambda: time.sleep(0.2))
+        # A fault may have interrupted an earlier pause.
+        resume = 'SELECT pgcursus.configure_queue("group", paused => false) FROM pgcursus.queue_configs WHERE paused'
+        self.execute(resume + ' AND "group" = ANY (%s)', list(JOB_QUEUES))
 
     def settle(self, kind, queue, selected):
         def request():
@@ -229,26 +241,33 @@ class Operator(Sql):
 
 
 class SqlTaker(Sql):
-    """take() returns a TAKE operation or None, and settle() returns whether the jobs were still held."""
+    """take() returns a TAKE operation or None, and settle() returns whether the jobs were still held.
 
+    CALLS has the ways to report each outcome, with the least delay before the next delivery. A worker that has isolated a
+    job abandons it, which amounts to a rejection.
+    """
+
+    ISOLATE = "isolate((%s::text[])[1])"
     CALLS = dict(
-        ACK="acknowledge(VARIADIC %s::text[])",
-        RELEASE="release(VARIADIC %s::text[])",
-        REJECT="reject(VARIADIC %s::text[])",
-        RETRY="retry((%s::text[])[1])",
+        ACK=[("acknowledge(VARIADIC %s::text[])", 0)],
+        RELEASE=[("release(VARIADIC %s::text[])", 0), (f"postpone((%s::text[])[1], '{POSTPONEMENT} s')", POSTPONEMENT)],
+        REJECT=[("reject(VARIADIC %s::text[])", 0), ("retry((%s::text[])[1], max_attempts => 1)", 0)] * 3
+        + [(ISOLATE, 0)],
+        RETRY=[("retry((%s::text[])[1])", BACKOFF)],
     )
     # Only a window lets take() return jobs without locking a partition.
     LOCKS = "SELECT FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'advisory' AND mode = 'ExclusiveLock'"
 
     def take(self, queue):
-        take = self.begin("TAKE", queue=queue)
+        take = self.begin("TAKE", queue=queue, limit=self.random.choice((1, 2, 5)))
         self.execute("BEGIN")
         rows = self.execute(
             """SELECT pgcursus.text_of(payload), partition, "offset", delivery, id, receipt
-                 FROM pgcursus.take(%s, %s, %s)""",
+                 FROM pgcursus.take(%s, %s, %s, concurrent => %s)""",
             queue,
             TASKS,
-            self.random.choice((1, 2, 5)),
+            take.limit,
+            self.random.random() < 0.5,
         )
         is_from_window = rows and not self.round.coverage[WINDOWS] and not self.execute(self.LOCKS)
         if self.random.random() < 0.05:
@@ -261,22 +280,37 @@ class SqlTaker(Sql):
         take.places = [(row[0], row[1:3]) for row in rows]
         return take if rows else None
 
-    def settle(self, kind, values):
+    def settle(self, call, values):
+        statement, receipts = f"SELECT pgcursus.{call}", [self.receipts[value] for value in values]
+        if self.random.random() < 0.3 and self.commits_with_old_snapshot(statement, receipts):
+            return True
         try:
-            self.execute(f"SELECT pgcursus.{self.CALLS[kind]}", [self.receipts[value] for value in values])
+            self.execute(statement, receipts)
         except psycopg.errors.ObjectNotInPrerequisiteState:
             return False
         return True
+
+    def commits_with_old_snapshot(self, statement, receipts):
+        """Tries the statement at REPEATABLE READ, and sometimes rolls it back."""
+        self.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        self.execute("SELECT pg_sleep(0.005)")
+        try:
+            self.execute(statement, receipts)
+            commits = self.random.random() < 0.7
+        except (psycopg.errors.ObjectNotInPrerequisiteState, psycopg.errors.SerializationFailure):
+            commits = False
+        self.execute("COMMIT" if commits else "ROLLBACK")
+        return commits
 
 
 class ShareTaker(ShareMember):
     """As SqlTaker. Kafka's RELEASE uses up an attempt, as retry() does."""
 
-    TYPES = dict(ACK=1, RETRY=2, RELEASE=2, REJECT=3)
+    CALLS = dict(ACK=[(1, 0)], RETRY=[(2, BACKOFF)], RELEASE=[(2, BACKOFF)], REJECT=[(3, 0)])
     PREFETCHED = "SELECT FROM pgcursus_internal.queue_deliveries WHERE holder = %s AND payload IS NOT NULL"
 
     def take(self, queue):
-        take = self.begin("TAKE", queue=queue, jobs={}, ids={}, places=[], is_volatile=True)
+        take = self.begin("TAKE", queue=queue, jobs={}, ids={}, places=[], is_volatile=True, limit=3)
         for row in self.fetch(queue, TASKS):
             records = [record for batch in row["records"] or [] for record in batch["records"]]
             values = {record["offset"]: bytes.fromhex(record["value"]).decode() for record in records}
@@ -292,9 +326,9 @@ class ShareTaker(ShareMember):
                 raise Unavailable(error) from error
         return take if take.jobs else None
 
-    def settle(self, kind, values):
+    def settle(self, acknowledge_type, values):
         places = sorted(self.places[value] for value in values)
-        return self.acknowledge(places[0][0], [(offset, offset) for _, offset in places], self.TYPES[kind])
+        return self.acknowledge(places[0][0], [(offset, offset) for _, offset in places], acknowledge_type)
 
 
 class JobWorker(Interfaces):
@@ -311,7 +345,13 @@ class JobWorker(Interfaces):
 
     def step(self):
         self.is_busy, kind = False, self.random.choice((SqlTaker, SqlTaker, ShareTaker))
-        if not (take := self.use(kind, kind.take, self.queue)):
+        attempt = self.begin("TAKE", queue=self.queue, jobs={})
+        try:
+            take = self.use(kind, kind.take, self.queue)
+        except Exception:
+            self.record(attempt, None)  # it may have used up an attempt of any job
+            raise
+        if not take:
             return
         self.is_busy = True
         self.record(take, lease=LEASE, at=time.time() * 1000)
@@ -320,6 +360,9 @@ class JobWorker(Interfaces):
         if luck < 0.2:
             value = self.random.choice(sorted(places))
             del places[value]
+            if kind is SqlTaker and luck > 0.18:  # the outcome withdraws the isolation, unless it comes too late
+                self.record(self.begin("REJECT", queue=self.queue, jobs={value: 0}, take=take), None)
+                self.use(kind, kind.settle, kind.ISOLATE, [value])
             if luck > 0.005:
                 self.settle(kind, self.random.choice(("RETRY", "RELEASE", "REJECT")), take, [value])
         for number in range(2):
@@ -330,10 +373,9 @@ class JobWorker(Interfaces):
 
     def settle(self, kind, outcome, take, values):
         jobs = {value: take.jobs[value] for value in values}
-        operation = self.begin(outcome, queue=self.queue, jobs=jobs, take=take, change=self.new_label())
-        self.perform(
-            operation, lambda: dict(outcome="OK" if self.use(kind, kind.settle, outcome, values) else "failed")
-        )
+        call, delay = self.random.choice(kind.CALLS[outcome])
+        operation = self.begin(outcome, queue=self.queue, jobs=jobs, take=take, delay=delay, change=self.new_label())
+        self.perform(operation, lambda: dict(outcome="OK" if self.use(kind, kind.settle, call, values) else "failed"))
 
 
 def note_coverage(coverage, history):

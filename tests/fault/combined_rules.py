@@ -1,4 +1,4 @@
-"""The invariants of combined.py (C1 to C42). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C45). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
@@ -16,8 +16,11 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     RETRY       jobs, and the least `delay` in seconds before their next attempt
     ENQUEUE     value, record_key, path ("outbox", "protocol" or "schedule"), id, deliver_at: a job of TASKS.
                 In its queues, jobs are named by their values, and a TAKE also has places [(value, (number, offset))],
-                ids {value: ID}, its lease in seconds, and the time `at` which it ended (Unix ms)
+                ids {value: ID}, its lease in seconds, the `limit` on its jobs, and the time `at` which it ended (Unix ms)
     RELEASE, REJECT   jobs, queue. In the queues of TASKS, these and ACK and RETRY also have their `take`
+                and a `delay`. A RELEASE may be postpone(), and a REJECT isolate() or a retry() on the last attempt
+    RUN_NOW     queue, jobs {value}: run_job_now()
+    PAUSE       queue: it was paused from its beginning to its end
     CANCEL_JOB  queue, value; OK: cancelled, failed: too late
     REDRIVE, DISCARD  queue, jobs {value}; OK: all were dead letters, failed: none was
     STATUS      queue, value, state: the result of job_status()
@@ -615,6 +618,73 @@ def check_job_states(history):
                     assert o.kind in causes.get(status.state, ()), f"{status}\nafter {o}"
 
 
+def reports_by_take(history, queue):
+    """(a TAKE, value) -> the worker's reports on that job, whatever their outcome"""
+    reports = collections.defaultdict(list)
+    for o in history.of("ACK", "REJECT", "RETRY", "RELEASE", outcome=None):
+        for value in o.jobs if o.queue == queue else ():
+            reports[o.take, value].append(o)
+    return reports
+
+
+def check_leases(history):
+    """C43: a job is running, and only its worker's, until it is returned or its lease ends; after that the receipt is stale"""
+    for queue in JOB_QUEUES:
+        reports, statuses = reports_by_take(history, queue), by_job(history, queue, "STATUS")
+        for value, takes in by_job(history, queue, "TAKE").items():
+            # A crash or a closed connection takes back a share consumer's lease.
+            for take in (take for take in takes if not take.is_volatile):
+                own, expiry = reports[take, value], take.began + take.lease
+                until = min([expiry, *(o.began for o in own)])
+                for o in takes + statuses[value]:
+                    if take.ended < o.began and o.ended < until:
+                        assert o.state == "running", f"{o}\nduring the lease of {take}"
+                for o in own:
+                    assert o.outcome != "failed" or o.ended > expiry, f"{o}\nwas rejected during its lease"
+                for o in (o for earlier in takes if earlier.ended < take.began for o in reports[earlier, value]):
+                    assert o.outcome != "OK" or o.began < take.ended, f"{o}\nwas accepted after {take}"
+
+
+def check_attempts(history):
+    """C44: each delivery counts as one attempt unless it is released or postponed, and the next waits for the delay"""
+    for queue in JOB_QUEUES:
+        reports, redrives = reports_by_take(history, queue), by_job(history, queue, "REDRIVE")
+        unknown = [o for o in history.of("TAKE", outcome=None) if o.queue == queue and o.outcome is None]
+        shortcuts = by_job(history, queue, "RUN_NOW")
+        for value, takes in by_job(history, queue, "TAKE").items():
+            for take, following in zip(takes, takes[1:]):
+                period = take.began, following.ended
+                for o in reports[take, value]:
+                    if o.outcome == "OK" and o.delay and o.ended < following.began:
+                        is_due = following.ended >= o.began + o.delay
+                        assert is_due or may_happen_between(
+                            shortcuts[value], *period
+                        ), f"{following}\nis early after {o}"
+                others = [o for o in takes if o not in (take, following)]
+                if (
+                    take.is_volatile
+                    or following.began < take.ended
+                    or may_happen_between(others + redrives[value], *period)
+                ):
+                    continue
+                releases = [o.outcome for o in reports[take, value] if o.kind == "RELEASE"]
+                least = 0 if "OK" in releases or None in releases else 1
+                most = math.inf if may_happen_between(unknown, *period) else 0 if "OK" in releases else 1
+                assert (
+                    least <= following.jobs[value] - take.jobs[value] <= most
+                ), f"{value} in {following}\nafter {take}"
+
+
+def check_deliveries_are_wanted(history):
+    """C45: a delivery has no more jobs than the worker asked for, and a paused queue makes none"""
+    takes = by("queue", history.of("TAKE"))
+    for take in history.of("TAKE"):
+        assert len(take.jobs) <= (take.limit or math.inf), f"too many jobs in {take}"
+    for pause in history.of("PAUSE"):
+        for take in takes[pause.queue]:
+            assert take.began < pause.began or take.ended > pause.ended, f"{take}\nduring {pause}"
+
+
 # ---- tiered storage, after the drain ----------------------------------------------------------------
 
 DAMAGE_REMEMBERED = 10  # seconds; a broker remembers it for one, after it has decoded the response
@@ -796,6 +866,9 @@ AFTER_DRAIN = [
     check_dead_letters,
     check_schedules,
     check_job_states,
+    check_leases,
+    check_attempts,
+    check_deliveries_are_wanted,
     check_replays,
     check_timestamp_lookups,
     check_recycled_topics,

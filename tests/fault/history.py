@@ -21,7 +21,7 @@ class Operation:
     group = member = generation = current = None
     id = epoch = result = state = text = None
     partition = offset = isolation = start = payload = None
-    change = may_repeat = queue = deliver_at = path = is_volatile = log_start = end = None
+    change = may_repeat = queue = deliver_at = path = is_volatile = log_start = end = limit = delay = None
     offsets = times = types.MappingProxyType({})
     seen = ()
 

@@ -21,8 +21,8 @@ def tell_jobs(story):
     """In the ordered queue, a1 is retried, rejected and redriven, and b1 is discarded. In the other, a3 is cancelled."""
     tell = story.tell
 
-    def take(name, queue, *values):
-        jobs, places = dict.fromkeys(values, 1), [(value, (0, OFFSETS[value])) for value in values]
+    def take(name, queue, *values, delivery=1):
+        jobs, places = dict.fromkeys(values, delivery), [(value, (0, OFFSETS[value])) for value in values]
         ids = {value: OFFSETS[value] + 1 for value in values}
         return tell("TAKE", name, jobs=jobs, places=places, ids=ids, lease=30, **queue)
 
@@ -37,6 +37,7 @@ def tell_jobs(story):
     tell("CANCEL_JOB", "cancel a3", value="a3", **UNORDERED)
     tell("STATUS", "is cancelled", value="a3", state="cancelled", **UNORDERED)
     everything = take("take all", UNORDERED, "a1", "a2", "b1", "run")
+    tell("STATUS", "running", value="a2", state="running", **UNORDERED)
     tell("CANCEL_JOB", "late cancel", outcome="failed", value="a1", **UNORDERED)
     report("ACK", "ack all", everything)
     tell("STATUS", "completed", value="a1", state="completed", **UNORDERED)
@@ -45,7 +46,7 @@ def tell_jobs(story):
     report("ACK", "ack run", first, "run")
     report("RETRY", "retry a1", first, "a1")
     report("REJECT", "reject b1", first, "b1")
-    report("REJECT", "reject a1", take("take a1", ORDERED, "a1"))
+    report("REJECT", "reject a1", take("take a1", ORDERED, "a1", delivery=2))
     running = take("take a2", ORDERED, "a2")
     tell("REDRIVE", "redrive", jobs={"a1"}, **ORDERED)
     tell("DISCARD", "discard", jobs={"b1"}, **ORDERED)
@@ -410,6 +411,22 @@ DOCTORED = {
         "a waiting job is unknown": change("waiting", state="unknown"),
         "a cancelled job is waiting": change("is cancelled", state="waiting"),
         "a completed job is dead": change("completed", state="dead"),
+    },
+    rules.check_leases: {
+        "a leased job is delivered": move("take a1", before="retry a1"),
+        "a leased job is waiting": change("running", state="waiting"),
+        "a valid receipt is rejected": change("ack all", outcome="failed"),
+        "a stale receipt is accepted": both(change("first take", lease=0), move("take a1", before="retry a1")),
+    },
+    rules.check_attempts: {
+        "an attempt is not counted": change("take a1", jobs={"a1": 1}),
+        "an attempt is counted twice": change("take a1", jobs={"a1": 3}),
+        "a release is counted": change("retry a1", kind="RELEASE"),
+        "a delay is cut short": change("retry a1", delay=60),
+    },
+    rules.check_deliveries_are_wanted: {
+        "a batch is too large": change("take all", limit=3),
+        "a paused queue delivers": lambda story: story.tell("PAUSE", at=0, until=story.now, **ORDERED),
     },
     rules.check_replays: {
         "another record": change("replay", seen=[(0, "older"), (1, "a")]),
