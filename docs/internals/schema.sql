@@ -1191,6 +1191,25 @@ CREATE TABLE offset_trim_progress (
   CONSTRAINT offset_trim_progress_id_check CHECK (id)
 );
 
+-- The keys of ordered queues that may have another first job, until mark_blocked_jobs() has checked them.
+CREATE TABLE order_key_changes (
+  -- Log ID.
+  log_id bigint NOT NULL,
+  -- Partition number.
+  partition integer NOT NULL,
+  -- See group_definitions.
+  group_id bigint NOT NULL,
+  -- Of the job's row in queue_deliveries; 0 for a new row.
+  first_offset bigint NOT NULL,
+  -- Of that row.
+  order_key bytea NOT NULL,
+  -- A prefetched job was removed.
+  was_prefetched boolean NOT NULL DEFAULT false,
+  -- Keeps inserts from conflicting.
+  id uuid NOT NULL DEFAULT gen_random_uuid(),
+  CONSTRAINT order_key_changes_pkey PRIMARY KEY (log_id, partition, group_id, first_offset, id)
+) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
+
 -- The records that a transaction has published for each key of an outbox() table; see enqueue_row_change(). Only
 -- that transaction uses the row, and the relay deletes it with the key's records.
 CREATE UNLOGGED TABLE outbox_key_states (
@@ -1428,6 +1447,7 @@ CREATE TABLE published_keys (
   CONSTRAINT published_keys_pkey PRIMARY KEY (log_id, idempotency_key)
 );
 CREATE INDEX published_keys_published_at ON published_keys (published_at);
+CREATE INDEX published_keys_record_id ON published_keys (record_id);
 
 -- The newest CRS2 STREAM request of each group and partition, for a short time; see claim_push().
 CREATE TABLE push_claims (
@@ -1502,11 +1522,14 @@ CREATE TABLE queue_deliveries (
   headers jsonb,
   -- available_at comes from postpone(), not from a failure.
   is_postponed boolean NOT NULL DEFAULT false,
+  -- Ordered queues: the job is not the first of its key; see mark_blocked_jobs(). A leased job is never marked.
+  is_blocked boolean NOT NULL DEFAULT false,
   CONSTRAINT queue_deliveries_pkey PRIMARY KEY (log_id, partition, group_id, first_offset)
 ) WITH (fillfactor=70, vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
 CREATE INDEX queue_deliveries_leased ON queue_deliveries (log_id, partition, group_id, leased_until) WHERE isfinite(leased_until);
-CREATE INDEX queue_deliveries_order_key ON queue_deliveries (order_key, first_offset) WHERE order_key IS NOT NULL;
+CREATE INDEX queue_deliveries_order_key ON queue_deliveries (order_key, is_blocked, first_offset) WHERE order_key IS NOT NULL;
 CREATE INDEX queue_deliveries_prefetched ON queue_deliveries (log_id, partition, group_id, first_offset) WHERE is_prefetched;
+CREATE INDEX queue_deliveries_unblocked ON queue_deliveries (log_id, partition, group_id, is_prefetched, available_at, first_offset) WHERE order_key IS NOT NULL AND NOT is_blocked AND leased_until IS NULL;
 CREATE INDEX queue_deliveries_waiting ON queue_deliveries (log_id, partition, group_id, available_at, first_offset) WHERE leased_until IS NULL AND NOT is_prefetched;
 
 -- Queues whose unsettled jobs are holding back the cleanup of a partition; see hold_for_queues().
@@ -1521,7 +1544,9 @@ CREATE TABLE queue_holds (
   cleanup text NOT NULL,
   -- When the hold began.
   held_since timestamp with time zone NOT NULL,
-  CONSTRAINT queue_holds_pkey PRIMARY KEY (log_id, partition, group_id, cleanup),
+  -- The jobs below this offset have been in the way since held_since.
+  end_offset bigint NOT NULL DEFAULT 0,
+  CONSTRAINT queue_holds_pkey PRIMARY KEY (log_id, partition, group_id, cleanup, end_offset),
   CONSTRAINT queue_holds_cleanup_check CHECK (cleanup = ANY (ARRAY['retention'::text, 'compaction'::text]))
 );
 
@@ -1549,6 +1574,10 @@ CREATE TABLE queue_positions (
   window_until timestamp with time zone,
   -- Every row of queue_deliveries has an order_key, and none has a lower offset. NULL: some may have no order_key.
   keyed_from bigint,
+  -- Ordered queues: the approximate number of prefetched jobs, which acquire_records() limits.
+  prefetched_count bigint NOT NULL DEFAULT 0,
+  -- Includes the offsets that the queue has passed without settling them: at its start, or in an offset reset.
+  skipped int8multirange NOT NULL DEFAULT '{}'::int8multirange,
   CONSTRAINT queue_positions_pkey PRIMARY KEY (log_id, partition, group_id, version),
   CONSTRAINT queue_positions_next_offset_check CHECK (next_offset >= 0)
 ) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
