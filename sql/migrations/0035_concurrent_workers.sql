@@ -1,6 +1,10 @@
 -- Work queues: workers that run the jobs of several take() calls at once, marks on blocked jobs, and more exact state for
 -- job_status(), idempotency keys and max_hold (docs/internals/queues.md).
 
+CREATE INDEX published_keys_record_id ON pgcursus_internal.published_keys (record_id);  -- for forget_job_states()
+
+LOCK TABLE pgcursus_internal.queue_positions, pgcursus_internal.queue_deliveries, pgcursus_internal.queue_holds;
+
 ALTER TYPE pgcursus.queued_record ADD ATTRIBUTE max_attempts int CASCADE;
 COMMENT ON COLUMN pgcursus.queued_record.max_attempts IS 'The queue''s current setting.';
 
@@ -41,8 +45,6 @@ CREATE TABLE pgcursus_internal.order_key_changes (
 ALTER TABLE pgcursus_internal.queue_positions ADD COLUMN prefetched_count bigint NOT NULL DEFAULT 0;
 COMMENT ON COLUMN pgcursus_internal.queue_positions.prefetched_count IS
   'Ordered queues: the approximate number of prefetched jobs, which acquire_records() limits.';
-
-CREATE INDEX published_keys_record_id ON pgcursus_internal.published_keys (record_id);  -- for forget_job_states()
 
 ALTER TABLE pgcursus_internal.queue_positions ADD COLUMN skipped int8multirange NOT NULL DEFAULT '{}';
 COMMENT ON COLUMN pgcursus_internal.queue_positions.skipped IS
