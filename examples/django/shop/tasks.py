@@ -1,5 +1,9 @@
 from django.contrib.auth.models import User
-from django_tasks import task  # in Django 6: from django.tasks import task
+
+try:
+    from django.tasks import task
+except ImportError:  # before Django 6
+    from django_tasks import task
 
 
 @task
