@@ -5,7 +5,7 @@ import pkgutil
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from django.apps import apps
+from django.apps import apps as registry  # the submodule apps.py takes that name
 from django.utils.module_loading import module_has_submodule
 
 from ..queue import Queue
@@ -18,7 +18,7 @@ def load_queues() -> list[Queue]:
     """Imports the module or package `tasks` of each application, and returns the queues in the setting TASKS."""
     from .backend import Backend, tasks
 
-    for app in apps.get_app_configs():
+    for app in registry.get_app_configs():
         if module_has_submodule(app.module, "tasks"):
             module = importlib.import_module(f"{app.name}.tasks")
             for part in pkgutil.iter_modules(getattr(module, "__path__", [])):
