@@ -21,16 +21,18 @@ from . import channel, watchdog
 SLOT_VARIABLE = "PGCURSUS_SLOT"  # the descriptors of the channel and of the lifeline
 EXIT_SECONDS = 5  # for a process without jobs to leave its lifespan and exit
 
-# The application may change these later.
-DIRECTORY, ENVIRONMENT = os.getcwd(), dict(os.environ)
+
+def initial_state() -> tuple[str, dict[str, str]]:
+    """The directory and the environment at the start. A script such as manage.py may change them before this import."""
+    script = getattr(sys.modules["__main__"], "__file__", "")  # the argument, joined to that directory
+    is_relative = sys.argv[0] in sys.orig_argv and script.endswith(os.sep + sys.argv[0])
+    variables = {}
+    with contextlib.suppress(OSError), open("/proc/self/environ", "rb") as file:  # setproctitle() may have erased it
+        variables = dict(entry.partition("=")[::2] for entry in os.fsdecode(file.read()).split("\0") if "=" in entry)
+    return script.removesuffix(sys.argv[0]) if is_relative else os.getcwd(), variables or dict(os.environ)
 
 
-def command_line() -> list[str]:
-    script = getattr(sys.modules["__main__"], "__file__", "")  # absolute, unlike the argument
-    words = [sys.executable, *sys.orig_argv[1:]]
-    if sys.argv[0] in words[1:] and os.path.basename(sys.argv[0]) == os.path.basename(script):
-        words[words.index(sys.argv[0], 1)] = script
-    return words
+COMMAND, (DIRECTORY, ENVIRONMENT) = [sys.executable, *sys.orig_argv[1:]], initial_state()
 
 
 def start_watchdog() -> subprocess.Popen[bytes]:
@@ -47,7 +49,7 @@ class Slot:
             descriptors = their_socket.fileno(), their_lifeline.fileno()
             options: dict[str, Any] = {"stdin": subprocess.DEVNULL, "pass_fds": descriptors, "start_new_session": True}
             environment = ENVIRONMENT | {SLOT_VARIABLE: "%d,%d" % descriptors}
-            self.process = subprocess.Popen(command_line(), cwd=DIRECTORY, env=environment, **options)
+            self.process = subprocess.Popen(COMMAND, cwd=DIRECTORY, env=environment, **options)
         self.deadline: float | None = None
         self.set_deadline(math.inf)
         self.socket.setblocking(False)
