@@ -17,6 +17,7 @@ DECLARE
   _task       record;
   _step       record;
   _state      text;
+  _wrote      boolean := false;
   _pause      interval;
   _delay      interval;  -- until the task's next step
   _idle_delay interval;
@@ -28,6 +29,7 @@ BEGIN
     BEGIN
       PERFORM set_config(_task.state_setting, _task.state, false) WHERE _task.state_setting IS NOT NULL;
       _step := run_housekeeping_task(lease.task, _is_stand_in => true);
+      _wrote := pg_current_xact_id_if_assigned() IS NOT NULL;
       _state := current_setting(_task.state_setting);
       PERFORM set_config(_task.state_setting, '', false) WHERE _task.state_setting IS NOT NULL;
       IF _step.aborted_id IS NOT NULL THEN
@@ -41,19 +43,17 @@ BEGIN
       END IF;
     EXCEPTION
       WHEN lock_not_available OR deadlock_detected THEN
-        _delay := interval '1 s';
+        _delay := interval '200 ms';
       WHEN OTHERS OR query_canceled THEN
         warning := report_failed_step(lease.task, SQLSTATE, SQLERRM);
         _delay := _task.period;
     END;
-    IF pg_current_xact_id_if_assigned() IS NULL THEN  -- the step has written nothing, but may have notified
-      PERFORM set_config('synchronous_commit', 'off', true);
-    END IF;
     UPDATE stand_in_tasks s
        SET due_at = clock_timestamp() + _delay, idle_due_at = clock_timestamp() + coalesce(_idle_delay, _delay),
            state = coalesce(_state, s.state)
      WHERE s.name = lease.task;
-  ELSE
+  END IF;
+  IF NOT _wrote THEN  -- the schedule alone must not wait for a standby, and the step may have notified
     PERFORM set_config('synchronous_commit', 'off', true);
   END IF;
   _pause := least(greatest((clock_timestamp() - _began_at) * 3, interval '5 ms'), interval '1 s');
