@@ -20,7 +20,7 @@ def collect_statistics(rig):
 
 
 def retain(rig):
-    step = "SELECT more FROM pgcursus_internal.retain_logs(168, -1, 1073741824, 604800000)"
+    step = "SELECT more FROM pgcursus_internal.run_housekeeping_task('retention')"
     while rig.session.execute(step).fetchone()[0]:
         pass
 
