@@ -74,7 +74,7 @@ CALLS = {
     "reset_topics": "'t'",
     "drop_topic": "'new'",
     **dict.fromkeys(["list_users", "list_acl_entries", "waive_acls", "waive_authentication"], ""),
-    **dict.fromkeys(["after_restore", "claim_remote_storage", "version"], ""),
+    **dict.fromkeys(["after_restore", "claim_remote_storage", "relay_status", "version"], ""),
 }
 
 
@@ -83,9 +83,9 @@ def database(make_cluster):
     return make_cluster(max_prepared_transactions=2).create_database()
 
 
-def test_every_function_but_those_that_listen_can_be_prepared(database):
+def test_every_function_but_those_that_listen_or_notify_can_be_prepared(database):
     functions = "SELECT proname FROM pg_proc WHERE pronamespace = 'pgcursus'::regnamespace AND prokind = 'f'"
-    assert {name for [name] in sql(database, functions)} == {*CALLS, "listen", "kv_listen"}
+    assert {name for [name] in sql(database, functions)} == {*CALLS, "listen", "kv_listen", "maintain"}
     sql(
         database,
         """SELECT pgcursus.create_topic(t) FROM unnest('{t,jobs,events}'::text[]) t;
