@@ -79,6 +79,9 @@ CREATE SEQUENCE log_ids AS bigint MAXVALUE 4294967295;
 -- snapshot.
 CREATE SEQUENCE outbox_relay_idle AS bigint MINVALUE 0 MAXVALUE 1;
 
+-- 1 if publishers notify a caller of maintain(), 0 if they notify the brokers.
+CREATE SEQUENCE outbox_relay_is_stand_in AS bigint MINVALUE 0 MAXVALUE 1;
+
 -- The first value of storage_over_limit since usage last exceeded the limit; see is_exempt_from_storage_limit().
 CREATE SEQUENCE storage_first_over_limit AS bigint MINVALUE 0;
 
@@ -812,6 +815,61 @@ CREATE TABLE housekeeping_progress (
   -- Rotation: when enlarging disk_reserve last failed.
   reserve_failed_at timestamp with time zone,
   CONSTRAINT housekeeping_progress_pkey PRIMARY KEY (task)
+);
+
+-- The broker settings that housekeeping and maintain() use. The housekeeping leader stores its own, and the
+-- defaults are the broker's. NULL: unknown, so nothing expires under this setting.
+CREATE TABLE housekeeping_settings (
+  -- Limits the table to one row.
+  is_only boolean NOT NULL DEFAULT true,
+  -- Default of retention.ms.
+  log_retention_hours bigint DEFAULT 168,
+  -- For expire_producers().
+  producer_state_ttl_ms bigint DEFAULT 86400000,
+  -- For expire_published_keys().
+  idempotency_key_ttl_ms bigint DEFAULT 86400000,
+  -- For expire_groups().
+  offset_retention_ms bigint DEFAULT 604800000,
+  -- For expire_transactional_ids().
+  transactional_id_expiration_ms bigint DEFAULT 604800000,
+  -- For expire_dead_brokers().
+  broker_expiration_ms bigint NOT NULL DEFAULT 3600000,
+  -- For expire_group_members().
+  consumer_session_timeout_ms bigint NOT NULL DEFAULT 30000,
+  -- Default of retention.bytes.
+  log_retention_bytes bigint NOT NULL DEFAULT '-1'::integer,
+  -- Default of segment.bytes.
+  log_segment_bytes bigint NOT NULL DEFAULT 1073741824,
+  -- Default of segment.ms.
+  log_segment_roll_ms bigint NOT NULL DEFAULT 604800000,
+  -- Default of min.cleanable.dirty.ratio.
+  log_min_cleanable_dirty_ratio double precision NOT NULL DEFAULT 0.5,
+  -- For maintain_storage_tables().
+  storage_table_bytes bigint NOT NULL DEFAULT 268435456,
+  -- For maintain().
+  outbox_poll_interval_ms bigint NOT NULL DEFAULT 20,
+  -- An interval in housekeeping_tasks().
+  consumer_heartbeat_check_ms bigint NOT NULL DEFAULT 5000,
+  -- Likewise.
+  high_watermark_check_interval_ms bigint NOT NULL DEFAULT 1000,
+  -- Likewise.
+  kv_expiry_interval_ms bigint NOT NULL DEFAULT 1000,
+  -- Likewise.
+  log_compaction_check_interval_ms bigint NOT NULL DEFAULT 300000,
+  -- Likewise.
+  log_retention_check_interval_ms bigint NOT NULL DEFAULT 300000,
+  -- Likewise.
+  offset_trim_interval_ms bigint NOT NULL DEFAULT 30000,
+  -- Likewise.
+  removal_check_interval_ms bigint NOT NULL DEFAULT 5000,
+  -- Likewise.
+  sql_listen_interval_ms bigint NOT NULL DEFAULT 200,
+  -- Likewise.
+  transaction_check_interval_ms bigint NOT NULL DEFAULT 5000,
+  -- Likewise.
+  transaction_cleanup_interval_ms bigint NOT NULL DEFAULT 60000,
+  CONSTRAINT housekeeping_settings_pkey PRIMARY KEY (is_only),
+  CONSTRAINT housekeeping_settings_is_only_check CHECK (is_only)
 );
 
 -- The jobs that a queue has dead-lettered or cancelled. Other settled jobs need no row.
@@ -2082,6 +2140,63 @@ CREATE TABLE stable_offset_floors (
   stable_offset bigint NOT NULL,
   CONSTRAINT stable_offset_floors_pkey PRIMARY KEY (log_id, partition, stable_offset)
 );
+
+-- The caller of maintain() that stands in for a broker, and its schedule. There is at most one row, and none
+-- after a crash or a failover. The relay's advisory lock protects it.
+CREATE UNLOGGED TABLE stand_in_leases (
+  -- Each change increments it, so a lookup in descending order skips the rows that an old snapshot keeps.
+  version bigint NOT NULL,
+  -- The holder, as passed to maintain().
+  worker text NOT NULL,
+  -- The end of the lease.
+  expires_at timestamp with time zone NOT NULL DEFAULT now(),
+  -- After a failure, the outbox is not polled earlier.
+  poll_at timestamp with time zone NOT NULL DEFAULT now(),
+  -- The next call belongs to another step.
+  skips_poll boolean NOT NULL DEFAULT false,
+  -- The next poll will find records.
+  has_backlog boolean NOT NULL DEFAULT false,
+  -- When deliver_due_records() is due.
+  deliver_at timestamp with time zone NOT NULL DEFAULT now(),
+  -- The setting pgcursus.delivery_position.
+  delivery_position text NOT NULL DEFAULT ''::text,
+  -- When check_outbox_delay() is due.
+  check_at timestamp with time zone NOT NULL DEFAULT now(),
+  -- When relay_held_records() is due. NULL: no records are held.
+  held_at timestamp with time zone DEFAULT now(),
+  -- The log of its last call.
+  held_log_id bigint NOT NULL DEFAULT 0,
+  -- The partition of its last call.
+  held_partition integer NOT NULL DEFAULT 0,
+  -- Topics whose listeners the next call notifies.
+  unnotified_topics text[],
+  -- The last value of outbox_records_id_seq that was seen.
+  last_record_id bigint,
+  -- When that changed.
+  published_at timestamp with time zone NOT NULL DEFAULT now(),
+  -- The last value of unnotified_writes that was seen.
+  write_count bigint,
+  -- When that changed.
+  written_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
+  -- The next housekeeping task. NULL: it has to be chosen.
+  task text,
+  -- When that is due.
+  task_at timestamp with time zone NOT NULL DEFAULT now(),
+  CONSTRAINT stand_in_leases_pkey PRIMARY KEY (version)
+) WITH (vacuum_truncate=off, autovacuum_vacuum_threshold=1000);
+
+-- The housekeeping schedule of the holder of stand_in_leases.
+CREATE UNLOGGED TABLE stand_in_tasks (
+  -- As in housekeeping_tasks().
+  name text COLLATE "C" NOT NULL,
+  -- When the next step is due.
+  due_at timestamp with time zone NOT NULL DEFAULT now(),
+  -- Applies instead while nothing is being written.
+  idle_due_at timestamp with time zone NOT NULL DEFAULT now(),
+  -- The value of the task's state_setting.
+  state text NOT NULL DEFAULT ''::text,
+  CONSTRAINT stand_in_tasks_pkey PRIMARY KEY (name)
+) WITH (fillfactor=50, vacuum_truncate=off);
 
 -- The state of the storage tables record_batches_1 to record_batches_8. DELETE and VACUUM cost more than the
 -- INSERT did, while TRUNCATE is almost free. So appends go to the newest storage table, and an empty one takes

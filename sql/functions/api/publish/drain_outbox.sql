@@ -1,4 +1,4 @@
--- drain_outbox: relays all published records that are due to the log when no broker is running. CALL it by hand or from cron.
+-- drain_outbox: relays all published records that are due to the log when no broker is running. See also maintain().
 --
 -- Arguments: none.
 -- Returns:   nothing. It commits after each step to keep locks short, and warns about dropped or rejected records.
