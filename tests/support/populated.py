@@ -254,7 +254,9 @@ def populate(broker):
         "order_key_changes",
     }
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
-    wait_until(lambda: empty_tables(broker.dsn) <= transient | after_replication_events, what="rows in every table")
+    without_a_broker = {"stand_in_leases", "stand_in_tasks"}
+    may_be_empty = transient | after_replication_events | without_a_broker
+    wait_until(lambda: empty_tables(broker.dsn) <= may_be_empty, what="rows in every table")
     broker.kill()
     sql(
         broker.dsn,

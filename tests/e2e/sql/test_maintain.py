@@ -25,6 +25,10 @@ def connect(dsn):
     return psycopg.connect(dsn, autocommit=True, prepare_threshold=None, row_factory=psycopg.rows.namedtuple_row)
 
 
+def output_of(*command):
+    return subprocess.run(command, check=True, capture_output=True, text=True).stdout
+
+
 def value(dsn, query):
     return sql(dsn, query)[0][0]
 
@@ -366,6 +370,16 @@ def test_a_crash_begins_a_log_epoch_and_sequences_are_raised(make_cluster):
 
 
 @pytest.mark.slow
+def test_the_holder_of_a_restored_lease_begins_a_log_epoch(dsn, empty_database):
+    Caller(dsn).run_all_tasks()
+    publish(dsn, "dumped")
+    sql(empty_database, output_of("pg_dump", dsn))
+    sql(empty_database, f"UPDATE {INTERNAL}.stand_in_leases SET expires_at = now() + interval '5 s'")
+    Caller(empty_database).run_until(lambda: payloads(empty_database) == ["dumped"])
+    assert value(empty_database, f"SELECT {INTERNAL}.log_epoch_is_over()") == "f"
+
+
+@pytest.mark.slow
 def test_with_a_synchronous_standby_jobs_become_visible_before_listeners_are_notified(pair):
     dsn = with_topic(pair.primary.create_database())
     # As a broker leaves it that dies after an append with acks=1.
@@ -397,7 +411,7 @@ def test_with_a_synchronous_standby_jobs_become_visible_before_listeners_are_not
 
 
 def test_the_initial_settings_are_the_brokers_defaults(database):
-    printed = subprocess.run([BROKER, "check-config"], check=True, capture_output=True, text=True).stdout
+    printed = output_of(BROKER, "check-config")
     defaults = dict(re.findall(r"(?m)^(\w+): (\S+)", printed))
     stored = dict(
         sql(database, f"SELECT e.* FROM {INTERNAL}.housekeeping_settings s, jsonb_each_text(to_jsonb(s) - 'is_only') e")
@@ -419,8 +433,14 @@ def kept(dsn):
     )
 
 
-def test_the_default_retention_applies_in_a_new_installation(empty_database):
-    migrate(empty_database)
+@pytest.mark.slow
+@pytest.mark.parametrize("way", ["migrate", "script", "schema-only dump"])
+def test_the_default_retention_applies_in_a_new_installation(database, empty_database, way):
+    if way == "script":
+        sql(empty_database, f"BEGIN; {output_of(BROKER, 'migrate', '--print')} COMMIT")
+    else:
+        sql(empty_database, output_of("pg_dump", "--schema-only", database) if way != "migrate" else "")
+        migrate(empty_database)
     publish_old_records(with_topic(empty_database))
     Caller(empty_database).run_all_tasks()
     assert kept(empty_database) == (0, 0)
@@ -460,7 +480,7 @@ def test_after_an_upgrade_only_topic_configs_apply_until_a_broker_has_run(cluste
 def test_a_tiered_topic_keeps_the_records_that_no_broker_has_uploaded(dsn):
     sql(
         dsn,
-        f"""UPDATE {INTERNAL}.topic_definitions 
+        f"""UPDATE {INTERNAL}.topic_definitions
                     SET configs = '{{"remote.storage.enable": true, "local.retention.ms": 1, "retention.ms": -1}}'""",
     )
     assert value(dsn, f"SELECT is_tiered FROM {INTERNAL}.topic_definitions") == "t"
