@@ -8,6 +8,7 @@ From the process:  ("ready", None, None)
 """
 
 import pickle
+import select
 import socket
 from typing import Any
 
@@ -22,17 +23,18 @@ def encode(*message: object) -> bytes:
 class Receiver:
     def __init__(self, source: socket.socket) -> None:
         self.source, self.buffer, self.is_closed = source, bytearray(), False
+        self.poller = select.poll()
+        self.poller.register(source, select.POLLIN)
+        self.was_reset = False  # the other end has closed without reading all of our messages
 
     def receive(self) -> list[tuple[Any, ...]]:
         """Returns the messages that have arrived, without waiting."""
         try:
-            while data := self.source.recv(65536, socket.MSG_DONTWAIT):
-                self.buffer += data
-            self.is_closed = True
-        except BlockingIOError:
-            pass
+            while not self.is_closed and self.poller.poll(0):
+                self.buffer += (data := self.source.recv(65536))
+                self.is_closed = not data
         except ConnectionError:
-            self.is_closed = True
+            self.is_closed = self.was_reset = True
         messages = []
         while len(self.buffer) >= (end := LENGTH_BYTES + int.from_bytes(self.buffer[:LENGTH_BYTES], "big")):
             messages.append(pickle.loads(self.buffer[LENGTH_BYTES:end]))

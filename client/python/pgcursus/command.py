@@ -2,7 +2,7 @@
 
 import argparse
 import asyncio
-import dataclasses
+import contextlib
 import importlib
 import logging
 import math
@@ -19,34 +19,29 @@ from .connection import Connector, connector, redacted
 from .database import install_schema
 from .queue import Queue
 from .slot import SLOT_VARIABLE
-from .worker import Options, Worker
+from .worker import Worker
 
 
-def count(text: str) -> int:
-    if int(text) < 1:
-        raise ValueError
-    return int(text)
-
-
-def seconds(text: str) -> float:
-    if not 0 < float(text) < math.inf:
-        raise ValueError
-    return float(text)
+def positive(kind: type, text: str) -> Any:
+    with contextlib.suppress(ValueError):
+        if 0 < kind(text) < math.inf:
+            return kind(text)
+    raise argparse.ArgumentTypeError(f'invalid value "{text}": expected a positive {kind.__name__}')
 
 
 def add_worker_arguments(parser: argparse.ArgumentParser) -> None:
-    def add(flag: str, type: Any, default: float | None, help: str) -> None:
-        help = f"{help} ({default or 'no limit'})"
-        parser.add_argument(flag, type=type, default=default, metavar=type.__name__.upper(), help=help)
+    def add(flag: str, kind: type, default: float | None, help: str) -> None:
+        help, metavar = f"{help} ({default or 'no limit'})", "COUNT" if kind is int else "SECONDS"
+        parser.add_argument(flag, type=lambda text: positive(kind, text), default=default, metavar=metavar, help=help)
 
     parser.add_argument("--queues", metavar="NAME,...", help="queues by descending priority (all, as declared)")
     parser.add_argument("--listen-database", metavar="DSN", help="a connection for LISTEN that bypasses a pooler")
-    add("--concurrency", count, 1, "jobs that run at once; each function has a process, and coroutines share one")
-    add("--max-jobs-per-process", count, None, "jobs after which a process is replaced")
-    add("--lease", seconds, 30, "time until the jobs of a dead worker run again")
-    add("--poll-interval", seconds, 1, "time between checks for jobs without a notification")
-    add("--shutdown-timeout", seconds, 25, "time for running jobs to finish after SIGTERM")
-    add("--stall-timeout", seconds, 60, "time without progress after which the worker exits with status 1")
+    add("--concurrency", int, 1, "jobs that run at once; each function has a process, and coroutines share one")
+    add("--max-jobs-per-process", int, None, "jobs after which a process is replaced")
+    add("--lease", float, 30, "time until the jobs of a dead worker run again")
+    add("--poll-interval", float, 1, "time between checks for jobs without a notification")
+    add("--shutdown-timeout", float, 25, "time for running jobs to finish after SIGTERM")
+    add("--stall-timeout", float, 60, "time without progress after which the worker exits with status 1")
 
 
 def connector_of(arguments: Mapping[str, Any], name: str, default: Connector | None = None) -> Connector:
@@ -60,7 +55,6 @@ def connector_of(arguments: Mapping[str, Any], name: str, default: Connector | N
 
 def run_worker(load: Callable[[], list[Queue]], arguments: Mapping[str, Any], connect: Connector | None) -> NoReturn:
     """`connect` replaces DATABASE_URL. The worker's processes come here too; see slot.py."""
-    descriptors = os.environ.pop(SLOT_VARIABLE, None)
     declared = {queue.name: queue for queue in load()}
     names = dict.fromkeys(arguments["queues"].split(",") if arguments["queues"] else declared)
     for name in names:
@@ -70,17 +64,16 @@ def run_worker(load: Callable[[], list[Queue]], arguments: Mapping[str, Any], co
     # This has no effect if the application has configured the root logger.
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
     logging.getLogger("pgcursus").disabled = False  # dictConfig() disables the loggers that precede it
-    if descriptors:
+    if descriptors := os.environ.pop(SLOT_VARIABLE, None):
         runner.serve(queues, descriptors)
         sys.exit(0)
     if multiprocessing.parent_process():
         sys.exit("the worker must be the main process of its command, because its processes repeat that command")
-    options = Options(**{field.name: arguments[field.name] for field in dataclasses.fields(Options)})
     database = connector_of(arguments, "database", connect)
     listen = connector_of(arguments, "listen_database") if arguments["listen_database"] else None
 
     async def work() -> int:
-        return await Worker(queues, options, database, listen).run()
+        return await Worker(queues, argparse.Namespace(**arguments), database, listen).run()
 
     sys.exit(asyncio.run(work()))
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import functools
-import logging
 import math
 import pkgutil
 import re
@@ -11,7 +10,7 @@ import time
 import urllib.parse
 from collections.abc import Callable
 from concurrent.futures import Future
-from queue import SimpleQueue
+from queue import Queue
 from typing import Any, TypeAlias
 
 import psycopg
@@ -20,6 +19,7 @@ from psycopg.errors import ReadOnlySqlTransaction
 from psycopg.rows import tuple_row
 
 from .database import Row
+from .job import log
 
 # Opens a new connection, with the credentials that are valid now.
 Connector: TypeAlias = Callable[[], psycopg.Connection[Any]]
@@ -31,8 +31,6 @@ DEFAULTS["fallback_application_name"] = "pgcursus worker"
 ASYNCPG_PARAMETERS = {"ssl": "sslmode", "database": "dbname", "timeout": "connect_timeout"}
 ASYNCPG_PARAMETERS |= dict.fromkeys(["command_timeout", "statement_cache_size", "prepared_statement_cache_size"], "")
 INVALID_DSN = "invalid connection string (not shown, because it may contain a password)"
-
-log = logging.getLogger("pgcursus")
 
 
 def parse_dsn(dsn: str) -> dict[str, Any]:
@@ -89,7 +87,7 @@ class Connection:
     def __init__(self, connect: Connector) -> None:
         self.connect = connect
         self.db: psycopg.Connection[Any] | None = None
-        self.sent_at = 0.0  # of the last statement, on the monotonic clock
+        self.sent_at, self.is_waiting = 0.0, False  # for the last statement, on the monotonic clock
 
     def open(self) -> psycopg.Connection[Any]:
         if self.db is None:
@@ -108,7 +106,7 @@ class Connection:
         db = self.open()
         settings = f"""SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = 10000;
                        SET LOCAL lock_timeout = {lock_timeout_ms};"""
-        self.sent_at = time.monotonic()
+        self.sent_at, self.is_waiting = time.monotonic(), True
         try:
             with psycopg.ClientCursor(db, row_factory=tuple_row) as cursor:
                 cursor.execute(settings + statement, parameters or None)
@@ -120,6 +118,8 @@ class Connection:
                 self.close()
                 raise Unavailable(str(error).strip()) from None
             raise
+        finally:
+            self.is_waiting = False
 
     def close(self) -> None:
         db, self.db = self.db, None
@@ -132,7 +132,7 @@ class ThreadedConnection:
 
     def __init__(self, connect: Connector) -> None:
         self.connection = Connection(connect)
-        self.requests: SimpleQueue[tuple[Callable[[], Any], Future[Any]]] = SimpleQueue()
+        self.requests: Queue[tuple[Callable[[], Any], Future[Any]]] = Queue()
         self.unanswered_since = math.inf  # on the monotonic clock
         threading.Thread(target=self.serve, name="pgcursus-queues", daemon=True).start()
 

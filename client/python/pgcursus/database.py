@@ -91,10 +91,6 @@ def has_schema(db: Database) -> bool:
     return bool(query(db, "SELECT 1 FROM pg_catalog.pg_namespace WHERE nspname = 'pgcursus_internal'"))
 
 
-def newest_migration(text: str) -> int:
-    return max(map(int, re.findall(r"migrations/(\d+)_", text)), default=0)
-
-
 def install_schema(db: Database) -> None:
     """Installs the SQL schema, or upgrades an older one. Either needs its owner, or the owner of the database.
 
@@ -113,6 +109,6 @@ def install_schema(db: Database) -> None:
             WHERE n.nspname = 'pgcursus_internal' AND c.relname = 'applied_migrations'""",
     )
     history, is_owner = installed[0] if installed else ("", False)
-    missing = newest_migration(script) - newest_migration(history)
-    if missing > 0 or (missing == 0 and is_owner):  # the script also repairs a restored or copied database
+    ours, theirs = (max(map(int, re.findall(r"migrations/(\d+)_", text)), default=0) for text in (script, history))
+    if ours > theirs or (ours == theirs and is_owner):  # the script also repairs a restored or copied database
         query(db, script)

@@ -3,12 +3,15 @@
 import contextlib
 import contextvars
 import dataclasses
+import logging
 import traceback
 from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta, timezone
-from typing import Literal, TypeAlias
+from typing import Any, Literal, TypeAlias
 
 from .database import AsyncDatabase, Call, Database, Duration, interval, query, query_async, seconds
+
+log = logging.getLogger("pgcursus")
 
 MAX_ERROR_CHARACTERS = 4000  # what retry() and reject() keep
 MAX_DELAY_SECONDS = 365 * 86400  # what retry() and postpone() accept
@@ -103,7 +106,7 @@ class RunningJob(Job):
     headers: Headers
     receipt: str
     is_acknowledged: bool = False
-    _report: Callable[["RunningJob"], None] | None = dataclasses.field(default=None, repr=False, compare=False)
+    _report: Callable[[bool], object] = dataclasses.field(default=bool, repr=False, compare=False)
 
     def __str__(self) -> str:
         task = self.task if self.task is None or self.task.isprintable() else repr(self.task)
@@ -133,18 +136,13 @@ class RunningJob(Job):
     @contextlib.contextmanager
     def _acknowledging(self) -> Iterator[None]:
         """Tells the worker first, because it would take the end of the lease for its loss."""
-
-        def report(is_acknowledged: bool) -> None:
-            self.is_acknowledged = is_acknowledged
-            if self._report:
-                self._report(self)
-
-        before = self.is_acknowledged
-        report(True)
+        before, self.is_acknowledged = self.is_acknowledged, True
+        self._report(True)
         try:
             yield
         except BaseException:
-            report(before)
+            self.is_acknowledged = before
+            self._report(before)
             raise
 
 
@@ -179,11 +177,13 @@ class Outcome:
     def of(cls, job: RunningJob, error: BaseException | None) -> "Outcome":
         if error is None:
             return cls(None if job.is_acknowledged else "acknowledge")
-        if isinstance(error, Postpone):
-            return cls("postpone", delay=error.delay)
-        if isinstance(error, PermanentError):
-            return cls("reject", describe(error))
-        return cls("retry", describe(error), error.delay if isinstance(error, RetryError) else None)
+        cause: Any = error
+        while type(cause).__name__.endswith("ExceptionGroup"):  # from a TaskGroup; the first error has ended it
+            cause = cause.exceptions[0]
+        if isinstance(cause, Postpone):
+            return cls("postpone", delay=cause.delay)
+        action: Literal["reject", "retry"] = "reject" if isinstance(cause, PermanentError) else "retry"
+        return cls(action, describe(error), cause.delay if isinstance(cause, RetryError) else None)
 
     def call(self, job: RunningJob, backoff: float | None = None) -> Call:
         """The statement that settles the job. `backoff` is the task's, in seconds; None: the queue's."""

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import contextlib
-import functools
 import inspect
 import json
-import math
 import random
-import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from datetime import timedelta
@@ -41,14 +37,8 @@ TAKE = """
       FROM pgcursus.take(%s, %s, %s::int, %s::interval, concurrent => %s)"""
 
 
-@functools.cache
-def event_loop() -> asyncio.AbstractEventLoop:
-    """The loop of this process for all its lifetime, because pools and clients stay bound to their first loop."""
-    with warnings.catch_warnings(), contextlib.suppress(RuntimeError):
-        warnings.simplefilter("ignore", DeprecationWarning)
-        if not (loop := asyncio.get_event_loop()).is_closed():  # the application may have used it during its import
-            return loop
-    return asyncio.new_event_loop()
+def text_of(value: object) -> str:
+    return value.decode() if isinstance(value, bytes) else str(value)  # the key of current_job() is bytes
 
 
 def encode_header(name: str, value: object) -> object:
@@ -130,8 +120,6 @@ class Queue:
             task = Task(self, name or importable_name(function), function, policy)
             if task.name in self.tasks:
                 raise ValueError(f'queue "{self.name}" already has a task "{task.name}"')
-            if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-                raise TypeError(f'task "{task.name}" is a generator, so calling it would not run it')
             for parameter in inspect.signature(function).parameters.values():
                 if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
                     raise TypeError(f'parameter "{parameter}" of task "{task.name}" cannot be passed by name')
@@ -189,7 +177,7 @@ class Queue:
             headers = {name: encode_header(name, value) for name, value in job.headers.items()}
             return vars(job) | {"headers": headers or None, "delay": job.delay.total_seconds() if job.delay else None}
 
-        return PUBLISH, self.name, json.dumps([encode(job) for job in jobs], default=str)
+        return PUBLISH, self.name, json.dumps([encode(job) for job in jobs], default=text_of)
 
     def take(self, count: int, lease: timedelta | None = None, is_concurrent: bool = False) -> Call:
         """The statement whose rows running_job() converts."""
@@ -210,9 +198,6 @@ class Queue:
 
     def policy_of(self, name: str | None) -> Policy:
         return task.policy if (task := self.find_task(name)) else Policy()
-
-    def timeout_of(self, job: RunningJob) -> float:
-        return seconds(self.policy_of(job.task).timeout or self.timeout or math.inf)
 
     def settle(self, job: RunningJob, outcome: Outcome) -> Call:
         policy = self.policy_of(job.task)
@@ -251,8 +236,7 @@ class Queue:
     def run(self, job: RunningJob) -> None:
         """Runs a job in this thread, and raises its error."""
         with self.running(job) as (task, arguments):
-            if inspect.isawaitable(result := task.run(arguments)):
-                event_loop().run_until_complete(result)
+            task.run(arguments)
 
     async def run_async(self, job: RunningJob) -> None:
         with self.running(job) as (task, arguments):

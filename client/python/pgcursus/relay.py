@@ -4,7 +4,6 @@ That work is all in pgcursus.maintain(), which also chooses one of the workers f
 """
 
 import contextlib
-import logging
 import math
 import selectors
 import socket
@@ -18,15 +17,16 @@ from psycopg import sql
 from psycopg.errors import InsufficientPrivilege, InvalidSchemaName, LockNotAvailable, UndefinedFunction
 
 from .connection import Connection, Connector, Unavailable
+from .job import log
 from .queue import SCHEDULES, Queue
 
 RECONNECT_SECONDS = 1
 CHECK_SECONDS = 5  # between attempts to listen, and between checks for a relay by a worker that may not be one
 MAINTAIN = "SELECT relay, extract(epoch FROM wait)::float8, channel, relayed, warning FROM pgcursus.maintain(%s)"
+PRIVILEGE = """SELECT has_function_privilege('pgcursus.maintain(text, boolean)', 'EXECUTE'), pgcursus.relay_status(),
+                      quote_ident(current_user)"""
 SETUP_HINT = 'run "python -m pgcursus setup", or Django\'s "migrate"'
 RELAYS = {"self": "no broker is running: this worker", "other": "another worker", "broker": "a broker"}
-
-log = logging.getLogger("pgcursus")
 
 
 class Relay(threading.Thread):
@@ -55,7 +55,7 @@ class Relay(threading.Thread):
         while not self.is_stopping:
             try:
                 self.serve()
-            except (Unavailable, psycopg.Error, OSError) as error:
+            except Exception as error:
                 self.report(f"cannot listen for jobs or relay them: {error}")
                 self.connection.close()
                 time.sleep(RECONNECT_SECONDS)
@@ -126,10 +126,7 @@ class Relay(threading.Thread):
         self.maintain_at = min(self.maintain_at, time.monotonic() + wait)
 
     def check_privilege(self) -> bool:
-        [(self.may_maintain, relay, role)] = self.connection.query(
-            """SELECT has_function_privilege('pgcursus.maintain(text, boolean)', 'EXECUTE'), pgcursus.relay_status(),
-                      quote_ident(current_user)"""
-        )
+        [(self.may_maintain, relay, role)] = self.connection.query(PRIVILEGE)
         problem = (
             f"new jobs are waiting, because no broker is running and role {role} may not relay them: start a broker, "
             f'or run "GRANT EXECUTE ON FUNCTION pgcursus.maintain TO {role}" as the owner of the schema'

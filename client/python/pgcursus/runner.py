@@ -7,9 +7,9 @@ script: the main thread, and no running loop.
 import asyncio
 import contextlib
 import contextvars
+import functools
 import gc
 import io
-import logging
 import os
 import signal
 import socket
@@ -17,47 +17,78 @@ import struct
 import sys
 import threading
 import time
+import traceback
 import warnings
+import weakref
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from . import channel
-from .job import Outcome, Postpone, RunningJob
-from .queue import Queue, event_loop
+from .job import Outcome, RunningJob, log
+from .queue import Queue
+from .task import event_loop
 
 CANCEL_REQUEST_CODE = 80877102  # https://www.postgresql.org/docs/current/protocol-message-formats.html
 
-log = logging.getLogger("pgcursus")
-
 
 class Attempt:
-    """A job whose task is a coroutine function."""
+    """A job whose task is a coroutine function, and the work that it has started. Cancelling it does not stop that."""
 
     task: asyncio.Task[None]
 
     def __init__(self) -> None:
         self.interruption: Outcome | None = None
-        self.executor_calls: set[asyncio.Future[Any]] = set()
+        self.tasks: weakref.WeakSet[asyncio.Task[Any]] = weakref.WeakSet()
+        self.processes: list[Callable[[], bool]] = []  # each tells whether one is still running
+
+    def run(self, function: Callable[..., Any], *arguments: Any) -> Any:
+        return function(*arguments)  # has_threads() finds this frame
+
+    def has_threads(self) -> bool:
+        """The threads of anyio belong to no executor, but they have entered the job's context."""
+        frames = [frame for top in sys._current_frames().values() for frame, _ in traceback.walk_stack(top)]
+        values = [value for frame in frames if frame.f_code.co_name == "run" for value in list(frame.f_locals.values())]
+        try:
+            for value in values:
+                if type(value) is contextvars.Context and value.get(current_attempt) is self:
+                    value.run(int)
+        except RuntimeError:  # it is entered
+            return True
+        return any(value is self for value in values)
+
+    def has_work(self) -> bool:
+        others = [not task.done() for task in self.tasks] + [is_running() for is_running in self.processes]
+        return (self.interruption is not None and any(others)) or self.has_threads()
 
 
 current_attempt: contextvars.ContextVar[Attempt] = contextvars.ContextVar("current_attempt")
 
 
-def track_executor_calls(loop: Any) -> None:
-    """Cancelling a coroutine does not stop its call in a thread, as of to_thread(). The job lasts until that returns."""
-    run_in_executor = loop.run_in_executor
+def track_work(loop: Any) -> None:
+    """Makes the loop note the work of each Attempt."""
+    create_task, run_in_executor = loop.create_task, loop.run_in_executor
 
-    def tracked(*arguments: Any, **options: Any) -> Any:
-        call, attempt = run_in_executor(*arguments, **options), current_attempt.get(None)
-        if attempt is None:
-            return call
-        attempt.executor_calls.add(call := asyncio.ensure_future(call))
-        call.add_done_callback(attempt.executor_calls.discard)
-        result = asyncio.shield(call)
-        result.add_done_callback(lambda _: attempt.interruption or call.cancel())
-        return result
+    def tracked_task(*arguments: Any, **options: Any) -> Any:
+        current_attempt.get(Attempt()).tasks.add(task := create_task(*arguments, **options))
+        return task
 
-    loop.run_in_executor = tracked
+    def tracked_call(executor: Any, func: Any, *arguments: Any) -> Any:
+        attempt = current_attempt.get(Attempt())
+        if executor is None or type(executor) is ThreadPoolExecutor:
+            return run_in_executor(executor, attempt.run, func, *arguments)
+        call = run_in_executor(executor, func, *arguments)
+        attempt.processes.append(lambda: call.cancelled() or not call.done())
+        return call
+
+    async def tracked_process(start: Any, *arguments: Any, **options: Any) -> Any:
+        transport, protocol = await start(*arguments, **options)
+        current_attempt.get(Attempt()).processes.append(lambda: transport.get_returncode() is None)
+        return transport, protocol
+
+    loop.create_task, loop.run_in_executor = tracked_task, tracked_call
+    for name in "subprocess_exec", "subprocess_shell":
+        setattr(loop, name, functools.partial(tracked_process, getattr(loop, name)))
 
 
 class Runner:
@@ -72,7 +103,7 @@ class Runner:
 
     def run(self) -> None:
         """Runs jobs until the worker closes the channel."""
-        track_executor_calls(self.loop)
+        track_work(self.loop)
         self.loop.add_reader(self.worker, self.receive)
         lifespan = self.loop.create_task(self.live())
         lifespan.add_done_callback(lambda _: self.functions.put_nowait(None))
@@ -114,7 +145,7 @@ class Runner:
             self.is_closed.set()
 
     def start(self, job: RunningJob, is_coroutine: bool) -> None:
-        job._report = lambda job: self.send("acknowledged", job.receipt, job.is_acknowledged)
+        job._report = functools.partial(self.send, "acknowledged", job.receipt)
         if is_coroutine:
             attempt = self.attempts[job.receipt] = Attempt()
             attempt.task = self.loop.create_task(self.run_coroutine(job, attempt), name=str(job))
@@ -128,18 +159,19 @@ class Runner:
             outcome = Outcome.of(job, None)
         except BaseException as error:
             outcome = attempt.interruption or self.outcome_of(job, error)
-        while attempt.interruption and attempt.executor_calls:
+        # The next attempt must not overlap this one. The worker kills the process if this takes too long.
+        while (outcome.error or attempt.interruption) and attempt.has_work():
             with contextlib.suppress(asyncio.CancelledError):
-                await asyncio.wait(attempt.executor_calls)
+                await asyncio.sleep(0.1)
         del self.attempts[job.receipt]
         self.finish(job, attempt.interruption or outcome)
 
     def outcome_of(self, job: RunningJob, error: BaseException) -> Outcome:
         if os.getpid() != self.pid:  # the exit of a process that the task has forked
             raise error
-        if not isinstance(error, Postpone):
+        if (outcome := Outcome.of(job, error)).error:
             log.error("%s failed", job, exc_info=error)
-        return Outcome.of(job, error)
+        return outcome
 
     def finish(self, job: RunningJob, outcome: Outcome) -> None:
         if os.getpid() != self.pid:
@@ -161,21 +193,14 @@ def cancel_on_asyncpg(connection: Any) -> None:
 
 
 def cancel_statements() -> None:
-    """Sends a cancel request for each busy connection of this process, wherever the application keeps it."""
-    is_active = 1  # libpq's PQTRANS_ACTIVE
-    drivers: list[tuple[str, str, Callable[[Any], object]]] = [
-        ("psycopg", "BaseConnection", lambda db: db.pgconn.transaction_status == is_active and db.cancel()),
-        ("psycopg2.extensions", "connection", lambda db: db.get_transaction_status() == is_active and db.cancel()),
-        ("asyncpg", "Connection", cancel_on_asyncpg),
-    ]
+    """Sends a cancel request for each connection of this process, wherever the application keeps it."""
+    names = ("psycopg", "BaseConnection"), ("psycopg2.extensions", "connection"), ("asyncpg", "Connection")
+    classes = {getattr(sys.modules.get(module), name, None) for module, name in names}
     gc.unfreeze()
-    objects = gc.get_objects()
-    for module, name, cancel in drivers:
-        if base := getattr(sys.modules.get(module), name, None):
-            for connection in objects:
-                if base in type(connection).__mro__:  # isinstance() would evaluate lazy objects
-                    with contextlib.suppress(Exception):
-                        cancel(connection)
+    for value in gc.get_objects():
+        with contextlib.suppress(Exception):
+            if classes.intersection(type(value).__mro__):  # isinstance() would evaluate lazy objects
+                cancel_on_asyncpg(value) if hasattr(value, "fetchrow") else value.cancel()
 
 
 def die_with(lifeline: socket.socket) -> None:
@@ -208,11 +233,12 @@ def serve(queues: list[Queue], descriptors: str) -> None:
     for end in worker, lifeline:
         end.set_inheritable(False)
         end.setblocking(True)  # whatever the application has passed to socket.setdefaulttimeout()
-    for number in (signal.SIGTERM, signal.SIGINT):  # systemd signals all processes, but the worker decides
+    for number in signal.SIGTERM, signal.SIGINT:  # systemd signals all processes, but the worker decides
         signal.signal(number, lambda *_: None)
     # A task must still be able to terminate the processes that it forks.
     os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)  # a kill would discard the buffer
-    threading.Thread(target=die_with, args=[lifeline], name="pgcursus-lifeline", daemon=True).start()
+    if "gevent.monkey" not in sys.modules:  # the copy of a greenlet's process would continue the task
+        threading.Thread(target=die_with, args=[lifeline], name="pgcursus-lifeline", daemon=True).start()
     Runner(queues, worker).run()

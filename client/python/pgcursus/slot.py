@@ -35,16 +35,11 @@ def initial_state() -> tuple[str, dict[str, str]]:
 COMMAND, (DIRECTORY, ENVIRONMENT) = [sys.executable, *sys.orig_argv[1:]], initial_state()
 
 
-def start_watchdog() -> subprocess.Popen[bytes]:
-    command = [sys.executable, "-I", "-S", watchdog.__file__]
-    return subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, start_new_session=True)
-
-
 class Slot:
     def __init__(self, guard: subprocess.Popen[bytes], on_readable: Callable[[], None]) -> None:
         self.loop, self.guard = asyncio.get_running_loop(), guard
         self.socket, their_socket = socket.socketpair()
-        (self.lifeline, their_lifeline) = socket.socketpair()  # the process kills itself when this is closed
+        self.lifeline, their_lifeline = socket.socketpair()  # the process kills itself when this is closed
         with their_socket, their_lifeline:
             descriptors = their_socket.fileno(), their_lifeline.fileno()
             options: dict[str, Any] = {"stdin": subprocess.DEVNULL, "pass_fds": descriptors, "start_new_session": True}
@@ -67,10 +62,9 @@ class Slot:
         """Never waits, because a task may be blocking the loop of the process."""
         try:
             del self.unsent[: self.socket.send(self.unsent)]
-        except BlockingIOError:
-            pass
-        except OSError:  # the process has ended, which has_ended() notices
-            self.unsent.clear()
+        except OSError as error:
+            if not isinstance(error, BlockingIOError):  # the process has ended, which has_ended() notices
+                self.unsent.clear()
         if self.unsent:
             self.loop.add_writer(self.socket, self.flush)
         else:

@@ -4,21 +4,22 @@ Times are on the monotonic clock.
 """
 
 import dataclasses
-import logging
 import math
 import os
+import subprocess
+import sys
 import time
 from collections.abc import Callable
 
-from .job import Outcome, RunningJob
+from . import watchdog
+from .database import seconds
+from .job import Outcome, RunningJob, log
 from .queue import Queue
-from .slot import Slot, start_watchdog
+from .slot import Slot
 
 CANCEL_SECONDS = 5  # for a coroutine to end after a timeout, before its process is killed
 SHUTDOWN_CANCEL_SECONDS = 1  # likewise, after the shutdown timeout
 START_PAUSE_SECONDS = 5  # after a process has failed to start
-
-log = logging.getLogger("pgcursus")
 
 
 class Delivery:
@@ -27,6 +28,7 @@ class Delivery:
     def __init__(self, queue: Queue, job: RunningJob, is_worker_shared: bool) -> None:
         task = queue.find_task(job.task)
         self.queue, self.job = queue, job
+        self.timeout = seconds(queue.policy_of(job.task).timeout or queue.timeout)
         self.is_coroutine = task is not None and task.is_coroutine
         # A crash dead-letters only a job that ran alone. A job whose last attempt was shared therefore gets another.
         self.runs_alone = job.attempt >= job.max_attempts + is_worker_shared
@@ -46,7 +48,8 @@ class Supervisor:
         # A coroutine is cancelled three margins before its lease ends, and any job is killed two margins before. The
         # watchdog acts one margin before.
         self.margin = min(lease / 10, 1)
-        self.watchdog = start_watchdog()
+        command = [sys.executable, "-I", "-S", watchdog.__file__]
+        self.watchdog = subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, start_new_session=True)
         self.waiting: list[Delivery] = []
         self.running: dict[Slot, dict[str, Delivery]] = {}  # by receipt
         self.ended: list[Delivery] = []
@@ -114,7 +117,7 @@ class Supervisor:
         return max(filter(fits, self.running), key=rank, default=None)
 
     def start(self, delivery: Delivery, slot: Slot, now: float) -> None:
-        delivery.started_at, delivery.timeout_at = now, now + delivery.queue.timeout_of(delivery.job)
+        delivery.started_at, delivery.timeout_at = now, now + delivery.timeout
         self.running[slot][delivery.job.receipt] = delivery
         slot.job_count += 1
         slot.has_run_coroutines |= delivery.is_coroutine
@@ -160,7 +163,7 @@ class Supervisor:
 
     def check_limits(self, slot: Slot, delivery: Delivery, lease_ends_at: float, now: float) -> None:
         if now >= delivery.timeout_at:
-            error = f"timed out after {delivery.queue.timeout_of(delivery.job):g} s"
+            error = f"timed out after {delivery.timeout:g} s"
             log.error("%s %s", delivery.job, error)
             delivery.interruption, grace = Outcome("retry", error), CANCEL_SECONDS
         elif now >= lease_ends_at - (3 if delivery.is_coroutine else 2) * self.margin:
@@ -186,7 +189,8 @@ class Supervisor:
         if not slot.is_ready:  # the application cannot be imported at present
             self.start_at = now + START_PAUSE_SECONDS
         for delivery in deliveries:
-            outcome = delivery.interruption or (Outcome("release") if slot.is_killed else Outcome("retry", error))
+            is_innocent = slot.is_killed or (slot.receiver.was_reset and not delivery.is_coroutine)  # or not started
+            outcome = delivery.interruption or (Outcome("release") if is_innocent else Outcome("retry", error))
             # Any of the coroutines may have crashed the process or blocked its loop.
             delivery.outcome = dataclasses.replace(outcome, may_be_last=len(deliveries) == 1)
             self.ended.append(delivery)

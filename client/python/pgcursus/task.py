@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import dataclasses
+import functools
 import inspect
 import json
 import pathlib
 import sys
+import warnings
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
@@ -38,6 +42,30 @@ class Policy:
                 raise ValueError(f"invalid {name} {value!r}: expected a {kind} number of seconds or a timedelta")
         if self.max_attempts is not None and not (type(self.max_attempts) is int and 1 <= self.max_attempts <= 10000):
             raise ValueError(f"invalid max_attempts {self.max_attempts!r}: expected an integer from 1 to 10000")
+
+
+@functools.cache
+def event_loop() -> asyncio.AbstractEventLoop:
+    """The loop of this process for all its lifetime, because pools and clients stay bound to their first loop."""
+    with warnings.catch_warnings(), contextlib.suppress(RuntimeError):
+        warnings.simplefilter("ignore", DeprecationWarning)
+        if not (loop := asyncio.get_event_loop()).is_closed():  # the application may have used it during its import
+            return loop
+    return asyncio.new_event_loop()
+
+
+async def finish_call(result: Any) -> Any:
+    """A decorator may hide that a task is a coroutine function or a generator, which a call alone does not run."""
+    while inspect.isawaitable(result):
+        result = await result
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError("the task is a generator, so calling it has not run it")
+    return result
+
+
+def finish_call_now(result: Any) -> Any:
+    is_unfinished = inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result)
+    return event_loop().run_until_complete(finish_call(result)) if is_unfinished else result
 
 
 def importable_name(function: Any) -> str:
@@ -98,19 +126,18 @@ class Task(Generic[P, R]):
 
     def enqueue(self, db: Database, /, *args: P.args, **kwargs: P.kwargs) -> Job:
         """Adds a job in the current transaction of `db`. Raises TypeError unless the arguments fit and are JSON."""
-        self.check_connection(db)
-        return self.queue.enqueue_many(db, [self.prepare(*args, **kwargs)])[0]
+        return self.queue.enqueue_many(self.checked(db), [self.prepare(*args, **kwargs)])[0]
 
     async def enqueue_async(self, db: AsyncDatabase, /, *args: P.args, **kwargs: P.kwargs) -> Job:
-        self.check_connection(db)
-        return (await self.queue.enqueue_many_async(db, [self.prepare(*args, **kwargs)]))[0]
+        return (await self.queue.enqueue_many_async(self.checked(db), [self.prepare(*args, **kwargs)]))[0]
 
     # The remaining methods are internal to the package.
 
-    def check_connection(self, db: object) -> None:
+    def checked(self, db: Any) -> Any:
         """A forgotten connection would otherwise be reported as a missing argument of the task."""
         if isinstance(db, (str, int, float, list, dict)):
             raise TypeError(f'expected a connection as the first argument for "{self.name}", not {type(db).__name__}')
+        return db
 
     def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         if self.name.startswith("__main__."):
@@ -123,10 +150,8 @@ class Task(Generic[P, R]):
     def is_coroutine(self) -> bool:
         return inspect.iscoroutinefunction(self.function)
 
-    def run(self, arguments: dict[str, Any]) -> Any:
-        function: Any = self.function
-        return function(**arguments)
+    def run(self: Task[..., Any], arguments: dict[str, Any]) -> None:
+        finish_call_now(self.function(**arguments))
 
-    async def run_async(self, arguments: dict[str, Any]) -> None:
-        if inspect.isawaitable(result := self.run(arguments)):
-            await result
+    async def run_async(self: Task[..., Any], arguments: dict[str, Any]) -> None:
+        await finish_call(self.function(**arguments))

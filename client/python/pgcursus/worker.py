@@ -6,18 +6,18 @@ depend on the database. Times are on the monotonic clock.
 
 import asyncio
 import contextlib
-import dataclasses
-import logging
 import math
 import os
 import signal
 import time
+from argparse import Namespace
 from datetime import timedelta
 
 import psycopg
 from psycopg.errors import InvalidSchemaName, ObjectNotInPrerequisiteState, UndefinedFunction, UndefinedObject
 
 from .connection import Connector, ThreadedConnection, Unavailable
+from .job import log
 from .queue import Queue
 from .relay import RECONNECT_SECONDS, SETUP_HINT, Relay
 from .supervisor import Delivery, Supervisor
@@ -28,25 +28,11 @@ LOCK_WAIT_SECONDS = 0.4  # an empty take() that lasts longer has waited for a lo
 SETTLE_SECONDS = 2  # at the shutdown, for the database to answer after the last job has ended
 EXTEND = "SELECT pgcursus.extend(%s, VARIADIC %s::text[])"
 
-log = logging.getLogger("pgcursus")
-
-
-@dataclasses.dataclass(frozen=True)
-class Options:
-    """The options of the command line, which describes them. Times are in seconds."""
-
-    concurrency: int
-    lease: float
-    poll_interval: float
-    shutdown_timeout: float
-    stall_timeout: float
-    max_jobs_per_process: int | None
-
 
 class Worker:
-    """Runs the jobs of `queues`, of which the first has the highest priority."""
+    """Runs the jobs of `queues`, of which the first has the highest priority. `options` are those of the command line."""
 
-    def __init__(self, queues: list[Queue], options: Options, connect: Connector, listen: Connector | None) -> None:
+    def __init__(self, queues: list[Queue], options: Namespace, connect: Connector, listen: Connector | None) -> None:
         self.queues, self.options, self.lease = queues, options, timedelta(seconds=options.lease)
         self.loop = asyncio.get_running_loop()
         self.db = ThreadedConnection(connect)
@@ -56,8 +42,7 @@ class Worker:
         self.poll_at = 0.0
         self.paused_until = {queue: 0.0 for queue in queues}
         self.failing: set[Queue] = set()
-        self.healthy_at = time.monotonic()
-        self.exit_status = 0
+        self.healthy_at, self.exit_status = time.monotonic(), 0
 
     async def run(self) -> int:
         """Works until SIGTERM or SIGINT, or until it can make no progress. Returns the exit status."""
@@ -110,7 +95,8 @@ class Worker:
 
     def check_progress(self) -> None:
         now, is_busy = time.monotonic(), any(self.jobs.running.values())
-        if now - self.db.unanswered_since > 1:
+        relay_since = self.relay.connection.sent_at if self.relay.connection.is_waiting else now
+        if now - min(self.db.unanswered_since, relay_since) > 1:
             problem: str | None = "the database is unavailable or does not answer"
         elif self.jobs.watchdog.poll() is not None:
             problem = "the watchdog process has ended"
@@ -227,7 +213,7 @@ class Worker:
         held = self.jobs.waiting + self.jobs.running_jobs()
         if self.jobs.is_stopping or not self.jobs.can_run_jobs() or any(delivery.runs_alone for delivery in held):
             return 0
-        return self.options.concurrency - len(held)
+        return int(self.options.concurrency) - len(held)
 
     async def take_jobs(self) -> None:
         if time.monotonic() < self.poll_at or not self.capacity():
@@ -246,23 +232,22 @@ class Worker:
             is_missing = isinstance(error, (InvalidSchemaName, UndefinedObject, UndefinedFunction))
             log.error('could not take jobs from queue "%s": %s%s', queue.name, error, f"\n{SETUP_HINT}" * is_missing)
             self.failing.add(queue)
-            self.pause(queue, ERROR_PAUSE_SECONDS)
+            self.pause(queue)
             return False
         except Unavailable:
             self.poll_at = 0
             raise
         self.failing.discard(queue)
         if not rows and len(self.queues) > 1 and time.monotonic() - self.db.connection.sent_at > LOCK_WAIT_SECONDS:
-            self.pause(queue, ERROR_PAUSE_SECONDS)  # so that it does not throttle the other queues
+            self.pause(queue)  # so that it does not throttle the other queues
         for row in rows:
             delivery = Delivery(queue, queue.running_job(row), self.options.concurrency > 1)
             self.note_lease(delivery)
             self.jobs.waiting.append(delivery)
             self.healthy_at = time.monotonic()
-        if rows:
-            self.step()
+        self.jobs.step()
         return bool(rows)
 
-    def pause(self, queue: Queue, seconds: float) -> None:
-        self.paused_until[queue] = time.monotonic() + seconds
-        self.loop.call_later(seconds + TICK_SECONDS, self.wake)
+    def pause(self, queue: Queue) -> None:
+        self.paused_until[queue] = time.monotonic() + ERROR_PAUSE_SECONDS
+        self.loop.call_later(ERROR_PAUSE_SECONDS + TICK_SECONDS, self.wake)

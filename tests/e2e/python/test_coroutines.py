@@ -42,7 +42,9 @@ def test_a_timeout_cancels_only_its_coroutine(app, task):
     assert app.started().count(("blocked", 1)) == 1 and is_running(app.pids()[0])
 
 
-@pytest.mark.parametrize("task", ["ignore_cancellation", "block_loop", "wait_in_thread"])
+@pytest.mark.parametrize(
+    "task", ["ignore_cancellation", "block_loop", "wait_in_thread", "wait_for_subprocess", "leave_task"]
+)
 def test_a_coroutine_that_does_not_end_is_killed_at_no_cost_to_the_others(app, task):
     _, other = app.start_blocked("wait", "--concurrency=2")
     job = app.enqueue(f"{task}_briefly", name="stubborn")
@@ -52,6 +54,20 @@ def test_a_coroutine_that_does_not_end_is_killed_at_no_cost_to_the_others(app, t
     app.wait_for(job, "dead")
     assert app.status(job, "error") == "timed out after 0.5 s"
     assert ("blocked", 2) not in app.started()
+
+
+def test_a_failed_attempt_lasts_until_its_thread_has_returned(app):
+    _, job = app.start_blocked("abandon_thread", "--concurrency=2")
+    app.wait_for_log("TimeoutError")
+    app.wait_for(app.enqueue("store_async"), "completed")
+    assert app.status(job) == "running"
+    app.touch("continue")
+    app.wait_for(job, "dead")
+
+
+def test_an_exception_keeps_its_meaning_in_a_task_group(app):
+    app.start()
+    app.wait_for(app.enqueue("postpone_in_group"), "scheduled")
 
 
 def test_a_large_job_for_a_blocked_loop_does_not_block_the_worker(app):

@@ -144,7 +144,7 @@ def test_an_application_role_can_set_up_what_an_administrator_has_created(db, ds
         (lambda db: queue.task(lambda *names: None), "cannot be passed by name"),
         (lambda db: queue.task(max_attempts=0), "invalid max_attempts 0"),
         (lambda db: queue.task(backoff=-1), "invalid backoff -1"),
-        (lambda db: queue.task(lambda: (yield)), "is a generator"),
+        (lambda db: queue.task(name="generator")(lambda: (yield)).run({}), "is a generator"),
         (lambda db: queue.schedule("@daily")(send), "missing a required argument: 'to'"),
         (lambda db: send.using(headers={"n": 1}).enqueue(db, "ann"), 'invalid value for header "n"'),
         (lambda db: pgcursus.Queue("other").enqueue_many(db, [send.prepare("ann")]), 'belongs to queue "mails"'),
@@ -184,6 +184,12 @@ def test_many_jobs_keep_their_order_and_their_own_options(db, run_jobs):
     done = run_jobs()
     assert [job.id for job in done] == [job.id for job in jobs[:-1]] and queue.enqueue_many(db, []) == []
     assert (done[7].key, done[7].headers) == (b"7", {"n": "7", "raw": b"\xff", "none": None})
+
+
+def test_the_key_of_a_running_job_can_be_passed_on(db, run_jobs):
+    send.using(key="é").enqueue(db, "ann")
+    send.using(key=run_jobs()[0].key).enqueue(db, "bob")
+    assert run_jobs()[0].key == "é".encode()
 
 
 def test_an_idempotency_key_drops_the_second_job(db, run_jobs):

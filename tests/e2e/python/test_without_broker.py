@@ -1,6 +1,8 @@
 """The worker of the Python library while no broker is running. tests/e2e/sql/test_maintain.py tests its SQL."""
 
+import os
 import re
+import signal
 import subprocess
 import sys
 
@@ -52,6 +54,17 @@ def test_a_worker_without_the_grant_says_why_jobs_are_waiting(app):
 def test_a_worker_exits_if_nothing_relays_its_jobs(app):
     assert app.start(f"--stall-timeout={SLOWNESS}").wait(10 * SLOWNESS) == 1
     assert "without progress: new jobs are waiting" in app.log()
+
+
+def test_a_worker_exits_if_only_its_relay_gets_no_answer(app, granted):
+    worker = app.start(f"--stall-timeout={SLOWNESS}")
+    app.wait_for_log(RELAYS)
+    [pid] = wait_until(lambda: list(filter(None, app.sessions("CASE WHEN query ~ 'maintain' THEN pid END"))))
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        assert worker.wait(10 * SLOWNESS) == 1
+    finally:
+        os.kill(pid, signal.SIGCONT)
 
 
 def test_a_worker_warns_of_a_schedule_that_setup_has_not_stored(app, granted):

@@ -281,6 +281,14 @@ def test_a_function_runs_as_in_a_script(app):
     assert len(app.started()) == 3 and len(set(app.pids())) == 1
 
 
+def test_a_job_is_not_blamed_for_a_process_that_ended_before_it_started(app):
+    jobs = [app.enqueue("close_loop"), app.enqueue("note_once", name="a")]
+    app.wait_for_relay()
+    app.start()
+    for job in jobs:
+        app.wait_for(job, "completed")
+
+
 def test_the_output_of_a_task_reaches_the_log_before_it_is_killed(app):
     app.start_blocked("block")
     assert "blocked is waiting" in app.log()

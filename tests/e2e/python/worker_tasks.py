@@ -223,7 +223,44 @@ async def block_loop(name):
     time.sleep(3600)
 
 
-for task in wait, wait_in_thread, ignore_cancellation, swallow_cancellation, block_loop:
+@main.task(name="wait_for_subprocess")
+async def wait_for_subprocess(name):
+    note(name)
+    await (await asyncio.create_subprocess_exec("sleep", "3600")).wait()
+
+
+@main.task(name="leave_task")
+async def leave_task(name):
+    note(name)
+    await asyncio.wait([asyncio.create_task(asyncio.sleep(3600))])
+
+
+@main.task(name="abandon_thread", max_attempts=1)
+async def abandon_thread(name):
+    await asyncio.wait_for(asyncio.to_thread(block, name), 0.5)
+
+
+@main.task(name="postpone_in_group", max_attempts=1)
+async def postpone_in_group():
+    async with asyncio.TaskGroup():
+        raise pgcursus.Postpone(3600)
+
+
+@main.task(name="close_loop")
+def close_loop():
+    asyncio.get_event_loop().close()
+
+
+main.task(name="note_once", max_attempts=1)(note.function)
+for task in (
+    wait,
+    wait_in_thread,
+    wait_for_subprocess,
+    leave_task,
+    ignore_cancellation,
+    swallow_cancellation,
+    block_loop,
+):
     main.task(name=f"{task.name}_briefly", timeout=0.5, max_attempts=1)(task.function)
 
 

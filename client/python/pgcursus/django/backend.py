@@ -2,6 +2,7 @@
 
 import collections
 import dataclasses
+import functools
 import sys
 from typing import Any
 
@@ -14,9 +15,9 @@ from django.utils import timezone
 from django.utils.module_loading import import_string
 
 from ..database import Call
-from ..job import PermanentError, Postpone, RunningJob, current_job, describe
+from ..job import Outcome, PermanentError, RunningJob, current_job, describe
 from ..queue import Queue
-from ..task import Policy, Task
+from ..task import Policy, Task, finish_call, finish_call_now
 
 if django.VERSION < (6, 0) or apps.is_installed("django_tasks"):
     import django_tasks as tasks
@@ -47,7 +48,7 @@ class Backend(BaseTaskBackend):
         names = params.get("QUEUES", [tasks.DEFAULT_TASK_QUEUE_NAME])  # self.queues has lost their order
         if not names:
             raise ImproperlyConfigured(f'QUEUES of task backend "{alias}" must name at least one queue')
-        hooks = {name: LazyHook(path) for name in HOOKS if isinstance(path := self.options.get(name), str)}
+        hooks = {name: lazy_hook(path) for name in HOOKS if isinstance(path := self.options.get(name), str)}
         self.job_queues = {name: DjangoQueue(alias, name, **self.options | hooks) for name in names}
 
     def as_task(self, task: Any) -> Task[..., Any]:
@@ -69,14 +70,10 @@ class Backend(BaseTaskBackend):
         return result
 
 
-@dataclasses.dataclass(frozen=True)
-class LazyHook:
-    """A function that is imported when it is called, because its module may itself declare tasks."""
-
-    path: str
-
-    def __call__(self, *arguments: Any) -> Any:
-        return import_string(self.path)(*arguments)
+@functools.cache
+def lazy_hook(path: str) -> Any:
+    """The function is imported when it is called, because its module may itself declare tasks."""
+    return lambda *arguments: import_string(path)(*arguments)
 
 
 class DjangoQueue(Queue):
@@ -104,6 +101,8 @@ class DjangoQueue(Queue):
         return arguments
 
     def run(self, job: RunningJob) -> None:
+        if connection.in_atomic_block:  # the transaction of a test
+            return super().run(job)
         clean_connections()
         try:
             super().run(job)
@@ -116,19 +115,17 @@ class DjangoQueue(Queue):
             try:
                 await super().run_async(job)
             finally:
-                await sync_to_async(close_connections)()
+                await sync_to_async(lambda: connection.in_atomic_block or connections.close_all())()
 
 
 def clean_connections() -> None:
-    """Does what Django does around a request, except in the transaction of a test."""
-    if not connection.in_atomic_block:
-        reset_queries()
-        close_old_connections()
-
-
-def close_connections() -> None:
-    if not connection.in_atomic_block:
-        connections.close_all()
+    """Does what Django does around a request. A transaction that is still open would swallow all later writes."""
+    reset_queries()
+    close_old_connections()
+    for each in connections.all(initialized_only=True):
+        if each.in_atomic_block:
+            del connections[each.alias]
+            raise RuntimeError(f'the task has left an atomic block open on database "{each.alias}"')
 
 
 @dataclasses.dataclass(frozen=True)
@@ -145,7 +142,7 @@ class DjangoTask(Task[..., Any]):
     def run(self, arguments: dict[str, Any]) -> None:
         result, context = self.start(arguments)
         try:
-            value = self.declaration.call(*context, *result.args, **result.kwargs)
+            value = finish_call_now(self.declaration.call(*context, *result.args, **result.kwargs))
         except BaseException as error:
             finish(result, None, error)
             raise
@@ -154,7 +151,7 @@ class DjangoTask(Task[..., Any]):
     async def run_async(self, arguments: dict[str, Any]) -> None:
         result, context = await sync_to_async(self.start)(arguments)  # signal receivers may use the database
         try:
-            value = await self.declaration.acall(*context, *result.args, **result.kwargs)
+            value = await finish_call(self.declaration.acall(*context, *result.args, **result.kwargs))
         except BaseException as error:
             await sync_to_async(finish)(result, None, error)
             raise
@@ -171,7 +168,7 @@ class DjangoTask(Task[..., Any]):
 
 
 def finish(result: Any, value: Any, error: BaseException | None) -> None:
-    if isinstance(error, Postpone):  # the job has not finished
+    if Outcome.of(current_job(), error).action == "postpone":  # the job has not finished
         return
     status = base.TaskResultStatus.SUCCESSFUL if error is None else base.TaskResultStatus.FAILED
     if error is not None:
