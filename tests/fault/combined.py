@@ -32,6 +32,7 @@ import combined_jobs
 import combined_mistakes as mistakes
 import combined_packed
 import combined_patroni
+import combined_python
 import combined_resources as resources
 import combined_rules as rules
 import combined_shared
@@ -45,6 +46,7 @@ import kafka_clients
 import network
 import object_store
 import pytest
+import python_rules
 import srwv_wire
 import streams_application
 from combined_rules import INPUT, OUTPUT, QUEUE, Log
@@ -52,7 +54,7 @@ from combined_workloads import BUCKET, KEYS, TOPICS, partitions_of, value_of
 from history import History, Operation
 
 STORE_FAULTS = combined_store_faults.FAULTS | mistakes.FAULTS
-FAULTS = combined_faults.FAULTS | combined_patroni.FAULTS | STORE_FAULTS
+FAULTS = combined_faults.FAULTS | combined_patroni.FAULTS | combined_python.FAULTS | STORE_FAULTS
 KINDS = [*combined_faults.FAULTS, *STORE_FAULTS, "restore"]
 READERS = {"clone", "backup", "restore"}  # the faults in which a copy of the database reads the store
 PATRONI_KINDS = [*combined_patroni.FAULTS, *(kind for kind in STORE_FAULTS if kind not in READERS)]
@@ -210,7 +212,7 @@ class Round:
             if register in KEYS or register[0] in self.committing_groups:
                 self.history.end(Operation("GET", register=register, value=value, began=audit.began), "OK")
         self.take_inventory()
-        self.check(rules.ALWAYS + rules.AFTER_DRAIN)
+        self.check(rules.ALWAYS + rules.AFTER_DRAIN + python_rules.ALL)
         return audit
 
     def check_offloaded_objects(self, local_starts):
@@ -243,7 +245,7 @@ class Round:
 
     def find_backlog(self):
         """Describes the first remaining backlog, in the order in which records flow."""
-        self.check([rules.check_no_unexpected_errors])
+        self.check([rules.check_no_unexpected_errors, python_rules.check_no_python_job_is_dead])
         self.drained = time.monotonic()
         with self.cluster.connect() as session:
             for what, query in {
@@ -335,6 +337,9 @@ class Run:
         self.modules += [combined_crowd, combined_jobs]
         if not options.no_acls:
             self.modules.append(combined_access)
+        if options.python_workers:
+            self.modules.append(combined_python)
+            self.required_coverage += combined_python.REQUIRED_COVERAGE
 
     def report(self, text):
         print(f"{time.monotonic() - self.began:6.1f} s  {text}", flush=True)
@@ -379,7 +384,7 @@ class Run:
             elif self.options.check_growth and not self.cluster.spares_last_broker:
                 # Replacing the last broker or the database would hide their growth.
                 self.cluster.spares_last_broker = True
-                faults, self.samples = [kind for kind in faults if kind != "restore"], []
+                faults, self.samples = [kind for kind in faults if kind not in ("restore", "no_broker")], []
         if growth := resources.find_growth(self.samples):
             raise Violation(f"resource use is not flat: {'; '.join(growth)}")
         self.free_disk()
@@ -435,6 +440,8 @@ class Run:
             "SELECT pgcursus.kv_put(%s, key, 'initial') FROM unnest(%s::text[]) key", [BUCKET, list(KEYS)]
         )
         combined_access.create(self.cluster, [] if self.options.no_acls else combined_access.GUARDED)
+        if self.options.python_workers:
+            combined_python.create(self.cluster, has_acls=not self.options.no_acls)
         if self.cluster.store:
             tiering.enable(self.cluster)
 
@@ -486,6 +493,9 @@ class Run:
         if self.options.streams_application:
             for topic, number, end in combined_streams.carry_counts_forward(self.cluster):
                 self.delete_records(topic, number, end)
+        if self.options.python_workers:
+            for queue in combined_python.QUEUES:
+                self.delete_records(queue.name, 0, -1)
 
     def delete_records(self, topic, number, offset):
         with srwv_wire.Client(self.cluster.addresses[0]) as client:
@@ -566,6 +576,7 @@ def parse_options():
     )
     parser.add_argument("--seed", type=int, default=harness.SEED, help="of the faults and the clients' choices")
     parser.add_argument("--streams-application", action="store_true", help="also run Kafka Streams; needs a JDK")
+    parser.add_argument("--python-workers", action="store_true", help="also run Python workers, and their faults")
     parser.add_argument("--check-growth", action="store_true", help="fail if memory or disk use keeps growing")
     parser.add_argument("--slowdown", type=float, default=1, help="multiplies the workloads' pauses, to use less CPU")
     parser.add_argument("--no-acls", action="store_true", help="omit the ACL entries and the intruders, to save time")
@@ -576,7 +587,9 @@ def parse_options():
     parser.add_argument("--failovers", type=int, default=0, help="minimum number of failovers")
     options = parser.parse_args()
     options.brokers = options.brokers or (3 if options.patroni else 2)
-    kinds = PATRONI_KINDS if options.patroni else KINDS
+    if options.patroni and options.python_workers:
+        parser.error("--patroni and --python-workers cannot be used together")
+    kinds = PATRONI_KINDS if options.patroni else KINDS + list(combined_python.FAULTS) * options.python_workers
     options.faults = kinds if options.faults is None else [kind for kind in options.faults.split(",") if kind]
     omitted = set(filter(None, options.without.split(",")))
     options.faults = [kind for kind in options.faults if kind not in omitted]
@@ -614,7 +627,8 @@ def main():
         run.report(line)
     for line in resources.summary(run.samples) if options.check_growth else []:
         run.report(line)
-    print("0 passed, 1 failed" if failed else f"{len(rules.ALWAYS + rules.AFTER_DRAIN)} passed, 0 failed", flush=True)
+    checks = rules.ALWAYS + rules.AFTER_DRAIN + python_rules.ALL * options.python_workers
+    print("0 passed, 1 failed" if failed else f"{len(checks)} passed, 0 failed", flush=True)
     disposable.end_run()
     os._exit(int(failed))  # librdkafka's destructors would wait for the brokers
 
