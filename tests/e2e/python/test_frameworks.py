@@ -1,105 +1,421 @@
-"""The Python library as pip installs it, with Django, SQLAlchemy and pytest; examples/django; and the guide."""
+"""The Python library as pip installs it: its README and guide, the examples, and applications with real frameworks.
 
+A test runs with the newest supported Python and packages, and with `@both` also with the oldest.
+"""
+
+import functools
+import http.server
+import json
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import socket
 import subprocess
+import textwrap
+import threading
+import urllib.parse
+import urllib.request
 
+import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
+import populated
 import python_frameworks
-from harness import BUILD, ROOT, SLOWNESS, die_with_parent, sql, wait_until
+from harness import BUILD, ROOT, SLOWNESS, die_with_parent, dsn_with, free_port, sql, wait_until
 
 pytestmark = pytest.mark.slow
 
+both = pytest.mark.parametrize("versions", ["oldest", "newest"])
+oldest = pytest.mark.parametrize("versions", ["oldest"])
+
 CASES = pathlib.Path(__file__).with_name("frameworks")
-PYTHON = python_frameworks.FOLDER / "bin/python"
 GUIDE = ROOT / "docs/guides/python.md"
+README = ROOT / "client/python/README.md"
+LIBPQ_VARIABLES = {"host": "PGHOST", "port": "PGPORT", "user": "PGUSER", "dbname": "PGDATABASE"}
+JOBS = 20
 
 
-def run(directory, environment, *arguments):
-    done = subprocess.run(
-        [PYTHON, *arguments], cwd=directory, env=environment, capture_output=True, text=True, timeout=120 * SLOWNESS
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+class Project:
+    """A folder with an application, and the processes that run in it. They write their output to its log."""
+
+    def __init__(self, directory, python):
+        self.directory, self.python, self.processes = directory, python, []
+        self.environment = {name: value for name, value in os.environ.items() if not re.match("PYTEST_|PYTHON", name)}
+        self.append("log", "")
+        self.append("notes", "")
+
+    def connect_to(self, dsn):
+        parameters = conninfo_to_dict(dsn)
+        self.dsn = dsn
+        self.environment |= {variable: parameters[name] for name, variable in LIBPQ_VARIABLES.items()}
+        self.environment["DATABASE_URL"] = "postgresql://{user}@{host}:{port}/{dbname}".format(**parameters)
+        return self
+
+    def copy_example(self, name):
+        shutil.copytree(ROOT / "examples" / name, self.directory, dirs_exist_ok=True)
+        return self
+
+    def append(self, path, text):
+        (self.directory / path).parent.mkdir(exist_ok=True)
+        with open(self.directory / path, "a") as file:
+            file.write(textwrap.dedent(text))
+
+    def run(self, *arguments, status=0):
+        """Runs Python, and returns its output."""
+        options = dict(stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120 * SLOWNESS)
+        done = subprocess.run([self.python, *arguments], cwd=self.directory, env=self.environment, **options)
+        assert done.returncode == status, done.stdout
+        return done.stdout
+
+    def start(self, *arguments):
+        with open(self.directory / "log", "a") as log:
+            options = dict(cwd=self.directory, env=self.environment, stdout=log, stderr=log, preexec_fn=die_with_parent)
+            self.processes.append(subprocess.Popen([self.python, *arguments], **options))
+        return self.processes[-1]
+
+    def log(self):
+        return (self.directory / "log").read_text()
+
+    def publish(self, task, *args, count=1, queue="default", **kwargs):
+        """Enqueues without starting Python, and returns the last job's ID."""
+        payload = json.dumps({"args": args, "kwargs": kwargs} if task.startswith("shop.") else kwargs)
+        call = f"pgcursus.publish('{queue}', payload => '{payload}'::text, event_type => '{task}')"
+        return sql(self.dsn, f"SELECT {call} FROM generate_series(1, {count})")[-1][0]
+
+    def wait_for(self, job, state, queue="default"):
+        """Returns the job's error."""
+        status = f"SELECT state, to_json(error) FROM pgcursus.job_status('{queue}', '{queue}', {job})"
+        wait_until(lambda: sql(self.dsn, status)[0][0] == state, every=0.1, what=f"the state {state}")
+        return sql(self.dsn, status)[0][1]
+
+    def notes(self, count=0):
+        """The lines that tasks have written with note(), once there are at least `count`."""
+        wait_until(lambda: (self.directory / "notes").read_text().count("\n") >= count, what=f"{count} notes")
+        return (self.directory / "notes").read_text().splitlines()
+
+
+NOTE = """
+
+def note(*words):
+    with open("notes", "a") as file:
+        file.write(" ".join(map(str, words)) + "\\n")
+"""
+
+
+@functools.cache
+def python_of(versions):
+    try:
+        return python_frameworks.python(versions)
+    except python_frameworks.Unavailable as reason:
+        pytest.skip(f"cannot install the {versions} supported Python and frameworks: {reason}")
+
+
+def stop(process):
+    process.terminate()
+    assert process.wait(10 * SLOWNESS) == 0
 
 
 @pytest.fixture(scope="module")
-def installed(tmp_path_factory):
-    """An environment with the package, installed from a source distribution that was built from the source tree."""
-    if not python_frameworks.download():
-        pytest.skip("cannot install Django and SQLAlchemy: the package index is unreachable")
+def sdist(tmp_path_factory):
     tree = tmp_path_factory.mktemp("tree")
     source = shutil.copytree(ROOT / "client/python", tree / "client/python")
     for name in "LICENSE", "broker", "sql", "tools":
         (tree / name).symlink_to(ROOT / name)
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
-    run(source, environment, "-c", "from setuptools import build_meta; build_meta.build_sdist('dist')")
-    options = ["--no-index", "--no-deps", "--no-build-isolation", "--no-cache-dir", "--target", tree / "installed"]
-    run(tree, environment, "-m", "pip", "install", *options, *source.glob("dist/*.tar.gz"))
-    return environment | {"PYTHONPATH": str(tree / "installed")}
+    Project(source, python_of("newest")).run("-c", "from setuptools import build_meta; build_meta.build_sdist('dist')")
+    return next(source.glob("dist/*.tar.gz"))
 
 
-def on(dsn, environment):
-    names = {"host": "PGHOST", "port": "PGPORT", "user": "PGUSER", "dbname": "PGDATABASE"}
-    return environment | {names[name]: value for name, value in conninfo_to_dict(dsn).items() if name in names}
+@pytest.fixture(scope="module")
+def install(sdist, tmp_path_factory):
+    """install(python) returns a folder into which that interpreter's pip has installed the package."""
+
+    @functools.cache
+    def install(python):
+        folder = tmp_path_factory.mktemp("installed")
+        options = ["--no-index", "--no-deps", "--no-build-isolation", "--no-cache-dir", "--target", folder]
+        Project(sdist.parent, python).run("-m", "pip", "install", *options, sdist)
+        return folder
+
+    return install
 
 
 @pytest.fixture
-def project(tmp_path):
-    return shutil.copytree(ROOT / "examples/django", tmp_path / "project")
+def versions():
+    return "newest"
 
 
 @pytest.fixture
-def start():
-    """start(directory, environment, argument, ...) runs Python until the test ends."""
-    processes = []
-
-    def start(directory, environment, *arguments, **options):
-        options |= {"cwd": directory, "env": environment, "preexec_fn": die_with_parent}
-        processes.append(subprocess.Popen([PYTHON, *arguments], **options))
-        return processes[-1]
-
-    yield start
-    for process in processes:
+def project(versions, install, tmp_path):
+    project = Project(tmp_path, python_of(versions))
+    project.environment["PYTHONPATH"] = str(install(project.python))
+    yield project
+    for process in project.processes:
         process.kill()
         process.wait()
+    print(project.log()[-20000:])
 
 
-def test_the_package_has_the_schema_and_correct_type_hints(installed, tmp_path):
-    package = pathlib.Path(installed["PYTHONPATH"]) / "pgcursus"
+# ---- the package and its documentation ---------------------------------------------------------------
+
+
+def test_the_package_has_the_schema_and_correct_type_hints(project):
+    package = pathlib.Path(project.environment.pop("PYTHONPATH")) / "pgcursus"
     assert (package / "schema.sql").read_text() == (BUILD / "pgcursus.sql").read_text()
-    (tmp_path / "wrong.py").write_text(
-        "import pgcursus.command\n"
-        "@pgcursus.Queue('q').task(timeout=1)\n"
-        "def send(to: str) -> None: ...\n"
-        "send.using(delay=1).enqueue(None, to='ann')\n"
-        "send.enqueue(None, to=7)  # type: ignore[arg-type]\n"  # --strict reports it if it is not needed
-    )
     assert (package / "py.typed").exists()
-    # mypy reports errors in the package only if it is in the current directory.
-    run(package.parent, installed | {"PYTHONPATH": ""}, "-m", "mypy", "--strict", tmp_path / "wrong.py")
+    project.append(
+        "wrong.py",
+        """
+        import pgcursus.command
+        @pgcursus.Queue('q').task(timeout=1)
+        def send(to: str) -> None: ...
+        send.using(delay=1).enqueue(None, to='ann')
+        send.enqueue(None, to=7)  # type: ignore[arg-type]
+        """,  # --strict reports the comment if it is not needed
+    )
+    shutil.copytree(package, project.directory / "pgcursus")  # mypy reports errors only in the current directory
+    project.run("-m", "mypy", "--strict", "wrong.py")
 
 
-def test_sqlalchemy(installed, empty_database, tmp_path):
-    shutil.copy(CASES / "sqlalchemy_cases.py", tmp_path)
-    assert "6 passed" in run(tmp_path, on(empty_database, installed), "-m", "pytest", "sqlalchemy_cases.py")
+def write_files_of(document, project):
+    for name, code in re.findall(r"(?ms)^```python\n# (\w+\.py)\n(.*?)^```", document.read_text()):
+        project.append(name, code)
 
 
-def test_the_django_backend_and_the_tests_of_the_example(installed, cluster, project):
+def test_the_three_commands_of_the_readme_lead_to_the_first_job(project, sdist, make_cluster):
+    cluster = make_cluster(is_new=True)
+    sql(cluster.dsn, "CREATE ROLE shop LOGIN; CREATE DATABASE shop OWNER shop")
+    project.connect_to(dsn_with(cluster.dsn, user="shop", dbname="shop"))
+    project.run("-m", "venv", "new")
+    project.python = project.directory / "new/bin/python"
+    project.environment |= {"PYTHONPATH": "", "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(python_frameworks.WHEELS)}
+    write_files_of(README, project)
+    commands = re.findall(r"(?m)^    ((?:pip install|python -m pgcursus) .*)", README.read_text())
+    install, setup, worker = (shlex.split(command, comments=True) for command in commands[:3])
+    assert (setup[3], worker[3]) == ("setup", "worker")
+
+    project.run("-m", *install[:-1], sdist)
+    project.run(*setup[1:])
+    process = project.start(*worker[1:])
+    project.run("shop.py")
+    wait_until(lambda: "attempt 1) succeeded" in project.log(), what="the first job")
+    stop(process)
+
+
+def test_the_guide_quotes_the_examples():
+    quoted = re.findall(r"(?ms)\]\(\.\./\.\./(examples/\S+)\):\n\n```\w+\n(.*?)^```", GUIDE.read_text())
+    assert len(quoted) >= 4
+    for path, code in quoted:
+        assert code in (ROOT / path).read_text(), path
+
+
+def test_the_first_example_of_the_guide_works(project, empty_database):
+    write_files_of(GUIDE, project.connect_to(empty_database))
+    project.run("-m", "pgcursus", "setup", "tasks")
+    project.run("-m", "pytest")
+    project.run("shop.py")
+    project.start("-m", "pgcursus", "worker", "tasks")
+    wait_until(lambda: "attempt 1) succeeded" in project.log(), what="the first job")
+
+
+# ---- upgrades ----------------------------------------------------------------------------------------
+
+VERSION = "SELECT max(version) FROM pgcursus_internal.schema_migrations"
+
+
+@pytest.fixture(params=["setup", "migrate"])
+def set_up(request, project):
+    """set_up(dsn, status=0) runs the command that installs the schema and the queue "default"."""
+    project.copy_example("django").append("tasks.py", "import pgcursus; queue = pgcursus.Queue('default')")
+    command = ["manage.py", "migrate"] if request.param == "migrate" else ["-m", "pgcursus", "setup", "tasks"]
+    return lambda dsn, status=0: project.connect_to(dsn).run(*command, status=status)
+
+
+def test_an_older_schema_is_upgraded_by_its_owner_once_its_brokers_have_stopped(set_up, database, empty_database):
+    old = empty_database
+    sql(old, populated.read_dump(ROOT / "tests/vectors/schema-0.2.0.sql.xz"))
+    version = sql(old, VERSION)
+    assert version != sql(database, VERSION)
+
+    sql(old, "DROP ROLE IF EXISTS outsider; CREATE ROLE outsider LOGIN IN ROLE pgcursus_reader, pgcursus_writer")
+    assert 'role "outsider" may not install or upgrade pgcursus' in set_up(dsn_with(old, user="outsider"), status=1)
+    with psycopg.connect(old, autocommit=True) as broker:  # the dump has its registration
+        broker.execute("SELECT pg_advisory_lock(1885823844, lock_key) FROM pgcursus_internal.broker_registrations")
+        assert "while brokers of an older version are running" in set_up(old, status=1)
+        broker.execute("SELECT pg_advisory_unlock_all()")
+    assert sql(old, VERSION) == version
+
+    set_up(old)
+    assert sql(old, VERSION) == sql(database, VERSION)
+    assert sql(old, "SELECT count(*) FROM pgcursus.topics WHERE topic = 'default'") == [["1"]]
+
+
+def test_a_newer_schema_is_left_alone(set_up, database, tmp_path):
+    later = shutil.copytree(ROOT / "sql", tmp_path / "sql")
+    (later / "migrations/9000_nothing.sql").write_text("-- Only a later number.\n")
+    sql(database, subprocess.check_output([ROOT / "tools/schema-script", later], text=True))
+    set_up(database)
+    assert sql(database, VERSION) == [["9000"]]
+    assert sql(database, "SELECT topic FROM pgcursus.topics WHERE topic = 'default'") == [["default"]]
+
+
+# ---- drivers -----------------------------------------------------------------------------------------
+
+
+@both
+@pytest.mark.parametrize("file", ["driver_cases.py", "sqlalchemy_cases.py"])
+def test_connections_and_sessions(project, empty_database, file):
+    shutil.copy(CASES / file, project.directory)
+    project.connect_to(empty_database).run("-m", "pytest", file)
+
+
+def start_worker(project, dsn, tasks, *options):
+    """Runs the tasks of `queue`, whose jobs have one attempt."""
+    project.append("tasks.py", "import pgcursus\nqueue = pgcursus.Queue('default', max_attempts=1)" + NOTE)
+    project.append("tasks.py", tasks)
+    project.connect_to(dsn).run("-m", "pgcursus", "setup", "tasks")
+    return project.start("-m", "pgcursus", "worker", "tasks", *options)
+
+
+@both
+def test_coroutine_tasks_can_share_an_engine_on_asyncpg(project, database):
+    tasks = """
+        import os, sqlalchemy.ext.asyncio
+        os.environ["DATABASE_URL"] = os.environ["DATABASE_URL"].replace("postgresql:", "postgresql+asyncpg:")
+        engine = sqlalchemy.ext.asyncio.create_async_engine(os.environ["DATABASE_URL"])
+
+        @queue.task
+        async def query():
+            async with engine.begin() as db:
+                note(await db.scalar(sqlalchemy.text("SELECT pg_backend_pid()")))
+                await pgcursus.current_job().acknowledge_async(db)
+        """
+    start_worker(project, database, tasks)
+    project.wait_for(project.publish("tasks.query", count=10), "completed")
+    assert len(set(project.notes(10))) == 1
+
+
+SLEEPING = "SELECT pid FROM pg_stat_activity WHERE query = 'SELECT pg_sleep(3600)' AND datname = current_database()"
+
+
+def check_statement_ends(project, task):
+    """The task must be killed, which the second SIGTERM does as a timeout would, but at a known moment."""
+    [worker] = project.processes
+    project.publish(task)
+    wait_until(lambda: sql(project.dsn, SLEEPING), what="the task's statement")
+    worker.terminate()
+    wait_until(lambda: "worker is stopping" in project.log())
+    stop(worker)
+    wait_until(lambda: not sql(project.dsn, SLEEPING), what="the end of the statement")
+
+
+@both
+@pytest.mark.parametrize("task", ["tasks.on_psycopg2", "tasks.on_asyncpg"])
+def test_a_killed_task_leaves_no_statement_running(project, database, task):
+    tasks = """
+        import asyncio, time, asyncpg, psycopg2
+
+        @queue.task
+        def on_psycopg2():
+            psycopg2.connect("").cursor().execute("SELECT pg_sleep(3600)")
+
+        @queue.task
+        async def on_asyncpg():
+            db = await asyncpg.connect()
+            statement = asyncio.create_task(db.execute("SELECT pg_sleep(3600)"))
+            await asyncio.sleep(0)  # sends it
+            time.sleep(3600)  # blocks the loop, so that the task cannot be cancelled
+        """
+    start_worker(project, database, tasks)
+    check_statement_ends(project, task)
+
+
+# ---- examples/fastapi --------------------------------------------------------------------------------
+
+
+class Carrier(http.server.BaseHTTPRequestHandler):
+    """Keeps connections open. A parcel's ID is the client's port."""
+
+    protocol_version = "HTTP/1.1"
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        body = json.dumps({"id": str(self.client_address[1])})
+        self.wfile.write(f"HTTP/1.1 201 Created\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+
+
+@pytest.fixture
+def carrier_url():
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Carrier) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
+
+
+def serve(project, *command):
+    """Starts uvicorn. Returns a function that sends it a request and returns the body of the response."""
+    port = free_port()
+    project.start(*command, "--port", str(port))
+    wait_until(lambda: "Uvicorn running" in project.log(), 30 * SLOWNESS, what="uvicorn")
+
+    def request(path, body=None, **headers):
+        message = urllib.request.Request(f"http://127.0.0.1:{port}{path}", body and body.encode(), headers)
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(message, timeout=10 * SLOWNESS) as reply:
+            return reply.read()
+
+    return request
+
+
+@both
+def test_the_tests_of_the_fastapi_example(project, empty_database):
+    assert "2 passed" in project.copy_example("fastapi").connect_to(empty_database).run("-m", "pytest")
+
+
+@both
+def test_the_fastapi_example_runs_each_job_once_and_in_the_trace_of_its_request(project, database, carrier_url):
+    project.copy_example("fastapi").connect_to(database)
+    project.environment |= {"CARRIER_URL": carrier_url, "OTEL_TRACES_EXPORTER": "console"}
+    project.environment |= {"OTEL_METRICS_EXPORTER": "none", "OTEL_LOGS_EXPORTER": "none"}
+    sql(database, (project.directory / "orders.sql").read_text())
+    project.run("-m", "pgcursus", "setup", "tasks")
+    traced = [project.python.with_name("opentelemetry-instrument"), project.python, "-m"]
+    worker = project.start(*traced, "pgcursus", "worker", "tasks", "--concurrency=4")
+    request = serve(project, *traced, "uvicorn", "app:app")
+
+    traces, jobs = [f"{number + 1:032x}" for number in range(JOBS)], []
+    for trace in traces:
+        headers = {"Content-Type": "application/json", "traceparent": f"00-{trace}-{1:016x}-01"}
+        jobs.append(json.loads(request("/orders", '{"address": "1 Main Street"}', **headers))["job"])
+    for job in jobs:
+        wait_until(lambda: json.loads(request(f"/jobs/{job}"))["state"] == "completed", every=0.2)
+    stop(worker)  # which exports the spans
+
+    assert project.log().count("attempt 1) succeeded") == JOBS
+    [[shipped, connections]] = sql(database, "SELECT count(parcel), count(DISTINCT parcel) FROM orders")
+    assert int(connections) < int(shipped) == JOBS
+    assert sorted(re.findall(r'"name": "tasks.ship",\s+"context": {\s+"trace_id": "0x(\w+)"', project.log())) == traces
+
+
+# ---- examples/django ---------------------------------------------------------------------------------
+
+
+@both
+def test_the_django_backend_and_the_tests_of_the_example(project, cluster):
     sql(cluster.dsn, "CREATE ROLE developer LOGIN CREATEDB; ALTER ROLE developer SET TimeZone = 'Asia/Tokyo'")
-    shutil.copy(CASES / "django_cases.py", project / "test_backend.py")
-    environment = on(cluster.dsn, installed) | {"PGUSER": "developer"}
-    assert "11 passed" in run(project, environment, "-m", "pytest", "-n", "2")
+    shutil.copy(CASES / "django_cases.py", project.directory / "test_backend.py")
+    project.copy_example("django").connect_to(dsn_with(cluster.dsn, user="developer"))
+    try:
+        assert "15 passed" in project.run("-m", "pytest", "-n", "2")
+    finally:
+        sql(cluster.dsn, "DROP ROLE developer")
 
 
-def test_run_jobs_alone_makes_pytest_django_create_a_test_database(installed, empty_database, project):
+@pytest.mark.parametrize("options", [[], ["--no-migrations"]], ids=["migrations", "no-migrations"])
+def test_run_jobs_alone_makes_pytest_django_create_a_test_database(project, empty_database, options):
     # No test of the example requests the fixture db, and the application's database has no tables.
-    assert "2 passed" in run(project, on(empty_database, installed), "-m", "pytest")
+    assert "2 passed" in project.copy_example("django").connect_to(empty_database).run("-m", "pytest", *options)
 
 
 def receive_mail(server, final_reply):
@@ -116,9 +432,39 @@ def receive_mail(server, final_reply):
     return connection, message
 
 
-def test_the_example_sends_its_mail_despite_a_killed_worker_and_a_failure(
-    installed, database, start_broker, project, start
-):
+@pytest.fixture
+def mail_server(project):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        server.settimeout(10 * SLOWNESS)
+        project.environment["EMAIL_PORT"] = str(server.getsockname()[1])
+        yield server
+
+
+def sign_up(project, database, count):
+    """Runs the example under uvicorn, and makes the jobs of `count` requests due. Returns their IDs."""
+    project.copy_example("django").run("manage.py", "migrate")
+    project.environment["DJANGO_SETTINGS_MODULE"] = "settings"
+    request = serve(project, "-m", "uvicorn", "--factory", "django.core.asgi:get_asgi_application")
+    for number in range(count):
+        request("/sign-up", urllib.parse.urlencode({"name": f"ann{number}", "email": "ann@example.com"}))
+    jobs = sql(database, "SELECT id FROM pgcursus.delayed WHERE deliver_at > now() + interval '5 minutes'")
+    sql(database, "UPDATE pgcursus_internal.delayed_records SET deliver_at = now()")
+    return [job for [job] in jobs]
+
+
+@both
+def test_the_django_example_runs_each_job_once(project, database, mail_server):
+    jobs = sign_up(project.connect_to(database), database, JOBS)
+    worker = project.start("manage.py", "pgcursus_worker")
+    for _ in range(JOBS):
+        receive_mail(mail_server, b"250 accepted\r\n221 bye\r\n")[0].close()
+    for job in jobs:
+        project.wait_for(job, "completed")
+    stop(worker)
+    assert project.log().count("attempt 1) succeeded") == JOBS
+
+
+def test_the_example_sends_its_mail_despite_a_killed_worker_and_a_failure(project, database, start_broker, mail_server):
     # The administrator has installed the schema, and the application has a role of its own.
     sql(
         database,
@@ -126,48 +472,241 @@ def test_the_example_sends_its_mail_despite_a_killed_worker_and_a_failure(
            GRANT CREATE ON SCHEMA public TO shop;
            GRANT EXECUTE ON FUNCTION pgcursus.create_topic TO shop""",
     )
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        server.settimeout(10 * SLOWNESS)
-        environment = on(database, installed) | {"PGUSER": "shop", "EMAIL_PORT": str(server.getsockname()[1])}
-        run(project, environment, "manage.py", "migrate")
-        request = "Client().post('/sign-up', {'name': 'ann', 'email': 'ann@example.com'}, SERVER_NAME='127.0.0.1')"
-        run(project, environment, "manage.py", "shell", "-c", f"from django.test import Client; {request}")
-        [[job]] = sql(database, "SELECT id FROM pgcursus.delayed WHERE deliver_at > now() + interval '5 minutes'")
-        sql(database, "UPDATE pgcursus_internal.delayed_records SET deliver_at = now()")
-        start_broker(database)
+    [job] = sign_up(project.connect_to(dsn_with(database, user="shop")), database, 1)
+    start_broker(database)
 
-        first = start(project, environment, "manage.py", "pgcursus_worker", "--lease=2")
-        with server.accept()[0] as connection:  # the job waits for the server's greeting
-            first.kill()
-            connection.settimeout(10 * SLOWNESS)
-            assert connection.recv(1) == b""
+    first = project.start("manage.py", "pgcursus_worker", "--lease=2")
+    with mail_server.accept()[0] as connection:  # the job waits for the server's greeting
+        first.kill()
+        connection.settimeout(10 * SLOWNESS)
+        assert connection.recv(1) == b""
 
-        second = start(project, environment, "manage.py", "pgcursus_worker")
-        receive_mail(server, b"451 try again later\r\n250 reset\r\n221 bye\r\n")[0].close()
-        connection, message = receive_mail(server, b"250 accepted\r\n221 bye\r\n")
-        with connection:
-            status = f"SELECT state FROM pgcursus.job_status('default', 'default', {job})"
-            wait_until(lambda: sql(database, status) == [["completed"]])
-    assert b"To: ann@example.com" in message and b"Hello, ann!" in message
-    second.terminate()
-    assert second.wait(10 * SLOWNESS) == 0
+    second = project.start("manage.py", "pgcursus_worker")
+    receive_mail(mail_server, b"451 try again later\r\n250 reset\r\n221 bye\r\n")[0].close()
+    connection, message = receive_mail(mail_server, b"250 accepted\r\n221 bye\r\n")
+    with connection:
+        project.wait_for(job, "completed")
+    assert b"To: ann@example.com" in message and b"Hello, ann0!" in message
+    stop(second)
 
 
-def test_the_guide_quotes_the_example():
-    quoted = re.findall(r"(?ms)\]\(\.\./\.\./(examples/\S+)\):\n\n```\w+\n(.*?)^```", GUIDE.read_text())
-    assert len(quoted) == 4
-    for path, code in quoted:
-        assert code in (ROOT / path).read_text(), path
+# ---- Django's worker ---------------------------------------------------------------------------------
 
 
-def test_the_first_example_of_the_guide_works(installed, empty_database, start_broker, tmp_path, start):
-    files = dict(re.findall(r"(?ms)^```python\n# (\w+\.py)\n(.*?)^```", GUIDE.read_text()))
-    for name, code in files.items():
-        (tmp_path / name).write_text(code)
-    environment = installed | {"DATABASE_URL": empty_database}
-    run(tmp_path, environment, "-m", "pgcursus", "setup", "tasks")
-    assert "1 passed" in run(tmp_path, environment, "-m", "pytest")
-    start_broker(empty_database)
-    assert run(tmp_path, environment, "shop.py") == "scheduled\n"
-    worker = start(tmp_path, environment, "-u", "-m", "pgcursus", "worker", "tasks", stdout=subprocess.PIPE)
-    assert worker.stdout.readline() == b"sending confirmation to ann@example.com\n"
+@pytest.fixture
+def shop(project, database):
+    """examples/django, to whose settings and tasks a test appends. Jobs have one attempt."""
+    project.copy_example("django").connect_to(database)
+    project.append("settings.py", 'TASKS["default"]["OPTIONS"]["max_attempts"] = 1\n')
+    project.append("shop/tasks.py", f"from django.db import connection\n{NOTE}\n")
+    project.append("shop/tasks.py", "@task\ndef echo(text):\n    note(text)\n")
+    return project
+
+
+def start_django_worker(shop, *options):
+    shop.run("manage.py", "migrate")
+    return shop.start("manage.py", "pgcursus_worker", *options)
+
+
+@oldest  # since Python 3.14, the processes of a pool are not forks, and the task itself must set Django up in them
+def test_a_django_task_can_use_a_process_pool(shop):
+    shop.append(
+        "shop/tasks.py",
+        """
+        import multiprocessing
+
+        def square(number):
+            return number * number
+
+        @task
+        def squares():
+            with multiprocessing.Pool(1) as pool:
+                note(pool.map(square, [1, 2, 3]))
+        """,
+    )
+    start_django_worker(shop)
+    shop.wait_for(shop.publish("shop.tasks.squares"), "completed")
+    assert shop.notes() == ["[1, 4, 9]"]
+
+
+@both
+def test_the_django_worker_reconnects_with_a_new_password(shop, make_cluster):
+    cluster = make_cluster()
+    rules = cluster.directory / "data/pg_hba.conf"
+    rules.write_text("host all shop 127.0.0.1/32 scram-sha-256\n" + rules.read_text())
+    sql(cluster.dsn, "CREATE ROLE shop LOGIN SUPERUSER PASSWORD 'token'; SELECT pg_reload_conf()")
+    shop.connect_to(cluster.dsn).append("settings.py", 'DATABASES["default"].update(ENGINE="tokens", USER="shop")')
+    shop.append("password", "token")
+    shop.append(
+        "tokens/base.py",
+        """
+        from django.db.backends.postgresql import base
+
+        class DatabaseWrapper(base.DatabaseWrapper):
+            def get_connection_params(self):
+                return super().get_connection_params() | {"password": open("password").read()}
+        """,
+    )
+    worker = start_django_worker(shop)
+    shop.wait_for(shop.publish("shop.tasks.echo", "before"), "completed")
+    shop.append("password", "-renewed")
+    sql(cluster.dsn, "ALTER ROLE shop PASSWORD 'token-renewed'")
+    sql(cluster.dsn, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'shop'")
+    shop.wait_for(shop.publish("shop.tasks.echo", "after"), "completed")
+    stop(worker)
+    assert "token-renewed" not in shop.log()
+
+
+@pytest.mark.parametrize("task", ["shop.tasks.function", "shop.tasks.coroutine"])
+def test_a_killed_django_task_leaves_no_statement_running(shop, task):
+    shop.append(
+        "shop/tasks.py",
+        """
+        from asgiref.sync import sync_to_async
+
+        @task
+        def function():
+            connection.cursor().execute("SELECT pg_sleep(3600)")
+
+        @task
+        async def coroutine():
+            await sync_to_async(function.func)()
+        """,
+    )
+    start_django_worker(shop)
+    check_statement_ends(shop, task)
+
+
+@both
+def test_concurrent_django_coroutines_share_a_loop_and_leave_no_connections(shop):
+    shop.append("settings.py", 'DATABASES["default"]["CONN_MAX_AGE"] = None')
+    shop.append(
+        "shop/tasks.py",
+        """
+        import asyncio
+        from asgiref.sync import sync_to_async
+
+        started, all_started = [], asyncio.Event()  # which works on one loop only
+
+        @task
+        async def count():
+            users = await User.objects.acount()
+            started.append(users)
+            if len(started) == 5:
+                all_started.set()
+            await all_started.wait()
+            note(await sync_to_async(lambda: connection.connection.info.backend_pid)())
+        """,
+    )
+    start_django_worker(shop, "--concurrency=5")
+    shop.publish("shop.tasks.count", count=JOBS)
+    backends = shop.notes(JOBS)
+    assert len(set(backends[:5])) == 5
+    wait_until(lambda: not sql(shop.dsn, f"SELECT 1 FROM pg_stat_activity WHERE pid IN ({','.join(backends)})"))
+
+
+def test_django_tasks_return_their_connections_to_the_pool(shop):
+    shop.append("settings.py", 'DATABASES["default"]["OPTIONS"] = {"pool": {"min_size": 1, "max_size": 1}}')
+    shop.append(
+        "shop/tasks.py",
+        """
+        @task
+        def function():
+            note(User.objects.count())
+
+        @task
+        async def coroutine():
+            note(await User.objects.acount())
+        """,
+    )
+    worker = start_django_worker(shop)
+    for task in 2 * ["shop.tasks.function", "shop.tasks.coroutine"]:
+        shop.publish(task, count=2)
+    assert shop.notes(8) == 8 * ["0"]
+    stop(worker)
+
+
+MANAGE = """
+    import os, sys, settings
+    from django.conf import settings as django_settings
+    from django.core.management import execute_from_command_line
+
+    if __name__ == "__main__":
+        os.environ["ORIGIN"] = os.environ.get("ORIGIN", "") + "manage.py"
+        os.chdir("shop")
+        django_settings.configure(**{name: value for name, value in vars(settings).items() if name.isupper()})
+        execute_from_command_line()
+    """
+
+
+@pytest.mark.parametrize(
+    "command, options, origin",
+    [(["configure.py"], [], "manage.py"), (["-m", "django"], ["--settings", "settings"], "None")],
+    ids=["configure", "settings-option"],
+)
+def test_a_django_task_has_the_start_up_of_the_workers_command(shop, command, options, origin):
+    shop.append("configure.py", MANAGE)
+    shop.append("shop/tasks.py", "@task\ndef origin():\n    import os\n    print('origin:', os.environ.get('ORIGIN'))")
+    shop.run(*command, "migrate", *options)
+    shop.start(*command, "pgcursus_worker", *options)
+    shop.wait_for(shop.publish("shop.tasks.origin"), "completed")
+    assert f"origin: {origin}\n" in shop.log()
+
+
+def test_a_record_runs_no_task_of_another_queue_and_imports_no_module(shop):
+    shop.append("settings.py", 'TASKS["default"]["QUEUES"] = ["default", "staff"]')
+    shop.append("shop/tasks.py", '@task(queue_name="staff")\ndef refund():\n    note("refund")')
+    shop.append("shop/reset_demo_data.py", 'from .tasks import note; note("script")')
+    start_django_worker(shop)
+    for name in "shop.tasks.refund", "shop.reset_demo_data.anything":
+        assert "has no task" in shop.wait_for(shop.publish(name), "dead")
+    assert shop.notes() == []
+    shop.wait_for(shop.publish("shop.tasks.refund", queue="staff"), "completed", queue="staff")
+
+
+@both
+def test_the_hooks_schedules_and_options_of_django_tasks(shop):
+    hooks = {name: f"shop.tasks.{name}" for name in ("lifespan", "around_enqueue", "around_job")}
+    shop.append("settings.py", f'TASKS["default"]["OPTIONS"] |= {hooks}')
+    shop.append(
+        "shop/tasks.py",
+        """
+        import asyncio
+        from contextlib import asynccontextmanager, contextmanager
+        from pgcursus.django import options, schedule
+
+        @asynccontextmanager
+        async def lifespan():
+            note("start")
+            yield
+            note("end")
+
+        @contextmanager
+        def around_enqueue(jobs):
+            jobs[0].headers["user"] = "ann"
+            yield
+
+        @contextmanager
+        def around_job(job):
+            note(job.task, job.headers.get("user"))
+            yield
+
+        @schedule("@yearly", arguments={"to": "staff"})
+        @task
+        async def digest(to="everyone"):
+            await echo.aenqueue(to)
+
+        @options(timeout=0.1)
+        @task
+        async def hang():
+            await asyncio.sleep(3600)
+        """,
+    )
+    shop.run("manage.py", "migrate")
+    last_run = "(date_trunc('year', now() AT TIME ZONE 'UTC') AT TIME ZONE 'UTC', now())"
+    sql(shop.dsn, f"UPDATE pgcursus_internal.schedule_definitions SET (next_run_at, due_at) = {last_run}")
+    worker = shop.start("manage.py", "pgcursus_worker")
+    assert shop.notes(4) == ["start", "shop.tasks.digest None", "shop.tasks.echo ann", "staff"]
+    assert "timed out after 0.1 s" in shop.wait_for(shop.publish("shop.tasks.hang"), "dead")
+    stop(worker)
+    assert shop.notes()[-1] == "end"

@@ -5,12 +5,13 @@ import sys
 import pytest
 from django.core.management import call_command
 from django.db import connection, transaction
-from django_tasks import signals, task
 
 import pgcursus
 from pgcursus.database import query
+from pgcursus.django import as_task, options
+from pgcursus.django.backend import InvalidTask, signals, tasks
 
-calls = []
+task, calls = tasks.task, []
 
 
 @task(takes_context=True)
@@ -24,6 +25,15 @@ def flaky(context, *args, **kwargs):
 @task
 async def coroutine():
     calls.append(pgcursus.current_job().attempt)
+
+
+@options(max_attempts=1)
+@task
+def fragile(text="default"):
+    job = pgcursus.current_job()
+    calls.append((text, job.key, job.headers))
+    if text == "fail":
+        raise OSError
 
 
 @pytest.fixture(autouse=True)
@@ -63,9 +73,42 @@ def test_the_id_of_a_result_names_its_job(run_jobs):
 @pytest.mark.parametrize("path", ["os.getpid", "this.s", "shop.views.sign_up"])
 def test_a_record_can_only_name_a_task(run_jobs, path):
     query(connection, "SELECT pgcursus.publish('default', payload => '{}', event_type => %s)", path)
-    with pytest.raises(LookupError, match="is not a task"):
+    with pytest.raises(LookupError, match="has no task"):
         run_jobs()
     assert "this" not in sys.modules
+
+
+def test_named_arguments_outside_kwargs_are_not_ignored(run_jobs):
+    publish = "SELECT pgcursus.publish('default', payload => %s::text, event_type => %s)"
+    query(connection, publish, '{"text": "ignored"}', fragile.module_path)
+    with pytest.raises(pgcursus.PermanentError, match="kwargs"):
+        run_jobs()
+    assert calls == []
+
+
+def test_options_replace_those_of_the_queue(run_jobs):
+    job = as_task(fragile).enqueue(connection, "fail")
+    with pytest.raises(OSError):
+        run_jobs()
+    assert job.status(connection).state == "dead"
+
+
+def test_as_task_has_the_options_of_a_plain_task(run_jobs):
+    plain = as_task(fragile)
+    once = plain.using(key="k", idempotency_key="once", headers={"a": "b"})
+    plain.queue.enqueue_many(connection, [once.prepare("first"), once.prepare("duplicate"), plain.prepare(text="last")])
+    run_jobs()
+    assert calls == [("first", b"k", {"a": "b"}), ("last", None, {})]
+
+
+def test_using_selects_only_a_queue_that_the_module_declares(db, settings, monkeypatch):
+    settings.TASKS = {"default": settings.TASKS["default"] | {"QUEUES": ["urgent", "default"]}}
+    call_command("migrate")
+    with pytest.raises(InvalidTask, match='not declared for queue "urgent"'):
+        fragile.using(queue_name="urgent").enqueue()
+    monkeypatch.setitem(globals(), "urgent", fragile.using(queue_name="urgent"))
+    result = fragile.using(queue_name="urgent").enqueue()
+    assert pgcursus.Queue("urgent").job(int(result.id)).status(connection).state == "waiting"
 
 
 def test_migrate_applies_the_settings(db, settings):

@@ -1,0 +1,195 @@
+"""Every call that takes a connection, on every kind of connection. Run by test_frameworks.py, in an empty database."""
+
+import json
+from contextlib import asynccontextmanager, closing
+from datetime import datetime, timedelta, timezone
+
+import asyncpg
+import psycopg
+import psycopg2.extras
+import pytest
+import sqlalchemy
+from sqlalchemy import orm
+from sqlalchemy.ext import asyncio as aio
+
+import pgcursus
+from pgcursus.testing import AsyncJobRunner, JobRunner
+
+pytestmark = pytest.mark.anyio
+
+TEXT = "100%s :p1 $1 'é\\"  # has the placeholders of all drivers
+queue = pgcursus.Queue("notes", backoff=60)
+runs, connections = [], []
+
+
+@queue.task
+def note(text):
+    job = pgcursus.current_job()
+    runs.append((text, job.key, job.headers))
+    job.acknowledge(connections[-1])
+
+
+@queue.task
+async def note_async(text):
+    job = pgcursus.current_job()
+    runs.append((text, job.key, job.headers))
+    await job.acknowledge_async(connections[-1])
+
+
+@queue.schedule("@yearly", arguments={"error": TEXT})
+def fail(error):
+    raise ValueError(error)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def schema():
+    with psycopg.connect() as db:
+        pgcursus.install_schema(db)
+        db.execute("SELECT pgcursus.set_test_database()")
+        queue.create(db)
+
+
+# ---- connections, each in a transaction that is never committed
+
+
+@asynccontextmanager
+async def asyncpg_connection():
+    db = await asyncpg.connect()
+    await db.transaction().start()
+    yield db
+    await db.close()
+
+
+@asynccontextmanager
+async def asyncpg_pool_with_json_codecs():
+    async def init(db):
+        for name in "json", "jsonb":
+            await db.set_type_codec(name, encoder=json.dumps, decoder=json.loads, schema="pg_catalog")
+
+    async with asyncpg.create_pool(min_size=1, init=init) as pool, pool.acquire() as db:
+        await (transaction := db.transaction()).start()
+        yield db
+        await transaction.rollback()
+
+
+@asynccontextmanager
+async def psycopg_async(**options):
+    db = await psycopg.AsyncConnection.connect(row_factory=psycopg.rows.dict_row, **options)
+    yield db
+    await db.close()
+
+
+@asynccontextmanager
+async def sqlalchemy_async(driver, kind):
+    engine = aio.create_async_engine(f"postgresql+{driver}://")
+    if kind == "connection":
+        db = await engine.connect()
+    elif kind == "session":
+        db = aio.AsyncSession(engine)
+    else:
+        db = aio.async_scoped_session(aio.async_sessionmaker(engine), lambda: "one scope")
+    yield db
+    await db.close()
+    await engine.dispose()
+
+
+def sqlalchemy_sync(driver, kind):
+    engine = sqlalchemy.create_engine(f"postgresql+{driver}://", poolclass=sqlalchemy.NullPool)
+    if kind == "connection":
+        return engine.connect()
+    return orm.Session(engine) if kind == "session" else orm.scoped_session(orm.sessionmaker(engine))
+
+
+def raw_cursor(name):
+    return getattr(psycopg, name, None) or pytest.skip("needs psycopg 3.2")
+
+
+KINDS = "connection", "session", "scoped_session"
+ASYNCHRONOUS = {
+    "asyncpg": asyncpg_connection,
+    "asyncpg-pool": asyncpg_pool_with_json_codecs,
+    "psycopg": psycopg_async,
+    "psycopg-raw": lambda: psycopg_async(cursor_factory=raw_cursor("AsyncRawCursor")),
+    **{f"{d}-{k}": lambda d=d, k=k: sqlalchemy_async(d, k) for d in ("asyncpg", "psycopg") for k in KINDS},
+}
+SYNCHRONOUS = {
+    "psycopg-raw": lambda: psycopg.connect(cursor_factory=raw_cursor("RawCursor")),
+    "psycopg2": lambda: psycopg2.connect("", cursor_factory=psycopg2.extras.RealDictCursor),
+    **{f"{d}-{k}": lambda d=d, k=k: sqlalchemy_sync(d, k) for d in ("psycopg", "psycopg2") for k in KINDS},
+}
+
+
+@pytest.fixture(params=ASYNCHRONOUS)
+async def async_db(request):
+    async with ASYNCHRONOUS[request.param]() as db:
+        connections.append(db)
+        runs.clear()
+        yield db
+
+
+@pytest.fixture(params=SYNCHRONOUS)
+def sync_db(request):
+    with closing(SYNCHRONOUS[request.param]()) as db:
+        connections.append(db)
+        runs.clear()
+        yield db
+
+
+# ---- tests
+
+OPTIONS = dict(key=TEXT, idempotency_key=TEXT, headers={"text": TEXT, "bytes": b"\xff", "none": None})
+EXPECTED_RUNS = [(TEXT, TEXT.encode(), OPTIONS["headers"]), ("first", None, {}), ("second", None, {})]
+TOMORROW = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(days=1)
+
+
+def is_visible_elsewhere(job):
+    with psycopg.connect() as db:
+        return job.status(db).state != "unknown"
+
+
+async def test_asynchronous_calls(async_db):
+    db, task, run_jobs = async_db, note_async, AsyncJobRunner(async_db, [queue])
+    job = await task.using(**OPTIONS).enqueue_async(db, TEXT)
+    assert not is_visible_elsewhere(job)
+    many = [task.prepare("first"), task.prepare("second"), task.using(at=TOMORROW).prepare("cancelled")]
+    *_, later = await queue.enqueue_many_async(db, many)
+    assert await later.status_async(db) == pgcursus.JobStatus("scheduled", 0, None, TOMORROW)
+    assert await later.cancel_async(db) is True
+    await run_jobs(after=2 * 86400)
+    assert runs == EXPECTED_RUNS
+    assert [(await each.status_async(db)).state for each in (job, later)] == ["completed", "cancelled"]
+
+
+async def test_asynchronous_failures(async_db):
+    job = await fail.enqueue_async(async_db, TEXT)
+    with pytest.raises(ValueError):
+        await AsyncJobRunner(async_db, [queue])()
+    assert TEXT in (await job.status_async(async_db)).error
+    with pytest.raises(TypeError, match="_async"):
+        note.enqueue(async_db, "not awaited")
+
+
+def test_synchronous_calls(sync_db):
+    db, task, run_jobs = sync_db, note, JobRunner(sync_db, [queue])
+    pgcursus.install_schema(db)
+    queue.create(db)
+    job = task.using(**OPTIONS).enqueue(db, TEXT)
+    assert not is_visible_elsewhere(job)
+    many = [task.prepare("first"), task.prepare("second"), task.using(at=TOMORROW).prepare("cancelled")]
+    *_, later = queue.enqueue_many(db, many)
+    assert later.status(db) == pgcursus.JobStatus("scheduled", 0, None, TOMORROW)
+    assert later.cancel(db) is True
+    run_jobs(after=2 * 86400)
+    assert runs == EXPECTED_RUNS
+    assert [each.status(db).state for each in (job, later)] == ["completed", "cancelled"]
+
+
+@pytest.mark.parametrize("kind", ["connection", "session"])
+@pytest.mark.parametrize("driver", ["asyncpg", "psycopg"])
+async def test_synchronous_calls_through_run_sync(driver, kind):
+    async with sqlalchemy_async(driver, kind) as db:
+        await db.run_sync(pgcursus.install_schema)
+        await db.run_sync(queue.create)
+        job = await db.run_sync(note.using(delay=60, key="k").enqueue, TEXT)
+        assert (await db.run_sync(job.status)).state == "scheduled"
+        assert await db.run_sync(job.cancel)
