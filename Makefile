@@ -312,7 +312,7 @@ deps-console:
 deps-java:
 	@tools/install-packages $(JAVA_PACKAGES)
 
-# Debian's Django is too old for its tasks API, so the frameworks also come from PyPI.
+# The oldest and the newest supported Python come from the path or from conda-forge, and their frameworks from PyPI.
 .PHONY: deps-examples
 deps-examples: deps deps-test
 	@tools/install-packages $(EXAMPLE_PACKAGES)
@@ -419,7 +419,7 @@ SOAK_SECONDS ?= 1800
 soak: deps-clients deps-java deps-s3 ## all clients under all faults for SOAK_SECONDS (1800); SEED (random), FAULTS and SLOWDOWN are optional
 	@$(MAKE) --no-print-directory build
 	@PGCURSUS_BUILD=$(BUILD) $(TEST_PYTHON) -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
-	  --streams-application --check-growth --seed $(or $(SEED),$$SRANDOM) $(if $(FAULTS),--faults $(FAULTS)) \
+	  --streams-application --python-workers --check-growth --seed $(or $(SEED),$$SRANDOM) $(if $(FAULTS),--faults $(FAULTS)) \
 	  $(if $(SLOWDOWN),--slowdown $(SLOWDOWN))
 
 .PHONY: pictures
