@@ -207,7 +207,8 @@ const struct config_setting config_settings[] = {
            "Interval between checks for high watermarks that a synchronous standby has caught up "
            "with."),
     TUNING(outbox_poll_interval_ms, "20", 1, MAX_MS,
-           "Interval at which the outbox is polled while publish() is in use."),
+           "Interval at which the outbox is polled while publish() is in use. It is halved at low "
+           "rates while SQL sessions wait for records."),
     NUMBER(NULL, max_delayed_records_per_topic, "10000000", 0, INT_MAX,
            "Maximum number of records of one topic that wait for their delivery time. 0 means no "
            "limit."),

@@ -34,6 +34,7 @@
 #define NO_LISTENERS_US 200000     /* how long the relay assumes that there are still none */
 #define ERROR_PAUSE_US 1000000
 #define RESPONSE_TIMEOUT_MS 15000
+#define FEW_RECORDS 4      /* per poll */
 #define MAX_PARTITIONS 256 /* per result; limited by the SQL function */
 
 /* idle_session_timeout releases the advisory lock if this broker hangs. */
@@ -106,6 +107,7 @@ struct outbox {
   bool was_notified;              /* since the last poll began */
   bool must_wake_up;              /* notifications must be switched off */
   bool must_notify;               /* the listeners of `topics` */
+  bool has_listeners;             /* according to the last NOTIFY */
   bool has_held;                  /* records are waiting for a locked partition */
   int64_t pause_us;               /* nothing is sent before this time */
   int64_t sent_us;                /* when the latest statement was sent */
@@ -337,12 +339,14 @@ static void outbox_report_drops(struct outbox *outbox) {
 }
 
 /* Polls start at regular intervals, but at least a quarter interval after the previous one ended,
- * so that other writers can lock the partitions. */
+ * so that other writers can lock the partitions. If waiting gains little batching and delays an SQL
+ * listener, the interval is halved. */
 static int64_t outbox_next_poll(const struct outbox *outbox, int64_t now) {
   if (outbox->found_more) return now;
   if (outbox->is_idle)
     return now + (is_broker_idle(outbox) ? BROKER_IDLE_INTERVAL_US : IDLE_INTERVAL_US);
   int64_t interval_us = outbox->options.interval_ms * 1000;
+  if (outbox->has_listeners && outbox->record_count <= FEW_RECORDS) interval_us /= 2;
   int64_t due = outbox->sent_us + interval_us;
   return due > now + interval_us / 4 ? due : now + interval_us / 4;
 }
@@ -395,7 +399,8 @@ static void outbox_note_result(struct outbox *outbox, int64_t now) {
       outbox_note_check(outbox, now);
       break;
     case NOTIFY:
-      if (!outbox->found_true) outbox->no_listeners_us = now + NO_LISTENERS_US;
+      outbox->has_listeners = outbox->found_true;
+      if (!outbox->has_listeners) outbox->no_listeners_us = now + NO_LISTENERS_US;
       break;
     case GO_IDLE:
       outbox->is_idle = outbox->found_true;

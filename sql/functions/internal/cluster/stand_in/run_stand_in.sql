@@ -79,7 +79,9 @@ BEGIN
                WHEN _is_idle THEN interval '2 s'  -- for lost notifications
                -- The relay cannot go idle, because of an open transaction or max_prepared_transactions.
                WHEN _lease.published_at < _now - interval '2 s' THEN interval '100 ms'
-               ELSE least((SELECT s.outbox_poll_interval_ms FROM housekeeping_settings s) * interval '1 ms', interval '2 s') END;
+               -- As in a broker, the interval is halved while waiting gains little batching.
+               ELSE (SELECT least(s.outbox_poll_interval_ms, 2000) * interval '1 ms' / CASE WHEN relayed <= 4 THEN 2 ELSE 1 END
+                       FROM housekeeping_settings s) END;
   _due_at := least(greatest(least(_now + wait, _lease.deliver_at), _lease.poll_at), _lease.held_at, _lease.check_at, _lease.task_at);
   wait := CASE WHEN _lease.unnotified_topics IS NULL THEN greatest(_due_at - clock_timestamp(), interval '0') ELSE interval '0' END;
 END

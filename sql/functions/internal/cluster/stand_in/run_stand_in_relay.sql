@@ -44,7 +44,8 @@ BEGIN
     IF _result.delay_us > 1000000 THEN  -- another relay may have held the record
       lease.held_at := coalesce(lease.held_at, _now);
     END IF;
-    IF NOT _is_idle AND lease.published_at < _now - interval '1 s' THEN
+    -- An empty poll costs more than a broker's, so a shorter pause in publishing ends the polling.
+    IF NOT _is_idle AND lease.published_at < _now - interval '100 ms' THEN
       _is_idle := set_relay_idle(true, _is_stand_in => true);
       lease.deliver_at := _now;  -- see set_relay_idle()
     END IF;
