@@ -3,6 +3,7 @@
 import argparse
 import asyncio
 import contextlib
+import faulthandler
 import importlib
 import logging
 import math
@@ -12,13 +13,12 @@ import sys
 from collections.abc import Callable, Mapping
 from typing import Any, NoReturn
 
-import psycopg
-
 from . import runner
 from .connection import Connector, connector, redacted
 from .database import install_schema
+from .job import log
 from .queue import Queue
-from .slot import SLOT_VARIABLE
+from .slot import EXIT_SECONDS, SLOT_VARIABLE
 from .worker import Worker
 
 
@@ -63,7 +63,7 @@ def run_worker(load: Callable[[], list[Queue]], arguments: Mapping[str, Any], co
     queues = [declared[name] for name in names]
     # This has no effect if the application has configured the root logger.
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
-    logging.getLogger("pgcursus").disabled = False  # dictConfig() disables the loggers that precede it
+    log.disabled = False  # dictConfig() disables the loggers that precede it
     if descriptors := os.environ.pop(SLOT_VARIABLE, None):
         runner.serve(queues, descriptors)
         sys.exit(0)
@@ -75,7 +75,9 @@ def run_worker(load: Callable[[], list[Queue]], arguments: Mapping[str, Any], co
     async def work() -> int:
         return await Worker(queues, argparse.Namespace(**arguments), database, listen).run()
 
-    sys.exit(asyncio.run(work()))
+    status = asyncio.run(work())
+    faulthandler.dump_traceback_later(EXIT_SECONDS, file=2, exit=True)  # if a thread keeps the process alive
+    sys.exit(status)
 
 
 def load_queues(modules: list[str]) -> list[Queue]:
@@ -98,7 +100,7 @@ def set_up(queues: list[Queue], connect: Connector) -> None:
             install_schema(db)
             for queue in queues:
                 queue.create(db)
-    except (psycopg.Error, ValueError) as error:
+    except Exception as error:
         sys.exit("setup failed: " + redacted(error).partition("\nCONTEXT:")[0])
     print(f"queues are set up: {', '.join(queue.name for queue in queues)}", file=sys.stderr)
 

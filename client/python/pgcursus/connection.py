@@ -21,12 +21,11 @@ from psycopg.rows import tuple_row
 from .database import Row
 from .job import log
 
-# Opens a new connection, with the credentials that are valid now.
-Connector: TypeAlias = Callable[[], psycopg.Connection[Any]]
+Connector: TypeAlias = Callable[[], psycopg.Connection[Any]]  # connects with the credentials that are valid now
 
 # Without these, a server that has disappeared would block a connection for many minutes.
 DEFAULTS: dict[str, Any] = {"connect_timeout": 5, "keepalives_idle": 10, "tcp_user_timeout": 15000}
-DEFAULTS["fallback_application_name"] = "pgcursus worker"
+DEFAULTS |= {"fallback_application_name": "pgcursus worker", "client_encoding": "utf8"}
 # The parameters of a URL for asyncpg, and those of libpq that replace them.
 ASYNCPG_PARAMETERS = {"ssl": "sslmode", "database": "dbname", "timeout": "connect_timeout"}
 ASYNCPG_PARAMETERS |= dict.fromkeys(["command_timeout", "statement_cache_size", "prepared_statement_cache_size"], "")

@@ -15,14 +15,11 @@ from psycopg.rows import tuple_row
 
 # A psycopg Connection, an SQLAlchemy Session or Connection, or django.db.connection.
 Database: TypeAlias = Any
-# A psycopg AsyncConnection, an asyncpg Connection, an SQLAlchemy AsyncSession or AsyncConnection, or
-# django.db.connection.
+# Their asynchronous counterparts, an asyncpg Connection, or django.db.connection.
 AsyncDatabase: TypeAlias = Any
-# A number is in seconds.
-Duration: TypeAlias = float | timedelta
+Duration: TypeAlias = float | timedelta  # a number is in seconds
 Row: TypeAlias = tuple[Any, ...]
-# A statement, followed by its parameters.
-Call: TypeAlias = tuple[Any, ...]
+Call: TypeAlias = tuple[Any, ...]  # a statement, followed by its parameters
 
 
 def interval(duration: Duration | None) -> timedelta | None:

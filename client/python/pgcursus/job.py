@@ -16,8 +16,7 @@ log = logging.getLogger("pgcursus")
 MAX_ERROR_CHARACTERS = 4000  # what retry() and reject() keep
 MAX_DELAY_SECONDS = 365 * 86400  # what retry() and postpone() accept
 
-# A value is bytes if it is not text that PostgreSQL can store.
-Headers: TypeAlias = dict[str, str | bytes | None]
+Headers: TypeAlias = dict[str, str | bytes | None]  # bytes: not text that PostgreSQL can store
 
 
 def bounded(delay: Duration) -> timedelta:
@@ -142,8 +141,9 @@ class RunningJob(Job):
             yield
         except BaseException:
             self.is_acknowledged = before
-            self._report(before)
             raise
+        finally:
+            self._report(self.is_acknowledged)
 
 
 running_job: contextvars.ContextVar[RunningJob] = contextvars.ContextVar("running_job")

@@ -71,7 +71,7 @@ class Queue:
         around_enqueue: Callable[[list[NewJob]], AbstractContextManager[Any]] = contextlib.nullcontext,
         around_job: Callable[[RunningJob], AbstractContextManager[Any]] = contextlib.nullcontext,
     ) -> None:
-        Policy(timeout, max_attempts, backoff, max_backoff)  # validates them
+        Policy(timeout or 0, max_attempts, backoff, max_backoff)  # validates them
         self.name, self.group, self.timeout = name, group or name, timeout
         self.max_attempts, self.backoff, self.max_backoff, self.ordered = max_attempts, backoff, max_backoff, ordered
         self.lifespan, self.around_enqueue, self.around_job = lifespan, around_enqueue, around_job

@@ -38,10 +38,9 @@ class Relay(threading.Thread):
         super().__init__(name="pgcursus-relay", daemon=True)
         self.connection, self.may_be_pooled = Connection(connect), may_be_pooled
         self.queues, self.interval, self.wake = queues, interval, wake
-        self.id = str(uuid.uuid4())
         self.stop_sender, self.stop_receiver = socket.socketpair()
         self.is_stopping = self.may_maintain = False
-        self.relay = "broker"  # as maintain() has last reported
+        self.id, self.relay = str(uuid.uuid4()), "broker"  # the argument of maintain(), and its last result
         self.channel: str | None = None  # on which publishers notify the relay
         self.maintain_at = 0.0
         self.problem: str | None = None  # why new jobs do not reach the queues

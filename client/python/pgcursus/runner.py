@@ -24,7 +24,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from . import channel
+from . import channel, watchdog
 from .job import Outcome, RunningJob, log
 from .queue import Queue
 from .task import event_loop
@@ -98,8 +98,7 @@ class Runner:
         self.loop = event_loop()
         self.functions: asyncio.Queue[RunningJob | None] = asyncio.Queue()  # None ends the process
         self.attempts: dict[str, Attempt] = {}  # by receipt
-        self.is_closed = asyncio.Event()
-        self.pid = os.getpid()
+        self.is_closed, self.pid = asyncio.Event(), os.getpid()
 
     def run(self) -> None:
         """Runs jobs until the worker closes the channel."""
@@ -204,21 +203,20 @@ def cancel_statements() -> None:
 
 
 def die_with(lifeline: socket.socket) -> None:
-    """Kills the process group when the worker closes the lifeline or is killed.
+    """Kills the session when the worker closes the lifeline or is killed.
 
     PostgreSQL continues the statement of a killed client, with its locks. A copy of the process cancels it afterwards,
     when the task can no longer react to the error. The copy keeps the connections open, which a pooler needs for that.
     """
     with contextlib.suppress(OSError):
         lifeline.recv(1)
-    group = os.getpgrp()
     warnings.simplefilter("ignore", DeprecationWarning)  # about fork() with threads
+    leader = os.getpid()
+    if os.fork():
+        return
     try:
-        copy = os.fork()
-        os.setpgid(copy, copy)  # in both processes, so that neither kills the copy
-    finally:
-        os.killpg(group, signal.SIGKILL)
-    try:
+        os.setsid()
+        watchdog.kill_session(leader)
         signal.signal(signal.SIGALRM, signal.SIG_DFL)
         signal.alarm(10)
         cancel_statements()

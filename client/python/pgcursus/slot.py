@@ -36,7 +36,7 @@ COMMAND, (DIRECTORY, ENVIRONMENT) = [sys.executable, *sys.orig_argv[1:]], initia
 
 
 class Slot:
-    def __init__(self, guard: subprocess.Popen[bytes], on_readable: Callable[[], None]) -> None:
+    def __init__(self, guard: subprocess.Popen[bytes], on_readable: Callable[[], None], start_timeout: float) -> None:
         self.loop, self.guard = asyncio.get_running_loop(), guard
         self.socket, their_socket = socket.socketpair()
         self.lifeline, their_lifeline = socket.socketpair()  # the process kills itself when this is closed
@@ -52,7 +52,7 @@ class Slot:
         self.loop.add_reader(self.socket, on_readable)
         self.is_ready = self.is_killed = self.is_closed = self.has_run_coroutines = False
         self.job_count = 0
-        self.kill_at = math.inf  # if the process has not ended by itself
+        self.kill_at = time.monotonic() + start_timeout  # if the process has not started, or not ended by itself
 
     def send(self, *message: object) -> None:
         self.unsent += channel.encode(*message)
@@ -77,7 +77,7 @@ class Slot:
         return messages
 
     def set_deadline(self, deadline: float | None) -> None:
-        """The watchdog kills the process group at `deadline`, or when the worker ends. None: the group has ended."""
+        """The watchdog kills the session at `deadline`, or when the worker ends. None: it has ended."""
         if deadline != self.deadline and self.guard.stdin:
             self.deadline = deadline
             with contextlib.suppress(BrokenPipeError):  # Worker.check_progress() reports that
@@ -98,11 +98,11 @@ class Slot:
 
     def has_ended(self) -> bool:
         if time.monotonic() >= self.kill_at:
-            watchdog.kill_group(self.process.pid)
+            watchdog.kill_session(self.process.pid)
         return self.process.poll() is not None  # not the socket's end: a process that a task has forked may hold it
 
     def remove(self) -> None:
-        watchdog.kill_group(self.process.pid)
+        watchdog.kill_session(self.process.pid)
         self.set_deadline(None)
         self.loop.remove_reader(self.socket)
         self.loop.remove_writer(self.socket)

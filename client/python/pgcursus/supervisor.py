@@ -9,6 +9,7 @@ import os
 import subprocess
 import sys
 import time
+from argparse import Namespace
 from collections.abc import Callable
 
 from . import watchdog
@@ -33,7 +34,7 @@ class Delivery:
         # A crash dead-letters only a job that ran alone. A job whose last attempt was shared therefore gets another.
         self.runs_alone = job.attempt >= job.max_attempts + is_worker_shared
         self.is_isolated = False  # the database knows that it runs alone
-        self.is_acknowledged = False  # by the task, in a transaction that may still be open
+        self.acknowledged_at = 0.0  # by the task, in a transaction that may still be open; 0: not yet
         self.lease_ends_at = self.extend_at = self.started_at = self.settle_at = 0.0
         self.timeout_at = self.kill_at = math.inf
         self.interruption: Outcome | None = None  # the outcome of a job that the worker is ending
@@ -43,18 +44,17 @@ class Delivery:
 class Supervisor:
     """A job moves from `waiting` to a slot in `running`, and then to `ended`, which the worker empties."""
 
-    def __init__(self, lease: float, max_jobs_per_process: float, on_event: Callable[[], None]) -> None:
-        self.max_jobs_per_process, self.on_event = max_jobs_per_process, on_event
+    def __init__(self, options: Namespace, on_event: Callable[[], None]) -> None:
+        self.options, self.on_event = options, on_event
         # A coroutine is cancelled three margins before its lease ends, and any job is killed two margins before. The
         # watchdog acts one margin before.
-        self.margin = min(lease / 10, 1)
+        self.margin = min(float(options.lease) / 10, 1)
         command = [sys.executable, "-I", "-S", watchdog.__file__]
         self.watchdog = subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, start_new_session=True)
         self.waiting: list[Delivery] = []
         self.running: dict[Slot, dict[str, Delivery]] = {}  # by receipt
         self.ended: list[Delivery] = []
-        self.start_at = 0.0  # of the next process
-        self.stop_at = math.inf  # when running jobs are interrupted
+        self.start_at, self.stop_at = 0.0, math.inf  # when a process may start, and when running jobs are interrupted
 
     @property
     def is_stopping(self) -> bool:
@@ -65,7 +65,7 @@ class Supervisor:
 
     def is_open(self, slot: Slot) -> bool:
         """Whether the process will accept more jobs."""
-        return not slot.is_closed and slot.job_count < self.max_jobs_per_process
+        return not slot.is_closed and slot.job_count < (self.options.max_jobs_per_process or math.inf)
 
     def can_run_jobs(self) -> bool:
         may_start = time.monotonic() >= self.start_at
@@ -100,7 +100,7 @@ class Supervisor:
         starting = sum(not slot.is_ready for slot in self.running)
         try:
             for _ in range(min(needed, os.cpu_count() or 1) - starting):
-                self.running[Slot(self.watchdog, self.on_event)] = {}
+                self.running[Slot(self.watchdog, self.on_event, self.options.stall_timeout)] = {}
         except OSError as error:
             log.error("could not start a process: %s", error)
             self.start_at = now + START_PAUSE_SECONDS
@@ -111,9 +111,8 @@ class Supervisor:
             is_free = other is None or (other.is_coroutine and delivery.is_coroutine and not other.interruption)
             return slot.is_ready and self.is_open(slot) and is_free
 
-        def rank(slot: Slot) -> tuple[int, bool]:
-            return (len(self.running[slot]), slot.has_run_coroutines == delivery.is_coroutine)
-
+        # Coroutines join the others, and functions avoid pausing a loop that has open connections.
+        rank = lambda slot: (len(self.running[slot]), slot.has_run_coroutines == delivery.is_coroutine)
         return max(filter(fits, self.running), key=rank, default=None)
 
     def start(self, delivery: Delivery, slot: Slot, now: float) -> None:
@@ -132,7 +131,7 @@ class Supervisor:
         deliveries, lease_ends_at = self.running[slot], math.inf
         for delivery in deliveries.values():
             # After an acknowledgement, no other worker can take the job unless that is rolled back.
-            ends_at = math.inf if delivery.is_acknowledged else delivery.lease_ends_at
+            ends_at = math.inf if delivery.acknowledged_at else delivery.lease_ends_at
             lease_ends_at = min(lease_ends_at, ends_at)
             if not delivery.interruption:
                 self.check_limits(slot, delivery, ends_at, now)
@@ -147,12 +146,10 @@ class Supervisor:
     def receive(self, slot: Slot, now: float) -> None:
         for kind, receipt, value in slot.receive():
             if kind == "ready":
-                slot.is_ready = True
-            elif receipt not in self.running[slot]:  # from a thread that has outlived its job
-                continue
-            elif kind == "acknowledged":
-                self.running[slot][receipt].is_acknowledged = value
-            else:
+                slot.is_ready, slot.kill_at = True, slot.kill_at if slot.is_closed else math.inf
+            elif kind == "acknowledged" and receipt in self.running[slot]:  # a thread may outlive its job
+                self.running[slot][receipt].acknowledged_at = time.monotonic() if value else 0
+            elif kind == "done":
                 delivery = self.running[slot].pop(receipt)
                 delivery.outcome = value
                 self.ended.append(delivery)

@@ -1,10 +1,10 @@
 """A small process that kills the worker's processes if the worker cannot, because it was killed or is frozen.
 
 The processes cannot do that reliably themselves: a task may hold the interpreter lock. The watchdog reads lines with a
-process group and its deadline on the monotonic clock, or `None` for a group that has ended. It runs as a script, and
-imports little.
+session leader and its deadline on the monotonic clock, or `None` for one that has ended. It runs as a script.
 """
 
+import contextlib
 import math
 import os
 import select
@@ -15,11 +15,13 @@ import time
 GRACE_SECONDS = 0.5  # for a process to cancel its statements and end by itself
 
 
-def kill_group(group: int) -> None:
-    try:
-        os.killpg(group, signal.SIGKILL)
-    except (ProcessLookupError, PermissionError):
-        pass
+def kill_session(leader: int) -> None:
+    """Also reaches the subprocesses that have a process group of their own, where /proc lists them."""
+    names = os.listdir("/proc") if os.path.isdir("/proc") else []
+    for pid in [leader, *map(int, filter(str.isdigit, names))]:
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            if pid == leader or os.getsid(pid) == leader:
+                os.killpg(leader if pid == leader else os.getpgid(pid), signal.SIGKILL)
 
 
 def main() -> None:
@@ -30,9 +32,9 @@ def main() -> None:
     while True:
         wait = min([*deadlines.values(), time.monotonic() + 1]) - time.monotonic()
         if not select.select([sys.stdin], [], [], max(0, wait))[0]:
-            for group in [group for group, deadline in deadlines.items() if deadline <= time.monotonic()]:
-                kill_group(group)
-                deadlines[group] = math.inf
+            for leader in [leader for leader, deadline in deadlines.items() if deadline <= time.monotonic()]:
+                kill_session(leader)
+                deadlines[leader] = math.inf
         elif data := os.read(sys.stdin.fileno(), 65536):
             *lines, rest = (rest + data).split(b"\n")
             for name, value in map(bytes.split, lines):
@@ -41,10 +43,9 @@ def main() -> None:
                     deadlines[int(name)] = float(value)
         else:
             break
-    if deadlines:
-        time.sleep(max(0, min(GRACE_SECONDS, min(deadlines.values()) - time.monotonic())))
-    for group in deadlines:
-        kill_group(group)
+    time.sleep(max(0, min(GRACE_SECONDS, min(deadlines.values(), default=0) - time.monotonic())))
+    for leader in deadlines:
+        kill_session(leader)
 
 
 if __name__ == "__main__":

@@ -17,6 +17,7 @@ import psycopg
 from psycopg.errors import InvalidSchemaName, ObjectNotInPrerequisiteState, UndefinedFunction, UndefinedObject
 
 from .connection import Connector, ThreadedConnection, Unavailable
+from .database import Row
 from .job import log
 from .queue import Queue
 from .relay import RECONNECT_SECONDS, SETUP_HINT, Relay
@@ -24,8 +25,8 @@ from .supervisor import Delivery, Supervisor
 
 TICK_SECONDS = 0.1  # the precision of all timers
 ERROR_PAUSE_SECONDS = 5  # after take() has failed for a queue
-LOCK_WAIT_SECONDS = 0.4  # an empty take() that lasts longer has waited for a lock
 SETTLE_SECONDS = 2  # at the shutdown, for the database to answer after the last job has ended
+ACKNOWLEDGE = "SELECT pgcursus.acknowledge(VARIADIC %s::text[]);"
 EXTEND = "SELECT pgcursus.extend(%s, VARIADIC %s::text[])"
 
 
@@ -37,10 +38,9 @@ class Worker:
         self.loop = asyncio.get_running_loop()
         self.db = ThreadedConnection(connect)
         self.relay = Relay(listen or connect, listen is None, queues, options.poll_interval, self.wake_from_thread)
-        self.jobs = Supervisor(options.lease, options.max_jobs_per_process or math.inf, self.step)
+        self.jobs = Supervisor(options, self.step)
         self.may_have_work = asyncio.Event()  # for serve_database()
-        self.poll_at = 0.0
-        self.paused_until = {queue: 0.0 for queue in queues}
+        self.poll_at, self.paused_until = 0.0, dict.fromkeys(queues, 0.0)
         self.failing: set[Queue] = set()
         self.healthy_at, self.exit_status = time.monotonic(), 0
 
@@ -139,26 +139,28 @@ class Worker:
         if all(now < delivery.extend_at for delivery in held):
             return
         due = [delivery for delivery in held if now + self.options.lease / 6 >= delivery.extend_at]
-        together = [delivery for delivery in due if not delivery.is_acknowledged]
+        together = [delivery for delivery in due if not delivery.acknowledged_at]
         if len(together) > 1:
             with contextlib.suppress(psycopg.Error):
                 await self.db.query(EXTEND, self.lease, [each.job.receipt for each in together], lock_timeout_ms=100)
                 for delivery in together:
                     self.note_lease(delivery)
                 due = [delivery for delivery in due if delivery not in together]
-        for delivery in sorted(due, key=lambda delivery: delivery.is_acknowledged):
+        for delivery in sorted(due, key=lambda delivery: delivery.acknowledged_at):
             await self.extend_lease(delivery)
 
     async def extend_lease(self, delivery: Delivery) -> None:
         try:
             # A task's acknowledgement locks the job until it commits, which must not delay the other leases.
-            wait_ms = 1 if delivery.is_acknowledged else 100
+            wait_ms = 1 if delivery.acknowledged_at else 100
             await self.db.query(EXTEND, self.lease, [delivery.job.receipt], lock_timeout_ms=wait_ms)
             self.note_lease(delivery)
+            if delivery.acknowledged_at < self.db.connection.sent_at:  # it was rolled back
+                delivery.acknowledged_at = 0
         except ObjectNotInPrerequisiteState:
             self.note_loss(delivery)
         except psycopg.Error as error:
-            if not delivery.is_acknowledged:
+            if not delivery.acknowledged_at:
                 log.warning("could not extend the lease of %s: %s", delivery.job, error)
             delivery.extend_at = time.monotonic() + self.options.lease / 10
 
@@ -172,12 +174,16 @@ class Worker:
     async def settle_jobs(self) -> None:
         due = [delivery for delivery in self.jobs.ended if time.monotonic() >= delivery.settle_at]
         completed = [delivery for delivery in due if delivery.outcome.action == "acknowledge"]
-        if len(completed) > 1:
+        if completed:
+            # One transaction completes the jobs and takes their successors. After an error, each is tried separately.
+            queue, count = self.queues[0], self.capacity() * (time.monotonic() >= self.paused_until[self.queues[0]])
+            take, *parameters = queue.take(count, self.lease, is_concurrent=True) if count else ["SELECT WHERE false"]
             with contextlib.suppress(psycopg.Error):
-                receipts = [delivery.job.receipt for delivery in completed]
-                await self.db.query("SELECT pgcursus.acknowledge(VARIADIC %s::text[])", receipts)
+                rows = await self.db.query(ACKNOWLEDGE + take, [each.job.receipt for each in completed], *parameters)
                 self.jobs.ended = [delivery for delivery in self.jobs.ended if delivery not in completed]
                 due, self.poll_at = [delivery for delivery in due if delivery not in completed], 0
+                if count:
+                    self.accept(queue, rows)
         for delivery in due:
             await self.settle_job(delivery)
             await self.extend_leases()
@@ -237,13 +243,15 @@ class Worker:
         except Unavailable:
             self.poll_at = 0
             raise
+        return self.accept(queue, rows)
+
+    def accept(self, queue: Queue, rows: list[Row]) -> bool:
         self.failing.discard(queue)
-        if not rows and len(self.queues) > 1 and time.monotonic() - self.db.connection.sent_at > LOCK_WAIT_SECONDS:
-            self.pause(queue)  # so that it does not throttle the other queues
+        if not rows and len(self.queues) > 1 and time.monotonic() - self.db.connection.sent_at > 0.4:
+            self.pause(queue)  # it has waited for a lock, which must not throttle the other queues
         for row in rows:
-            delivery = Delivery(queue, queue.running_job(row), self.options.concurrency > 1)
-            self.note_lease(delivery)
-            self.jobs.waiting.append(delivery)
+            self.jobs.waiting.append(Delivery(queue, queue.running_job(row), self.options.concurrency > 1))
+            self.note_lease(self.jobs.waiting[-1])
             self.healthy_at = time.monotonic()
         self.jobs.step()
         return bool(rows)

@@ -297,6 +297,43 @@ def test_coroutine_tasks_can_share_an_engine_on_asyncpg(project, database):
     assert len(set(project.notes(10))) == 1
 
 
+@both
+def test_a_thread_of_anyio_ends_with_its_job(project, database):
+    tasks = """
+        import os, time, anyio.to_thread
+
+        @queue.task
+        async def fail():
+            await anyio.to_thread.run_sync(note, os.getpid())
+            raise ValueError
+
+        @queue.task(timeout=0.5)
+        async def hang():
+            await anyio.to_thread.run_sync(time.sleep, 3600)
+        """
+    start_worker(project, database, tasks)
+    assert "ValueError" in project.wait_for(project.publish("tasks.fail"), "dead")  # an idle thread does not count
+    assert "timed out" in project.wait_for(project.publish("tasks.hang"), "dead")
+    assert not os.path.exists(f"/proc/{project.notes()[0]}")
+
+
+@oldest
+def test_a_worker_runs_under_gevent(project, database):
+    tasks = """
+        from gevent import monkey
+        monkey.patch_all()
+        import time
+
+        @queue.task(timeout=1)
+        def sleep(seconds):
+            time.sleep(seconds)
+        """
+    worker = start_worker(project, database, tasks)
+    project.wait_for(project.publish("tasks.sleep", seconds=3600), "dead")
+    project.wait_for(project.publish("tasks.sleep", seconds=0.01, count=3), "completed")
+    stop(worker)
+
+
 SLEEPING = "SELECT pid FROM pg_stat_activity WHERE query = 'SELECT pg_sleep(3600)' AND datname = current_database()"
 
 
@@ -651,6 +688,40 @@ def test_a_django_task_has_the_start_up_of_the_workers_command(shop, command, op
     shop.start(*command, "pgcursus_worker", *options)
     shop.wait_for(shop.publish("shop.tasks.origin"), "completed")
     assert f"origin: {origin}\n" in shop.log()
+
+
+def test_a_django_task_is_completed_only_if_it_has_run_and_committed(shop):
+    tasks = """
+        import functools
+        from django.db import transaction
+
+        def plain(function):
+            return functools.wraps(function)(lambda: function())
+
+        @task
+        @plain
+        async def wrapped():
+            note("wrapped")
+
+        @task
+        def generator():
+            yield
+
+        @task
+        def leave_open():
+            transaction.atomic().__enter__()
+
+        @task
+        def write():
+            connection.cursor().execute("CREATE TABLE written ()")
+        """
+    shop.append("shop/tasks.py", tasks)
+    start_django_worker(shop)
+    assert "is a generator" in shop.wait_for(shop.publish("shop.tasks.generator"), "dead")
+    assert "atomic block" in shop.wait_for(shop.publish("shop.tasks.leave_open"), "dead")
+    for name in "wrapped", "write":
+        shop.wait_for(shop.publish(f"shop.tasks.{name}"), "completed")
+    assert shop.notes() == ["wrapped"] and sql(shop.dsn, "SELECT count(*) FROM written") == [["0"]]
 
 
 def test_a_record_runs_no_task_of_another_queue_and_imports_no_module(shop):

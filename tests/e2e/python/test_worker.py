@@ -101,6 +101,7 @@ def test_every_failure_is_recorded_and_the_worker_continues(app):
         app.publish("note", b"[1]"): (1, "the payload is not a JSON object"),
     }
     later = app.enqueue("fail", how="later")
+    app.environment["PGCLIENTENCODING"] = "LATIN1"
     expected[app.enqueue("fail", how="overdue")] = (3, "RetryError: rate limit")
     worker = app.start()
     for job, (attempts, error) in expected.items():
@@ -230,6 +231,14 @@ def test_a_task_ends_when_the_database_says_that_its_lease_is_lost(app):
     wait_until(lambda: not is_running(app.pids()[0]))
 
 
+def test_an_acknowledgement_that_was_rolled_back_does_not_exempt_a_task_from_its_lease(app):
+    _, job = app.start_blocked("roll_back", f"--lease={SLOWNESS / 2}")
+    for until in (app.status(job, "until") for _ in range(2)):
+        wait_until(lambda: app.status(job, "until") > until, what="an extension")
+    with app.cut_off():
+        wait_until(lambda: not is_running(app.pids()[0]))
+
+
 def test_a_task_may_continue_after_its_acknowledgement(app):
     _, job = app.start_blocked("acknowledge_first", f"--lease={SLOWNESS / 2}")
     app.value("SELECT pg_sleep(%s)", SLOWNESS)
@@ -287,6 +296,12 @@ def test_a_job_is_not_blamed_for_a_process_that_ended_before_it_started(app):
     app.start()
     for job in jobs:
         app.wait_for(job, "completed")
+
+
+def test_a_process_that_hangs_at_its_start_is_replaced(app):
+    app.start_blocked("block", "--concurrency=2", f"--stall-timeout={SLOWNESS}")
+    app.touch("hanging-start")
+    app.wait_for(app.enqueue("note", name="a"), "completed")
 
 
 def test_the_output_of_a_task_reaches_the_log_before_it_is_killed(app):
@@ -377,7 +392,7 @@ def test_timeouts_and_signals_work_while_the_database_does_not_answer(app):
 def test_a_worker_that_can_make_no_progress_exits(app, fault):
     if fault == "topics":
         app.value("SELECT pgcursus.drop_topic(%s), pgcursus.drop_topic(%s)", app.queue, app.queue + ".urgent")
-    app.touch("broken-lifespan" if fault == "start" else "nothing")
+    app.touch("broken-lifespan" if fault == "start" else "thread")  # which must not keep the worker alive
     with app.cut_off() if fault == "login" else contextlib.nullcontext():
         assert app.start(f"--stall-timeout={SLOWNESS}").wait(10 * SLOWNESS) == 1
     reason = {"login": "the database is unavailable", "topics": "no queue can be read", "start": "no process has"}

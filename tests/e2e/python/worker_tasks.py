@@ -8,6 +8,7 @@ import pathlib
 import re
 import signal
 import subprocess
+import threading
 import time
 
 import psycopg
@@ -42,6 +43,13 @@ def around_job(job):
     except Exception as error:
         print("hook:", job.headers.get("trace"), job.headers.get("raw"), job.scheduled_at, type(error).__name__)
         raise
+
+
+if os.path.exists("thread"):
+    threading.Thread(target=time.sleep, args=[3600]).start()
+if os.path.exists("hanging-start") and "PGCURSUS_SLOT" in os.environ:
+    os.unlink("hanging-start")
+    time.sleep(3600)
 
 
 def current_dsn():
@@ -97,7 +105,7 @@ def fail(how):
         os.kill(os.getpid(), signal.SIGKILL)
     raise {
         "error": ConnectionError("mail server is down"),
-        "unprintable": ValueError("a\0b\udc80c"),
+        "unprintable": ValueError("a\0b\udc80c€"),
         "exit": SystemExit(3),
         "permanent": pgcursus.PermanentError("no such address"),
         "later": pgcursus.RetryError("rate limit", delay=86400),
@@ -107,7 +115,7 @@ def fail(how):
 
 @main.task(name="hang", timeout=0.2)
 def hang():
-    subprocess.run(["flock", "--shared", "lock", "sleep", "3600"])
+    subprocess.run(["timeout", "3600", "flock", "--shared", "lock", "sleep", "3600"])
 
 
 main.task(name="block_with_timeout", timeout=3)(block.function)
@@ -125,6 +133,13 @@ def postpone():
 @main.task(name="acknowledge_first")
 def acknowledge_first(name):
     with psycopg.connect(os.environ["DATABASE_URL"], autocommit=True) as db:
+        pgcursus.current_job().acknowledge(db)
+    block(name)
+
+
+@main.task(name="roll_back")
+def roll_back(name):
+    with psycopg.connect(os.environ["DATABASE_URL"]) as db, db.transaction(force_rollback=True):
         pgcursus.current_job().acknowledge(db)
     block(name)
 

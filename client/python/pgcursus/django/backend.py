@@ -164,7 +164,7 @@ class DjangoTask(Task[..., Any]):
         fields = {"started_at": now, "last_attempted_at": now, "worker_ids": [""] * job.attempt}
         result = task_result(self.declaration, job.id, arguments, status=base.TaskResultStatus.RUNNING, **fields)
         signals.task_started.send(Backend, task_result=result)
-        return (result, [base.TaskContext(task_result=result)] if self.declaration.takes_context else [])
+        return result, [base.TaskContext(task_result=result)] if self.declaration.takes_context else []
 
 
 def finish(result: Any, value: Any, error: BaseException | None) -> None:

@@ -34,7 +34,10 @@ BEGIN
       _step := run_stand_in_relay(_lease, 'poll');
       SELECT _step.relayed, _step.warning INTO relayed, warning;
       _lease := _step.lease;
-      IF _is_idle OR _lease.deliver_at <= _now THEN  -- a notification may be for a delayed record
+      -- A notification may be for a delayed record. If records were appended, their commit comes first.
+      IF _is_idle AND relayed > 0 AND _lease.deliver_at > _now THEN
+        _lease.deliver_at := _now + interval '20 ms';
+      ELSIF _is_idle OR _lease.deliver_at <= _now THEN
         _step := run_stand_in_relay(_lease, 'deliver');
         warning := nullif(concat_ws('; ', warning, _step.warning), '');
         _lease := _step.lease;
