@@ -21,7 +21,8 @@
 #include "log/notify.h"
 
 #define LOCK_INTERVAL_US 1000000 /* bounds the failover time */
-#define IDLE_AFTER_US 1000000    /* time without records before going idle */
+#define IDLE_AFTER_US 100000     /* time without records before going idle */
+#define IDLE_RETRY_US 1000000    /* between attempts to go idle */
 #define IDLE_INTERVAL_US 1000000 /* poll interval while idle, for lost notifications */
 #define BUSY_US 50000            /* notifications closer than this switch to polling */
 #define HELD_PAUSE_US 20000      /* retry delay of RELAY_HELD; equals its lock wait */
@@ -405,7 +406,7 @@ static void outbox_note_result(struct outbox *outbox, int64_t now) {
     case GO_IDLE:
       outbox->is_idle = outbox->found_true;
       outbox->deliver_us = now; /* see set_relay_idle.sql */
-      outbox->record_us = now;  /* on failure, retry after another idle period */
+      outbox->record_us = outbox->is_idle ? now : now + IDLE_RETRY_US;
       break;
     default:
       outbox_note_records(outbox, now);
