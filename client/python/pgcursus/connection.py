@@ -36,7 +36,7 @@ def parse_dsn(dsn: str) -> dict[str, Any]:
     """Accepts a connection string or URI of libpq, or a URL of SQLAlchemy. Raises ValueError."""
     credentials: dict[str, str] = {}
     # libpq would take a part of a password with an unquoted @ or / for the host, and show that in its errors.
-    if url := re.fullmatch(r"(?s)postgres(?:ql)?(?:\+\w+)?://(?:([^:/?\[]*)(?::((?:(?![?&]\w+=).)*))?@)?(.*)", dsn):
+    if url := re.fullmatch(r"(?s)postgres(?:ql)?(?:\+\w+)?://(?:([^:/?\[]*)(?::((?:(?!\?\w+=).)*))?@)?(.*)", dsn):
         user, password, rest = url.groups()
         address, _, options = rest.partition("?")
         pairs = [pair.partition("=")[::2] for pair in options.split("&") if pair]

@@ -424,6 +424,7 @@ def test_a_url_of_sqlalchemy_works(app):
         "postgresql://worker:s3cret/shop",
         "postgresql://worker:a@s3cret@127.0.0.1:1/shop",
         "postgresql://worker:%zzs3cret@127.0.0.1:1/shop",
+        "postgresql://worker:a@s3cret&b=c@127.0.0.1:1/shop",
         "postgresql://worker:a?b=s3cret@127.0.0.1:1/shop",
         "postgresql://127.0.0.1:1/shop?password=%zzs3cret",
         "port=1 password=a s3cret",
