@@ -72,7 +72,8 @@ int registry_client_call(struct registry_client *client, struct registry_request
   long http_status = 0;
   curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, &http_status);
   struct json_object *parsed = NULL;
-  if (http_status == 200) json_scan_parse(buffer_slice(&body), JSON_SCAN_MAX_DEPTH, &parsed, NULL);
+  struct slice text = slice_of(body.data, body.length - 1);
+  if (http_status == 200) json_scan_parse(text, JSON_SCAN_MAX_DEPTH, &parsed, NULL);
   int status = EXIT_DONE;
   if (code != CURLE_OK) {
     status = cli_error("cannot reach the %s registry: %s", client->name, curl_easy_strerror(code));
