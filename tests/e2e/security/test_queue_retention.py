@@ -77,7 +77,7 @@ def test_a_restricted_queue_cannot_extend_retention(broker):
     for role in "outsider", "scanner":
         rejects(broker, role, "configure_queue('scanners', max_hold => '7 days')", "the ACL of group")
     sql(broker.dsn, "SELECT pgcursus.add_acl_entry('group', 'scanners', 'User:ann', 'read')")
-    assert joins_share_group(broker, "scanners", "scans")
+    wait_until(lambda: joins_share_group(broker, "scanners", "scans"), what="the broker to reload the ACLs")
     ann = log_in(broker, "PLAIN", "ann", "ann")
     assert share_consumer.set_config(ann, "scanners", "share.retention.hold.max.ms", "604800000") != 0
 
