@@ -197,7 +197,7 @@ def start_long_job(round, seconds):
 
 
 def worker_killed(round, random):
-    """SIGKILL for a worker during a job that would outlast its lease."""
+    """SIGKILL for a worker during a job that would run longer than its lease."""
     workers = round.python_workers
     workers.stop_worker(start_long_job(round, 3 * LEASE).worker, signal.SIGKILL)
     time.sleep(random.uniform(0, 1))
