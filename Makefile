@@ -39,6 +39,9 @@ BUCKET_PACKAGES := rclone
 BENCH_PACKAGES := python3-matplotlib python3-psutil python3-psycopg python3-yaml
 # For `make cluster` and its fault checker.
 CLUSTER_PACKAGES := patroni etcd-server python3-etcd python3-yaml haproxy openssl iproute2 nftables
+# For `make test-platforms`: other systems.
+PLATFORM_PACKAGES := debootstrap
+
 # For `make lint`, with npm to download ESLint.
 LINT_PACKAGES = clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml $(NODE_PACKAGES)
 # For `make site`, with npm to download Mermaid.
@@ -333,6 +336,10 @@ deps-aws-tools: deps deps-test
 deps-cluster:
 	@tools/install-packages $(CLUSTER_PACKAGES)
 
+.PHONY: deps-platforms
+deps-platforms:
+	@tools/install-packages $(PLATFORM_PACKAGES)
+
 .PHONY: deps-bench
 deps-bench:
 	@tools/install-packages $(BENCH_PACKAGES)
@@ -412,6 +419,10 @@ test-containers: deps deps-test ## build the images, and run them and the Compos
 	docker compose --file deploy/patroni/compose.yaml build
 	docker build --tag pgcursus-standalone --target standalone .
 	$(call run-tests,containers)
+
+.PHONY: test-platforms
+test-platforms: deps-clients deps-java deps-platforms ## Debian 12 and 13, arm64, Kubernetes, Keycloak and managed PostgreSQL; needs root and micromamba
+	$(call run-tests,platforms)
 
 SOAK_SECONDS ?= 1800
 

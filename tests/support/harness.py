@@ -55,6 +55,12 @@ def make(target, **variables):
     )
 
 
+def conda_programs(*packages):
+    """Returns the directory with the programs of conda-forge's packages, each `NAME=VERSION`. Installs them once."""
+    command = [ROOT / "tools/conda-environment", *packages]
+    return pathlib.Path(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.strip())
+
+
 def wait_until(condition, within=10.0 * SLOWNESS, every=0.02, what="condition"):
     """Polls condition() and returns its first true value. Fails after `within` seconds."""
     deadline = time.monotonic() + within

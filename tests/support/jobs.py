@@ -13,7 +13,7 @@ import tempfile
 import pytest
 
 import disposable
-from harness import BUILD, ROOT, sql
+from harness import BUILD, ROOT, SLOWNESS, sql
 
 TESTS = ROOT / "tests"
 
@@ -58,6 +58,7 @@ class Job:
     """
 
     max_other_jobs = math.inf
+    timeout = 250 * SLOWNESS  # seconds; ends a job that hangs
 
     def __init__(self, path):
         self.path, self.name, self.weight = path, str(path.relative_to(ROOT)), path.stat().st_size
@@ -194,3 +195,16 @@ class PytestFile(Job):
             self.add_skip(report)
         elif report.when == "call":
             outcome.passed += 1
+
+
+class PlatformFile(PytestFile):
+    """A file in tests/platforms. It runs alone, and a test that would be skipped fails."""
+
+    max_other_jobs = 0
+    timeout = 900 * SLOWNESS
+
+    def add_skip(self, report):
+        self.outcome.failures.append(
+            (f"tests/{report.nodeid}", f"a platform test must not be skipped: {report.longrepr}")
+        )
+        self.outcome.failed += 1

@@ -23,16 +23,10 @@ def interpreter(version):
     with contextlib.suppress(FileNotFoundError):
         if subprocess.run([f"python{version}", "-c", "import ensurepip"], capture_output=True).returncode == 0:
             return shutil.which(f"python{version}")
-    folder = harness.BUILD / f"cpython-{version}"
-    if not (folder / "complete").exists():
-        if not shutil.which("micromamba"):
-            raise Unavailable(f"neither python{version} nor micromamba is on the path")
-        shutil.rmtree(folder, ignore_errors=True)
-        create = ["micromamba", "create", "--quiet", "--yes", "--prefix", folder, "--channel", "conda-forge"]
-        if subprocess.run([*create, f"python={version}"]).returncode:
-            raise Unavailable(f"micromamba could not install Python {version}")
-        (folder / "complete").touch()
-    return folder / "bin/python"
+    try:
+        return harness.conda_programs(f"python={version}") / "python"
+    except subprocess.CalledProcessError:
+        raise Unavailable(f"python{version} is not on the path, and micromamba is missing or cannot install it")
 
 
 def python(name):
