@@ -11,12 +11,13 @@ endif
 .SECONDARY: # keep the objects of test programs
 
 # ---------------------------------------------------------------- packages
-# Everything the project needs on Debian 12. Only targets that depend on `deps` or `deps-*` install packages.
+# Everything the project needs on Debian and Ubuntu. Only targets that depend on `deps` or `deps-*` install packages.
+# tools/install-packages replaces % with the version of PostgreSQL.
 BUILD_PACKAGES := build-essential pkg-config libev-dev libpq-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev \
                   libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev esbuild \
                   libcjose-dev libcurl4-openssl-dev libexpat1-dev librdkafka-dev
 PACKAGES := $(BUILD_PACKAGES) libcmocka-dev \
-            postgresql-15 postgresql-client-15 postgresql-15-pgtap postgresql-15-plpgsql-check libtap-parser-sourcehandler-pgtap-perl \
+            postgresql-% postgresql-%-pgtap postgresql-%-plpgsql-check \
             python3 python3-pytest util-linux procps git curl
 TEST_PACKAGES := libfaketime haproxy pgbouncer kcat python3-hypothesis python3-psycopg python3-venv \
                  python3-avro python3-protobuf protobuf-compiler libprotobuf-dev
@@ -47,7 +48,7 @@ LINT_PACKAGES = clang-format clang-tidy clang shellcheck yamllint black flake8 h
 # For `make site`, with npm to download Mermaid.
 SITE_PACKAGES = git python3 python3-venv $(NODE_PACKAGES)
 DIST_PACKAGES := debhelper lintian git python3 python3-build python3-setuptools python3-wheel
-FUZZ_PACKAGES := clang libclang-rt-14-dev
+FUZZ_PACKAGES := clang libclang-rt-dev
 
 # ---------------------------------------------------------------- flavours
 # make SANITIZE=1 ... builds into build-asan/ with AddressSanitizer and UBSan.

@@ -41,6 +41,8 @@ class CertificateAuthority:
             60,
             "-subj",
             f"/CN={name}",
+            "-addext",
+            "keyUsage=critical,keyCertSign,cRLSign",  # required by RFC 5280, and by Python since 3.13
         )
 
     def issue(self, name, kind="ecdsa", days=60, alternative="DNS:localhost,IP:127.0.0.1", into=None, names_key=True):

@@ -13,6 +13,7 @@ SELECT p.oid, p.oid::regprocedure AS name, p.proname, l.lanname, p.prosecdef, p.
 SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'plpgsql_check') AS has_check,
        (SELECT 'lz4' = ANY (enumvals) FROM pg_settings WHERE name = 'default_toast_compression') AS has_lz4 \gset
 \if :has_check
+LOAD 'plpgsql_check';
 SELECT is((SELECT string_agg(o.proname || ' line ' || c.lineno || ': ' || c.message, E'\n')
              FROM pg_temp.ours o, plpgsql_check_function_tb(o.oid, all_warnings => true) c
             WHERE o.lanname = 'plpgsql' AND o.prorettype <> 'trigger'::regtype), NULL, 'plpgsql_check_finds_nothing');

@@ -422,7 +422,8 @@ static void an_idle_connection_is_small(void **state) {
   }
   size_t each = (mallinfo2().uordblks - before) / COUNT;
   print_message("an idle TLS connection holds %zu bytes\n", each);
-  assert_true(each < 24000);
+  /* OpenSSL 3.0 needs 19 kB and 3.5 needs 29 kB. Its two record buffers would add 33 kB. */
+  assert_true(each < 36000);
   for (int i = 0; i < COUNT; i++) {
     pairs[i].ops->close(pairs[i].fd, pairs[i].state);
     close(pairs[i].peer);
