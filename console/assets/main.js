@@ -117,11 +117,14 @@ function createView(given) {
       show(main, notice(true), ...children);
     },
     // Runs now, then periodically while the tab is visible. Failures are displayed and retried.
+    // Returns a function that runs it again. A run in progress may have read older data, so another one follows it.
     every(seconds, run) {
       let isRunning = false;
+      let isOutdated = false;
       const tick = async () => {
         if (isRunning || document.hidden) return;
         isRunning = true;
+        isOutdated = false;
         try {
           await run();
           problem = null;
@@ -130,12 +133,16 @@ function createView(given) {
           view.fail(failure);
         }
         isRunning = false;
+        if (isOutdated && !controller.signal.aborted) tick();
       };
       const timer = setInterval(tick, seconds * 1000);
       timers.add(timer);
       document.addEventListener('visibilitychange', tick, { signal: controller.signal });
       tick();
-      return tick;
+      return () => {
+        isOutdated = true;
+        return tick();
+      };
     },
     fail(failure) {
       if (failure.name === 'AbortError' || controller.signal.aborted) return;

@@ -10,6 +10,17 @@ from harness import sql, wait_until
 FIRST_ID = 2**53 + 1  # JavaScript would round it and every second one after it
 TAKE = "FROM pgcursus.take('mailers', 'mails', {})"
 
+# The next page polls only when `poll()` is called. While `held` is a list, responses to GET wait in it.
+HOLD_POLLS = """
+const send = fetch;
+window.setInterval = (tick) => { window.poll = tick; };
+window.fetch = async (url, options) => {
+  const response = await send(url, options);
+  if (window.held && options.method === 'GET') await new Promise((release) => held.push(release));
+  return response;
+};
+"""
+
 
 @pytest.fixture
 def mailers(start_broker, database):
@@ -94,6 +105,20 @@ def test_dead_letters_are_on_the_overview_until_they_are_redriven_or_discarded(b
     browser.see("Start offset", "Consumer lag\n37")
     browser.click("Overview")
     browser.see("No warnings")
+
+
+def test_a_change_during_a_poll_is_shown_without_waiting_for_the_next_poll(browser, mailers):
+    reject(mailers, 2)
+    browser.open(mailers)
+    browser.run(HOLD_POLLS)
+    browser.click("mailers")
+    browser.see("Dead\n2")
+    browser.run("window.held = []; window.poll()")
+    wait_until(lambda: browser.run("return held.length"), what="the poll's response")
+    confirm(browser, "Redrive all", "Redrive all dead jobs")
+    browser.see("2 jobs returned to the queue")
+    browser.run("held.forEach((release) => release()); window.held = null")
+    browser.see("No job is dead")
 
 
 def test_jobs_are_filtered_by_state_and_can_be_retried_and_cancelled(browser, mailers):

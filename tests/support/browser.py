@@ -30,6 +30,14 @@ axe.run({ runOnly: rules || tags, preload: false, resultTypes: ['violations'] })
   (result) => done(result.violations.flatMap((rule) => rule.nodes.map((node) => `${rule.id}: ${node.html}: ${node.failureSummary}`))),
   (error) => done([String(error)]));
 """
+# The console removes a message after a few seconds, which a stalled machine can miss.
+KEEP_MESSAGES = """
+window.messagesSinceClick = [];
+addEventListener('click', (event) => event.isTrusted && messagesSinceClick.splice(0), true);
+new MutationObserver((changes) => changes.filter((change) => change.target.id === 'messages').forEach(
+  (change) => change.addedNodes.forEach((node) => messagesSinceClick.push(node.textContent)),
+)).observe(document, { childList: true, subtree: true });
+"""
 NEXT_FRAME = "requestAnimationFrame(() => requestAnimationFrame(arguments[0]))"
 DEFAULT_SIZE = (1200, 760)
 
@@ -49,6 +57,7 @@ class Browser:
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
         self.driver = webdriver.Chrome(options=options, service=Service("/usr/bin/chromedriver"))
         self.driver.set_script_timeout(30 * SLOWNESS)
+        self.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": KEEP_MESSAGES})
         self.resize(*DEFAULT_SIZE)
 
     def reset(self):
@@ -80,9 +89,14 @@ class Browser:
         return self.run("return document.body.innerText")
 
     def see(self, *texts):
-        """Waits until the page shows all of the texts."""
+        """Waits until the page shows all of the texts. A message counts even if it has already faded."""
+
+        def is_shown():
+            shown = self.run("return [document.body.innerText, ...window.messagesSinceClick ?? []].join('\\n')")
+            return all(text in shown for text in texts)
+
         try:
-            wait_until(lambda: all(text in self.text() for text in texts), what=f"{texts} on the page")
+            wait_until(is_shown, what=f"{texts} on the page")
         except AssertionError as problem:
             raise AssertionError(f"{problem}; the page shows:\n{self.text()}") from None
 
