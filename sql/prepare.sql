@@ -15,16 +15,28 @@ END
 $$;
 
 -- A broker calls the functions of its own version. The caller has set pgcursus.schema_version to the new one.
+-- A frozen broker has lost its registration, but not its other sessions. Those of a stopped broker end in a moment.
 DO $$
 DECLARE
   _brokers text;
 BEGIN
-  IF to_regprocedure('pgcursus_internal.live_broker_keys()') IS NOT NULL THEN
+  IF to_regprocedure('pgcursus_internal.live_broker_keys()') IS NULL THEN
+    RETURN;
+  END IF;
+  IF (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m) < current_setting('pgcursus.schema_version')::int THEN
+    -- From now on, a new session of a broker waits in check_log_epoch(), and then sees the new version.
+    LOCK TABLE pgcursus_internal.schema_migrations IN ROW EXCLUSIVE MODE;
     SELECT string_agg(b.broker_id, ', ' ORDER BY b.broker_id) INTO _brokers
       FROM pgcursus_internal.broker_registrations b
-     WHERE b.lock_key = ANY (pgcursus_internal.live_broker_keys())
-       AND (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m)
-           < current_setting('pgcursus.schema_version')::int;
+     WHERE b.lock_key = ANY (pgcursus_internal.live_broker_keys());
+    FOR _attempt IN 1 .. CASE WHEN _brokers IS NULL THEN 40 ELSE 0 END LOOP
+      PERFORM pg_stat_clear_snapshot();
+      SELECT string_agg(format('session %s (%s)', s.pid, s.application_name), ', ' ORDER BY s.pid) INTO _brokers
+        FROM pgcursus_internal.broker_sessions() s JOIN pg_stat_activity a USING (pid)
+       WHERE has_function_privilege(a.usesysid, 'pgcursus_internal.register_broker'::regproc, 'EXECUTE');
+      EXIT WHEN _brokers IS NULL;
+      PERFORM pg_sleep(0.05);
+    END LOOP;
   END IF;
   IF _brokers IS NOT NULL THEN
     RAISE EXCEPTION 'cannot upgrade the schema while brokers of an older version are running: %', _brokers

@@ -14,6 +14,7 @@
 #include "db/database.h"
 #include "db/hosts.h"
 #include "db/race.h"
+#include "db/schema_files.h"
 #include "db/server.h"
 #include "db/session_settings.h"
 #include "db/timed_wait.h"
@@ -72,6 +73,14 @@ char *db_tag_statement(const struct db_connect *connect, const char *sql) {
                        connect->process, sql);
 }
 
+static bool run_tagged(const struct db_connect *connect, PGconn *pg, const char *sql,
+                       const struct db_wait_limit *wait_limit) {
+  char *tagged = db_tag_statement(connect, sql);
+  bool is_done = run_sql(pg, tagged, wait_limit);
+  free(tagged);
+  return is_done;
+}
+
 bool db_send_prepare(const struct db_connect *connect, PGconn *pg,
                      const struct db_statement *statement) {
   int parameters = 0;
@@ -84,8 +93,7 @@ bool db_send_prepare(const struct db_connect *connect, PGconn *pg,
 
 static bool prepare_all(struct db_connect *connect, PGconn *pg,
                         const struct db_wait_limit *wait_limit) {
-  connect->process = query_backend_pid(pg, wait_limit);
-  bool is_prepared = connect->process != 0;
+  bool is_prepared = true;
   for (unsigned i = 0; i < connect->statement_count && is_prepared; i++) {
     is_prepared =
         db_send_prepare(connect, pg, &connect->statements[i]) && finish_statement(pg, wait_limit);
@@ -248,10 +256,12 @@ static bool run_common_setup(const struct db_connect *connect, PGconn *pg,
       " set_config('enable_bitmapscan', 'off', false),"
       " set_config('enable_indexscan', 'on', false),"
       " set_config('plan_cache_mode', 'force_generic_plan', false),"
+      " set_config('pgcursus.schema_version', '%d', false),"
       " set_config('pgcursus.contact_since', "
       " (clock_timestamp() - interval '%lld ms')::text, false),"
       " set_config('pgcursus.synchronous_commit', current_setting('synchronous_commit'), false)",
-      (long long)connect->database->statement_timeout_ms, (long long)(contact_us / 1000));
+      (long long)connect->database->statement_timeout_ms, schema_newest_version(),
+      (long long)(contact_us / 1000));
   return run_sql(pg, sql, wait_limit);
 }
 
@@ -264,11 +274,13 @@ static bool set_up(struct db_connect *connect, PGconn *pg, int lost_process) {
   bool is_primary = !connect->database->is_standby;
   if (is_primary && !end_abandoned_wait(pg, lost_process, &wait_limit)) return false;
   if (!run_common_setup(connect, pg, &wait_limit)) return false;
-  if (is_primary && !run_sql(pg, "SELECT pgcursus_internal.check_log_epoch()", &wait_limit)) {
-    return false;
-  }
+  connect->process = query_backend_pid(pg, &wait_limit);
+  if (connect->process == 0) return false;
+  /* Checks the schema's version too. The tag then keeps migrations away (sql/prepare.sql). */
+  static const char check[] = "SELECT pgcursus_internal.check_log_epoch()";
+  if (is_primary && !run_tagged(connect, pg, check, &wait_limit)) return false;
   for (const char *const *sql = connect->setup; sql && *sql; sql++) {
-    if (!run_sql(pg, *sql, &wait_limit)) return false;
+    if (!run_tagged(connect, pg, *sql, &wait_limit)) return false;
   }
   return prepare_all(connect, pg, &wait_limit) && PQenterPipelineMode(pg) == 1;
 }

@@ -6,6 +6,8 @@
 #include "base/clock.h"
 #include "base/report.h"
 
+#define REMINDER_US 30000000 /* between the log lines of an outage, after the second */
+
 void db_health_add_connection(struct db_health *health) {
   health->expected++;
 }
@@ -39,9 +41,13 @@ void db_health_report(struct db_health *health, bool was_ready, bool is_ready, c
     report_event(REPORT_INFO, "PostgreSQL is available", NULL);
   } else if (!ready && health->was_ready) {
     health->lost_us = clock_monotonic_us();
+    health->remind_us = health->lost_us + REMINDER_US / 10;
     report_event(REPORT_WARN,
                  "PostgreSQL is not available; clients get retryable errors until it is back",
                  "reason", health->reason, NULL);
+  } else if (!is_ready && reason && health->lost_us && clock_monotonic_us() >= health->remind_us) {
+    health->remind_us = clock_monotonic_us() + REMINDER_US;
+    report_event(REPORT_WARN, "cannot reconnect to PostgreSQL", "reason", reason, NULL);
   }
   health->was_ready = ready;
 }

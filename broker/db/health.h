@@ -8,8 +8,9 @@
 struct db_health {
   unsigned expected; /* number of required connections */
   unsigned ready;
-  bool was_ready;  /* as last logged */
-  int64_t lost_us; /* time of the last transition to not ready */
+  bool was_ready;    /* as last logged */
+  int64_t lost_us;   /* time of the last transition to not ready */
+  int64_t remind_us; /* the next failed connection attempt after this time is logged */
   /* Since when no shared session has been lost; 0 until the next one is established. */
   int64_t contact_since_us;
   bool is_idle; /* set by db/pool.c; any sign of activity clears it */

@@ -4,15 +4,17 @@ Each earlier release is a dump in tests/vectors (see populated.py). The later re
 a changed function body and an added overload. A table named public.blocker makes its last file fail.
 """
 
+import os
 import re
 import shutil
+import signal
 import socket
 import subprocess
 
 import pytest
 
 import populated
-from harness import BROKER, ROOT, SANITIZED, SANITIZER_REPORT, SLOWNESS, dsn_with, sql, wait_until
+from harness import BROKER, ROOT, SANITIZED, SANITIZER_REPORT, SLOWNESS, dsn_with, sql, status_of, wait_until
 from proxy import Proxy
 
 pytestmark = pytest.mark.slow
@@ -83,6 +85,54 @@ def test_an_upgrade_is_refused_while_an_older_broker_runs(start_broker, database
     assert migrate(BROKER, database)[0] == 0, "a repair of the same version needs no stop"
     with broker.client() as client:
         client.call("CREATE", topic="t")
+
+
+def freeze_and_end_sessions(broker, condition):
+    """Stops the broker's process, and ends those of its sessions in pg_stat_activity that meet the condition."""
+    wait_until(lambda: sql(broker.dsn, "SELECT pgcursus_internal.live_broker_keys() <> '{}'") == [["t"]])
+    os.kill(broker.pid, signal.SIGSTOP)
+    sessions = (
+        f"FROM pg_stat_activity WHERE datname = current_database() AND application_name ^@ 'pgcursus ' AND {condition}"
+    )
+    sql(broker.dsn, f"SELECT pg_terminate_backend(pid, 60000) {sessions}")
+
+
+def test_an_upgrade_is_refused_while_a_frozen_broker_has_a_session(start_broker, database, later_release):
+    broker = start_broker(database, broker_id="frozen")
+    try:
+        freeze_and_end_sessions(broker, "pid IN (SELECT pid FROM pg_locks WHERE classid = 1885823844)")
+        status, output = migrate(later_release, database)
+    finally:
+        os.kill(broker.pid, signal.SIGCONT)
+    assert status != 0 and re.search(r"older version are running: session \d+ \(pgcursus frozen\)", output), output
+
+
+@pytest.mark.parametrize("change", ["upgraded", "restored"])
+def test_a_broker_that_reconnects_does_not_serve_another_schema(start_broker, database, later_release, change):
+    broker = start_broker(database, ready_grace_ms=1000)
+    newest = "pgcursus_internal.schema_migrations WHERE version = (SELECT max(version) FROM pgcursus_internal.schema_migrations)"
+    try:
+        freeze_and_end_sessions(broker, "true")
+        if change == "upgraded":
+            assert migrate(later_release, database)[0] == 0
+        else:
+            sql(database, f"CREATE TABLE public.newest AS SELECT * FROM {newest}; DELETE FROM {newest}")
+    finally:
+        os.kill(broker.pid, signal.SIGCONT)
+    hint = "Upgrade this broker" if change == "upgraded" else "Run pgcursusd migrate"
+    wait_until(lambda: re.search(f"has schema version .* supports only version .*{hint}", broker.log_text()), what=hint)
+    wait_until(lambda: status_of(broker, "/ready") == 503, what="the end of readiness")
+    with broker.client() as client, pytest.raises(Exception, match="unavailable|not_available"):
+        client.call("CREATE", topic="t")
+    assert sql(database, "SELECT count(*), pgcursus_internal.live_broker_keys() FROM pgcursus.topics") == [["0", "{}"]]
+    if change == "restored":
+        sql(database, "INSERT INTO pgcursus_internal.schema_migrations TABLE public.newest")
+        wait_until(lambda: status_of(broker, "/ready") == 200, what="readiness")
+
+
+def test_a_broker_of_an_earlier_release_is_rejected_when_it_reconnects(database):
+    with pytest.raises(RuntimeError, match="this broker supports only an earlier one"):
+        sql(database, "SET pgcursus.contact_since = '2026-01-01'; SELECT pgcursus_internal.check_log_epoch()")
 
 
 def test_an_upgrade_is_atomic_and_old_brokers_reject_it(database, later_release):

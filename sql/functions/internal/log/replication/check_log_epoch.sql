@@ -1,10 +1,11 @@
 -- check_log_epoch: starts a new log epoch if the current one is over. Every broker connection calls it first, in its
--- own transaction, so no broker reads or appends in an epoch that is over.
+-- own transaction, so no broker reads or appends in an epoch that is over, or uses a schema of another version.
 --
 -- Arguments: none.
 -- Returns:   nothing. It stores the log epoch in the setting pgcursus.log_epoch, for append().
--- Errors:    none.
--- Tables:    log_epoch_marker (locked), and as begin_log_epoch().
+-- Errors:    object_not_in_prerequisite_state on a broker's connection, which has set pgcursus.contact_since, if its
+--            pgcursus.schema_version is not the schema's. Release 0.2.0 and earlier do not set a version.
+-- Tables:    schema_migrations (locked against sql/prepare.sql, read), log_epoch_marker (locked), and as begin_log_epoch().
 --
 -- The commit does not wait for a standby. A standby that has any later commit has this one too.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_log_epoch()
@@ -13,7 +14,20 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 AS $$
+DECLARE
+  _supported CONSTANT int := nullif(current_setting('pgcursus.schema_version', true), '')::int;
+  _version int;
 BEGIN
+  IF current_setting('pgcursus.contact_since', true) <> '' THEN
+    LOCK TABLE schema_migrations IN SHARE MODE;
+    SELECT max(m.version) INTO _version FROM schema_migrations m;
+    IF _version IS DISTINCT FROM _supported THEN
+      RAISE EXCEPTION 'the database has schema version %, but this broker supports only %', coalesce(_version, 0),
+        coalesce('version ' || _supported, 'an earlier one')
+        USING ERRCODE = 'object_not_in_prerequisite_state',
+              HINT = CASE WHEN coalesce(_version, 0) < _supported THEN 'Run pgcursusd migrate.' ELSE 'Upgrade this broker.' END;
+    END IF;
+  END IF;
   IF log_epoch_is_over() THEN
     PERFORM set_config('synchronous_commit', 'local', true);
     LOCK TABLE log_epoch_marker IN EXCLUSIVE MODE;
