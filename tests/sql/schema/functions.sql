@@ -1,4 +1,8 @@
 -- Every function: checked by plpgsql_check, owned by the owner, pinned, closed to the public.
+SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'plpgsql_check') AS has_check \gset
+\if :has_check
+LOAD 'plpgsql_check';  -- must precede the first call of a PL/pgSQL function
+\endif
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -10,10 +14,8 @@ SELECT p.oid, p.oid::regprocedure AS name, p.proname, l.lanname, p.prosecdef, p.
   FROM pg_proc p JOIN pg_language l ON l.oid = p.prolang
  WHERE p.pronamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace);
 
-SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'plpgsql_check') AS has_check,
-       (SELECT 'lz4' = ANY (enumvals) FROM pg_settings WHERE name = 'default_toast_compression') AS has_lz4 \gset
+SELECT 'lz4' = ANY (enumvals) AS has_lz4 FROM pg_settings WHERE name = 'default_toast_compression' \gset
 \if :has_check
-LOAD 'plpgsql_check';
 SELECT is((SELECT string_agg(o.proname || ' line ' || c.lineno || ': ' || c.message, E'\n')
              FROM pg_temp.ours o, plpgsql_check_function_tb(o.oid, all_warnings => true) c
             WHERE o.lanname = 'plpgsql' AND o.prorettype <> 'trigger'::regtype), NULL, 'plpgsql_check_finds_nothing');
