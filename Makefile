@@ -40,8 +40,8 @@ BUCKET_PACKAGES := rclone
 BENCH_PACKAGES := python3-matplotlib python3-psutil python3-psycopg python3-yaml
 # For `make cluster` and its fault checker.
 CLUSTER_PACKAGES := patroni etcd-server python3-etcd python3-yaml haproxy openssl iproute2 nftables
-# For `make test-platforms`: other systems.
-PLATFORM_PACKAGES := debootstrap
+# For `make test-platforms`: other systems and arm64.
+PLATFORM_PACKAGES := mmdebstrap debian-archive-keyring gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
 
 # For `make lint`, with npm to download ESLint.
 LINT_PACKAGES = clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml $(NODE_PACKAGES)
@@ -56,6 +56,8 @@ FUZZ_PACKAGES := clang libclang-rt-dev
 ifeq ($(origin CC),default)
 CC       := gcc
 endif
+# With a cross compiler as CC, this command runs the programs that the build itself needs.
+EMULATOR ?=
 SANITIZE ?= 0
 ifeq ($(SANITIZE),1)
 BUILD    := build-asan
@@ -195,7 +197,7 @@ $(BUILD)/gen/%_messages.h $(BUILD)/gen/%_messages.c &: tools/generate-messages b
 # The fields of every CRS2 command, so that the CLI can report a misspelled one.
 $(BUILD)/gen/command_fields.c: $(BUILD)/list-commands
 	$(call say,GEN,$@)
-	$(Q)$< --fields > $@.tmp && mv $@.tmp $@
+	$(Q)$(EMULATOR) $< --fields > $@.tmp && mv $@.tmp $@
 
 $(BUILD)/obj/gen/%.o: $(BUILD)/gen/%.c | $(BUILD)/libraries-found
 	$(compile)
@@ -206,8 +208,8 @@ $(BUILD)/libbroker.a: $(BROKER_OBJECTS)
 
 # One object that exports only pgcursus_*, so that no symbol can clash with the host program's.
 $(BUILD)/obj/libpgcursus.o: $(LIBRARY_OBJECTS)
-	$(call say,LD,$@)ld -r $^ -o $@
-	$(Q)objcopy --wildcard --keep-global-symbol='pgcursus_*' $@
+	$(call say,LD,$@)$(CC) -r -nostdlib $^ -o $@
+	$(Q)$$($(CC) -print-prog-name=objcopy) --wildcard --keep-global-symbol='pgcursus_*' $@
 
 $(BUILD)/libpgcursus.a: $(BUILD)/obj/libpgcursus.o
 	$(call say,AR,$@)rm -f $@
@@ -544,7 +546,7 @@ dist: deps-build deps-dist ## source archive, Debian and Python packages, schema
 
 .PHONY: test-dist
 test-dist: dist ## install, start, upgrade and purge the packages in a clean Debian system; needs root
-	@tools/install-packages debootstrap systemd-container
+	@tools/install-packages mmdebstrap systemd-container
 	@tests/packages/run $(BUILD)/dist
 
 .PHONY: clean

@@ -18,10 +18,10 @@ env:
 jobs:
   make:
     name: ${{ matrix.name }}
-    runs-on: ubuntu-latest
+    runs-on: ${{ matrix.runner || 'ubuntu-latest' }}
     timeout-minutes: 120
     container:
-      image: debian:12
+      image: ${{ matrix.image || 'debian:12' }}
       # The Patroni checker creates network namespaces, and LeakSanitizer uses ptrace.
       options: --init --privileged --shm-size 2g
     strategy:
@@ -33,8 +33,18 @@ jobs:
           - name: Documentation site
             arguments: site
             artifact: build/site
-          - name: PostgreSQL 15
+          - name: Debian 12 and PostgreSQL 15
             arguments: test
+          - name: Debian 13
+            arguments: test
+            image: debian:13
+          - name: Ubuntu 24.04
+            arguments: test
+            image: ubuntu:24.04
+          - name: Debian 13 on arm64
+            arguments: test
+            image: debian:13
+            runner: ubuntu-24.04-arm
           - name: PostgreSQL 16
             arguments: test
             postgresql: 16
@@ -60,12 +70,21 @@ jobs:
           - name: Packages
             arguments: dist
             artifact: build/dist
+          - name: Packages for Debian 13
+            arguments: dist
+            image: debian:13
+            artifact: build/dist
     steps:
       - name: Install Git and make
-        run: apt-get update && apt-get install -y ca-certificates git make ${{ matrix.packages }}
+        run: apt-get update && apt-get install -y bzip2 ca-certificates git make ${{ matrix.packages }}
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      # For the S3 server, Helm and other versions of Python.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - name: Install the project's packages
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE" && make deps
       # The tests use the newest installed server.

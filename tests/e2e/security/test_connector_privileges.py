@@ -99,6 +99,8 @@ def test_a_sinks_temporary_types_run_in_neither_the_brokers_statements_nor_anoth
     )
     domain = f"CREATE DOMAIN pg_temp.%s AS pg_catalog.%s CHECK ({app.name}.witness());"
     body = "".join(domain % (name, name) for name in ("text", "jsonb", "bytea"))
+    # Recent minor releases of PostgreSQL forbid temporary types here.
+    body = f"BEGIN {body} EXCEPTION WHEN insufficient_privilege THEN END;"
     app.publish(topic, "a")
     app.sink(first, topic, body=f"IF pg_catalog.to_regtype('pg_temp.text') IS NULL THEN {body} END IF; {STORE}")
     wait_until(app.received, every=0.2)
