@@ -126,18 +126,21 @@ BEGIN
   END IF;
 
   -- Standbys are visible only with pg_read_all_stats. Without it the in-sync replica count is 1, so topics that require
-  -- more reject acks=all.
-  IF NOT pg_has_role(_owner.rolname, 'pg_read_all_stats', 'USAGE') THEN
+  -- more reject acks=all. Some managed services allow only pg_monitor to be granted, which includes it.
+  FOREACH _role IN ARRAY ARRAY['pg_read_all_stats', 'pg_monitor'] LOOP
+    EXIT WHEN pg_has_role(_owner.rolname, 'pg_read_all_stats', 'USAGE');
     BEGIN
-      EXECUTE format('GRANT pg_read_all_stats TO %I', _owner.rolname);
+      EXECUTE format('GRANT %I TO %I', _role, _owner.rolname);
+      EXIT;
     EXCEPTION
       WHEN unique_violation THEN
-        NULL;
+        EXIT;  -- a concurrent installation has granted it
       WHEN insufficient_privilege THEN
+        CONTINUE WHEN _role <> 'pg_monitor';
         RAISE NOTICE 'role "%" lacks pg_read_all_stats: standbys are invisible and the in-sync replica count is always 1', _owner.rolname
-          USING HINT = format('A superuser may run: GRANT pg_read_all_stats TO %I', _owner.rolname);
+          USING HINT = 'Ask an administrator to grant it pg_read_all_stats or pg_monitor.';
     END;
-  END IF;
+  END LOOP;
 
   -- pg_dump locks every table that it dumps, which needs the privilege to read it.
   SELECT pg_get_userbyid(d.datdba) INTO _role FROM pg_database d WHERE d.datname = current_database();

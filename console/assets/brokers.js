@@ -48,7 +48,7 @@ export function standbySummary(server) {
 function standbyList(server) {
   const note = (...text) => card('Standbys', null, h('p', { class: 'inside muted' }, text));
   if (!server) return note('Unknown until PostgreSQL responds.');
-  if (!server.standbys) return note('Grant ', h('code', null, 'pg_read_all_stats'), ' to the schema owner to see the standbys.');
+  if (!server.standbys) return note('Grant ', h('code', null, 'pg_read_all_stats'), ' or ', h('code', null, 'pg_monitor'), ' to the schema owner to see the standbys.');
   if (!server.standbys.length) return note('No standby is connected to the primary.');
   return card('Standbys', 'as reported by the primary', table('Standbys',
     [['Name', 'name'], ['Address', 'optional mono'], ['State'], ['Replication', 'optional'], ['Replay lag', 'number'], ['WAL to replay', 'number optional']],
