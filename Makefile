@@ -121,7 +121,7 @@ MESSAGES       := $(patsubst broker/protocol/%/wire/messages.tsv,%_messages.h,$(
 object = $(patsubst %.c,$(BUILD)/obj/%.o,$(1))
 BROKER_OBJECTS  := $(call object,$(BROKER_SOURCES)) $(BUILD)/obj/gen/sql_files.o $(BUILD)/obj/gen/pages.o $(BUILD)/obj/gen/openapi.o $(MESSAGES:%.h=$(BUILD)/obj/gen/%.o)
 LIBRARY_OBJECTS := $(patsubst %.c,$(BUILD)/obj/library/%.o,$(LIBRARY_SOURCES))
-CLI_OBJECTS     := $(call object,$(CLI_SOURCES)) $(BUILD)/obj/gen/command_fields.o
+CLI_OBJECTS     := $(call object,$(CLI_SOURCES)) $(BUILD)/obj/gen/command_fields.o $(BUILD)/obj/gen/check_names.o
 UNIT_PROGRAMS   := $(patsubst tests/unit/%.c,$(BUILD)/tests/%,$(UNIT_SOURCES))
 
 # These tests replace single functions, for example to make allocations fail.
@@ -198,6 +198,12 @@ $(BUILD)/gen/%_messages.h $(BUILD)/gen/%_messages.c &: tools/generate-messages b
 $(BUILD)/gen/command_fields.c: $(BUILD)/list-commands
 	$(call say,GEN,$@)
 	$(Q)$(EMULATOR) $< --fields > $@.tmp && mv $@.tmp $@
+
+# The names of the doctor's checks, so that the CLI can report a misspelled one.
+$(BUILD)/gen/check_names.c: tools/list-checks $(wildcard sql/functions/internal/check/check_*.sql) \
+                            broker/http/console/warnings.c broker/http/console/api_checks.c client/cli/commands/doctor.c
+	$(call say,GEN,$@)
+	$(Q)mkdir -p $(@D) && $^ > $@.tmp && mv $@.tmp $@
 
 $(BUILD)/obj/gen/%.o: $(BUILD)/gen/%.c | $(BUILD)/libraries-found
 	$(compile)

@@ -137,11 +137,10 @@ static void run_checks(struct api_call *call) {
     return;
   }
   if (!api_allows_sensitive(call)) { /* the findings name PostgreSQL's roles and sessions */
-    buffer_append_text(
-        body,
-        "{\"check\":\"local_only\",\"severity\":\"notice\",\"message\":\"PostgreSQL's settings and "
-        "sessions were not checked, because authentication is disabled and this client is "
-        "remote.\",\"advice\":\"Run the command on the broker's host, or set enable_sasl.\"},");
+    append_finding(call, "local_only", "notice",
+                   memory_copy_text("PostgreSQL's settings and sessions were not checked, because "
+                                    "authentication is disabled and this client is remote."),
+                   "Run the command on the broker's host, or set enable_sasl.");
     wait_for_stats(call);
     return;
   }
