@@ -98,7 +98,7 @@ BEGIN
   INSERT INTO pgcursus_internal.log_epoch_marker DEFAULT VALUES;
   INSERT INTO pgcursus_internal.housekeeping_progress (task)
   VALUES ('retention'), ('compaction'), ('producers'), ('storage_tables');
-  INSERT INTO pgcursus_internal.outbox_progress (system_id, seen, position) VALUES (0, pg_current_snapshot(), 0);
+  INSERT INTO pgcursus_internal.outbox_progress (seen, position) VALUES (pg_current_snapshot(), 0);
   INSERT INTO pgcursus_internal.published_key_expiry DEFAULT VALUES;
   INSERT INTO pgcursus_internal.transaction_cleanup (requests_done, records_done, checked_at) VALUES (0, 0, '-infinity');
   INSERT INTO pgcursus_internal.offset_trim_progress VALUES (0, 0, 0, 0);

@@ -21,7 +21,7 @@ struct cluster_progress cluster_status_progress(const struct control_result *res
 
 struct cluster_position {
   int32_t epoch;     /* incremented by a failover of PostgreSQL */
-  int64_t wal_bytes; /* the primary's flushed WAL position */
+  int64_t wal_bytes; /* the primary's WAL position; 0: unknown */
 };
 
 void cluster_status_read_position(struct request *request, request_callback on_done);

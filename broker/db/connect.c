@@ -138,6 +138,9 @@ static bool identify(PGconn *pg, const struct db_wait_limit *wait_limit,
   if (PQresultStatus(result) == PGRES_TUPLES_OK && PQntuples(result) == 1) {
     server->system = (uint64_t)strtoll(PQgetvalue(result, 0, 0), NULL, 10);
     server->timeline = (uint32_t)strtoul(PQgetvalue(result, 0, 1), NULL, 10);
+  } else if (PQstatus(pg) == CONNECTION_OK && has_responded) {
+    report_event(REPORT_WARN, "cannot read the timeline, so a former primary is not recognized",
+                 "reason", PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY), NULL);
   }
   PQclear(result);
   return has_responded;

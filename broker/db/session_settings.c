@@ -48,8 +48,8 @@ const char session_settings_sql[] =
     "  ELSIF current_setting('session_replication_role') = 'replica' THEN"
     "    RAISE EXCEPTION USING"
     "      MESSAGE = 'session_replication_role is replica, but pgcursus needs origin',"
-    "      HINT = format('Run as a superuser: ALTER ROLE %I SET session_replication_role = origin',"
-    "                    session_user);"
+    "      HINT = format('Have an administrator set it to origin for role %I, or in the'"
+    "                    || ' configuration of the server or its provider.', session_user);"
     "  END IF;"
     /* Needed to recognize the sessions of a frozen broker in pg_stat_activity. */
     "  IF has_parameter_privilege('track_activities', 'SET') THEN"

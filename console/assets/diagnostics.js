@@ -55,6 +55,7 @@ const checks = [
   },
   {
     found: (all) => all.tables, isMild: true,
+    unknownText: 'Table statistics are unavailable',
     okText: 'No bloated tables',
     title: (rows) => `${plural(rows.length, 'table')} with many dead rows`,
     why: 'Autovacuum removes them, unless a long transaction prevents it.',
@@ -63,6 +64,7 @@ const checks = [
   },
   {
     found: (all) => all.slots, isMild: true,
+    unknownText: 'Replication slots are unavailable',
     okText: 'No inactive replication slots',
     title: (rows) => `${plural(rows.length, 'inactive replication slot')}`,
     why: 'An inactive slot retains WAL and can fill the disk.',
@@ -80,6 +82,7 @@ const checks = [
 
 function check(row, all) {
   const found = row.found(all);
+  if (!found) return h('li', { key: row.why }, h('h2', { class: 'cross mild' }, row.unknownText), h('p', { class: 'why' }, h('code', null, 'pgcursus doctor'), ' shows the reason.'));
   if (!found.length) return h('li', { key: row.why }, h('h2', { class: 'tick' }, h('span', null, typeof row.okText === 'function' ? row.okText(all) : row.okText)));
   return h('li', { key: row.why }, h('h2', { class: `cross${row.isMild ? ' mild' : ''}` }, row.title(found)), h('p', { class: 'why' }, row.why),
     h('ul', { class: 'items' }, found.map(row.item)));
@@ -89,7 +92,7 @@ export function open(view) {
   view.show('Diagnostics', head('Diagnostics', null));
   view.every(5, async () => {
     const all = await view.get('/blockers');
-    const bad = checks.filter((row) => row.found(all).length);
+    const bad = checks.filter((row) => row.found(all)?.length !== 0);
     const sorted = [...bad, ...checks.filter((row) => !bad.includes(row))];
     view.show('Diagnostics',
       head('Diagnostics', bad.length ? `${plural(bad.length, 'problem')} found` : 'No problems found'),

@@ -1289,13 +1289,11 @@ CREATE UNLOGGED TABLE outbox_key_states (
 CREATE TABLE outbox_progress (
   -- The greatest is current.
   id bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
-  -- System identifier of the server that took the snapshot.
-  system_id bigint NOT NULL,
   -- Snapshot of the last step.
   seen pg_snapshot NOT NULL,
   -- The greatest bigint, unless there is a backlog.
   "position" bigint NOT NULL,
-  -- Start time of that server. The snapshot is not valid after a restart.
+  -- Start time of the server that took the snapshot, which is not valid after a restart.
   server_started_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
   CONSTRAINT outbox_progress_pkey PRIMARY KEY (id)
 );

@@ -9,6 +9,7 @@ import pytest
 
 from credentials import credential
 from harness import SqlSession, sql, wait_until
+from server_functions import denied
 
 USERS = json.dumps([{"principal": "boss", "token": "secret", "permissions": ["*"]}])
 
@@ -143,6 +144,12 @@ def test_diagnostics_explain_a_locked_partition(browser, broker, shop):
         remedy = browser.run("return document.querySelector('.do code').textContent")
         assert sql(broker.dsn, remedy) == [["t"]]
         browser.see("No partition is locked by a SQL session")
+
+
+def test_diagnostics_say_which_check_the_server_denies(browser, broker, shop):
+    with denied(broker.dsn, "TABLE pg_replication_slots"):
+        browser.open(broker, "diagnostics")
+        browser.see("Replication slots are unavailable", "No bloated tables")
 
 
 def test_login_is_required_when_authentication_is_enabled(browser, start_broker, database):

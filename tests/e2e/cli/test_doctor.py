@@ -12,7 +12,7 @@ from certificates import CertificateAuthority
 from credentials import set_user
 from deployment import Standby, make_synchronous
 from fleet import Fleet
-from harness import ROOT, SqlSession, dsn_with, free_port, sql, wait_until
+from harness import CLI, ROOT, SqlSession, dsn_with, free_port, sql, wait_until
 
 GOOD_SETTINGS = dict(
     fsync="on",
@@ -89,6 +89,16 @@ def test_findings_are_printed_with_their_advice(broker):
     assert cli_command.run(broker, "doctor", "-b", f"127.0.0.1:{free_port()}")[0] == 2
 
 
+def test_an_ignored_finding_is_mentioned_but_does_not_affect_the_exit_status(broker):
+    options = "doctor", "--fail-on", "error", "--ignore", "disk_full", "--ignore"
+    assert cli_command.run(broker, *options, "single_broker")[0] == 1
+    status, output, errors = cli_command.run(broker, *options, "fsync")
+    assert status == 0 and "fsync" not in output and "single_broker" in output
+    assert "ignored error: fsync" in errors and "errors: 0" in errors and "disk_full" not in errors
+    status, output, errors = cli_command.run(broker, *options, "fsnyc")
+    assert (status, output) == (2, "") and 'invalid value "fsnyc" for --ignore' in errors
+
+
 @pytest.mark.slow
 def test_bad_settings_are_reported_by_severity_and_the_advice_fixes_them(patient):
     bad = {
@@ -137,10 +147,10 @@ def test_the_limits_and_settings_of_the_brokers_role(patient, start_broker):
     limited = start_broker(
         dsn_with(patient.dsn, user="limited"), max_storage_bytes=1 << 40, max_database_connections=20
     )
-    assert "ALTER ROLE limited" in find(limited, "track_activities", "warning")["advice"]
+    assert "track_activities to on for role limited" in find(limited, "track_activities", "warning")["advice"]
     finding = find(limited, "connection_limit", "warning")
     assert finding["message"] == "The role limited allows 30 connections, but the brokers may open 40."
-    follow(patient.dsn, finding)
+    sql(patient.dsn, "ALTER ROLE limited CONNECTION LIMIT -1")
     wait_until_resolved(limited, "connection_limit", "single_broker")
 
 
@@ -208,7 +218,7 @@ def test_a_failed_connector(patient):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("function", ["check_blockers", "postgresql_stats"])
+@pytest.mark.parametrize("function", ["check_installation", "postgresql_stats"])
 def test_checks_that_fail_are_an_error(patient, function):
     sql(patient.dsn, f"ALTER FUNCTION pgcursus_internal.{function} RENAME TO hidden")
     try:
@@ -291,10 +301,11 @@ def test_a_missing_standby_and_a_database_outage(make_cluster, start_broker, scr
 
 
 def test_every_check_is_documented_and_provoked_by_a_test():
-    rules = "".join(path.read_text() for path in ROOT.glob("sql/functions/internal/check/*.sql"))
-    checks = re.findall(r"'(\w+)', (?:'error'|'warning'|'notice'|CASE)", rules)
-    checks += re.findall(r'\{"(\w+)", \w+, SEVERITY', (ROOT / "broker/http/console/warnings.c").read_text())
+    checks = re.findall(r'"(\w+)"', (CLI.parent / "gen/check_names.c").read_text())
     page = (ROOT / "docs/operations/doctor.md").read_text()
-    tests = (ROOT / "tests/unit/http/test_warnings.c").read_text() + (ROOT / __file__).read_text()
-    assert len(checks) > 40
-    assert [check for check in checks if f"`{check}`" not in page or check not in tests] == []
+    documented = re.findall(r"`(\w+)`", "".join(re.findall(r"(?m)^\|[^|]*\|([^|]*)\|[^|]*\|[^|]*\|$", page)))
+    files = "unit/http/test_warnings.c e2e/cli/test_doctor.py e2e/operations/test_missing_functions.py".split()
+    files += "e2e/security/test_listeners.py e2e/security/test_lock_holders.py e2e/storage/test_tiering_operations.py".split()
+    tests = "".join((ROOT / "tests" / file).read_text() for file in files)
+    assert sorted(documented) == checks
+    assert [check for check in checks if check not in tests] == []

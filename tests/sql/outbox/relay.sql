@@ -47,9 +47,7 @@ CREATE FUNCTION pg_temp.insert_foreign(_first int) RETURNS void LANGUAGE sql AS 
   SELECT pgcursus.publish('u', n, n) FROM generate_series(_first, _first + 1) n;
   UPDATE pgcursus_internal.outbox_records SET xid = CASE id % 2 WHEN 0 THEN '3' ELSE '9000000000' END::xid8;
   UPDATE pgcursus_internal.outbox_progress
-     SET (system_id, server_started_at, seen, position) =
-         (SELECT system_identifier, pg_postmaster_start_time(), pg_current_snapshot(), 9223372036854775807
-            FROM pg_control_system());
+     SET (server_started_at, seen, position) = (pg_postmaster_start_time(), pg_current_snapshot(), 9223372036854775807);
 $$;
 SELECT pg_temp.insert_foreign(10) \g /dev/null
 UPDATE outbox_progress SET server_started_at = server_started_at - interval '1 day';

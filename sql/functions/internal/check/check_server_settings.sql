@@ -2,14 +2,14 @@
 --
 -- Arguments: _version  the release, as in server_version_num.
 -- Returns:   findings, as check_installation().
--- Tables:    pg_settings, pg_replication_slots (read).
+-- Tables:    pg_settings, pg_database, pg_db_role_setting (read).
 --
 -- Brokers override some settings in their sessions. For those it reads reset_val, the default of the session's role and
 -- database.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_server_settings(
   _version int DEFAULT current_setting('server_version_num')::int)
 RETURNS TABLE ("check" text, severity text, message text, advice text)
-LANGUAGE sql STABLE SECURITY DEFINER
+LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 AS $$
@@ -22,14 +22,16 @@ AS $$
    WHERE f.major = _version / 10000 AND _version % 10000 < f.minor
    UNION ALL
   SELECT s.name, r.severity, format('%s is %s: %s.', s.name, coalesce(r.bad_value, current_setting(s.name)), r.consequence),
-         CASE WHEN s.source = 'command line'
-              THEN format('Start PostgreSQL with -c %s=%s', s.name, r.recommended)
-              WHEN EXISTS (SELECT FROM pg_db_role_setting d, unnest(d.setconfig) AS c (setting)
-                            WHERE starts_with(c.setting, s.name || '=')
-                              AND d.setdatabase IN (0, (SELECT b.oid FROM pg_database b WHERE b.datname = current_database()))
-                              AND d.setrole IN (0, (SELECT o.oid FROM pg_roles o WHERE o.rolname = session_user)))
+         CASE WHEN p.may_alter_database AND (p.is_overridden OR NOT p.may_alter_system)
               THEN format('ALTER DATABASE %I SET %s = %L; or likewise ALTER ROLE %I. Brokers notice it when they reconnect.',
                           current_database(), s.name, r.recommended, session_user)
+              WHEN p.is_overridden
+              THEN format('Ask an administrator to set %s to %s for role %I in this database.', s.name, r.recommended, session_user)
+              WHEN NOT p.may_alter_system
+              THEN format('Set %1$s to %2$s in the configuration of the server or its provider. If the provider manages it, '
+                          'waive this with pgcursus doctor --ignore %1$s.', s.name, r.recommended)
+              WHEN s.source = 'command line'
+              THEN format('Start PostgreSQL with -c %s=%s', s.name, r.recommended)
               ELSE format('ALTER SYSTEM SET %s = %L; %s', s.name, r.recommended,
                           CASE s.context WHEN 'postmaster' THEN 'then restart PostgreSQL.' ELSE 'SELECT pg_reload_conf();' END)
          END
@@ -49,10 +51,19 @@ AS $$
       ('idle_in_transaction_session_timeout', 'notice', '0', NULL, '10min',
        'a forgotten transaction can block a partition and retention indefinitely'),
       ('max_slot_wal_keep_size', 'notice', NULL,
-       current_setting('max_slot_wal_keep_size') = '-1' AND EXISTS (SELECT FROM pg_replication_slots), '50GB',
+       current_setting('max_slot_wal_keep_size') = '-1' AND (read_server('slots')).value <> '[]', '50GB',
        'a replication slot can fill the disk')
     ) AS r (name, severity, bad_value, is_bad, recommended, consequence)
     JOIN pg_settings s USING (name)
+    JOIN pg_database b ON b.datname = current_database()
+   CROSS JOIN LATERAL (
+         SELECT EXISTS (SELECT FROM pg_db_role_setting d, unnest(d.setconfig) AS c (setting)
+                         WHERE starts_with(c.setting, s.name || '=') AND d.setdatabase IN (0, b.oid)
+                           AND d.setrole IN (0, to_regrole(quote_ident(session_user)))) AS is_overridden,
+                pg_has_role(session_user, b.datdba, 'USAGE')
+                AND (s.context = 'user' OR s.context = 'superuser' AND has_parameter_privilege(session_user, s.name, 'SET')) AS may_alter_database,
+                has_parameter_privilege(session_user, s.name, 'ALTER SYSTEM') AND has_function_privilege(session_user, 'pg_reload_conf()', 'EXECUTE')
+                AND current_setting('allow_alter_system', true) IS DISTINCT FROM 'off' AS may_alter_system) p
    WHERE coalesce(r.is_bad, s.reset_val = r.bad_value)
    UNION ALL
   SELECT 'pending_restart', 'notice',

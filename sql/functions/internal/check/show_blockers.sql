@@ -4,8 +4,8 @@
 --            transactions  producer transactions open for more than a second, oldest first;
 --            sessions      SQL transactions open for more than ten seconds;
 --            waits         lock waiters and their blockers;
---            tables        tables with many dead rows;
---            slots         inactive replication slots that retain WAL;
+--            tables        tables with many dead rows; NULL if unknown, as in read_server();
+--            slots         inactive replication slots that retain WAL; likewise;
 --            leader        the housekeeping leader, as in cluster_state();
 --            removed_logs  the number of deleted or truncated logs that await cleanup;
 --            connections   {used, max, brokers}: those of the server, and the number of each broker by its ID.
@@ -56,16 +56,8 @@ AS $$
                    GROUP BY l.pid
                    ORDER BY since LIMIT 100) w
             JOIN pg_stat_activity a USING (pid)),
-         (SELECT coalesce(json_agg(json_build_object(
-                   'table', s.relname, 'live', s.n_live_tup, 'dead', s.n_dead_tup,
-                   'vacuumed_at', greatest(s.last_vacuum, s.last_autovacuum)) ORDER BY s.n_dead_tup DESC), '[]')
-            FROM pg_stat_user_tables s
-           WHERE s.schemaname = 'pgcursus_internal' AND s.n_dead_tup > 50000 AND s.n_dead_tup > s.n_live_tup / 2),
-         (SELECT coalesce(json_agg(json_build_object(
-                   'slot', r.slot_name, 'retained_bytes', pg_wal_lsn_diff(pg_current_wal_lsn(), r.restart_lsn))
-                   ORDER BY r.slot_name), '[]')
-            FROM pg_replication_slots r
-           WHERE NOT r.active AND pg_wal_lsn_diff(pg_current_wal_lsn(), r.restart_lsn) > 67108864),
+         (read_server('bloat')).value::json,
+         jsonb_path_query_array((read_server('slots')).value, '$[*] ? (@.is_active == false && @.retained_bytes > 67108864)')::json,
          (SELECT s.leader FROM cluster_state() s),
          (SELECT count(*) FROM pgcursus_internal.removed_logs r),
          json_build_object(

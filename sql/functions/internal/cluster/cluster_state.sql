@@ -1,6 +1,6 @@
 -- cluster_state: returns the cluster-wide fields of CLUSTER_STATUS.
 --
--- Returns:   wal_position  the current WAL position in bytes;
+-- Returns:   wal_position  the current WAL position in bytes; NULL if unknown;
 --            leader        the housekeeping leader; NULL if there is none or the owner lacks pg_read_all_stats.
 -- Tables:    broker_registrations, pg_locks, pg_stat_activity (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.cluster_state(OUT wal_position bigint, OUT leader text)
@@ -8,7 +8,7 @@ LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 AS $$
-  SELECT pg_wal_lsn_diff(pg_current_wal_lsn(), '0/0')::bigint,
+  SELECT (read_server('wal_position')).value::bigint,
          (SELECT n.broker_id
             FROM pg_locks l
             JOIN pg_stat_activity a ON a.pid = l.pid

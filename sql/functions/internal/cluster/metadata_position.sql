@@ -1,10 +1,10 @@
 -- metadata_position: the counterpart of the position of Kafka's metadata log, for DescribeQuorum.
 --
--- Returns:   epoch  the log epoch, which a failover increments; wal_bytes  the primary's flushed WAL position.
+-- Returns:   epoch  the log epoch, which a failover increments; wal_bytes  the primary's WAL position, or NULL.
 CREATE OR REPLACE FUNCTION pgcursus_internal.metadata_position(OUT epoch int, OUT wal_bytes bigint)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 AS $$
-  SELECT log_epoch(), (pg_current_wal_flush_lsn() - '0/0')::bigint
+  SELECT log_epoch(), (read_server('wal_position')).value::bigint
 $$;

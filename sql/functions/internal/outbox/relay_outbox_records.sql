@@ -90,8 +90,8 @@ BEGIN
   PERFORM pg_advisory_xact_lock(1885823843, 5);  -- for spin_for_partition_lock()
   _more := _chunk.found_count > coalesce(cardinality(_chunk.ids), 0);
   IF _may_save THEN
-    INSERT INTO outbox_progress (system_id, server_started_at, seen, position)
-    VALUES (_from.system_id, _from.server_started_at, _chunk.seen, CASE WHEN _more THEN _chunk.last_id ELSE _everything END);
+    INSERT INTO outbox_progress (server_started_at, seen, position)
+    VALUES (_from.server_started_at, _chunk.seen, CASE WHEN _more THEN _chunk.last_id ELSE _everything END);
     DELETE FROM outbox_progress p WHERE p.id = _from.id;
     PERFORM set_config('pgcursus.outbox_snapshot', _chunk.seen::text, false);
   END IF;

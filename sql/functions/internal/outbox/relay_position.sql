@@ -23,9 +23,7 @@ BEGIN
   SELECT p.* INTO _from FROM outbox_progress p ORDER BY p.id DESC LIMIT 1;
   IF _from.server_started_at IS DISTINCT FROM pg_postmaster_start_time()
      OR pg_snapshot_xmax(_from.seen) > pg_snapshot_xmax(pg_current_snapshot()) THEN
-    SELECT c.system_identifier, pg_postmaster_start_time(), pg_current_snapshot(), 0::bigint
-      INTO _from.system_id, _from.server_started_at, _from.seen, _from.position
-      FROM pg_control_system() c;
+    SELECT pg_postmaster_start_time(), pg_current_snapshot(), 0::bigint INTO _from.server_started_at, _from.seen, _from.position;
   ELSIF _from.position = 9223372036854775807 AND pg_snapshot_xmax(_seen) > pg_snapshot_xmax(_from.seen) THEN
     _from.seen := _seen;
   END IF;
