@@ -98,7 +98,7 @@ BEGIN
   INSERT INTO pgcursus_internal.log_epoch_marker DEFAULT VALUES;
   INSERT INTO pgcursus_internal.housekeeping_progress (task)
   VALUES ('retention'), ('compaction'), ('producers'), ('storage_tables');
-  ALTER TABLE pgcursus_internal.outbox_progress DROP COLUMN IF EXISTS system_id;  -- NOT NULL in a dump from before 0038
+  ALTER TABLE pgcursus_internal.outbox_progress DROP COLUMN IF EXISTS system_id;  -- NOT NULL in a dump from before 0037
   INSERT INTO pgcursus_internal.outbox_progress (seen, position) VALUES (pg_current_snapshot(), 0);
   INSERT INTO pgcursus_internal.published_key_expiry DEFAULT VALUES;
   INSERT INTO pgcursus_internal.transaction_cleanup (requests_done, records_done, checked_at) VALUES (0, 0, '-infinity');
