@@ -435,6 +435,7 @@ static void open_log(struct broker_process *broker) {
       .poll_interval_ms = config->wait_poll_interval_ms,
   };
   broker->reads = read_pool_open(&read_options);
+  fetcher_register_metrics();
   broker->following = (struct fetcher_services){.loop = broker->parts.loop,
                                                 .reads = broker->reads,
                                                 .topics = broker->parts.topics,

@@ -759,19 +759,21 @@ void fetcher_begin(struct fetcher *fetcher, struct identity *identity) {
   fetcher_next(fetcher);
 }
 
+static struct metric_series *records_total, *bytes_total;
+
+void fetcher_register_metrics(void) {
+  records_total =
+      metric_with(metric_counter("pgcursus_records_delivered_total",
+                                 "Records delivered to consumers by this broker.", NULL, NULL),
+                  NULL, NULL);
+  bytes_total = metric_with(
+      metric_counter("pgcursus_bytes_delivered_total",
+                     "Payload and key bytes delivered to consumers, as stored.", NULL, NULL),
+      NULL, NULL);
+}
+
 /* Partial batches are prorated by offset range, which is approximate after compaction. */
 void fetcher_count_delivered(const struct visible *visible, int64_t end_offset) {
-  static struct metric_series *records_total, *bytes_total;
-  if (records_total == NULL) {
-    records_total =
-        metric_with(metric_counter("pgcursus_records_delivered_total",
-                                   "Records delivered to consumers by this broker.", NULL, NULL),
-                    NULL, NULL);
-    bytes_total = metric_with(
-        metric_counter("pgcursus_bytes_delivered_total",
-                       "Payload and key bytes delivered to consumers, as stored.", NULL, NULL),
-        NULL, NULL);
-  }
   for (unsigned i = 0; i < visible->part_count; i++) {
     const struct log_batch *batch = visible->parts[i].batch;
     int64_t from = visible->parts[i].from_offset, to = batch->last_offset + 1;

@@ -211,6 +211,7 @@ void fetcher_advance(struct fetcher *fetcher, struct fetcher_position rest);
 
 /* Counts records below `end_offset` as delivered, for callers that read without a fetcher. */
 void fetcher_count_delivered(const struct visible *visible, int64_t end_offset);
+void fetcher_register_metrics(void); /* once, at startup */
 
 /* Starts the next fetch where fetcher_advance() left off. No source may have failed. */
 void fetcher_next(struct fetcher *fetcher);
