@@ -181,8 +181,8 @@ static void fetch_keep(struct kafka_call *call, struct kafka_fetcher *fetcher) {
   for (unsigned i = 0; i < fetcher->partition_count; i++) {
     if (fetcher->partitions[i].status != FETCHER_OK) is_reusable = false;
   }
+  fetcher_advance(&fetcher->base, (struct fetcher_position){.source = fetcher->partition_count});
   if (is_reusable) {
-    fetcher_advance(&fetcher->base, (struct fetcher_position){.source = fetcher->partition_count});
     client->fetcher = fetcher;
   } else {
     cached_fetcher_free(fetcher);

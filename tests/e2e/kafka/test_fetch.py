@@ -361,3 +361,11 @@ def test_another_broker_stops_serving_deleted_records_from_its_cache(kafka, seco
     kafka.delete_records(topic, 1)
     assert second_kafka.fetch(topic)["error_code"] == Error.OFFSET_OUT_OF_RANGE
     assert second_kafka.read(topic, 1) == {1: "b"}
+
+
+@pytest.mark.parametrize("max_wait_ms", [0, MINUTES])
+def test_fetched_records_count_as_delivered_whether_or_not_the_fetch_may_wait(broker, kafka, topic, max_wait_ms):
+    produce(kafka, topic, 0, batches=3)
+    before = broker.metric("pgcursus_records_delivered_total")
+    assert fetched(fetch(kafka, topic, {0: 0}, max_wait_ms=max_wait_ms)) == {0: [0, 1, 2]}
+    assert broker.metric("pgcursus_records_delivered_total") == before + 3
