@@ -10,6 +10,7 @@ STATISTICS = (
     "postgresql_stats()",
     "group_stats(1000)",
     "remote_storage_stats()",
+    "schedule_stats()",
 )
 
 

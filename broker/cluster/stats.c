@@ -76,12 +76,18 @@ static CONTROL_STATEMENT(
         "SELECT broker_id, version, clients, valid_at, records_appended,"
         " records_delivered, bytes_delivered FROM pgcursus_internal.broker_stats()",
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(stats_schedules,
+                         .base.sql =
+                             "SELECT total, failing, missed_runs, delay_seconds"
+                             " FROM pgcursus_internal.schedule_stats()",
+                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
-enum stats_query { GROUPS, TOPICS, SERVER, SUMMARIES, REMOTE, BROKERS, QUERY_COUNT };
+enum stats_query { GROUPS, TOPICS, SERVER, SUMMARIES, REMOTE, BROKERS, SCHEDULES, QUERY_COUNT };
 
 static const struct control_statement *const statements[QUERY_COUNT] = {
     [GROUPS] = &stats_groups,       [TOPICS] = &stats_topics, [SERVER] = &stats_server,
-    [SUMMARIES] = &stats_summaries, [REMOTE] = &stats_remote, [BROKERS] = &stats_brokers};
+    [SUMMARIES] = &stats_summaries, [REMOTE] = &stats_remote, [BROKERS] = &stats_brokers,
+    [SCHEDULES] = &stats_schedules};
 
 struct stats {
   struct control_call call;
@@ -493,6 +499,16 @@ static void write_storage(const struct storage_status *storage, struct buffer *o
               "1 while the disk of the database is full.");
 }
 
+static void write_schedules(const PGresult *rows, struct buffer *out) {
+  write_gauge(out, "pgcursus_schedules", db_get_int4(rows, 0, 0), "Schedules of recurring jobs.");
+  write_gauge(out, "pgcursus_schedules_failing", db_get_int4(rows, 0, 1),
+              "Schedules whose next run could not be published.");
+  write_gauge(out, "pgcursus_schedule_missed_runs", (double)db_get_int8(rows, 0, 2),
+              "Runs that the existing schedules have skipped because a later one was due.");
+  write_gauge(out, "pgcursus_schedule_delay_seconds", db_get_float8(rows, 0, 3),
+              "Age of the oldest run of a schedule that is due and not published yet.");
+}
+
 void stats_write_metrics(struct stats *stats, struct buffer *out) {
   const struct stats_results *results = stats_latest(stats, METRICS_AGE_US);
   if (results == NULL) return;
@@ -503,6 +519,7 @@ void stats_write_metrics(struct stats *stats, struct buffer *out) {
   size_t limit = (size_t)stats->limit;
   write_topics(results, limit, out);
   write_storage(&results->storage, out);
+  write_schedules(stats->shown[SCHEDULES], out);
   write_gauge(out, "pgcursus_remote_overdue_deletions", (double)results->remote.overdue_deletions,
               "Retired objects that remain in remote storage after remote_delete_delay_ms.");
   size_t topics_omitted = results->topic_count > limit ? results->topic_count - limit : 0;

@@ -420,10 +420,10 @@ static void register_metrics(struct append *append) {
       metric_with(metric_histogram("pgcursus_append_batch_requests",
                                    "Produce requests per append batch.", NULL, NULL, sizes, count),
                   NULL, NULL);
-  append->records_total =
-      metric_with(metric_counter("pgcursus_records_appended_total",
-                                 "Records appended by this broker.", NULL, NULL),
-                  NULL, NULL);
+  append->records_total = metric_with(
+      metric_counter("pgcursus_records_appended_total",
+                     "Records appended by this broker, except those of publish().", NULL, NULL),
+      NULL, NULL);
   append->bytes_total =
       metric_with(metric_counter("pgcursus_bytes_appended_total",
                                  "Bytes of the records appended by this broker.", NULL, NULL),

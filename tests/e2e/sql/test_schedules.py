@@ -7,7 +7,7 @@ import subprocess
 import psycopg
 import pytest
 
-from harness import ROOT, SLOWNESS, migrate, sql, wait_until
+from harness import ROOT, SLOWNESS, metric_of, migrate, sql, wait_until
 
 THIS_YEAR = "date_trunc('year', now(), 'UTC')"
 
@@ -32,6 +32,17 @@ def final_runs(dsn):
     busy = "SELECT 1 FROM pgcursus.schedules WHERE next_run_at < now() UNION SELECT 1 FROM pgcursus_internal.outbox_records"
     wait_until(lambda: not sql(dsn, busy), within=60 * SLOWNESS, every=0.2, what="the due runs")
     return runs(dsn)
+
+
+def test_metrics_count_failing_schedules_and_missed_runs(database, start_broker):
+    create(database, 3)
+    sql(database, set_next_run(f"{THIS_YEAR} - interval '2 years'", "name <> '3'"))
+    sql(database, "UPDATE pgcursus_internal.schedule_definitions SET roles = '{gone}' WHERE name = '1'")
+    broker = start_broker(database)
+    wait_until(lambda: runs(database) == [2], what="the run")
+    wait_until(lambda: metric_of(broker, "pgcursus_schedule_missed_runs") == 2, what="the metrics")
+    assert (metric_of(broker, "pgcursus_schedules"), metric_of(broker, "pgcursus_schedules_failing")) == (3, 1)
+    assert metric_of(broker, "pgcursus_schedule_delay_seconds") > 2 * 365 * 86400
 
 
 @pytest.mark.slow
