@@ -42,6 +42,8 @@ BENCH_PACKAGES := python3-matplotlib python3-psutil python3-psycopg python3-yaml
 CLUSTER_PACKAGES := patroni etcd-server python3-etcd python3-yaml haproxy openssl iproute2 nftables
 # For `make test-platforms`: other systems and arm64.
 PLATFORM_PACKAGES := mmdebstrap debian-archive-keyring gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
+# Prometheus and promtool, for the alerts and the dashboard.
+PLATFORM_PACKAGES += prometheus
 
 # For `make lint`, with npm to download ESLint.
 LINT_PACKAGES = clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml $(NODE_PACKAGES)
