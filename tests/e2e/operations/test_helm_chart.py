@@ -252,7 +252,16 @@ def test_the_service_monitor_keeps_its_own_credentials(field, users):
     own = {field: {"name": "own"}}
     objects = render({"auth": {"existingSecret": users}, "serviceMonitor": {"enabled": True, "endpoint": own}})
     [monitor] = of_kind(objects, "ServiceMonitor")
-    assert monitor["spec"]["endpoints"] == [{"port": "http", "path": "/metrics", "interval": "15s"} | own]
+    [endpoint] = monitor["spec"]["endpoints"]
+    del endpoint["relabelings"]
+    assert endpoint == {"port": "http", "path": "/metrics", "interval": "15s"} | own
+
+
+@pytest.mark.parametrize("own", [{}, {"relabelings": [{"targetLabel": "team", "replacement": "shop"}]}])
+def test_the_service_monitor_labels_the_installation_before_other_relabelings(own):
+    [monitor] = of_kind(render({"serviceMonitor": {"enabled": True, "endpoint": own}}), "ServiceMonitor")
+    label = {"action": "replace", "targetLabel": "pgcursus_installation", "replacement": "events/demo"}
+    assert monitor["spec"]["endpoints"][0]["relabelings"] == [label, *own.get("relabelings", [])]
 
 
 def test_only_the_brokers_get_the_service_account_of_a_web_identity():

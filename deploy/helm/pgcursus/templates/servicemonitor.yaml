@@ -9,7 +9,6 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  # The alerts in deploy/prometheus require the job name "pgcursus".
   jobLabel: app.kubernetes.io/name
   selector:
     matchLabels:
@@ -19,6 +18,10 @@ spec:
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
       {{- $endpoint := deepCopy .Values.serviceMonitor.endpoint }}
+      {{- /* The alerts and the dashboard tell installations apart by this label. Later relabelings can replace it. */}}
+      {{- $installation := printf "%s/%s" .Release.Namespace .Release.Name }}
+      {{- $label := dict "action" "replace" "targetLabel" "pgcursus_installation" "replacement" $installation }}
+      {{- $_ := set $endpoint "relabelings" (prepend ($endpoint.relabelings | default list) $label) }}
       {{- with .Values.tls.existingSecret }}
       {{- $_ := set $endpoint "scheme" "https" }}
       {{- /* Prometheus connects to the pods' addresses, and not every Secret has the CA's certificate. */}}
