@@ -1,4 +1,6 @@
 # promtool test rules alerts_test.yaml
+# Every alert needs a case in which it fires, without the label pgcursus_installation. The test
+# tests/platforms/test_monitoring.py repeats those cases next to a second installation.
 
 rule_files: [alerts.yaml]
 evaluation_interval: 15s
@@ -221,3 +223,174 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: "Retired objects have been overdue for deletion from remote storage for an hour"
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="pgcursus", instance="a"}', values: "1x4 0x35"}
+      - {series: 'up{job="pgcursus", instance="b"}', values: "1x9 0x30"}
+      - {series: 'pgcursus_database_ready{instance="a"}', values: "1x4 0x35"}
+      - {series: 'pgcursus_outbox_delay_seconds{instance="a"}', values: "0+20x40"}
+      - {series: 'pgcursus_request_seconds_bucket{instance="a", command="Produce", le="0.5"}', values: "0+90x40"}
+      - {series: 'pgcursus_request_seconds_bucket{instance="a", command="Produce", le="1"}', values: "0+100x40"}
+      - {series: 'pgcursus_request_seconds_bucket{instance="a", command="Produce", le="+Inf"}', values: "0+100x40"}
+      - {series: 'pgcursus_control_retries_total{instance="a"}', values: "0+1800x40"}
+      - {series: 'pgcursus_control_retries_total{instance="b"}', values: "0+1800x40"}
+      - {series: 'pgcursus_housekeeping_active{instance="a"}', values: "0x9 1x30"}
+      - {series: 'pgcursus_housekeeping_active{instance="b"}', values: "0x19 1x20"}
+      - {series: 'pgcursus_housekeeping_errors_total{instance="a", task="retention"}', values: "0+30x40"}
+      - {series: 'pgcursus_remote_offloads_total{instance="a", outcome="failed"}', values: "0+2x40"}
+      - {series: 'pgcursus_remote_offloads_total{instance="a", outcome="damaged"}', values: "0x10 1x29"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: PgcursusDown, exp_alerts: []}
+      - eval_time: 8m
+        alertname: PgcursusDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pgcursus, instance: a}
+            exp_annotations:
+              summary: "The broker a cannot be scraped"
+      - {eval_time: 8m, alertname: PgcursusAllDown, exp_alerts: []}
+      - eval_time: 12m
+        alertname: PgcursusAllDown
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "No broker can be scraped"
+      - {eval_time: 4m, alertname: PgcursusDatabaseUnavailable, exp_alerts: []}
+      - eval_time: 7m
+        alertname: PgcursusDatabaseUnavailable
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations:
+              summary: "The broker a has lost a connection to PostgreSQL"
+      - {eval_time: 2m, alertname: PgcursusOutboxWaits, exp_alerts: []}
+      - eval_time: 5m
+        alertname: PgcursusOutboxWaits
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "The outbox relay is more than a minute behind"
+      - eval_time: 15m
+        alertname: PgcursusSlowPublish
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "The p99 produce latency on a exceeds 500 ms"
+      - eval_time: 18m
+        alertname: PgcursusConflicts
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "Control-plane transactions are retried more than 50 times a second"
+      - eval_time: 7m
+        alertname: PgcursusNoHousekeeping
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "There is no housekeeping leader: nothing expires and retention does not run"
+      - {eval_time: 25m, alertname: PgcursusInstallationsMixed, exp_alerts: []}
+      - eval_time: 37m
+        alertname: PgcursusInstallationsMixed
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "Brokers of several databases are monitored as one installation"
+      - eval_time: 38m
+        alertname: PgcursusHousekeepingFails
+        exp_alerts:
+          - exp_labels: {severity: warning, task: retention}
+            exp_annotations:
+              summary: "The housekeeping task retention keeps failing"
+      - eval_time: 17m
+        alertname: PgcursusUploadErrors
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "Uploads from a to remote storage keep failing"
+      - eval_time: 12m
+        alertname: PgcursusRemoteObjectDamaged
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "An object in remote storage is missing or corrupt"
+  - name: two installations in one job
+    interval: 1m
+    input_series:
+      - {series: 'up{job="pgcursus", pgcursus_installation="production", instance="a"}', values: "0x15"}
+      - {series: 'up{job="pgcursus", pgcursus_installation="staging", instance="b"}', values: "1x15"}
+      - {series: 'pgcursus_storage_bytes{pgcursus_installation="small", instance="c"}', values: "11e9x15"}
+      - {series: 'pgcursus_storage_max_bytes{pgcursus_installation="small", instance="c"}', values: "10e9x15"}
+      - {series: 'pgcursus_storage_bytes{pgcursus_installation="staging", instance="b"}', values: "50e9x15"}
+      - {series: 'pgcursus_storage_max_bytes{pgcursus_installation="staging", instance="b"}', values: "400e9x15"}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: PgcursusAllDown
+        exp_alerts:
+          - exp_labels: {severity: critical, pgcursus_installation: production}
+            exp_annotations:
+              summary: "production: No broker can be scraped"
+      - eval_time: 10m
+        alertname: PgcursusStorageLimit
+        exp_alerts:
+          - exp_labels: {severity: critical, pgcursus_installation: small}
+            exp_annotations:
+              summary: "small: max_storage_bytes is exceeded, and publishes are rejected"
+  - name: two installations in jobs of other names, and a target that is not a broker
+    interval: 1m
+    input_series:
+      - {series: 'up{job="events", pgcursus_installation="production", instance="a"}', values: "1x5 0x10"}
+      - {series: 'up{job="trials", pgcursus_installation="staging", instance="b"}', values: "1x15"}
+      - {series: 'up{job="node", instance="c"}', values: "0x15"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: PgcursusAllDown, exp_alerts: []}
+      - {eval_time: 4m, alertname: PgcursusDown, exp_alerts: []}
+      - eval_time: 10m
+        alertname: PgcursusAllDown
+        exp_alerts:
+          - exp_labels: {severity: critical, pgcursus_installation: production}
+            exp_annotations:
+              summary: "production: No broker can be scraped"
+      - eval_time: 10m
+        alertname: PgcursusDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: events, pgcursus_installation: production, instance: a}
+            exp_annotations:
+              summary: "production: The broker a cannot be scraped"
+  - name: service discovery loses all targets of an installation, and later finds a new one
+    interval: 1m
+    input_series:
+      - {series: 'up{job="pgcursus", pgcursus_installation="production", instance="a"}', values: "1x5 stale"}
+      - {series: 'up{job="pgcursus", pgcursus_installation="production", instance="c"}', values: "_x30 1x10"}
+      - {series: 'up{job="pgcursus", pgcursus_installation="staging", instance="b"}', values: "1x40"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: PgcursusAllDown, exp_alerts: []}
+      - eval_time: 8m
+        alertname: PgcursusAllDown
+        exp_alerts:
+          - exp_labels: {severity: critical, pgcursus_installation: production}
+            exp_annotations:
+              summary: "production: No broker can be scraped"
+      - eval_time: 28m
+        alertname: PgcursusAllDown
+        exp_alerts:
+          - exp_labels: {severity: critical, pgcursus_installation: production}
+            exp_annotations:
+              summary: "production: No broker can be scraped"
+      - {eval_time: 32m, alertname: PgcursusAllDown, exp_alerts: []}
+      - {eval_time: 32m, alertname: PgcursusDown, exp_alerts: []}
+  - name: service discovery loses all targets of the only installation
+    interval: 1m
+    input_series:
+      - {series: 'up{job="pgcursus", pgcursus_installation="production", instance="a"}', values: "1x5 stale"}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: PgcursusAllDown
+        exp_alerts:
+          - exp_labels: {severity: critical, pgcursus_installation: production}
+            exp_annotations:
+              summary: "production: No broker can be scraped"
+  - name: an installation gets its label
+    interval: 1m
+    input_series:
+      - {series: 'up{job="pgcursus", instance="a"}', values: "1x5 stale"}
+      - {series: 'up{job="pgcursus", pgcursus_installation="production", instance="a"}', values: "_x6 1x10"}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: PgcursusAllDown, exp_alerts: []}

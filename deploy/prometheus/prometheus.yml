@@ -1,4 +1,4 @@
-# Prometheus for compose.yaml. The alerts require the job name "pgcursus".
+# Prometheus for compose.yaml.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -14,3 +14,6 @@ scrape_configs:
         type: A
         port: 9080
         refresh_interval: 5s
+    # The alerts and the dashboard tell installations apart by this label. Give each database's brokers another value.
+    relabel_configs:
+      - {target_label: pgcursus_installation, replacement: compose}

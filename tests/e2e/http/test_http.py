@@ -129,7 +129,8 @@ def test_lag_size_and_all_dashboard_and_alert_metrics_are_exported(http_request,
     for path in ("grafana/pgcursus.json", "prometheus/alerts.yaml"):
         wanted |= set(re.findall(r"\b(?:pgcursus|process)_\w+", (ROOT / "deploy" / path).read_text()))
     shown = {re.sub(r"_(bucket|sum|count)$", "", name) for name in wanted} - {
-        "pgcursus_tls_certificate_expiry_timestamp_seconds"
+        "pgcursus_tls_certificate_expiry_timestamp_seconds",
+        "pgcursus_installation",  # a label
     }
     missing = {name for name in shown if f"# TYPE {name} " not in page}
     assert {name for name in missing if "_remote_" not in name} == set()  # those are in test_tiering_operations.py

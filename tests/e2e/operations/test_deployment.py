@@ -391,12 +391,3 @@ def test_a_growing_notification_queue_is_reported_and_blocks_no_clients(make_clu
             10 * SLOWNESS,
             what="an empty queue",
         )
-
-
-# ---- monitoring ----------------------------------------------------------------------------------
-
-
-def test_every_alert_is_documented():
-    names = re.findall(r"alert: (\w+)", (ROOT / "deploy" / "prometheus" / "alerts.yaml").read_text())
-    page = (ROOT / "docs/operations/monitoring.md").read_text()
-    assert names and [name for name in names if f"| {name} |" not in page] == []
