@@ -16,9 +16,9 @@ CLASSES = harness.BUILD / "java-classes"
 QUICK_START = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m")
 
 
-def _update(output, inputs, arguments, timeout):
-    """Runs the command that fills the folder `output`, unless it has already run with the same input files."""
-    stamp = output / hashlib.sha256(b"".join(file.read_bytes() for file in inputs)).hexdigest()
+def update(output, inputs, arguments, timeout):
+    """Runs the command that fills the folder `output`, unless it has already run with the same bytes `inputs`."""
+    stamp = output / hashlib.sha256(inputs).hexdigest()
     with open(f"{output}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # test files run in parallel
         if stamp.exists():
@@ -35,9 +35,9 @@ def build():
     pom, programs = SOURCES / "pom.xml", sorted(SOURCES.glob("*.java"))
     class_path = f"{CLASSES}{os.pathsep}{LIBRARIES}/*"
     download = ["mvn", "-B", "-q", "-f", pom, "dependency:copy-dependencies", f"-DoutputDirectory={LIBRARIES}"]
-    _update(LIBRARIES, [pom], download, 900)
+    update(LIBRARIES, pom.read_bytes(), download, 900)
     compile_all = ["javac", "-proc:none", "-cp", class_path, "-d", CLASSES, *programs]
-    _update(CLASSES, [pom, *programs], compile_all, 60 * harness.SLOWNESS)
+    update(CLASSES, b"".join(file.read_bytes() for file in (pom, *programs)), compile_all, 60 * harness.SLOWNESS)
     return class_path
 
 
