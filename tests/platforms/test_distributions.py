@@ -1,4 +1,4 @@
-"""The README's commands and `make dist`, each in a new root of a distribution that has only Git and make."""
+"""The README's commands and `make dist`, each in a new root of Debian that has only Git and make."""
 
 import contextlib
 import os
@@ -11,7 +11,7 @@ import pytest
 
 from harness import ROOT, SLOWNESS, free_port, wait_until
 
-RELEASES = os.environ.get("PGCURSUS_TEST_RELEASES", "bookworm trixie").split()
+RELEASES = ("bookworm", "trixie")  # Debian 12 and 13
 # The root reaches the package indexes in the same way as this machine.
 HOST_FILES = "/etc/hosts /etc/resolv.conf /etc/pip.conf /usr/local/share/ca-certificates"
 HOST_VARIABLES = re.compile(r"(?i)(https?|no)_proxy|PIP_INDEX_URL")
@@ -27,8 +27,7 @@ class System:
 
     def __init__(self, release, directory):
         self.root = pathlib.Path(directory) / release
-        components = [] if release in ("bookworm", "trixie") else ["--components=main,universe"]
-        create = ["mmdebstrap", "--quiet", "--variant=apt", "--include=git,make", *components, release, self.root]
+        create = ["mmdebstrap", "--quiet", "--variant=apt", "--include=git,make", release, self.root]
         subprocess.run(create, check=True)
         subprocess.run(["cp", "-rL", "--parents", *filter(os.path.exists, HOST_FILES.split()), self.root], check=True)
         policy = self.root / "usr/sbin/policy-rc.d"  # as in a container, packages start no services
