@@ -161,6 +161,22 @@ static const char ownership_sql[] =
     "  LEFT JOIN pg_namespace i ON i.nspname = 'pgcursus_internal'"
     " WHERE n.nspname = 'pgcursus'";
 
+/* Replaces the error with the GRANT that the user lacks. The role's name depends on the
+ * installation; see roles.sql. Returns false. */
+static bool fail_without_broker_role(struct migration *migration) {
+  PGresult *grant =
+      PQexec(migration->pg,
+             "SELECT format('GRANT %I TO %I', rolname, current_user) FROM pg_roles"
+             " WHERE rolname ~ '^pgcursus(_.+)?_broker$' AND NOT pg_has_role(oid, 'USAGE')"
+             "   AND has_schema_privilege(oid, 'pgcursus_internal', 'USAGE')");
+  if (PQntuples(grant) > 0) {
+    fail(migration, "permission denied for schema pgcursus_internal. Run as its owner: %s",
+         PQgetvalue(grant, 0, 0));
+  }
+  PQclear(grant);
+  return false;
+}
+
 static bool history_read(struct migration *migration, struct history *history) {
   static const char what[] = "could not read the schema history";
   history_release(history);
@@ -176,6 +192,9 @@ static bool history_read(struct migration *migration, struct history *history) {
       migration,
       "SELECT version, name, checksum FROM pgcursus_internal.schema_migrations ORDER BY version",
       what);
+  if (!history->applied && strcmp(migration->sqlstate, "42501") == 0) { /* insufficient_privilege */
+    return fail_without_broker_role(migration);
+  }
   history->files = query(
       migration, "SELECT name, checksum FROM pgcursus_internal.schema_files ORDER BY name", what);
   if (history->owned) history->grants = query(migration, embedded_grants.text, what);

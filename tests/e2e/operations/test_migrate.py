@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from harness import BROKER, SANITIZER_REPORT, SLOWNESS, SqlSession, sql, wait_until
+from harness import BROKER, SANITIZER_REPORT, SLOWNESS, SqlSession, dsn_with, sql, wait_until
 
 
 def run(*arguments, **environment):
@@ -85,6 +85,17 @@ def test_no_migrate_serves_a_database_that_was_prepared_by_the_printed_script(st
         client.publish("t", "x")
     done = run("migrate", "--database", empty_database)
     assert done.returncode == 0 and "applied" not in done.stderr, done.stderr
+
+
+def test_a_user_without_the_broker_role_is_told_which_role_to_get(make_cluster):
+    cluster = make_cluster()
+    sql(cluster.dsn, 'CREATE ROLE "New" LOGIN; CREATE DATABASE second')
+    second = dsn_with(cluster.dsn, dbname="second")
+    assert run("migrate", "--database", second).returncode == 0
+    for dsn, role in (cluster.create_database(), "pgcursus_broker"), (second, "pgcursus_second_broker"):
+        for arguments in (), ("--no-migrate",):
+            done = run(*arguments, "--database", dsn_with(dsn, user="New"), "--log-format", "json")
+            assert done.returncode == 1 and f'GRANT {role} TO \\"New\\"' in done.stderr
 
 
 def test_payloads_stay_out_of_the_postgresql_log(start_broker, cluster, database):
