@@ -1,23 +1,33 @@
 # README.md explains how these values fit together. This chart does not install PostgreSQL.
+# After a change to this file, run `make docs`, which generates values.schema.json.
+
+# The number of brokers, or auto to leave it to `kubectl scale` or an autoscaler.
 replicas: 3
 
 image:
-  # Build the image from the project's Dockerfile, and push it to your registry.
-  repository: pgcursus
+  # Required. Build the image from the project's Dockerfile, and push it to your registry.
+  repository: ""
   # Empty: the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
 database:
-  # A Secret with a libpq connection string or URI. A connection pooler must use session mode.
-  existingSecret: pgcursus-database
+  # Required. A Secret with a libpq connection string or URI. A connection pooler must use session mode.
+  existingSecret: ""
   key: dsn
   # A Secret or a ConfigMap with the CA of PostgreSQL's certificate. With one, sslmode defaults to verify-full.
   ca:
     existingSecret: ""
     existingConfigMap: ""
     key: ca.crt
+
+configCheck:
+  # Run `pgcursusd check-config` in a Job before each installation and upgrade, with the new image and Secrets.
+  # Turn it off only if the brokers' Secrets are created together with the release, as by a parent chart.
+  enabled: true
+  # The Job fails after this time, for example because the image or a Secret does not exist.
+  activeDeadlineSeconds: 120
 
 migration:
   # Migrate the schema in a Job before each installation and upgrade. Otherwise the brokers do so when they start.
@@ -30,7 +40,7 @@ migration:
 
 auth:
   # Whether clients must authenticate. Without it, every client is an administrator.
-  # This is also the default of config.require_metrics_auth.
+  # Turning it off later needs a second step; see README.md. This is also the default of config.require_metrics_auth.
   enabled: true
   # A Secret whose key users.yaml is a list for the setting sasl_users.
   # Empty: the chart generates one with the users admin and metrics-scraper.
@@ -55,13 +65,14 @@ tieredStorage:
   # such as eks.amazonaws.com/role-arn.
   serviceAccountAnnotations: {}
 
-# Any setting by its name; see docs/reference/settings.md. This becomes a ConfigMap. Settings that contain passwords,
-# or that the chart derives from other values, are rejected.
+# Any setting by its name; see docs/reference/settings.md. Settings that contain passwords, or that the chart derives
+# from other values, are rejected.
 config:
   log_format: json
 
 # false: a Deployment, whose brokers all advertise the address of a Service.
 # true: a StatefulSet, whose brokers each advertise their own address. Requires Kubernetes 1.28.
+# An upgrade cannot change this while the brokers exist.
 perBrokerAddresses: false
 
 # The Service for clients inside the cluster. It also has the HTTP port, 9080.
@@ -111,7 +122,7 @@ serviceMonitor:
   endpoint: {}
   labels: {}
 
-# These apply to the brokers and to the migration Job.
+# These apply to the brokers and to the Jobs.
 extraEnv: []
 extraEnvFrom: []
 extraVolumes: []

@@ -1,7 +1,9 @@
 """Renders the Helm chart with helm, and runs its containers as local processes against PostgreSQL."""
 
 import base64
+import collections
 import contextlib
+import functools
 import http.client
 import json
 import os
@@ -11,16 +13,18 @@ import ssl
 import subprocess
 import urllib.request
 
+import helm_chart
 import pytest
 import tiering
 import yaml
 from certificates import CertificateAuthority
 from deployment import Process
-from harness import BROKER, CLI, ROOT, SLOWNESS, dsn_with, free_port, sql, wait_until
+from harness import BROKER, CLI, SLOWNESS, dsn_with, free_port, sql, wait_until
+from helm_chart import CHART
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")]
+pytestmark = pytest.mark.slow
 
-CHART = ROOT / "deploy" / "helm" / "pgcursus"
+REQUIRED = {"image": {"repository": "pgcursus"}, "database": {"existingSecret": "pgcursus-database"}}
 EXTERNAL = {
     "external": {"enabled": True, "advertise": "events.example.com:9000", "allowPlaintext": True},
     "networkPolicy": {"externalFrom": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]},
@@ -42,9 +46,18 @@ def example(name):
     return yaml.safe_load((CHART / "examples" / f"{name}-values.yaml").read_text())
 
 
-def render(values, release="demo"):
+@functools.cache
+def helm():
+    try:
+        return shutil.which("helm") or helm_chart.programs() / "helm"
+    except subprocess.CalledProcessError:
+        pytest.skip("helm is not on the path, and micromamba is missing or cannot install it")
+
+
+def render(values, *options, release="demo", required=REQUIRED):
     """Returns the chart's objects. Raises ValueError with helm's message if it rejects the values."""
-    command = ["helm", "template", release, CHART, "--namespace", "events", "--values", "-"]
+    values = values | {name: fields | values.get(name, {}) for name, fields in required.items()}
+    command = [helm(), "template", release, CHART, "--namespace", "events", "--values", "-", *options]
     done = subprocess.run(command, input=yaml.safe_dump(values), capture_output=True, text=True)
     if done.returncode:
         raise ValueError(done.stderr)
@@ -55,8 +68,9 @@ def of_kind(objects, *kinds):
     return [each for each in objects if each["kind"] in kinds]
 
 
-def template_of(objects, *kinds):
-    [workload] = of_kind(objects, *(kinds or ("Deployment", "StatefulSet")))
+def template_of(objects, component="broker"):
+    workloads = of_kind(objects, "Deployment", "StatefulSet", "Job")
+    [workload] = [each for each in workloads if each["metadata"]["labels"]["app.kubernetes.io/component"] == component]
     return workload["spec"]["template"]
 
 
@@ -69,7 +83,7 @@ class Pod:
     def __init__(self, template, data, directory, index=0):
         [container] = template["spec"]["containers"]
         self.data, self.directory, self.index = data, directory, index
-        self.ports = {port["containerPort"]: free_port() for port in container.get("ports", [])}
+        self.annotations, self.ports = template["metadata"].get("annotations"), collections.defaultdict(free_port)
         volumes = {volume["name"]: volume for volume in template["spec"].get("volumes", [])}
         for mount in container.get("volumeMounts", []):
             self._mount(volumes[mount["name"]], directory / mount["mountPath"].lstrip("/"))
@@ -79,9 +93,13 @@ class Pod:
         self.command = [BROKER, *map(self._relocate, container["args"])]
 
     def _mount(self, volume, path):
+        path.mkdir(parents=True)
+        if "downwardAPI" in volume:
+            [item] = volume["downwardAPI"]["items"]
+            (path / item["path"]).write_text(self.annotations[item["fieldRef"]["fieldPath"].split("'")[1]])
+            return
         source = volume.get("secret") or volume["configMap"]
         contents = self.data[source.get("secretName") or source["name"]]
-        path.mkdir(parents=True)
         for item in source.get("items") or [{"key": key, "path": key} for key in contents]:
             (path / item["path"]).write_text(contents[item["key"]])
             (path / item["path"]).chmod(source.get("defaultMode", 0o644))
@@ -111,7 +129,7 @@ class Pod:
 
 
 def data_of(objects):
-    data = {each["metadata"]["name"]: each["data"] for each in of_kind(objects, "ConfigMap")}
+    data = {}
     for secret in of_kind(objects, "Secret"):
         data[secret["metadata"]["name"]] = {k: base64.b64decode(v).decode() for k, v in secret["data"].items()}
     return data
@@ -179,7 +197,7 @@ def test_the_job_migrates_for_unprivileged_brokers_with_their_own_addresses(serv
     pods = [Pod(template_of(objects), existing | data_of(objects), tmp_path / str(index), index) for index in (0, 1)]
     assert "the database has no pgcursus schema" in pods[0].run().stderr
 
-    migration = Pod(template_of(objects, "Job"), existing, tmp_path / "job").run()
+    migration = Pod(template_of(objects, "migration"), existing, tmp_path / "job").run()
     assert migration.returncode == 0, migration.stderr
     sql(owner, "GRANT pgcursus_broker TO broker")
     with pods[0].serving(), pods[1].serving():
@@ -210,7 +228,7 @@ def test_a_broker_offloads_with_the_keys_of_a_secret(server, bucket, tmp_path):
     objects = render({"tieredStorage": store, "config": tiering.PROMPT, "migration": {"enabled": True}})
     dsn = server.create_database()
     secrets = {"pgcursus-database": {"dsn": dsn}}
-    assert Pod(template_of(objects, "Job"), secrets, tmp_path / "job").run().returncode == 0
+    assert Pod(template_of(objects, "migration"), secrets, tmp_path / "job").run().returncode == 0
     pod = Pod(template_of(objects), data_of(objects) | secrets | {"s3": keys}, tmp_path / "broker")
     assert pod.environment["AWS_REGION"] == keys["AWS_REGION"]
     with pod.serving():
@@ -271,7 +289,9 @@ def test_only_the_brokers_get_the_service_account_of_a_web_identity():
     assert account["metadata"]["annotations"] == ROLE
     assert brokers["spec"]["serviceAccountName"] == account["metadata"]["name"]
     assert brokers["spec"]["automountServiceAccountToken"] is False
-    assert "serviceAccountName" not in template_of(objects, "Job")["spec"], "the Job runs before the account exists"
+    assert (
+        "serviceAccountName" not in template_of(objects, "migration")["spec"]
+    ), "the Job runs before the account exists"
     other_role = WEB_IDENTITY | {"serviceAccountAnnotations": dict.fromkeys(ROLE, "other")}
     assert template_of(render({"tieredStorage": other_role}))["metadata"] != brokers["metadata"], "no restart"
 
@@ -281,9 +301,9 @@ def test_only_the_brokers_get_the_service_account_of_a_web_identity():
     [{}, EXTERNAL, example("cloudnativepg"), example("managed")],
     ids=["default", "external", "cloudnativepg", "managed"],
 )
-def test_selectors_and_ports_match_the_brokers_and_not_the_job(values):
+def test_selectors_and_ports_match_the_brokers_and_not_the_jobs(values):
     objects = render(values | {"migration": {"enabled": True}}, release="r" * 53)
-    brokers, job = template_of(objects), template_of(objects, "Job")
+    brokers, jobs = template_of(objects), [template_of(objects, each) for each in ("config-check", "migration")]
     ports = {port["name"] for port in brokers["spec"]["containers"][0]["ports"]}
     [policy], [budget] = of_kind(objects, "NetworkPolicy"), of_kind(objects, "PodDisruptionBudget")
     services = [service["spec"] for service in of_kind(objects, "Service")]
@@ -291,7 +311,7 @@ def test_selectors_and_ports_match_the_brokers_and_not_the_job(values):
     for selector in selectors + [service["selector"] for service in services]:
         selector.pop("statefulset.kubernetes.io/pod-name", None)
         assert selector.items() <= brokers["metadata"]["labels"].items()
-        assert not selector.items() <= job["metadata"]["labels"].items()
+        assert not any(selector.items() <= job["metadata"]["labels"].items() for job in jobs)
     assert {port["targetPort"] for service in services for port in service["ports"]} == ports
     assert {rule["ports"][0]["port"] for rule in policy["spec"]["ingress"]} == ports
     assert all(rule["from"] for rule in policy["spec"]["ingress"]), "a port is open to all peers"
@@ -327,16 +347,15 @@ def test_prometheus_scrapes_over_verified_tls_if_the_brokers_have_a_certificate(
 @pytest.mark.parametrize("kind", ["LoadBalancer", "NodePort", "ClusterIP"])
 def test_an_external_service_needs_tls_or_consent(kind):
     external = {"enabled": True, "advertise": "events.example.com:9000", "service": {"type": kind}}
-    for consent in {}, {"allowPlaintext": "false"}:
-        with pytest.raises(ValueError, match="requires tls.existingSecret"):
-            render(EXTERNAL | {"external": external | consent})
+    with pytest.raises(ValueError, match="requires tls.existingSecret"):
+        render(EXTERNAL | {"external": external})
     render(EXTERNAL | {"external": external, "tls": {"existingSecret": "tls"}})
     render(EXTERNAL | {"external": external | {"allowPlaintext": True}})
 
 
-def test_extra_values_reach_the_brokers_and_the_job():
+def test_extra_values_reach_the_brokers_and_the_jobs():
     objects = render(EXTRAS | {"migration": {"enabled": True}})
-    for pod in template_of(objects)["spec"], template_of(objects, "Job")["spec"]:
+    for pod in (template_of(objects, component)["spec"] for component in ("broker", "config-check", "migration")):
         [container] = pod["containers"]
         assert container["env"][-1:] == EXTRAS["extraEnv"] and container["envFrom"] == EXTRAS["extraEnvFrom"]
         assert container["volumeMounts"][-1:] == EXTRAS["extraVolumeMounts"]
@@ -368,8 +387,108 @@ def test_an_existing_secret_replaces_the_generated_user():
         ({"external": {"enabled": True}}, "requires external.advertise"),
         ({"external": EXTERNAL["external"]}, "requires networkPolicy.externalFrom"),
         (EXTERNAL | {"perBrokerAddresses": True}, "must contain {index}"),
+        ({"config": {"tls_cert_path": "/a"}}, "use tls.existingSecret"),
+        ({"config": {"remote_storage_class": "STANDARD_IA"}}, "requires tieredStorage.url"),
+        ({"config": {"drain_timeout_ms": 25000}}, "terminationGracePeriodSeconds must exceed"),
+        ({"config": {"require_metrics_auth": True}, "auth": {"enabled": False}}, "requires auth.enabled"),
+        ({"config": {"enable_exporter": False}, "serviceMonitor": {"enabled": True}}, "config.enable_exporter"),
+        ({"extraEnv": [{"name": "PGCURSUS_LOG_FORMAT", "value": "text"}]}, "would override"),
+        ({"extraEnv": [{"name": "PGCURSUS_ENABLE_SASL", "value": "false"}]}, "would override"),
+        ({"database": {"ca": {"key": "root.pem"}}}, "database.ca.key requires"),
+        ({"migration": {"enabled": True, "key": "owner"}}, "requires migration.existingSecret"),
+        ({"external": {"advertise": "a:1"}}, "requires external.enabled"),
+        ({"networkPolicy": EXTERNAL["networkPolicy"]}, "requires external.enabled"),
+        ({"networkPolicy": {"enabled": False, "egress": [{"ports": [{"port": 1}]}]}}, "requires networkPolicy.enabled"),
+        ({"serviceMonitor": {"labels": {"a": "b"}}}, "requires serviceMonitor.enabled"),
+        (EXTERNAL | {"tls": {"existingSecret": "tls"}}, "allowPlaintext requires"),
+        (example("managed") | {"replicas": "auto"}, "a Service for each broker"),
     ],
 )
 def test_values_that_cannot_work_are_rejected(values, message):
     with pytest.raises(ValueError, match=re.escape(message)):
         render(values)
+
+
+@pytest.mark.parametrize(
+    "assignment",
+    [
+        "replica=2",
+        "replicas=many",
+        "tls.existingsecret=tls",
+        "tls=null",
+        "database.ca.existingConfigmap=ca",
+        "external.service.nodeport=31000",
+        "external.service.type=nodeport",
+        "external.allowPlaintext=no",
+        "networkPolicy.clientsFrom[0].podSelector.matchLabel.app=shop",
+        "resources.limit.memory=1Gi",
+        "podAnnotations.pgcursus/config=a",
+        "config.max_storage_byte=5",
+        "config.max_storage_bytes=5GB",
+        "config.max_database_connections=7",  # the broker would use the default
+        "config.max_database_connections=1001",
+        "config.log_level=verbose",
+        "config.log_cleanup_policy=keep",
+        "config.log_min_cleanable_dirty_ratio=1.5",
+        "config.stream_timeout=0s",
+        "config.raft_port=1",  # the broker would ignore it
+        "config.broker_port=1",
+    ],
+)
+def test_the_schema_rejects_unknown_names_and_invalid_values(assignment):
+    with pytest.raises(ValueError, match="specifications of the schema"):
+        render({}, "--set", assignment)
+
+
+@pytest.mark.parametrize("omitted", REQUIRED)
+def test_an_upgrade_that_omits_the_values_is_rejected(omitted):
+    required = {name: fields for name, fields in REQUIRED.items() if name != omitted}
+    with pytest.raises(ValueError, match=f"{omitted}.* is required: .*--reset-then-reuse-values"):
+        render({"replicas": 2}, "--is-upgrade", required=required)
+
+
+def test_settings_change_only_the_pod_templates():
+    def shared_objects(config):
+        objects = render(example("managed") | {"config": config, "auth": {"existingSecret": "users"}}, *options)
+        return [each for each in objects if "template" not in each.get("spec", {})]
+
+    options = "--set", "serviceMonitor.endpoint.basicAuth.username.name=own"
+    assert shared_objects({}) == shared_objects({"log_level": "warn"})
+
+
+def check_config(objects, directory):
+    data = {"pgcursus-database": {"dsn": "host=nowhere password=hidden"}}
+    return Pod(template_of(objects, "config-check"), data, directory).run()
+
+
+def test_settings_of_every_kind_reach_the_broker_unchanged(tmp_path):
+    from_file = {"max_storage_bytes": 429496729600, "max_topics": 1000000, "http_allowed_hosts": "$(POD_NAME)"}
+    from_flags = {"log_min_cleanable_dirty_ratio": "0.25", "tls_min_version": "1.3", "stream_timeout": "1h30m"}
+    from_flags |= {"enable_console": "false", "log_cleanup_policy": "compact"}
+    options = [f"--set=config.{name}={value}" for name, value in (from_flags | {"log_level": "null"}).items()]
+    done = check_config(render({"config": from_file, "perBrokerAddresses": True}, *options), tmp_path)
+    assert done.returncode == 0 and "warning" not in done.stdout and "hidden" not in done.stdout, done.stderr
+    effective = yaml.load(done.stdout, yaml.BaseLoader)
+    assert {name: str(value) for name, value in (from_file | from_flags).items()}.items() <= effective.items()
+
+
+def test_the_configuration_is_checked_before_the_migration_and_neither_is_retried_for_long(tmp_path):
+    objects = render({"config": {"console_url": "ftp://a"}, "migration": {"enabled": True}})
+    jobs = sorted(of_kind(objects, "Job"), key=lambda job: int(job["metadata"]["annotations"]["helm.sh/hook-weight"]))
+    limits = [(job["metadata"]["name"], job["spec"]["backoffLimit"]) for job in jobs]
+    assert limits == [("demo-pgcursus-check", 0), ("demo-pgcursus-migration", 1)]
+    done = check_config(objects, tmp_path)
+    assert done.returncode != 0 and "console_url must begin with" in done.stderr
+
+
+@pytest.mark.parametrize("replicas, rendered", [(0, 0), (2, 2), ("auto", None)])
+def test_the_number_of_replicas_can_be_left_to_an_autoscaler(replicas, rendered):
+    [deployment] = of_kind(render({"replicas": replicas}), "Deployment")
+    assert deployment["spec"].get("replicas") == rendered
+
+
+def test_the_readme_s_values_are_accepted():
+    keys, identity, encryption, node_ports = helm_chart.readme_values()
+    for values in keys, keys | encryption, {"tieredStorage": keys["tieredStorage"] | {"existingSecret": ""} | identity}:
+        render(values)
+    render(example("managed") | {"external": node_ports["external"] | {"enabled": True}})

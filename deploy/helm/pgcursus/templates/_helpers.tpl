@@ -20,20 +20,76 @@ app.kubernetes.io/component: broker
 {{ include "pgcursus.commonLabels" . }}
 {{- end }}
 
-{{- define "pgcursus.migrationLabels" -}}
+{{- /* The argument is a list of the root context and the component. */}}
+{{- define "pgcursus.jobLabels" -}}
 app.kubernetes.io/name: pgcursus
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
-app.kubernetes.io/component: migration
-{{ include "pgcursus.commonLabels" . }}
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/component: {{ last . }}
+{{ include "pgcursus.commonLabels" (first .) }}
+{{- end }}
+
+{{- define "pgcursus.workloadKind" -}}
+{{ ternary "StatefulSet" "Deployment" .Values.perBrokerAddresses }}
+{{- end }}
+
+{{- /*
+The workload's field `replicas`, or nothing. With `auto`, Helm must not own the field. But Kubernetes resets it to 1 if
+its only owner drops it, so the current number is repeated until a scaler owns it. Without server-side apply (Helm 3),
+dropping the field always resets it.
+*/}}
+{{- define "pgcursus.replicas" -}}
+{{- if ne (toString .Values.replicas) "auto" }}
+{{- int .Values.replicas }}
+{{- else }}
+{{- with lookup "apps/v1" (include "pgcursus.workloadKind" .) .Release.Namespace (include "pgcursus.name" .) }}
+{{- $isScaled := false }}
+{{- $isApplied := false }}
+{{- range .metadata.managedFields }}
+{{- $isScaled = or $isScaled (eq (get . "subresource") "scale") }}
+{{- $isApplied = or $isApplied (eq .operation "Apply") }}
+{{- end }}
+{{- if not (and $isScaled $isApplied) }}
+{{- .spec.replicas }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "pgcursus.generatedUsersSecret" -}}
+{{ include "pgcursus.name" . }}-users
+{{- end }}
+
+{{- /*
+The name of the Secret with the brokers' users, or nothing. The generated users outlive auth.enabled, because the database
+requires authentication until waive_authentication().
+*/}}
+{{- define "pgcursus.usersSecret" -}}
+{{- $generated := include "pgcursus.generatedUsersSecret" . }}
+{{- if .Values.auth.existingSecret }}
+{{- .Values.auth.existingSecret }}
+{{- else if or .Values.auth.enabled (lookup "v1" "Secret" .Release.Namespace $generated) }}
+{{- $generated }}
+{{- end }}
 {{- end }}
 
 {{- define "pgcursus.serviceAddress" -}}
 {{ include "pgcursus.name" . }}.{{ .Release.Namespace }}.svc:{{ .Values.service.port }}
 {{- end }}
 
+{{- /* The configuration file. Helm keeps a setting that was removed with `--set config.NAME=null`, as null. */}}
+{{- define "pgcursus.config" -}}
+{{- $config := dict }}
+{{- range $name, $value := .Values.config }}
+{{- if not (kindIs "invalid" $value) }}
+{{- $_ := set $config $name $value }}
+{{- end }}
+{{- end }}
+{{- toYaml $config }}
+{{- end }}
+
 {{- /* "true" or "false": the value of the setting require_metrics_auth. */}}
 {{- define "pgcursus.requireMetricsAuth" -}}
-{{ dig "require_metrics_auth" .Values.auth.enabled .Values.config }}
+{{ dig "require_metrics_auth" .Values.auth.enabled (include "pgcursus.config" . | fromYaml) }}
 {{- end }}
 
 {{- /* The value of the setting `listeners`. Kubernetes expands $(POD_NAME) and $(POD_INDEX). */}}

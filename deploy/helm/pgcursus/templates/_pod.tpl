@@ -1,4 +1,4 @@
-{{- /* The parts that the brokers' pods and the migration's pod have in common. */}}
+{{- /* The parts that the brokers' pods and the Jobs' pods have in common. */}}
 
 {{- define "pgcursus.podFields" -}}
 automountServiceAccountToken: false
@@ -38,7 +38,7 @@ envFrom:
 - name: PGCURSUS_DATABASE
   valueFrom:
     secretKeyRef:
-      name: {{ required "database.existingSecret is required" .existingSecret | quote }}
+      name: {{ .existingSecret | quote }}
       key: {{ .key | quote }}
 {{- end }}
 

@@ -1,12 +1,15 @@
+{{- $users := include "pgcursus.usersSecret" . }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tls.existingSecret) -}}
 apiVersion: apps/v1
-kind: {{ ternary "StatefulSet" "Deployment" .Values.perBrokerAddresses }}
+kind: {{ include "pgcursus.workloadKind" . }}
 metadata:
   name: {{ include "pgcursus.name" . }}
   labels:
     {{- include "pgcursus.labels" . | nindent 4 }}
 spec:
-  replicas: {{ .Values.replicas }}
+  {{- with include "pgcursus.replicas" . }}
+  replicas: {{ . }}
+  {{- end }}
   {{- if .Values.perBrokerAddresses }}
   serviceName: {{ include "pgcursus.name" . }}-brokers
   podManagementPolicy: Parallel
@@ -28,7 +31,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       annotations:
-        checksum/config: {{ toYaml .Values.config | sha256sum }}
+        pgcursus/config: {{ include "pgcursus.config" . | quote }}
         {{- with .Values.tieredStorage.serviceAccountAnnotations }}
         # A pod keeps the role with which it was created.
         checksum/service-account: {{ toYaml . | sha256sum }}
@@ -56,47 +59,7 @@ spec:
           {{- include "pgcursus.containerFields" . | nindent 10 }}
           args: ["--config", "/etc/pgcursus/pgcursus.yaml"]
           env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            {{- if .Values.perBrokerAddresses }}
-            - name: POD_INDEX
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            {{- end }}
-            {{- include "pgcursus.databaseEnv" .Values.database | nindent 12 }}
-            - name: PGCURSUS_NO_MIGRATE
-              value: {{ .Values.migration.enabled | quote }}
-            - name: PGCURSUS_BROKER_ID
-              value: $(POD_NAME)
-            # Clears the image's default, which `listeners` replaces.
-            - name: PGCURSUS_LISTEN
-              value: ""
-            - name: PGCURSUS_LISTENERS
-              value: {{ include "pgcursus.listeners" . | quote }}
-            - name: PGCURSUS_HTTP
-              value: "*:9080"
-            {{- if .Values.auth.enabled }}
-            - name: PGCURSUS_ENABLE_SASL
-              value: "true"
-            - name: PGCURSUS_SASL_USERS
-              value: /etc/pgcursus-users/users.yaml
-            - name: PGCURSUS_REQUIRE_METRICS_AUTH
-              value: {{ include "pgcursus.requireMetricsAuth" . | quote }}
-            {{- end }}
-            {{- if .Values.tls.existingSecret }}
-            - name: PGCURSUS_USE_TLS
-              value: "true"
-            - name: PGCURSUS_HTTP_USE_TLS
-              value: "true"
-            - name: PGCURSUS_TLS_CERT_PATH
-              value: /etc/pgcursus-tls/tls.crt
-            - name: PGCURSUS_TLS_KEY_PATH
-              value: /etc/pgcursus-tls/tls.key
-            {{- end }}
-            {{- include "pgcursus.tieredStorageEnv" .Values.tieredStorage | trim | nindent 12 }}
+            {{- include "pgcursus.brokerEnv" (list . $users) | trim | nindent 12 }}
             {{- include "pgcursus.env" . | trim | nindent 12 }}
           ports:
             - name: clients
@@ -137,34 +100,6 @@ spec:
               exec:
                 command: ["sleep", "{{ .Values.secondsBeforeStop }}"]
           volumeMounts:
-            - name: config
-              mountPath: /etc/pgcursus
-              readOnly: true
-            {{- if .Values.auth.enabled }}
-            - name: users
-              mountPath: /etc/pgcursus-users
-              readOnly: true
-            {{- end }}
-            {{- if .Values.tls.existingSecret }}
-            - name: tls
-              mountPath: /etc/pgcursus-tls
-              readOnly: true
-            {{- end }}
-            {{- include "pgcursus.volumeMounts" . | trim | nindent 12 }}
+            {{- include "pgcursus.brokerVolumeMounts" (list . $users) | trim | nindent 12 }}
       volumes:
-        - name: config
-          configMap:
-            name: {{ include "pgcursus.name" . }}
-        {{- if .Values.auth.enabled }}
-        - name: users
-          secret:
-            secretName: {{ .Values.auth.existingSecret | default (printf "%s-users" (include "pgcursus.name" .)) | quote }}
-            defaultMode: 288  # 0440
-        {{- end }}
-        {{- if .Values.tls.existingSecret }}
-        - name: tls
-          secret:
-            secretName: {{ .Values.tls.existingSecret | quote }}
-            defaultMode: 288
-        {{- end }}
-        {{- include "pgcursus.volumes" . | trim | nindent 8 }}
+        {{- include "pgcursus.brokerVolumes" (list . $users) | trim | nindent 8 }}

@@ -5,16 +5,21 @@ kind: Job
 metadata:
   name: {{ include "pgcursus.name" . }}-migration
   labels:
-    {{- include "pgcursus.migrationLabels" . | nindent 4 }}
+    {{- include "pgcursus.jobLabels" (list . "migration") | nindent 4 }}
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+    # After the check of the configuration, because a migration cannot be undone.
+    helm.sh/hook-weight: "1"
 spec:
+  # One retry covers a failover. The migrator itself waits for locks, and the brokers may be stopped meanwhile.
+  backoffLimit: 1
   activeDeadlineSeconds: {{ .Values.migration.activeDeadlineSeconds }}
   template:
     metadata:
       labels:
-        {{- include "pgcursus.migrationLabels" . | nindent 8 }}
+        {{- include "pgcursus.jobLabels" (list . "migration") | nindent 8 }}
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

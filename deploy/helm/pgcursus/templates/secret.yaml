@@ -1,7 +1,8 @@
-{{- if and .Values.auth.enabled (not .Values.auth.existingSecret) }}
-{{- $name := printf "%s-users" (include "pgcursus.name" .) }}
-{{- /* An upgrade keeps the passwords that the installation generated. */}}
+{{- $name := include "pgcursus.generatedUsersSecret" . }}
 {{- $kept := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- /* An upgrade keeps the Secret and its passwords, even if the new pods do not mount it: the old ones do. */}}
+{{- $isOwn := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $kept) .Release.Name }}
+{{- if or $isOwn (and .Values.auth.enabled (not .Values.auth.existingSecret)) }}
 {{- $password := dig "data" "password" "" $kept | b64dec | default (randAlphaNum 32) }}
 {{- $metricsPassword := dig "data" "metrics-password" "" $kept | b64dec | default (randAlphaNum 32) }}
 {{- $admin := dict "principal" "admin" "password" $password "permissions" (list "*") }}

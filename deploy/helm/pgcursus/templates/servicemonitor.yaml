@@ -34,7 +34,7 @@ spec:
       {{- if .Values.auth.existingSecret }}
       {{- fail "serviceMonitor.enabled with auth.existingSecret requires serviceMonitor.endpoint.basicAuth, for a user with topic.read" }}
       {{- end }}
-      {{- $secret := printf "%s-users" (include "pgcursus.name" .) }}
+      {{- $secret := include "pgcursus.generatedUsersSecret" . }}
       {{- $username := dict "name" $secret "key" "metrics-username" }}
       {{- $_ := set $endpoint "basicAuth" (dict "username" $username "password" (dict "name" $secret "key" "metrics-password")) }}
       {{- end }}
