@@ -44,6 +44,8 @@ CLUSTER_PACKAGES := patroni etcd-server python3-etcd python3-yaml haproxy openss
 PLATFORM_PACKAGES := mmdebstrap debian-archive-keyring gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
 # Prometheus and promtool, for the alerts and the dashboard.
 PLATFORM_PACKAGES += prometheus
+# For its Kubernetes node. None of these has a service that starts by itself.
+PLATFORM_PACKAGES += containernetworking-plugins iproute2 iptables nftables libseccomp2 openssl
 
 # For `make lint`, with npm to download ESLint.
 LINT_PACKAGES = clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml $(NODE_PACKAGES)
