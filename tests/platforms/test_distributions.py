@@ -28,7 +28,7 @@ class System:
     def __init__(self, release, directory):
         self.root = pathlib.Path(directory) / release
         create = ["mmdebstrap", "--quiet", "--variant=apt", "--include=git,make", release, self.root]
-        subprocess.run(create, check=True)
+        subprocess.run(["unshare", "--mount", *create], check=True)
         subprocess.run(["cp", "-rL", "--parents", *filter(os.path.exists, HOST_FILES.split()), self.root], check=True)
         policy = self.root / "usr/sbin/policy-rc.d"  # as in a container, packages start no services
         policy.write_text("#!/bin/sh\nexit 101\n")

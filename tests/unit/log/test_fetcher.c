@@ -796,6 +796,7 @@ static void no_record_is_lost_or_repeated_under_random_interleavings(void **stat
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, close_all)
 
 int main(void) {
+  fetcher_register_metrics();
   const struct CMUnitTest tests[] = {
       TEST(an_immediate_fetch_returns_the_available_records),
       TEST(an_immediate_fetch_at_the_end_is_empty),
