@@ -16,6 +16,7 @@ BULK_ROWS = {
     "zstd": "zstd",
     "uncompressed": "uncompressed",
     "small_batches": "lz4, 16 KiB batches",
+    "small_batches_12": "lz4, 16 KiB batches, 12 partitions",
     "partitions_96": "lz4, 96 partitions",
     "transactions": "lz4, transactions",
 }
@@ -53,7 +54,7 @@ def bulk(phase, metric, rows=BULK_ROWS, prefix=""):
 def tail(metric, prefix=""):
     return [
         Figure(prefix + "1 group", "tail", "groups_1", metric),
-        Figure(prefix + "20 groups, each", "tail", "groups_20", metric),
+        Figure(prefix + "20 groups", "tail", "groups_20", metric),
     ]
 
 
@@ -70,9 +71,18 @@ LATENCIES = [
 SECTIONS = [
     ("Produce throughput", "records/s", "produce-throughput", bulk("produce", "records_per_second")),
     ("Produce CPU", "µs per record", "produce-cpu", [*bulk("produce", "cpu"), FIXED_RATE_CPU]),
+    (
+        "Produce throughput with slow commits and a distant database",
+        "records/s",
+        None,
+        [
+            Figure(f"lz4, 16 KiB batches, {name}", row, "produce", "records_per_second")
+            for row, name in (("distant_1", "1 partition"), ("distant_12", "12 partitions"))
+        ],
+    ),
     ("Catch-up throughput", "records/s", "consume-throughput", bulk("consume", "records_per_second")),
     ("Catch-up CPU", "µs per record", "consume-cpu", bulk("consume", "cpu")),
-    ("CPU of consumers at the tail", "µs per record", None, tail("cpu")),
+    ("CPU of a producer and its consumers at the tail", "µs per record produced", None, tail("cpu")),
     ("End-to-end latency", "ms", "latency", LATENCIES),
     ("Disk use", "bytes per record", "disk", bulk("produce", "disk_bytes")),
     ("WAL", "bytes per record", None, bulk("produce", "wal_bytes")),
@@ -100,8 +110,8 @@ SECTIONS = [
 TARGETS = [
     (bulk("consume", "client_bytes", ("lz4", "zstd"), "bytes to a consumer catching up, "), 1.1, 1.1),
     (tail("client_bytes", "bytes to a consumer at the tail, ")[:1], 1.1, 1.1),
-    (bulk("produce", "cpu", CODECS, "produce CPU, "), 1.5, 1.2),
-    (tail("cpu", "consume CPU at the tail, "), 1.0, 1.0),
+    (bulk("produce", "cpu", (*CODECS, "small_batches"), "produce CPU, "), 1.5, 1.2),
+    (tail("cpu", "CPU with consumers at the tail, "), 1.0, 1.0),
     (bulk("produce", "records_per_second", CODECS, "produce throughput, "), 1.0, 1.3),
     ([BULK_P99], 1.0, 1.0),
 ]
@@ -133,8 +143,6 @@ def verdict(figure, results, system, limit):
     value, reference = figure.value(results, system), figure.value(results, "kafka_flushed")
     if value is None or reference is None:
         return ""
-    if min(value, reference) <= 0:  # a difference of two measurements
-        return "too small to measure"
     ratio = value / reference
     is_met = ratio >= limit if figure.more_is_better else ratio <= limit
     bound = "at least" if figure.more_is_better else "at most"

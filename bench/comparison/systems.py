@@ -5,9 +5,14 @@ import dataclasses
 import itertools
 import os
 import pathlib
+import queue
+import socket
+import threading
 import time
+from urllib.parse import quote
 
 import apache_kafka
+import deployment
 import harness
 import kafka_wire
 import psutil
@@ -23,6 +28,7 @@ KAFKA_JVM = (
     "-XX:MaxInlineLevel=15",
     "-XX:-UseDynamicNumberOfCompilerThreads",
 )
+SLOW_COMMITS = "-c commit_delay=5000 -c commit_siblings=0"
 TOPIC_NUMBERS = itertools.count(1)
 
 
@@ -59,14 +65,50 @@ class Postgres(harness.Cluster):
         return total
 
 
+def forward(source, target, delay):
+    """Copies one direction of a connection, and lets each piece arrive `delay` seconds later."""
+    pieces = queue.SimpleQueue()
+
+    def send():
+        with contextlib.suppress(OSError):
+            for due, piece in iter(pieces.get, None):
+                time.sleep(max(due - time.monotonic(), 0))
+                target.sendall(piece)
+            target.shutdown(socket.SHUT_WR)
+
+    target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    threading.Thread(target=send, daemon=True).start()
+    with contextlib.suppress(OSError):
+        while piece := source.recv(1 << 20):
+            pieces.put((time.monotonic() + delay, piece))
+    pieces.put(None)
+
+
+@contextlib.contextmanager
+def distant_port(port, round_trip):
+    """Yields a local port that leads to `port`, with a round-trip time in seconds."""
+
+    def accept():
+        with contextlib.suppress(OSError):
+            while True:
+                ends = listener.accept()[0], socket.create_connection(("127.0.0.1", port))
+                for source, target in ends, ends[::-1]:
+                    threading.Thread(target=forward, args=(source, target, round_trip / 2), daemon=True).start()
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=accept, daemon=True).start()
+        yield listener.getsockname()[1]
+        listener.shutdown(socket.SHUT_RDWR)
+
+
 class Pgcursus:
     """One broker with its default settings."""
 
     def __init__(self, postgres, directory):
-        self.postgres, self.log_path = postgres, directory / "broker.log"
+        self.postgres, self.dsn, self.log_path = postgres, postgres.dsn, directory / "broker.log"
 
     def __enter__(self):
-        self.broker = harness.Broker(self.postgres.dsn, self.log_path)
+        self.broker = harness.Broker(self.dsn, self.log_path)
         self.address = self.broker.listen
         return self
 
@@ -77,6 +119,16 @@ class Pgcursus:
         """Restarts the broker, so that a consumer's records come from PostgreSQL."""
         self.__exit__()
         self.__enter__()
+
+    @contextlib.contextmanager
+    def distant_database(self):
+        """Within the block, each of the broker's commits takes 5 ms longer, and a round trip to PostgreSQL 1 ms."""
+        with distant_port(deployment.port_of_dsn(self.postgres.dsn), 0.001) as port:
+            self.dsn = harness.dsn_with(self.postgres.dsn, port=port, options=quote(SLOW_COMMITS))
+            self.drop_cache()
+            yield
+            self.dsn = self.postgres.dsn
+            self.drop_cache()
 
     def write_buffers(self):
         """Makes PostgreSQL pay now for the writes that it would leave to its next checkpoint."""

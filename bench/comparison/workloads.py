@@ -8,6 +8,7 @@ from clients import TIMEOUT_SECONDS, find_number
 # The base case. Each row changes one thing.
 PARTITIONS = 4
 PRODUCER = {"acks": "all", "compression.type": "lz4", "batch.size": 131072, "linger.ms": 10}
+DEFAULT_BATCHES = {"batch.size": 16384, "linger.ms": 5}
 BULK_RECORDS = 600_000
 FIXED_RATE = 20_000  # records per second
 
@@ -29,6 +30,17 @@ class Workloads:
         topic = system.create_topic(PARTITIONS)
         self._produce(system, topic, 2000)
         self.clients.consume(system.server.address, topic, 2000, topic).result(TIMEOUT_SECONDS)
+
+    def distant(self, system, partitions):
+        """A default producer, with slow commits and a distant database. Kafka has no equivalent."""
+        if not hasattr(system.server, "distant_database"):
+            return {}
+        with system.server.distant_database():
+            self._open_connections(system)
+            topic, records = system.create_topic(partitions), self._scaled(40_000 if partitions == 1 else 150_000)
+            with system.measure(records) as produce:
+                produce |= self._produce(system, topic, records, PRODUCER | DEFAULT_BATCHES)
+        return {"produce": produce}
 
     def bulk(self, system, settings=None, partitions=PARTITIONS, records=BULK_RECORDS, transaction_ms=None):
         """One producer at full speed, and then one consumer that catches up."""
@@ -56,14 +68,10 @@ class Workloads:
         return cost
 
     def tail(self, system):
-        """A producer at a fixed rate. A consumer's cost is what it adds to the cost of the producer alone."""
-        phases = {"produce": (alone := self._produce_with_groups(system, 0))}
-        for count in 1, 20:
-            total = self._produce_with_groups(system, count)
-            added = ("broker_cpu", "postgres_cpu", "cpu", "network_bytes")
-            phases[f"groups_{count}"] = {name: (total[name] - alone[name]) / count for name in added}
-            phases[f"groups_{count}"]["client_bytes"] = total["client_bytes"]
-        return phases
+        """A producer at a fixed rate, alone and with consumers. One consumer adds less than the noise, so the costs
+        are totals and not differences."""
+        phases = {"produce": 0, "groups_1": 1, "groups_20": 20}
+        return {phase: self._produce_with_groups(system, count) for phase, count in phases.items()}
 
     def _probe(self, system, rate, meanwhile):
         topic = system.create_topic(1)
@@ -110,7 +118,10 @@ ROWS = {
     "lz4": Workloads.bulk,
     "zstd": lambda self, system: self.bulk(system, {"compression.type": "zstd"}),
     "uncompressed": lambda self, system: self.bulk(system, {"compression.type": "none"}),
-    "small_batches": lambda self, system: self.bulk(system, {"batch.size": 16384, "linger.ms": 5}, records=300_000),
+    "small_batches": lambda self, system: self.bulk(system, DEFAULT_BATCHES, records=300_000),
+    "small_batches_12": lambda self, system: self.bulk(system, DEFAULT_BATCHES, partitions=12, records=300_000),
+    "distant_1": lambda self, system: self.distant(system, 1),
+    "distant_12": lambda self, system: self.distant(system, 12),
     "partitions_96": lambda self, system: self.bulk(system, partitions=96),
     "transactions": lambda self, system: self.bulk(system, transaction_ms=100),
     "tail": Workloads.tail,

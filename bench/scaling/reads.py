@@ -81,35 +81,42 @@ def many_partitions(rig, broker, topic):
 
 
 def other_brokers(rig, writer):
-    others, client = [rig.start_broker(**NO_HOUSEKEEPING) for _ in range(4)], rig.connect(writer)
-    batch, ends = encode_batch([RECORD] * 25), dict.fromkeys(range(16), 0)
+    others = [rig.start_broker(**NO_HOUSEKEEPING) for _ in range(4)]
+    compare_brokers(rig, writer, others, "a batch that four consumers read through four other brokers", 16, 1)
+    time.sleep(10)
+    name = "a request for 50 of 1,000 partitions that a consumer reads through another broker"
+    compare_brokers(rig, writer, others[:1], name, WIDE, 50)
+
+
+def compare_brokers(rig, writer, others, name, partitions, batches):
+    """Each request has this many batches, for the partitions in turn."""
+    topic, client, requests = f"load-{partitions}", rig.connect(writer), 200 if batches == 1 else 40
+    rig.session.execute("SELECT pgcursus.create_topic(%s, %s)", [topic, partitions])
+    batch, ends = encode_batch([RECORD] * 25), dict.fromkeys(range(partitions), 0)
 
     def load(brokers):
-        with tailing(rig, brokers, "load", ends) as positions:
+        with tailing(rig, brokers, topic, ends) as positions:
 
             def send(count):
                 for number in range(count):
                     time.sleep(0.005)
-                    produce(client, request("load", {number % 16: batch}))
-                    ends[number % 16] += 25
+                    chosen = [(number * batches + n) % partitions for n in range(batches)]
+                    produce(client, request(topic, dict.fromkeys(chosen, batch)))
+                    ends.update({partition: ends[partition] + 25 for partition in chosen})
                 harness.wait_until(lambda: all(position == ends for position in positions), what="the consumers")
 
-            send(48)
-            return rig.cost(lambda: send(200), units=200)()
+            send(requests // 4)
+            return rig.cost(lambda: send(requests), units=requests)()
 
     # The reference comes first, because brokers keep notifying promptly for ten seconds after the case.
-    reference = [load([writer] * 4) for _ in range(4)]
+    reference = [load([writer] * len(others)) for _ in range(4)]
     rig.compare(
-        ("a batch that four consumers read through four other brokers", lambda: load(others)),
-        ("through the producer's broker", iter(reference).__next__),
-        target=2,
-        rounds=3,
+        (name, lambda: load(others)), ("through the producer's broker", iter(reference).__next__), target=2, rounds=3
     )
 
 
 def measure(rig):
     broker = rig.start_broker(**NO_HOUSEKEEPING)
-    rig.session.execute("SELECT pgcursus.create_topic('load', 16)")
     for topic in TOPICS:
         rig.session.execute("SELECT pgcursus.create_topic(%s, 1000)", [topic])
     everywhere = dict.fromkeys(range(WIDE), encode_batch([RECORD]))
