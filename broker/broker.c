@@ -216,6 +216,10 @@ static const struct notification_handler notification_handlers[] = {
     {NULL, NULL},
 };
 
+static bool on_foreign_append(void *owner, const struct partition_end *end) {
+  return read_pool_wake(((struct broker_process *)owner)->reads, end);
+}
+
 static void on_notify(void *owner, const char *kind, const char *payload) {
   struct broker_process *broker = owner;
   broker->health.is_idle = false;
@@ -399,6 +403,7 @@ static void open_log(struct broker_process *broker) {
       .database = &broker->database,
       .wake = broker->parts.wake,
       .has_listeners = has_listeners,
+      .on_end = on_foreign_append,
       .owner = broker,
   };
   broker->parts.notifier = notifier_open(&notifier_options);

@@ -73,6 +73,7 @@ WITH administrative (names) AS (VALUES ('
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.append, pgcursus_internal.check_standbys, pgcursus_internal.fetch_batches, pgcursus_internal.partition_ends,
+  pgcursus_internal.fetch_tails,
   pgcursus_internal.partition_bounds, pgcursus_internal.count_unnotified_writes,
   pgcursus_internal.offset_appended_at, pgcursus_internal.log_version,
   pgcursus_internal.await_partition, pgcursus_internal.adopt_partition_lock, pgcursus_internal.free_partitions,

@@ -255,7 +255,7 @@ static void notifier_note_request(struct notifier *notifier) {
 
 static void wake_end(void *context, const struct partition_end *end) {
   struct notifier *notifier = context;
-  if (!wake_signal(notifier->options.wake, end->log_id, end->partition, end->end_offset)) return;
+  if (!notifier->options.on_end(notifier->options.owner, end)) return;
   int64_t requested_at_us = notifier->prompt_until_us - REQUEST_VALID_US;
   if (clock_monotonic_us() < requested_at_us + REQUEST_INTERVAL_US) return;
   notifier->has_request = true;

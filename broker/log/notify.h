@@ -13,6 +13,7 @@
 
 struct database;
 struct notifier;
+struct partition_end;
 struct wake;
 
 /* Notification kinds. Every broker listens to both. Only the SQL functions know the channel
@@ -25,6 +26,8 @@ struct notifier_options {
   struct wake *wake;
   /* Nothing is sent while this returns false. */
   bool (*has_listeners)(void *owner);
+  /* Receives another broker's end offset, and wakes the waiters. Returns whether there are any. */
+  bool (*on_end)(void *owner, const struct partition_end *end);
   void *owner;
 };
 
@@ -40,7 +43,7 @@ void notify_end_offset(struct notifier *notifier, int64_t log_id, int32_t partit
 void notify_end_offsets(struct notifier *notifier, struct slice log_ids, struct slice partitions,
                         struct slice end_offsets, int64_t at_least);
 
-/* Handles an append notification by waking the local waiters of its partitions. */
+/* Handles an append notification by calling `on_end` for its partitions. */
 void notifier_receive(struct notifier *notifier, const char *payload);
 
 void notifier_close(struct notifier *notifier);

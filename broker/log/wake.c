@@ -99,6 +99,17 @@ bool wake_signal(struct wake *wake, int64_t log_id, int32_t partition, int64_t e
   return true;
 }
 
+int64_t wake_follower_offset(const struct wake *wake, int64_t log_id, int32_t partition) {
+  struct wake_key key = {.log_id = log_id, .partition = partition};
+  struct wake_partition *found;
+  HASH_FIND(hh, wake->partitions, &key, sizeof key, found);
+  int64_t offset = INT64_MAX;
+  for (const struct wake_waiter *at = found ? found->waiters : NULL; at; at = at->next) {
+    if (at->follows && at->offset < offset) offset = at->offset;
+  }
+  return offset;
+}
+
 void wake_signal_log(struct wake *wake, int64_t log_id) {
   struct wake_partition *partition, *next, woken = {.is_detached = true};
   HASH_ITER(hh, wake->partitions, partition, next) {

@@ -16,6 +16,7 @@ struct wake_waiter {
   /* May register and remove waiters, itself and others. */
   void (*on_wake)(struct wake_waiter *waiter);
   int64_t offset; /* the first offset not yet seen */
+  bool follows;   /* it will read the records from `offset` soon, so they are worth loading */
   /* Set before on_wake: the new end offset, or INT64_MAX if the log itself changed. */
   int64_t end_offset;
   /* private to log/wake.c */
@@ -34,6 +35,9 @@ void wake_remove(struct wake *wake, struct wake_waiter *waiter);
 /* Wakes the waiters whose offset is below `end_offset`. They are removed before they are called.
  * Returns whether the partition had any waiter, woken or not. */
 bool wake_signal(struct wake *wake, int64_t log_id, int32_t partition, int64_t end_offset);
+
+/* The lowest offset of the partition's waiters that follow it, or INT64_MAX. */
+int64_t wake_follower_offset(const struct wake *wake, int64_t log_id, int32_t partition);
 
 /* Wakes all waiters of a changed or deleted log, or of every log if `log_id` is 0. */
 void wake_signal_log(struct wake *wake, int64_t log_id);

@@ -36,6 +36,9 @@
 /* A probe costs about as much as one read. */
 #define MIN_PROBE_SOURCES 4
 
+/* New records are not loaded in advance for a consumer that is further behind, in records. */
+#define MAX_FOLLOWER_LAG 8192
+
 /* An offset beyond any log, read to find the end offset. */
 #define BEYOND_ALL (INT64_MAX - 1)
 
@@ -137,6 +140,8 @@ static void fetcher_watch(struct fetcher_source *source) {
   if (fetcher->until_us == 0) return;
   source->waiter.offset =
       source->known_end > source->next_offset ? source->known_end : source->next_offset;
+  source->waiter.follows = source->was_read && !source->is_transactional &&
+                           source->waiter.offset - source->next_offset <= MAX_FOLLOWER_LAG;
   if (source->waiter.partition) return;
   source->waiter.on_wake = fetcher_on_wake;
   wake_add(fetcher->services->wake, &source->waiter, source->topic->log_id, source->partition);
@@ -315,6 +320,7 @@ static void fetcher_take_batches(struct fetcher *fetcher, struct fetcher_source 
     fetcher->bytes += source->visible.bytes - before.bytes;
     fetcher->wire_bytes += source->visible.wire_bytes - before.wire_bytes;
     source->next_offset = batch->last_offset + 1;
+    source->is_transactional = batch->transaction_id != 0;
   }
   fetcher_charge_excess(fetcher);
   int64_t end = fetcher->read.known_end;
@@ -741,6 +747,7 @@ static void fetcher_inherit(struct fetcher_source *source) {
   source->has_bounds = old->has_bounds;
   source->is_following = old->is_following;
   source->must_query = old->must_query;
+  source->is_transactional = old->is_transactional;
   fetcher_watch(source);
 }
 

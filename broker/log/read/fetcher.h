@@ -90,15 +90,16 @@ struct fetcher_source {
   struct fetcher *fetcher;
   struct wake_waiter waiter;
   struct block_waiter block_waiter;
-  int64_t bounds_at_us; /* when the bounds were queried */
-  int64_t known_end;    /* lower bound of the end offset; 0: unknown */
-  bool is_resolved;     /* FETCHER_FROM_LATEST has been resolved */
-  bool was_inside;      /* a read found the offset in range */
-  bool is_behind;       /* the last read stopped before the end of the log */
-  bool was_woken;       /* woken since the last read */
-  bool has_bounds;      /* the bounds are current enough for this fetch */
-  bool is_following;    /* it has kept up with the wake-ups since its bounds were queried */
-  bool must_query;      /* bypass the cache: the log itself may have changed */
+  int64_t bounds_at_us;  /* when the bounds were queried */
+  int64_t known_end;     /* lower bound of the end offset; 0: unknown */
+  bool is_resolved;      /* FETCHER_FROM_LATEST has been resolved */
+  bool was_inside;       /* a read found the offset in range */
+  bool is_behind;        /* the last read stopped before the end of the log */
+  bool was_woken;        /* woken since the last read */
+  bool has_bounds;       /* the bounds are current enough for this fetch */
+  bool is_following;     /* it has kept up with the wake-ups since its bounds were queried */
+  bool must_query;       /* bypass the cache: the log itself may have changed */
+  bool is_transactional; /* the last batch was; log/read/tail_load.h skips such batches */
   enum fetcher_probe {
     PROBE_NONE,
     PROBE_SENT,

@@ -19,6 +19,7 @@
 #include "log/read/row_decoder.h"
 #include "log/read/standby_read.h"
 #include "log/read/tail_cache.h"
+#include "log/read/tail_load.h"
 #include "log/read/unpack.h"
 #include "log/remote/block_cache.h"
 #include "log/wake.h"
@@ -76,6 +77,7 @@ struct read_pool {
   struct query *ahead;      /* by key: unfinished read-ahead queries */
   struct deferred deferred; /* reads of one loop iteration share queries */
   struct read_poll *poll;
+  struct tail_load *tails;
   struct block_lists block_lists;
   struct metric_series *queries_total, *bounds_queries_total;
   struct metric_series *cache_hits_total;
@@ -736,6 +738,11 @@ void read_submit(struct read_pool *pool, struct read_request *request) {
   deferred_schedule(&pool->deferred);
 }
 
+bool read_pool_wake(struct read_pool *pool, const struct partition_end *end) {
+  deferred_schedule(&pool->deferred);
+  return tail_load_add(pool->tails, end);
+}
+
 void read_pool_trim(struct read_pool *pool, int64_t log_id, int32_t partition, int64_t offset) {
   tail_cache_trim(pool->options.cache, log_id, partition, offset);
   block_lists_forget(&pool->block_lists, log_id, partition);
@@ -781,7 +788,9 @@ static void end_query(void *owner, struct db_queue_item *queued, enum db_queue_e
 /* ------------------------------------------------------------------ lifecycle */
 
 static void read_on_dispatch(void *owner) {
-  read_poll_send(((struct read_pool *)owner)->poll);
+  struct read_pool *pool = owner;
+  tail_load_send(pool->tails);
+  read_poll_send(pool->poll);
 }
 
 struct read_pool *read_pool_open(const struct read_options *options) {
@@ -817,6 +826,7 @@ struct read_pool *read_pool_open(const struct read_options *options) {
                                                          .owner = pool});
   pool->poll = read_poll_open(options->database->loop, pool->queue, options->wake, options->cache,
                               options->poll_interval_ms);
+  pool->tails = tail_load_open(pool->queue, options->wake, options->cache, pool->queries_total);
   return pool;
 }
 
@@ -825,6 +835,7 @@ void read_pool_close(struct read_pool *pool) {
   fail_readers(pool->arrived, READ_UNAVAILABLE, "the broker is shutting down");
   db_queue_close(pool->queue);
   read_poll_close(pool->poll);
+  tail_load_close(pool->tails);
   block_lists_release(&pool->block_lists);
   free(pool);
 }

@@ -24,6 +24,7 @@ struct block;
 struct block_cache;
 struct database;
 struct memory_budget;
+struct partition_end;
 struct read_pool;
 struct standbys;
 struct tail_cache;
@@ -123,6 +124,9 @@ struct read_pool *read_pool_open(const struct read_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 void read_submit(struct read_pool *pool, struct read_request *request);
 void read_submit_bounds(struct read_pool *pool, struct bounds_request *request);
+
+/* Reports another broker's append; see tail_load_add(). */
+bool read_pool_wake(struct read_pool *pool, const struct partition_end *end);
 
 /* Reports that a partition's records below `offset` were removed or rewritten. Evicts them from the
  * cache, and makes the partition's waiters query PostgreSQL. */

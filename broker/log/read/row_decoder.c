@@ -27,6 +27,14 @@ const struct db_statement read_statements[READ_STATEMENT_COUNT] = {
                                    " pgcursus_internal.log_version($1,$2) v",
                                    {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8, DB_INT8, DB_BOOL,
                                     DB_INT4}},
+    [STATEMENT_TAILS] =
+        {"tails",
+         "SELECT " FETCH_COLUMNS ", log_id, partition"
+         " FROM pgcursus_internal.fetch_tails($1,$2,$3,$4),"
+         " (SELECT NULL log_is_current, NULL earliest_offset, NULL end_offset, NULL stable_offset,"
+         " NULL transaction_id, NULL transaction_state, NULL transactional_id, NULL log_end_offset,"
+         " NULL log_epoch, 0 known_epoch_end, NULL local_start_offset, NULL remote_blocks) n",
+         {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8}},
 };
 
 void fetch_encode_arguments(const struct fetch_arguments *arguments, union db_scalar *scalars,

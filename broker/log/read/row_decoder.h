@@ -14,6 +14,7 @@ enum read_statement {
   STATEMENT_ENDS,
   STATEMENT_BOUNDS,
   STATEMENT_FETCH_VERSIONED, /* STATEMENT_FETCH, followed by the columns of log_version() */
+  STATEMENT_TAILS, /* batches in the columns of STATEMENT_FETCH, followed by log and partition */
   READ_STATEMENT_COUNT
 };
 extern const struct db_statement read_statements[READ_STATEMENT_COUNT];
