@@ -138,7 +138,7 @@ void buckets_change(struct request *request, struct bucket_change *change) {
   if (change->value.length <= LONG_VALUE) {
     change->principal = identity_key(request->identity);
     bucket_changes_submit(request->front_end->services.bucket_changes, change);
-    request->is_enqueued = true;
+    request_set_enqueued(request);
     return;
   }
   struct long_put *put = arena_allocate_zeroed(&request->arena, sizeof *put);

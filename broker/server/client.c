@@ -15,10 +15,8 @@
 #include "server/request.h"
 #include "server/request_audit.h"
 
-/* Limits on pipelining: the number of concurrent requests, and the memory of a request that starts
- * while others are running (64 KiB of input plus its decoded form). */
+/* The number of pipelined requests. connection_may_begin() limits their memory. */
 #define MAX_OVERLAPPING 64u
-#define MAX_OVERLAPPING_BYTES (128u << 10)
 /* Additional requests that may be long polling. */
 #define MAX_WAITING 256u
 
@@ -138,6 +136,9 @@ static bool client_respond(struct client *client, struct request *request) {
 static void client_respond_finished(struct client *client) {
   struct request *request, *next;
   DL_FOREACH_SAFE(client->requests, request, next) {
+    void (*on_turn)(struct request *) = request->on_turn;
+    request->on_turn = NULL;
+    if (on_turn) on_turn(request);
     if (request->is_finished) {
       if (!client_respond(client, request)) return;
     } else if (request->order != REQUEST_AS_READY) {
@@ -179,7 +180,7 @@ static bool client_exceeds_login_limit(const struct client *client,
          client_is_unauthenticated(client);
 }
 
-/* Starts the next request if possible. While other requests are running, only a complete, small,
+/* Starts the next request if possible. While other requests are running, only a complete,
  * pipelinable one may start. Anything else, including a protocol error, waits until they have
  * finished. */
 static enum client_step client_step(struct client *client) {
@@ -201,8 +202,7 @@ static enum client_step client_step(struct client *client) {
     if (is_beside) return STEP_WAITS_FOR_RESPONSE; /* an earlier request may be a login */
     next->error = "request is too large for an unauthenticated connection";
   }
-  bool is_large = next->is_known && next->memory > MAX_OVERLAPPING_BYTES;
-  if ((is_busy && (next->error || is_large || next->begins_last)) ||
+  if ((is_busy && (next->error || next->begins_last)) ||
       (is_beside && next->is_known && next->order == REQUEST_ALONE)) {
     return STEP_WAITS_FOR_RESPONSE;
   }
@@ -257,6 +257,12 @@ static void client_process(struct client *client) {
 
 void client_resume(struct client *client) {
   if (!client->is_processing) client_process(client);
+}
+
+void client_resume_soon(struct client *client) {
+  if (client->is_processing || client->connection == NULL || client->state != CLIENT_OPEN) return;
+  connection_want_input(client->connection, 1);
+  connection_hold(client->connection, false);
 }
 
 /* Sends an event to the client's pushes and cancels its long polls. PUSH_DENIED affects only those
@@ -458,7 +464,7 @@ static void client_on_closed(struct connection *connection, void *owner, const c
   DL_FOREACH_SAFE(requests, request, next) {
     request->client = NULL;
     atomic_store(&request->cancellation.is_requested, true);
-    if (request->is_finished) {
+    if (request->is_finished || request->on_turn) {
       request_free(request);
     } else if (request->on_cancel) {
       request->on_cancel(request);

@@ -43,10 +43,11 @@ struct client {
   unsigned request_count;
   struct client_push *pushes; /* one after a takeover, otherwise any number */
   enum client_deadline deadline;
-  bool is_processing; /* guards the processing loop against reentry */
-  bool has_ended;     /* the client has sent EOF */
-  bool is_throttled;  /* throttled until the `release` timer fires */
-  bool owes_drained;  /* send PUSH_DRAINED when throttling ends */
+  bool is_processing;      /* guards the processing loop against reentry */
+  bool has_ended;          /* the client has sent EOF */
+  bool waits_for_replicas; /* the latest append does */
+  bool is_throttled;       /* throttled until the `release` timer fires */
+  bool owes_drained;       /* send PUSH_DRAINED when throttling ends */
   ev_timer release;
   int64_t session_ends_us; /* monotonic; 0: the session has no limit */
   ev_timer expiry;
@@ -124,6 +125,8 @@ int32_t client_charge_quota(struct client *client, enum quota_direction directio
 void client_accept(struct connection *connection, void *front_end);
 /* Resumes processing after a request has finished or started to wait. */
 void client_resume(struct client *client);
+/* Likewise from the event loop, as soon as there is input. */
+void client_resume_soon(struct client *client);
 /* Starts the client's shutdown. */
 void client_stop(struct client *client);
 /* After users have changed, cancels the waits and pushes that are no longer permitted. */

@@ -70,6 +70,21 @@ void request_take_input(struct request *request, size_t length, struct buffer *b
   request->received += length;
 }
 
+void request_begin_append(struct request *request, bool waits_for_replicas,
+                          void (*proceed)(struct request *request)) {
+  struct client *client = request->client;
+  if (client && client->requests != request && client->waits_for_replicas != waits_for_replicas) {
+    request->on_turn = proceed;
+  }
+  if (client) client->waits_for_replicas = waits_for_replicas;
+  if (request->on_turn == NULL) proceed(request);
+}
+
+void request_set_enqueued(struct request *request) {
+  request->is_enqueued = true;
+  if (request->client) client_resume_soon(request->client);
+}
+
 void request_wait(struct request *request, void (*on_cancel)(struct request *request)) {
   request->on_cancel = on_cancel;
   if (request->client && request->order == REQUEST_AS_READY) client_resume(request->client);

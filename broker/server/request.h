@@ -54,9 +54,8 @@ struct request {
   int64_t waited_us;   /* time spent in long polling */
   int64_t deadline_us; /* monotonic */
   enum request_order order;
-  /* The handler sets this once the request's effects are ordered, so that a later request of the
-   * connection cannot overtake it. The next pipelined request does not start until then. */
-  bool is_enqueued;
+  bool is_enqueued;                         /* private; see request_set_enqueued() */
+  void (*on_turn)(struct request *request); /* private; see request_begin_append() */
   /* From the dispatch table. A handler whose request has several forms may replace it. */
   enum operation operation;
   struct access_policies *policies; /* private to server/access.c */
@@ -126,6 +125,17 @@ void request_query(struct request *request, const struct control_statement *stat
 
 /* Frees a large result before the request ends. */
 void request_drop_rows(struct request *request, const PGresult *rows);
+
+/* Calls `proceed` when an append of the request cannot overtake one of an earlier request. That is
+ * at once, unless they differ in `waits_for_replicas` (log/append/append.h). If the client
+ * disconnects first, the request is freed instead. */
+void request_begin_append(struct request *request, bool waits_for_replicas,
+                          void (*proceed)(struct request *request));
+
+/* Reports that the request's effects are ordered, so that a later request of the connection cannot
+ * overtake it. The next pipelined request may then start, but not before the caller has returned.
+ */
+void request_set_enqueued(struct request *request);
 
 /* Marks the request as waiting, so that it no longer blocks REQUEST_AS_READY requests. Call it
  * last: later requests may start before it returns. */

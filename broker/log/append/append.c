@@ -16,16 +16,16 @@
 #define BATCH_MAX_PARTITIONS 256u /* keeps the shared lock table far from full */
 #define SWEEP_INTERVAL 0.1        /* seconds between deadline checks */
 
-/* Limits of a shared transaction (see share_transaction()). Up to this size, the commit dominates
- * its cost. */
-#define SHARED_PARTITIONS 32u
-#define SHARED_BYTES (32u << 10)
+/* Limits of a shared transaction (see share_transaction()). Beyond them, the commit is a small part
+ * of its cost, and several connections are faster. */
+#define SHARED_PARTITIONS 128u
+#define SHARED_BYTES (1u << 20)
 /* Below this many pending items no connection waits for another: under light load, latency matters
  * more than throughput. */
 #define SHARED_ITEMS 16u
-/* Items up to this size do not wait for larger ones of other partitions (see
+/* Requests up to this size do not wait for larger ones of other partitions (see
  * divert_small_queues()). */
-#define SMALL_ITEM_BYTES (8u << 10)
+#define SMALL_REQUEST_BYTES (8u << 10)
 
 /* ------------------------------------------------------------------ queues and completion */
 
@@ -75,6 +75,7 @@ void append_complete(struct append *append, struct append_item *item,
     if (*known.reason == '\0') known.reason = "the connection to PostgreSQL was lost";
   }
   append->pending--;
+  item->next = NULL;
   item->on_done(item, &known);
 }
 
@@ -117,13 +118,8 @@ struct room {
   unsigned locks; /* of partitions and transactions */
 };
 
-/* A multi-row item needs its own transaction, because a rejection must roll back all its rows. */
-static bool needs_own_batch(const struct append_item *item) {
-  return item->alone || item->row_count > 1;
-}
-
 static bool has_room(const struct room *room, const struct append_item *item) {
-  return !needs_own_batch(item) && item->bytes <= room->bytes && room->items > 0 && room->locks > 1;
+  return !item->alone && item->bytes <= room->bytes && room->items > 0 && room->locks > 1;
 }
 
 /* Runs the next sweep within `delay_us`, because a sweep also sends the queues whose retry delay
@@ -156,7 +152,7 @@ static bool take_items(struct append_connection *conn, struct order_queue *queue
     }
     append_batch_add(batch, order_take(queue));
     queue->batch_number = conn->batch_number;
-    if (needs_own_batch(item)) return true;
+    if (item->alone) return true;
     unsigned locks = (is_first ? 1u : 0u) + (append_item_is_undecided(item) ? 1u : 0u);
     room->bytes -= item->bytes < room->bytes ? item->bytes : room->bytes;
     room->locks -= locks < room->locks ? locks : room->locks;
@@ -205,7 +201,9 @@ static bool may_block(const struct append_item *item) {
 }
 
 static size_t stored_bytes(const struct append_item *item) {
-  return item->row_count == 1 ? append_row_bytes(item->rows) : SIZE_MAX;
+  size_t bytes = 0;
+  for (const struct columns *row = item->rows; row; row = row->next) bytes += append_row_bytes(row);
+  return bytes;
 }
 
 /* Deducts a queue's items from `room`. Returns false if they do not fit, or if one may block. */
@@ -267,7 +265,7 @@ static bool share_transaction(struct append_connection *conn) {
 static bool has_large_item(const struct append_connection *conn) {
   const struct order_queue *queue;
   DL_FOREACH(conn->queues.head, queue) {
-    if (queue->head && stored_bytes(queue->head) > SMALL_ITEM_BYTES) return true;
+    if (queue->head && queue->head->is_large) return true;
   }
   return false;
 }
@@ -277,7 +275,7 @@ static bool has_large_item(const struct append_connection *conn) {
 static bool needs_express(const struct append_connection *home, const struct order_queue *queue) {
   if (!home->is_bulk || home->not_before_us || queue->not_before_us) return false;
   for (const struct append_item *item = queue->head; item != NULL; item = item->next) {
-    if (stored_bytes(item) > SMALL_ITEM_BYTES || may_block(item)) return false;
+    if (item->is_large || may_block(item)) return false;
   }
   return queue->head != NULL;
 }
@@ -326,6 +324,7 @@ static void append_send_batch(struct append_connection *conn) {
     return;
   }
   if (share_transaction(conn)) return;
+  conn->is_bulk = !conn->is_express && has_large_item(conn); /* including borrowed queues */
   append_fill_batch(conn);
   struct append_batch *batch = &conn->batch;
   if (batch->item_count == 0) return;
@@ -368,16 +367,38 @@ static void append_on_sweep(struct ev_loop *loop, ev_timer *timer, int events) {
   if (append->pending == 0) ev_timer_stop(loop, timer);
 }
 
-void append_submit(struct append *append, struct append_item *item) {
-  assert(item->on_done != NULL);
-  item->arrival = append->arrivals++;
-  item->alone = false;
-  item->conflicts = 0;
-  item->renewals = 0;
-  item->retry_cause = APPEND_APPENDED;
-  item->maybe_appended = false;
-  append_requeue(append, item);
-  append->pending++;
+/* The queues of a shared transaction in flight that one of the items has to wait for, or NULL. */
+static struct order_list *find_awaited_queues(struct append *append, struct append_item *items) {
+  for (const struct append_item *item = items; items->next && item; item = item->next) {
+    const struct order_key key = order_key_of(item);
+    const struct order_queue *queue = order_find(&append->order, &key);
+    for (unsigned i = 0; queue && i < append->connection_count; i++) {
+      struct append_connection *conn = &append->connections[i];
+      if (queue->list == &conn->queues && conn->in_flight && conn->is_shared) return queue->list;
+    }
+  }
+  return NULL;
+}
+
+void append_submit(struct append *append, struct append_item *items) {
+  /* The response waits for the slowest item, so a commit of their own would not help the others. */
+  struct order_list *awaited = find_awaited_queues(append, items);
+  struct append_item *item, *next;
+  size_t bytes = 0;
+  LL_FOREACH(items, item) bytes += stored_bytes(item);
+  LL_FOREACH_SAFE(items, item, next) {
+    assert(item->on_done != NULL);
+    item->arrival = append->arrivals++;
+    item->is_large = bytes > SMALL_REQUEST_BYTES;
+    item->alone = false;
+    item->conflicts = 0;
+    item->renewals = 0;
+    item->retry_cause = APPEND_APPENDED;
+    item->maybe_appended = false;
+    const struct order_key key = order_key_of(item);
+    order_put(&append->order, awaited ? awaited : &append_home(append, &key)->queues, &key, item);
+    append->pending++;
+  }
   deferred_schedule(&append->deferred);
 }
 

@@ -141,9 +141,10 @@ struct append_item {
   /* Optional with `is_kafka_batch`, and called before each attempt. True if an earlier batch of the
    * producer may not have been stored, so that this one must not become its first. */
   bool (*follows_failure)(const struct append_item *item);
+  struct append_item *next; /* see append_submit(); private from then until `on_done` */
   /* private to log/append/ */
-  struct append_item *next;
   uint64_t arrival;               /* submission number; orders a partition's items */
+  bool is_large;                  /* its request is */
   bool alone;                     /* needs a batch of its own */
   unsigned conflicts;             /* attempts that conflicted with another transaction */
   unsigned renewals;              /* attempts that found the topic changed */
@@ -168,7 +169,9 @@ struct append_options {
 struct append *append_open(const struct append_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 
-void append_submit(struct append *append, struct append_item *item);
+/* Submits the items of one request, linked by `next`. They share a transaction if they are small
+ * enough, but each has its own outcome. */
+void append_submit(struct append *append, struct append_item *items);
 
 /* The number of items queued or in flight. */
 unsigned append_pending(const struct append *append);

@@ -264,8 +264,9 @@ static void batch_rolled_back(struct append_connection *conn, const struct db_fa
   unsigned count = batch->item_count;
   struct append_result rejection;
   if (count == 0) return;
-  if (parse_strict_rejection(failure, &rejection) &&
-      needs_retry(items[0], rejection.status, rejection.current)) {
+  /* The rejection of a multi-row item is an error, so that all its rows are rolled back. */
+  bool is_rejection = parse_strict_rejection(failure, &rejection);
+  if (is_rejection && count == 1 && needs_retry(items[0], rejection.status, rejection.current)) {
     items[0]->retry_cause = rejection.status;
     retry_items(append, items, count);
     return;
@@ -293,7 +294,7 @@ static void batch_rolled_back(struct append_connection *conn, const struct db_fa
   } else if (is_server_wide(failure->fault)) {
     first = 0;
     culprits = count;
-  } else if (culprits > 1) {
+  } else if (culprits > 1 || (is_rejection && count > 1)) {
     for (unsigned i = 0; i < culprits; i++) items[first + i]->alone = true;
     culprits = 0;
   } else if (is_retriable_conflict(items[first], failure) && !append->closing) {

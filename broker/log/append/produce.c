@@ -80,9 +80,8 @@ static void produce_append_rows(struct worker_job *job) {
     produce->item.bytes += columns_memory(row);
     produce->item.row_count++;
   }
-  if (!produce->on_built(produce)) return;
   produce->item.on_renew = produce_check_again;
-  append_submit(produce->append, &produce->item);
+  if (produce->on_built(produce)) append_submit(produce->append, &produce->item);
 }
 
 static void produce_run(struct produce *produce, bool on_worker, void (*run)(struct worker_job *),

@@ -32,7 +32,8 @@ struct produce {
   enum produce_verdict (*check)(struct produce *produce, const struct topic *topic);
   /* Builds the item's rows. Called once, possibly on a worker thread. */
   void (*build)(struct produce *produce);
-  /* Called after build(). Returns false if building failed and the request was rejected. */
+  /* Called after build(). Returns false if building failed and the request was rejected, or if
+   * the protocol submits the item itself, with others. */
   bool (*on_built)(struct produce *produce);
   /* The records violate a rule. This can happen before build(), and after on_built(). */
   void (*on_violation)(struct produce *produce, struct record_violation violation);

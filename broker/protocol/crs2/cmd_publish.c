@@ -185,7 +185,7 @@ static bool publish_on_built(struct produce *produce) {
     return false;
   }
   call_set_charge(call, payload_memory(call) + call->batch_arena.allocated + produce->item.bytes);
-  call->request.is_enqueued = true; /* appends to a partition keep submission order */
+  request_set_enqueued(&call->request); /* appends to a partition keep submission order */
   return true;
 }
 
@@ -222,8 +222,13 @@ struct publish *publish_create(struct call *call, struct slice topic, struct sli
   return publish;
 }
 
+static void publish_submit(struct request *request) {
+  produce_submit(&((struct publish *)request->state)->produce);
+}
+
 void publish_run(struct publish *publish) {
-  produce_submit(&publish->produce);
+  request_begin_append(&publish->call->request, publish->produce.item.wait_for_replicas,
+                       publish_submit);
 }
 
 /* ------------------------------------------------------------------ single record */

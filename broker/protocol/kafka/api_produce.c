@@ -1,8 +1,9 @@
-/* Produce, with idempotence and transactions (KIP-98, KIP-890). Each partition's batch is appended
- * independently, and the response is sent when all have completed. */
+/* Produce, with idempotence and transactions (KIP-98, KIP-890). Each partition's batch succeeds or
+ * fails independently, and the response is sent when all have completed. */
 #include <stdatomic.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <utlist.h>
 
 #include "base/clock.h"
 #include "base/hash.h"
@@ -66,10 +67,10 @@ struct produced {
   size_t debited;                        /* from of->row_room */
   size_t reserved;                       /* in the budget's `building` */
   bool is_packed;                        /* the topic is packed */
-  bool is_enqueued;
-  int32_t max_record_errors;    /* capacity of row->record_errors */
-  bool is_stamped;              /* message.timestamp.type is LogAppendTime */
-  enum kafka_error build_error; /* set by produce_build() */
+  bool is_ready;                         /* to be submitted */
+  int32_t max_record_errors;             /* capacity of row->record_errors */
+  bool is_stamped;                       /* message.timestamp.type is LogAppendTime */
+  enum kafka_error build_error;          /* set by produce_build() */
   const char *reason;
 };
 
@@ -78,8 +79,8 @@ struct produce_call {
   struct kafka_call *call;
   struct produced *parts;
   unsigned part_count;
-  unsigned pending;    /* incomplete parts, plus one during submission */
-  unsigned unenqueued; /* parts not yet enqueued, plus one during submission */
+  unsigned pending; /* incomplete parts, plus one during submission */
+  unsigned unready; /* parts that are neither ready nor rejected, plus one during submission */
   struct compress_budget loop_budget, worker_budget;
   atomic_size_t record_errors; /* entries reserved by all parts; updated by workers */
   atomic_llong row_room;       /* bytes left for the rows of all parts; likewise */
@@ -152,15 +153,22 @@ static void produce_fail(struct produced *part, enum kafka_error error, const ch
   part->of->has_failed = true;
 }
 
-/* Once all parts are enqueued their order is fixed, and the connection's next request may start. */
-static void produce_part_enqueued(struct produce_call *produce) {
-  if (--produce->unenqueued == 0) produce->call->request.is_enqueued = true;
+/* The parts are submitted together, so that they can share a commit. */
+static void produce_part_ready(struct produce_call *produce) {
+  if (--produce->unready > 0) return;
+  struct request *request = &produce->call->request;
+  struct append_item *items = NULL;
+  for (unsigned i = produce->part_count; i-- > 0;) {
+    if (produce->parts[i].is_ready) LL_PREPEND(items, &produce->parts[i].base.item);
+  }
+  if (items) append_submit(request->front_end->services.append, items);
+  request_set_enqueued(request);
 }
 
 static void produce_reject(struct produced *part, enum kafka_error error, const char *reason) {
   struct produce_call *produce = part->of;
   produce_fail(part, error, reason);
-  if (!part->is_enqueued) produce_part_enqueued(produce);
+  if (!part->is_ready) produce_part_ready(produce);
   produce_part_done(produce);
 }
 
@@ -481,9 +489,9 @@ static bool produce_on_built(struct produce *produce) {
     return false;
   }
   part->base.item.may_repeat = part->is_idempotent;
-  part->is_enqueued = true;
-  produce_part_enqueued(part->of);
-  return true;
+  part->is_ready = true;
+  produce_part_ready(part->of);
+  return false;
 }
 
 /* Validates the batch header and the request-level fields. */
@@ -603,14 +611,14 @@ static void produce_begin_part(struct produced *part, const struct topic_set_ite
 
 /* ------------------------------------------------------------------ request */
 
-static void produce_on_topics(struct request *base) {
+static void produce_begin_parts(struct request *base) {
   struct kafka_call *call = kafka_call_of(base);
   const struct produce_request *request = call->body;
   struct produce_response *response = call->response;
   struct produce_call *produce = call->request.state;
   struct produced *part = produce->parts;
   produce->memory = base->charged + base->measured;
-  produce->pending = produce->unenqueued = produce->part_count + 1;
+  produce->pending = produce->unready = produce->part_count + 1;
   for (int32_t t = 0; t < request->topic_data.count; t++) {
     const struct produce_request_topic_data *topic = &request->topic_data.items[t];
     for (int32_t p = 0; p < topic->partition_data.count; p++, part++) {
@@ -621,8 +629,13 @@ static void produce_on_topics(struct request *base) {
       produce_begin_part(part, &produce->set.items[t]);
     }
   }
-  produce_part_enqueued(produce);
+  produce_part_ready(produce);
   produce_part_done(produce);
+}
+
+static void produce_on_topics(struct request *base) {
+  const struct produce_request *request = kafka_call_of(base)->body;
+  request_begin_append(base, request->acks == -1, produce_begin_parts);
 }
 
 static void produce_free(struct kafka_call *call) {

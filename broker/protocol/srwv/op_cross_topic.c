@@ -86,7 +86,7 @@ static void write_on_topic(struct srwv_call *call, struct topic *topic) {
   }
   cross_topic_write(&call->request, request->transaction_id, topic->log_id, request->partition,
                     request->key, request->value, SRWV_MAX_PAYLOAD, write_on_done);
-  call->request.is_enqueued = true;
+  request_set_enqueued(&call->request);
 }
 
 void srwv_handle_cross_topic_txn_add_write(struct srwv_call *call) {

@@ -169,7 +169,7 @@ static bool produce_on_built(struct produce *produce) {
   }
   if (!srwv_check_allocation(call, request_begin_change(&call->request))) return false;
   request_set_charge(&call->request, call->request.charged + produced->base.item.bytes);
-  call->request.is_enqueued = true;
+  request_set_enqueued(&call->request);
   return true;
 }
 

@@ -143,7 +143,7 @@ static void srwv_dispatch(struct srwv_call *call) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "unsupported opcode %04X", call->header.opcode);
     return;
   }
-  call->request.is_enqueued = !call->opcode->keeps_order;
+  if (!call->opcode->keeps_order) request_set_enqueued(&call->request);
   call->response = message_allocate(&call->request.arena, call->opcode->response);
   call->request.operation = call->opcode->operations[0];
   access_check(&call->request, &(struct access_claim){0}, srwv_on_access);

@@ -103,19 +103,23 @@ static void a_batch_is_limited_by_bytes_but_takes_at_least_one_item(void **state
   assert_int_equal(rows_in_flight(), 1);
 }
 
-static void a_multi_row_item_is_sent_alone(void **state) {
+static void a_rejected_multi_row_item_is_repeated_alone(void **state) {
   (void)state;
   submit(prepare(0, row_of_size(1, 20000))); /* too large for the express connection */
-  struct publish *rows = submit(several_rows(1));
+  struct publish *rows = several_rows(1);
+  rows->item.rows->byte_count = 20000;
+  submit(rows);
   submit(prepare(2, row_of_size(1, 20000)));
   run_iteration();
-  assert_int_equal(rows_in_flight(), 2); /* the others */
-  commit();
-  assert_int_equal(completions, 2);
-  assert_int_equal(rows_in_flight(), 2);
-  commit();
+  assert_int_equal(rows_in_flight(), 4);
+  db_fixture_fail(current_connection, 1, "PC002", "sequence_gap", "{}");
+  assert_int_equal(completions, 0);
+  while (completions < 3) {
+    run_iteration();
+    assert_in_range(rows_in_flight(), 1, 2);
+    commit();
+  }
   assert_completed(rows, APPEND_APPENDED);
-  assert_int_equal(rows->last_offset, 100); /* of its last row */
 }
 
 static void the_last_offset_is_that_of_the_last_record_that_was_appended(void **state) {
@@ -237,7 +241,7 @@ static int open_four(void **state) {
 /* A publish large enough to get its own transaction. */
 static struct publish *large(int32_t partition) {
   struct publish *publish = plain(partition);
-  publish->item.rows->byte_count = 1 << 18;
+  publish->item.rows->byte_count = 1 << 20;
   return publish;
 }
 
@@ -778,7 +782,7 @@ int main(void) {
                                       append_fixture_close),
       cmocka_unit_test_setup_teardown(a_batch_is_limited_by_bytes_but_takes_at_least_one_item,
                                       open_small_batches, append_fixture_close),
-      ONE(a_multi_row_item_is_sent_alone),
+      ONE(a_rejected_multi_row_item_is_repeated_alone),
       ONE(the_last_offset_is_that_of_the_last_record_that_was_appended),
       ONE(an_item_that_was_appended_in_part_is_not_acknowledged),
       ONE(each_durability_level_has_its_own_connections),
