@@ -54,6 +54,7 @@ FEW_CONNECTIONS = dict(max_database_connections=8, database_idle_timeout_ms=500)
 
 
 class Cluster:
+    has_slow_commits = False  # Kafka producers then send bursts of large records
     slowdown = 1  # multiplies a workload's pause after a successful step
     spares_last_broker = False  # from the faults that restart brokers, so that a leak has time to show
     has_store = False  # whether start() starts an S3 server

@@ -9,6 +9,7 @@ import time
 from combined_cluster import REQUEST_TIMEOUT, TIMEOUT
 
 import deployment
+import harness
 import srwv_wire
 from combined_rules import OUTPUT
 from combined_workloads import SOCKET_TIMEOUT, TOPICS, SrwvProducer, partitions_of
@@ -126,6 +127,23 @@ def disconnect_clients(round, random):
     proxy.swallowing.clear()
 
 
+def slow_commits(round, random):
+    """Each commit takes 30 ms longer, so that producers pipeline large requests, while connections are lost."""
+    cluster = round.cluster
+
+    def alter(*changes):
+        for statement in [*(f"ALTER SYSTEM {change}" for change in changes), "SELECT pg_reload_conf()"]:
+            harness.sql(cluster.primary.dsn, statement)
+
+    alter("SET fsync = on", "SET commit_delay = 30000", "SET commit_siblings = 0")  # the delay needs fsync
+    cluster.has_slow_commits = True
+    time.sleep(1)
+    disconnect(round, random)
+    time.sleep(1)
+    cluster.has_slow_commits = False
+    alter("RESET fsync", "RESET commit_delay", "RESET commit_siblings")
+
+
 def crash(round, random):
     """An immediate stop of the primary, which recovers from its WAL."""
     round.cluster.primary.crash()
@@ -175,4 +193,4 @@ def failover(round, random):
     round.coverage["failovers"] += 1
 
 
-FAULTS = {fault.__name__: fault for fault in (kill, pause, freeze, disconnect, crash, outage, failover)}
+FAULTS = {fault.__name__: fault for fault in (kill, pause, freeze, disconnect, slow_commits, crash, outage, failover)}

@@ -47,7 +47,12 @@ class Kafka(Workload):
 
     def compression(self):
         """librdkafka applies the codec only if it makes the batch smaller."""
-        return {"compression.type": self.random.choice(("none", "gzip", "snappy", "lz4", "zstd"))}
+        codec = self.random.choice(("none", "gzip", "snappy", "lz4", "zstd"))
+        return {"compression.type": codec, "batch.size": 16384}
+
+    def padding(self):
+        """During slow commits, a record fills a batch that the broker decompresses on a worker thread."""
+        return self.random.randbytes(5000) * 2 if self.cluster.has_slow_commits else self.random.randbytes(20) * 5
 
 
 class KafkaProducer(Kafka):
@@ -72,9 +77,10 @@ class KafkaProducer(Kafka):
         self.producer = None
 
     def step(self):
-        for _ in range(self.random.randint(1, 4) if len(self.producer) < self.MAX_PENDING else 0):
+        count = self.random.randint(1, 16 if self.cluster.has_slow_commits else 4)
+        for _ in range(count if len(self.producer) < self.MAX_PENDING else 0):
             write, payload = self.new_write(
-                self.random.choice(partitions_of(self.target)), self.random.randbytes(20) * 5, acks=self.acks
+                self.random.choice(partitions_of(self.target)), self.padding(), acks=self.acks
             )
             write.may_repeat = self.acks == "1"
             self.producer.produce(
@@ -325,7 +331,7 @@ class KafkaTransformer(KafkaConsumer):
     def write(self, values):
         self.producer.begin_transaction()
         for value in values:
-            self.producer.produce(OUTPUT, value, partition=self.random.choice(self.outputs))
+            self.producer.produce(OUTPUT, value, key=self.padding(), partition=self.random.choice(self.outputs))
         self.send_offsets()
         self.producer.flush(TIMEOUT)
         time.sleep(self.random.uniform(0.2, 0.8))  # so that most faults find a transaction that has only its end left
