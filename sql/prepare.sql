@@ -25,15 +25,18 @@ BEGIN
   END IF;
   IF (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m) < current_setting('pgcursus.schema_version')::int THEN
     -- From now on, a new session of a broker waits in check_log_epoch(), and then sees the new version.
-    LOCK TABLE pgcursus_internal.schema_migrations IN ROW EXCLUSIVE MODE;
+    LOCK TABLE pgcursus_internal.schema_migrations IN EXCLUSIVE MODE;
     SELECT string_agg(b.broker_id, ', ' ORDER BY b.broker_id) INTO _brokers
       FROM pgcursus_internal.broker_registrations b
      WHERE b.lock_key = ANY (pgcursus_internal.live_broker_keys());
     FOR _attempt IN 1 .. CASE WHEN _brokers IS NULL THEN 40 ELSE 0 END LOOP
       PERFORM pg_stat_clear_snapshot();
-      SELECT string_agg(format('session %s (%s)', s.pid, s.application_name), ', ' ORDER BY s.pid) INTO _brokers
-        FROM pgcursus_internal.broker_sessions() s JOIN pg_stat_activity a USING (pid)
-       WHERE has_function_privilege(a.usesysid, 'pgcursus_internal.register_broker'::regproc, 'EXECUTE');
+      -- The operator can change the application name, and the tag is visible only with pg_read_all_stats.
+      SELECT string_agg(format('session %s (%s)', a.pid, a.application_name), ', ' ORDER BY a.pid) INTO _brokers
+        FROM pg_stat_activity a
+       WHERE a.datname = current_database()
+         AND (a.application_name ~ '^pgcursus (?!worker$)' OR a.pid IN (SELECT s.pid FROM pgcursus_internal.broker_sessions() s))
+         AND has_function_privilege(a.usesysid, 'pgcursus_internal.register_broker'::regproc, 'EXECUTE');
       EXIT WHEN _brokers IS NULL;
       PERFORM pg_sleep(0.05);
     END LOOP;

@@ -14,13 +14,26 @@ import subprocess
 import pytest
 
 import populated
-from harness import BROKER, ROOT, SANITIZED, SANITIZER_REPORT, SLOWNESS, dsn_with, sql, status_of, wait_until
+from harness import (
+    BROKER,
+    ROOT,
+    SANITIZED,
+    SANITIZER_REPORT,
+    SLOWNESS,
+    SqlSession,
+    dsn_with,
+    sql,
+    status_of,
+    wait_until,
+)
 from proxy import Proxy
 
 pytestmark = pytest.mark.slow
 
 RELEASE_DUMPS = sorted(ROOT.glob("tests/vectors/schema-*.sql.xz"))
 
+NO_SESSIONS = """RETURNS TABLE (pid int, incarnation text, activity text, application_name text, wait_event_type text)
+                 LANGUAGE plpgsql AS 'BEGIN END'"""
 ADDED = {
     "migrations/9000_nothing.sql": "-- Only a later number.\n",
     "migrations/9001_column.sql": "ALTER TABLE pgcursus_internal.record_batches ADD COLUMN later int;\n",
@@ -97,8 +110,13 @@ def freeze_and_end_sessions(broker, condition):
     sql(broker.dsn, f"SELECT pg_terminate_backend(pid, 60000) {sessions}")
 
 
-def test_an_upgrade_is_refused_while_a_frozen_broker_has_a_session(start_broker, database, later_release):
+@pytest.mark.parametrize("sees_statements", [True, False])
+def test_an_upgrade_is_refused_while_a_frozen_broker_has_a_session(
+    start_broker, database, later_release, sees_statements
+):
     broker = start_broker(database, broker_id="frozen")
+    if not sees_statements:  # as without pg_read_all_stats, which the migration would grant again
+        sql(database, f"CREATE OR REPLACE FUNCTION pgcursus_internal.broker_sessions() {NO_SESSIONS}")
     try:
         freeze_and_end_sessions(broker, "pid IN (SELECT pid FROM pg_locks WHERE classid = 1885823844)")
         status, output = migrate(later_release, database)
@@ -128,6 +146,12 @@ def test_a_broker_that_reconnects_does_not_serve_another_schema(start_broker, da
     if change == "restored":
         sql(database, "INSERT INTO pgcursus_internal.schema_migrations TABLE public.newest")
         wait_until(lambda: status_of(broker, "/ready") == 200, what="readiness")
+
+
+def test_a_transaction_that_has_analyzed_the_tables_does_not_keep_brokers_out(start_broker, database):
+    with SqlSession(database) as session:
+        session.run("BEGIN; ANALYZE pgcursus_internal.schema_migrations")
+        start_broker(database)
 
 
 def test_a_broker_of_an_earlier_release_is_rejected_when_it_reconnects(database):

@@ -19,7 +19,7 @@ DECLARE
   _version int;
 BEGIN
   IF current_setting('pgcursus.contact_since', true) <> '' THEN
-    LOCK TABLE schema_migrations IN SHARE MODE;
+    LOCK TABLE schema_migrations IN ROW SHARE MODE;
     SELECT max(m.version) INTO _version FROM schema_migrations m;
     IF _version IS DISTINCT FROM _supported THEN
       RAISE EXCEPTION 'the database has schema version %, but this broker supports only %', coalesce(_version, 0),
