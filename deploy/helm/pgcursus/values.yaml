@@ -24,7 +24,8 @@ database:
 
 configCheck:
   # Run `pgcursusd check-config` in a Job before each installation and upgrade, with the new image and Secrets.
-  # Turn it off only if the brokers' Secrets are created together with the release, as by a parent chart.
+  # Turn it off only if the brokers' Secrets are created together with the release, as by a parent chart, or if an
+  # injected sidecar keeps Jobs from completing.
   enabled: true
   # The Job fails after this time, for example because the image or a Secret does not exist.
   activeDeadlineSeconds: 120

@@ -396,6 +396,7 @@ def test_an_existing_secret_replaces_the_generated_user():
         ({"extraEnv": [{"name": "PGCURSUS_ENABLE_SASL", "value": "false"}]}, "would override"),
         ({"database": {"ca": {"key": "root.pem"}}}, "database.ca.key requires"),
         ({"migration": {"enabled": True, "key": "owner"}}, "requires migration.existingSecret"),
+        ({"config": {"exporter_port": 9080}}, "used by another listener"),
         ({"external": {"advertise": "a:1"}}, "requires external.enabled"),
         ({"networkPolicy": EXTERNAL["networkPolicy"]}, "requires external.enabled"),
         ({"networkPolicy": {"enabled": False, "egress": [{"ports": [{"port": 1}]}]}}, "requires networkPolicy.enabled"),
@@ -421,6 +422,8 @@ def test_values_that_cannot_work_are_rejected(values, message):
         "external.service.type=nodeport",
         "external.allowPlaintext=no",
         "networkPolicy.clientsFrom[0].podSelector.matchLabel.app=shop",
+        "networkPolicy.clientsFrom[0].ipBlock.cidr=10.0.0.0",
+        "networkPolicy.egress[0].ports[0].protocol=tcp",
         "resources.limit.memory=1Gi",
         "podAnnotations.pgcursus/config=a",
         "config.max_storage_byte=5",
@@ -445,6 +448,11 @@ def test_an_upgrade_that_omits_the_values_is_rejected(omitted):
     required = {name: fields for name, fields in REQUIRED.items() if name != omitted}
     with pytest.raises(ValueError, match=f"{omitted}.* is required: .*--reset-then-reuse-values"):
         render({"replicas": 2}, "--is-upgrade", required=required)
+
+
+def test_jobs_may_run_beside_a_broker():
+    affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": []}}
+    assert str(render({"affinity": affinity, "migration": {"enabled": True}})).count("podAntiAffinity") == 1
 
 
 def test_settings_change_only_the_pod_templates():

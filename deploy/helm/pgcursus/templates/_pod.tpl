@@ -16,6 +16,13 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
+{{- /* A Job must fit on a node that has a broker. */}}
+{{- define "pgcursus.jobPodFields" -}}
+{{- $values := deepCopy .Values.AsMap }}
+{{- $_ := unset $values.affinity "podAntiAffinity" }}
+{{- include "pgcursus.podFields" (dict "Values" $values) }}
+{{- end }}
+
 {{- define "pgcursus.containerFields" -}}
 image: {{ printf "%s:%v" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}

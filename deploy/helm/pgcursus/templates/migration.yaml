@@ -28,7 +28,7 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      {{- include "pgcursus.podFields" . | nindent 6 }}
+      {{- include "pgcursus.jobPodFields" . | nindent 6 }}
       restartPolicy: Never
       containers:
         - name: migrate

@@ -80,6 +80,10 @@ values.schema.json has checked each value by itself.
 {{- end }}
 {{- end }}
 
+{{- if has (dig "exporter_port" 0 $config | int) (list 9000 9001 9080) }}
+{{- fail (printf "config.exporter_port %v is used by another listener" $config.exporter_port) }}
+{{- end }}
+
 {{- $drain := dig "drain_timeout_ms" 10000 $config | int }}
 {{- if le (mul (sub .Values.terminationGracePeriodSeconds .Values.secondsBeforeStop) 1000) $drain }}
 {{- fail (printf "terminationGracePeriodSeconds must exceed secondsBeforeStop plus config.drain_timeout_ms (%d ms)" $drain) }}
@@ -114,6 +118,10 @@ values.schema.json has checked each value by itself.
 {{- $nodePort := toString .Values.external.service.nodePort }}
 {{- if and $nodePort (ne (contains "{index}" $nodePort) .Values.perBrokerAddresses) }}
 {{- fail (printf "invalid external.service.nodePort %q: it must contain {index} if and only if perBrokerAddresses is set" $nodePort) }}
+{{- end }}
+{{- $lastNodePort := replace "{index}" (toString (max 0 (sub (int .Values.replicas) 1))) $nodePort }}
+{{- if gt (int $lastNodePort) 65535 }}
+{{- fail (printf "external.service.nodePort %q gives the last broker the invalid port %s" $nodePort $lastNodePort) }}
 {{- end }}
 {{- if and .Values.perBrokerAddresses (eq (toString .Values.replicas) "auto") }}
 {{- fail "replicas cannot be auto with perBrokerAddresses and external.enabled, because Helm creates a Service for each broker" }}
