@@ -22,9 +22,12 @@ AS $$
    WHERE f.major = _version / 10000 AND _version % 10000 < f.minor
    UNION ALL
   SELECT s.name, r.severity, format('%s is %s: %s.', s.name, coalesce(r.bad_value, current_setting(s.name)), r.consequence),
-         CASE WHEN p.may_alter_database AND (p.is_overridden OR NOT p.may_alter_system)
-              THEN format('ALTER DATABASE %I SET %s = %L; or likewise ALTER ROLE %I. Brokers notice it when they reconnect.',
-                          current_database(), s.name, r.recommended, session_user)
+         CASE WHEN p.is_overridden AND p.may_set  -- this form overrides all others
+              THEN format('ALTER ROLE %I IN DATABASE %I SET %s = %L; Brokers notice it when they reconnect.',
+                          session_user, current_database(), s.name, r.recommended)
+              WHEN p.may_set AND NOT p.may_alter_system AND pg_has_role(session_user, b.datdba, 'USAGE')
+              THEN format('ALTER DATABASE %I SET %s = %L; Brokers notice it when they reconnect.',
+                          current_database(), s.name, r.recommended)
               WHEN p.is_overridden
               THEN format('Ask an administrator to set %s to %s for role %I in this database.', s.name, r.recommended, session_user)
               WHEN NOT p.may_alter_system
@@ -60,8 +63,7 @@ AS $$
          SELECT EXISTS (SELECT FROM pg_db_role_setting d, unnest(d.setconfig) AS c (setting)
                          WHERE starts_with(c.setting, s.name || '=') AND d.setdatabase IN (0, b.oid)
                            AND d.setrole IN (0, to_regrole(quote_ident(session_user)))) AS is_overridden,
-                pg_has_role(session_user, b.datdba, 'USAGE')
-                AND (s.context = 'user' OR s.context = 'superuser' AND has_parameter_privilege(session_user, s.name, 'SET')) AS may_alter_database,
+                s.context = 'user' OR s.context = 'superuser' AND has_parameter_privilege(session_user, s.name, 'SET') AS may_set,
                 has_parameter_privilege(session_user, s.name, 'ALTER SYSTEM') AND has_function_privilege(session_user, 'pg_reload_conf()', 'EXECUTE')
                 AND current_setting('allow_alter_system', true) IS DISTINCT FROM 'off' AS may_alter_system) p
    WHERE coalesce(r.is_bad, s.reset_val = r.bad_value)
