@@ -218,7 +218,7 @@ $(BUILD)/libbroker.a: $(BROKER_OBJECTS)
 
 # One object that exports only pgcursus_*, so that no symbol can clash with the host program's.
 $(BUILD)/obj/libpgcursus.o: $(LIBRARY_OBJECTS)
-	$(call say,LD,$@)$(CC) -r -nostdlib $^ -o $@
+	$(call say,LD,$@)$$($(CC) -print-prog-name=ld) -r $^ -o $@
 	$(Q)$$($(CC) -print-prog-name=objcopy) --wildcard --keep-global-symbol='pgcursus_*' $@
 
 $(BUILD)/libpgcursus.a: $(BUILD)/obj/libpgcursus.o

@@ -72,6 +72,9 @@ static void respond_to_all(int lag) {
   db_fixture_set_int8(remote, 0, 0, 3);
   respond(remote);
   respond(db_fixture_result(7));
+  PGresult *schedules = db_fixture_result(4);
+  db_fixture_set_int4(schedules, 0, 0, 2);
+  respond(schedules);
 }
 
 static char *metrics(void) {
@@ -88,10 +91,10 @@ static void stats_are_collected_only_on_demand(void **state) {
   assert_null(stats_latest(stats, 0));
   assert_null(stats_latest(stats, 0)); /* starts no second collection */
   respond_to_all(20);
-  assert_int_equal(first_connection->batches, 6);
+  assert_int_equal(first_connection->batches, 7);
   assert_non_null(stats_latest(stats, 60000000));
   run_iteration();
-  assert_int_equal(first_connection->batches, 6);
+  assert_int_equal(first_connection->batches, 7);
 }
 
 static void lag_is_exported_by_partition_and_its_age_by_topic(void **state) {
