@@ -6,7 +6,7 @@
 #include "server/rows.h"
 
 /* Larger values are not batched. Order is preserved because such a request starts only after all
- * earlier ones have completed (MAX_OVERLAPPING_BYTES in server/client.c). */
+ * earlier ones have completed (MAX_OVERLAPPING_BYTES in protocol/srwv/session.c). */
 #define LONG_VALUE (128u << 10)
 /* An application may hold the bucket lock for a long time, and each retry resends the value. */
 #define BUSY_PAUSE_SECONDS 0.2

@@ -26,7 +26,11 @@
 #define CLOSE_GRACE_MS 5000
 #define EXPIRY_REPEAT_SECONDS 0.05
 
+/* A request beside long polls cannot queue for memory (net/admission.c), so it tries again. */
+#define MEMORY_RETRY_SECONDS 0.05
+
 static void client_process(struct client *client);
+static void client_throttle(struct client *client, ev_tstamp seconds);
 
 void client_authenticate(struct client *client, const char *principal,
                          enum identity_source source) {
@@ -213,11 +217,15 @@ static enum client_step client_step(struct client *client) {
   size_t available = connection_input(connection).length;
   bool has_begun = available > 0 || next->is_known;
   if (!is_busy && client->state == CLIENT_OPEN) client_watch_input(client, has_begun);
+  if (is_busy && next->is_known && !connection_may_begin(connection, next->memory)) {
+    return STEP_WAITS_FOR_RESPONSE; /* without buffering the frame meanwhile */
+  }
   if (!next->is_known || available < next->length) {
     connection_want_input(connection, has_begun ? next->length : 1);
     return STEP_WAITS_FOR_INPUT;
   }
   if (!connection_may_begin(connection, next->memory)) {
+    if (is_beside && client->connection) client_throttle(client, MEMORY_RETRY_SECONDS);
     return is_beside ? STEP_WAITS_FOR_RESPONSE : STEP_WAITS_FOR_MEMORY;
   }
   if (client->state == CLIENT_OPEN) client_set_deadline(client, DEADLINE_NONE);
@@ -342,6 +350,16 @@ static void client_on_release(struct ev_loop *loop, ev_timer *timer, int events)
   if (client->state < CLIENT_PUSHED) client_process(client);
 }
 
+static void client_throttle(struct client *client, ev_tstamp seconds) {
+  struct ev_loop *loop = client->front_end->services.loop;
+  if (client->is_throttled && ev_timer_remaining(loop, &client->release) >= seconds) return;
+  ev_timer_stop(loop, &client->release);
+  ev_timer_init(&client->release, client_on_release, seconds, 0.);
+  client->release.data = client;
+  ev_timer_start(loop, &client->release);
+  client->is_throttled = true;
+}
+
 int32_t client_charge_quota(struct client *client, enum quota_direction direction,
                             struct slice client_id, size_t bytes) {
   struct front_end *front_end = client->front_end;
@@ -351,17 +369,8 @@ int32_t client_charge_quota(struct client *client, enum quota_direction directio
                           : identity->address);
   int64_t wait_ms =
       quotas_charge(front_end->services.quotas, direction, principal, client_id, bytes);
-  if (client->peer) return (int32_t)wait_ms; /* detached */
-  ev_tstamp wait = (double)wait_ms / 1e3;
-  if (wait_ms == 0 || (client->is_throttled &&
-                       ev_timer_remaining(front_end->services.loop, &client->release) >= wait)) {
-    return (int32_t)wait_ms;
-  }
-  ev_timer_stop(front_end->services.loop, &client->release);
-  ev_timer_init(&client->release, client_on_release, wait, 0.);
-  client->release.data = client;
-  ev_timer_start(front_end->services.loop, &client->release);
-  client->is_throttled = true;
+  bool is_detached = client->peer != NULL;
+  if (wait_ms > 0 && !is_detached) client_throttle(client, (double)wait_ms / 1e3);
   return (int32_t)wait_ms;
 }
 

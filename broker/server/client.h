@@ -43,11 +43,12 @@ struct client {
   unsigned request_count;
   struct client_push *pushes; /* one after a takeover, otherwise any number */
   enum client_deadline deadline;
-  bool is_processing;      /* guards the processing loop against reentry */
-  bool has_ended;          /* the client has sent EOF */
-  bool waits_for_replicas; /* the latest append does */
-  bool is_throttled;       /* throttled until the `release` timer fires */
-  bool owes_drained;       /* send PUSH_DRAINED when throttling ends */
+  bool is_processing;         /* guards the processing loop against reentry */
+  bool has_ended;             /* the client has sent EOF */
+  bool waits_for_replicas;    /* at the latest request_begin_append() */
+  uint64_t topics_generation; /* likewise */
+  bool is_throttled;          /* throttled until the `release` timer fires */
+  bool owes_drained;          /* send PUSH_DRAINED when throttling ends */
   ev_timer release;
   int64_t session_ends_us; /* monotonic; 0: the session has no limit */
   ev_timer expiry;

@@ -18,6 +18,7 @@
 #include "server/access.h"
 #include "server/client.h"
 #include "server/request_audit.h"
+#include "topic/topics.h"
 
 struct request *request_begin_detached(struct client *client, struct memory_account *account,
                                        size_t size) {
@@ -73,14 +74,26 @@ void request_take_input(struct request *request, size_t length, struct buffer *b
 void request_begin_append(struct request *request, bool waits_for_replicas,
                           void (*proceed)(struct request *request)) {
   struct client *client = request->client;
-  if (client && client->requests != request && client->waits_for_replicas != waits_for_replicas) {
-    request->on_turn = proceed;
+  if (client) {
+    uint64_t generation = topics_generation(request->front_end->services.topics);
+    bool differs =
+        client->waits_for_replicas != waits_for_replicas || client->topics_generation != generation;
+    if (differs && client->requests != request) request->on_turn = proceed;
+    client->waits_for_replicas = waits_for_replicas;
+    client->topics_generation = generation;
   }
-  if (client) client->waits_for_replicas = waits_for_replicas;
   if (request->on_turn == NULL) proceed(request);
 }
 
+static bool request_is_unmetered(const struct request *request, unsigned permission) {
+  return !request->is_metered && (operation_permissions(request->operation) & permission);
+}
+
 void request_set_enqueued(struct request *request) {
+  /* A client that is over its quota must be throttled before its next request starts. */
+  if (request_is_unmetered(request, CONFIG_PERMISSION_TOPIC_WRITE)) {
+    request_charge_quota(request, QUOTA_SENT, request->received);
+  }
   request->is_enqueued = true;
   if (request->client) client_resume_soon(request->client);
 }
@@ -307,11 +320,10 @@ int32_t request_admit(struct request *request) {
 }
 
 void request_finish(struct request *request) {
-  unsigned permissions = operation_permissions(request->operation);
   request_charge_rate(request);
-  if (!request->is_metered && (permissions & CONFIG_PERMISSION_TOPIC_WRITE)) {
+  if (request_is_unmetered(request, CONFIG_PERMISSION_TOPIC_WRITE)) {
     request_charge_quota(request, QUOTA_SENT, request->received);
-  } else if (!request->is_metered && (permissions & CONFIG_PERMISSION_TOPIC_READ)) {
+  } else if (request_is_unmetered(request, CONFIG_PERMISSION_TOPIC_READ)) {
     request_charge_quota(request, QUOTA_FETCHED, request->output.length);
   }
   request_measure(request);

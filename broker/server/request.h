@@ -127,8 +127,9 @@ void request_query(struct request *request, const struct control_statement *stat
 void request_drop_rows(struct request *request, const PGresult *rows);
 
 /* Calls `proceed` when an append of the request cannot overtake one of an earlier request. That is
- * at once, unless they differ in `waits_for_replicas` (log/append/append.h). If the client
- * disconnects first, the request is freed instead. */
+ * at once, unless they differ in `waits_for_replicas` or a topic has changed between them (see the
+ * exceptions in log/append/append.h). If the client disconnects first, the request is freed
+ * instead. */
 void request_begin_append(struct request *request, bool waits_for_replicas,
                           void (*proceed)(struct request *request));
 

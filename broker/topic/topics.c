@@ -48,6 +48,7 @@ struct topics {
   struct cached *cached;
   struct cached *cached_by_log;
   bool listening;
+  uint64_t generation;
   struct loading *loading;
   struct loading *planned; /* sent at the end of the loop iteration */
   struct deferred deferred;
@@ -317,6 +318,7 @@ void topics_put(struct topics *topics, struct topic *topic) {
       cached->topic->revision > topic->revision) {
     return;
   }
+  if (cached->topic && cached->topic->revision != topic->revision) topics->generation++;
   topic_retain(topic);
   topic_release(cached->topic);
   cached->topic = topic;
@@ -324,7 +326,12 @@ void topics_put(struct topics *topics, struct topic *topic) {
   cached->loaded_at_us = clock_monotonic_us();
 }
 
+uint64_t topics_generation(const struct topics *topics) {
+  return topics->generation;
+}
+
 int64_t topics_forget(struct topics *topics, struct slice name) {
+  topics->generation++;
   mark_changed(topics, name);
   struct cached *cached = name.length ? find_cached(topics, name) : NULL;
   if (cached == NULL) return 0;
@@ -334,6 +341,7 @@ int64_t topics_forget(struct topics *topics, struct slice name) {
 }
 
 void topics_forget_all(struct topics *topics) {
+  topics->generation++;
   mark_all_changed(topics);
   struct cached *cached, *next;
   HASH_ITER(hh, topics->cached, cached, next) {

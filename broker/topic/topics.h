@@ -211,6 +211,8 @@ int32_t topics_next_partition(struct topics *topics, const struct topic *topic);
 
 /* Caches a freshly loaded definition. */
 void topics_put(struct topics *topics, struct topic *topic);
+/* A number that increases whenever a cached definition is invalidated or replaced. */
+uint64_t topics_generation(const struct topics *topics);
 /* Invalidates a topic. Returns its last known log id, even if it was already invalidated, or 0. */
 int64_t topics_forget(struct topics *topics, struct slice name);
 void topics_forget_all(struct topics *topics);

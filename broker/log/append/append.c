@@ -118,8 +118,12 @@ struct room {
   unsigned locks; /* of partitions and transactions */
 };
 
-static bool has_room(const struct room *room, const struct append_item *item) {
-  return !item->alone && item->bytes <= room->bytes && room->items > 0 && room->locks > 1;
+/* The rejection of a multi-row item rolls back its transaction, so such items share one only with
+ * each other. */
+static bool may_join(const struct append_item *first, const struct room *room,
+                     const struct append_item *item) {
+  return !item->alone && (item->row_count > 1) == (first->row_count > 1) &&
+         item->bytes <= room->bytes && room->items > 0 && room->locks > 1;
 }
 
 /* Runs the next sweep within `delay_us`, because a sweep also sends the queues whose retry delay
@@ -144,7 +148,7 @@ static bool take_items(struct append_connection *conn, struct order_queue *queue
   bool is_first = true;
   for (struct append_item *item = queue->head; item != NULL; item = queue->head) {
     if (item->log_id != first->log_id || item->revision != first->revision) return false;
-    if (batch->item_count > 0 && !has_room(room, item)) return false;
+    if (batch->item_count > 0 && !may_join(batch->items[0], room, item)) return false;
     if (item->is_abandoned && item->is_abandoned(item)) {
       item->deadline_us = 0; /* the sweep ends it, because its callback may change the queues */
       schedule_sweep(conn->append, 0);
@@ -206,10 +210,12 @@ static size_t stored_bytes(const struct append_item *item) {
   return bytes;
 }
 
-/* Deducts a queue's items from `room`. Returns false if they do not fit, or if one may block. */
+/* Deducts a queue's items from `room`. Returns false if they do not fit, or if one would delay
+ * others. */
 static bool take_share(const struct order_queue *queue, struct room *room) {
   for (const struct append_item *item = queue->head; item != NULL; item = item->next) {
-    if (stored_bytes(item) > room->bytes || may_block(item)) return false;
+    if (item->alone || item->row_count > 1 || may_block(item)) return false;
+    if (stored_bytes(item) > room->bytes) return false;
     room->bytes -= stored_bytes(item);
   }
   return room->locks-- > 0;

@@ -294,7 +294,10 @@ static void batch_rolled_back(struct append_connection *conn, const struct db_fa
   } else if (is_server_wide(failure->fault)) {
     first = 0;
     culprits = count;
-  } else if (culprits > 1 || (is_rejection && count > 1)) {
+  } else if (is_rejection && count > 1) {
+    for (unsigned i = 0; i < count; i++) items[i]->alone = true; /* at most one attempt is wasted */
+    culprits = 0;
+  } else if (culprits > 1) {
     for (unsigned i = 0; i < culprits; i++) items[first + i]->alone = true;
     culprits = 0;
   } else if (is_retriable_conflict(items[first], failure) && !append->closing) {

@@ -94,9 +94,6 @@ static void produce_part_done(struct produce_call *produce) {
   if (--produce->pending > 0) return;
   const struct produce_request *request = produce->call->body;
   if (request->acks != 0) {
-    struct produce_response *response = produce->call->response;
-    response->throttle_time_ms =
-        request_charge_quota(&produce->call->request, QUOTA_SENT, produce->call->request.received);
     kafka_respond(produce->call);
   } else if (produce->has_failed) {
     /* acks=0 has no response. Disconnecting makes the client refresh its metadata. */
@@ -162,6 +159,8 @@ static void produce_part_ready(struct produce_call *produce) {
     if (produce->parts[i].is_ready) LL_PREPEND(items, &produce->parts[i].base.item);
   }
   if (items) append_submit(request->front_end->services.append, items);
+  struct produce_response *response = produce->call->response;
+  response->throttle_time_ms = request_charge_quota(request, QUOTA_SENT, request->received);
   request_set_enqueued(request);
 }
 

@@ -33,12 +33,12 @@ const struct srwv_opcode srwv_opcodes[] = {
 
     {OPCODE(0x0100, 0x0102, "Produce", produce, produce_ack, SRWV_FOR_USERS, PRODUCE, produce,
             "appends records to one partition atomically and durably"),
-     .operations[1] = OPERATION_PRODUCE_IN_TRANSACTION, OPERATION_CREATE_TOPIC,
-     .keeps_order = true},
+     .operations[1] = OPERATION_PRODUCE_IN_TRANSACTION, OPERATION_CREATE_TOPIC, .keeps_order = true,
+     .appends = true},
     {OPCODE(0x0101, 0x0102, "ProduceBatch", produce, produce_batch_ack, SRWV_FOR_USERS, PRODUCE,
             produce_batch, "like Produce, with errors reported per partition"),
-     .operations[1] = OPERATION_PRODUCE_IN_TRANSACTION, OPERATION_CREATE_TOPIC,
-     .keeps_order = true},
+     .operations[1] = OPERATION_PRODUCE_IN_TRANSACTION, OPERATION_CREATE_TOPIC, .keeps_order = true,
+     .appends = true},
 
     {OPCODE(0x0200, 0x0201, "Fetch", fetch, fetch_response, SRWV_FOR_USERS, FETCH, fetch,
             "reads records from an offset, optionally waiting for them"),

@@ -12,6 +12,9 @@
 #include "protocol/srwv/srwv.h"
 #include "server/access.h"
 
+/* Of a request and its decoded form. kv/buckets.c depends on it. */
+#define MAX_OVERLAPPING_BYTES (128u << 10)
+
 /* ------------------------------------------------------------------ prelude */
 
 /* Writes directly to the connection, since there is no request object yet. */
@@ -76,7 +79,9 @@ static void srwv_peek(struct client *client, struct next_request *next) {
   next->memory = header.payload_length + plain;
   next->order = REQUEST_AS_READY;
   const struct srwv_opcode *opcode = srwv_find_opcode(header.opcode);
-  next->begins_last = opcode && opcode->begins_last;
+  /* Of the large requests, only appends keep their order when they overlap. */
+  bool is_large = next->memory > MAX_OVERLAPPING_BYTES;
+  next->begins_last = opcode && (opcode->begins_last || (is_large && !opcode->appends));
   next->is_known = true;
 }
 

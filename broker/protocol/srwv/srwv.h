@@ -39,6 +39,7 @@ struct srwv_opcode {
     SRWV_FOR_TRANSACTIONS,
   } access;
   bool keeps_order; /* later requests wait until this one is enqueued */
+  bool appends;     /* is pipelined whatever its size */
   bool begins_last; /* waits for earlier requests, except long polls */
   void (*handle)(struct srwv_call *call);
   const char *line; /* for the reference page */

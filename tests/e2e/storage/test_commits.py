@@ -131,6 +131,61 @@ def test_a_client_may_disconnect_while_a_request_waits_for_one_with_other_acks(b
     wait_until(lambda: broker.metric("pgcursus_appends_pending") == 0 and count_commits(broker, wide))
 
 
+def test_pipelined_records_of_a_key_keep_their_order_when_partitions_are_added(broker, client, make_topic):
+    topic = make_topic(1)
+    client.publish(topic, "cached")
+    lock = f"pgcursus_internal.partition_lock_key(log_id, 0)) FROM pgcursus.topics WHERE topic = '{topic}'"
+    with broker.client() as producer, SqlSession(broker.dsn) as session:
+        session.run(f"BEGIN; SELECT pg_advisory_xact_lock({lock}")
+        fields = dict(topic=topic, producerId="p", acks="all", key="k1")  # of partition 1
+        sent = [producer.send("PUBLISH", fields | dict(message="first"))]
+        wait_until(lambda: broker.metric("pgcursus_appends_pending") == 1)
+        client.call("CREATE", topic=topic, partitions=2)
+        sent.append(producer.send("PUBLISH", fields | dict(message="second")))
+        client.publish(topic, "other", partition=1)
+        session.run("COMMIT")
+        for request in sent:
+            producer.response(request)
+    assert [record.payload for record in client.consume_all(topic, 1)] == [b"other", b"first", b"second"]
+
+
+def test_a_quota_throttles_a_producer_before_its_next_request_starts(start_broker, database):
+    sql(database, """SELECT pgcursus.set_client_quota('*', '*', '{"producer_byte_rate": 10}')""")
+    broker = start_broker(database, drain_timeout_ms=0)
+    with contextlib.closing(Kafka(broker.listen)) as kafka:
+        kafka.create_topics("t")
+        with stalled_appends(broker, 1):
+            request = produce_request({"t": {0: encode_batch([("k", text(10_000))])}})
+            kafka.socket.sendall(b"".join(kafka.frame("produce", 9, request) for _ in range(REQUESTS)))
+        assert kafka.finish()["throttle_time_ms"] > 0
+    assert sql(database, "SELECT count(*) FROM pgcursus.records WHERE topic = 't'") == [["1"]]
+
+
+def test_a_request_beside_a_long_poll_starts_when_memory_is_released(start_broker, database):
+    broker = start_broker(database, request_memory_bytes=16 << 20)
+    with broker.client() as other, srwv_wire.Client(broker.listen) as client:
+        for topic in "t", "idle":
+            other.call("CREATE", topic=topic, partitions=1)
+        other.send_raw(crs2client.HEADER.pack(b"CRS2", 2, 3, 1, 10, 0, 1, 6 << 20, 6 << 20, 0) + bytes(5 << 20))
+        wait_until(lambda: broker.metric("pgcursus_request_memory_bytes") > 4 << 20)
+        client.begin("fetch", topic="idle", offset=0, max_wait_ms=MINUTES)
+        request = client.begin("produce", topic="t", records=[(None, bytes(100_000))])
+        assert broker.metric("pgcursus_records_appended_total") == 0
+        other.close()
+        assert client.finish(request)["base_offset"] == 0
+
+
+def test_a_large_put_does_not_overtake_earlier_ones(broker, new_name):
+    bucket = new_name()
+    with srwv_wire.Client(broker.listen) as client:
+        client.call("kv_create_bucket", name=bucket, max_history=1, max_value_bytes=1 << 20)
+        for _ in range(20):
+            values = [b"old"] * 20 + [bytes(140_000)]
+            sent = [client.begin("kv_put", bucket=bucket, key="k", value=value) for value in values]
+            revisions = [client.finish(request)["revision"] for request in sent]
+            assert revisions == sorted(revisions)
+
+
 def test_srwv_requests_are_pipelined_in_order(broker, wide):
     with srwv_wire.Client(broker.listen) as client:
         with stalled_appends(broker, REQUESTS):

@@ -103,23 +103,19 @@ static void a_batch_is_limited_by_bytes_but_takes_at_least_one_item(void **state
   assert_int_equal(rows_in_flight(), 1);
 }
 
-static void a_rejected_multi_row_item_is_repeated_alone(void **state) {
+static void multi_row_items_share_a_transaction_until_one_is_rejected(void **state) {
   (void)state;
-  submit(prepare(0, row_of_size(1, 20000))); /* too large for the express connection */
-  struct publish *rows = several_rows(1);
-  rows->item.rows->byte_count = 20000;
-  submit(rows);
-  submit(prepare(2, row_of_size(1, 20000)));
+  for (int32_t i = 0; i < 3; i++) submit(several_rows(i));
+  submit(plain(3));
   run_iteration();
-  assert_int_equal(rows_in_flight(), 4);
+  assert_int_equal(rows_in_flight(), 6);
   db_fixture_fail(current_connection, 1, "PC002", "sequence_gap", "{}");
   assert_int_equal(completions, 0);
-  while (completions < 3) {
+  for (unsigned done = 1; done <= 4; done++) {
     run_iteration();
-    assert_in_range(rows_in_flight(), 1, 2);
     commit();
+    assert_int_equal(completions, done);
   }
-  assert_completed(rows, APPEND_APPENDED);
 }
 
 static void the_last_offset_is_that_of_the_last_record_that_was_appended(void **state) {
@@ -782,7 +778,7 @@ int main(void) {
                                       append_fixture_close),
       cmocka_unit_test_setup_teardown(a_batch_is_limited_by_bytes_but_takes_at_least_one_item,
                                       open_small_batches, append_fixture_close),
-      ONE(a_rejected_multi_row_item_is_repeated_alone),
+      ONE(multi_row_items_share_a_transaction_until_one_is_rejected),
       ONE(the_last_offset_is_that_of_the_last_record_that_was_appended),
       ONE(an_item_that_was_appended_in_part_is_not_acknowledged),
       ONE(each_durability_level_has_its_own_connections),
