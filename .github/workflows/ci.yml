@@ -57,7 +57,8 @@ jobs:
           - name: Slow suites
             arguments: test-full
           - name: Monitoring, Keycloak, managed PostgreSQL and arm64
-            arguments: test-platforms TESTS="$(ls tests/platforms/test_*.py | grep -v -e kubernetes -e distributions | xargs)"
+            arguments: >-
+              test-platforms TESTS="$(ls tests/platforms/test_*.py | grep -v -e kubernetes -e distributions | xargs)"
           - name: clang
             packages: clang
             arguments: check CC=clang
