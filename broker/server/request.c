@@ -74,15 +74,20 @@ void request_take_input(struct request *request, size_t length, struct buffer *b
 void request_begin_append(struct request *request, bool waits_for_replicas,
                           void (*proceed)(struct request *request)) {
   struct client *client = request->client;
+  bool must_wait = false;
   if (client) {
     uint64_t generation = topics_generation(request->front_end->services.topics);
     bool differs =
         client->waits_for_replicas != waits_for_replicas || client->topics_generation != generation;
-    if (differs && client->requests != request) request->on_turn = proceed;
+    must_wait = differs && client->requests != request;
     client->waits_for_replicas = waits_for_replicas;
     client->topics_generation = generation;
   }
-  if (request->on_turn == NULL) proceed(request);
+  if (must_wait) {
+    request->on_turn = proceed;
+  } else {
+    proceed(request);
+  }
 }
 
 static bool request_is_unmetered(const struct request *request, unsigned permission) {
