@@ -3,7 +3,7 @@
 import collections
 import json
 
-from harness import sql, wait_until
+from harness import SLOWNESS, sql, wait_until
 
 # Broker settings with which uploads and retention follow within a fraction of a second.
 PROMPT = dict(log_retention_check_interval_ms=100, remote_storage_check_interval_ms=200, removal_check_interval_ms=100)
@@ -30,7 +30,7 @@ def offsets_of(dsn, topic, partition=0):
 def wait_offloaded(dsn, topic):
     """Waits until PostgreSQL has no record of the topic."""
     query = f"SELECT bool_and(local_start_offset = end_offset) FROM pgcursus.partitions WHERE topic = '{topic}'"
-    wait_until(lambda: sql(dsn, query) == [["t"]], every=0.1, what=f"{topic} to be offloaded")
+    wait_until(lambda: sql(dsn, query) == [["t"]], within=30 * SLOWNESS, every=0.1, what=f"{topic} to be offloaded")
 
 
 def object_keys(dsn, *states):
