@@ -50,6 +50,23 @@ SELECT pg_temp.pass_deadline('g');
 SELECT is(pg_temp.sync('g', 'c', 3), 'rebalancing', 'the_other_members_continue_without_the_leader');
 SELECT is(pg_temp.join_classic('g', 'c'), 'done 4 led by c: c', 'the_next_generation_has_another_leader');
 
+-- A deadline applies before the request that discovers it.
+CREATE FUNCTION pg_temp.miss_rejoin(_group text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM pg_temp.join_classic(_group, m, _is_new => true) FROM unnest('{a,b,c}'::text[]) m;
+  PERFORM pg_temp.join_classic(_group, 'a'), pg_temp.sync(_group, 'a', 2, '{a,b,c}');
+  PERFORM classic_group_remove_members(_group, '{c}', '{NULL}'), pg_temp.pass_deadline(_group);
+END
+$$;
+SELECT pg_temp.miss_rejoin(g) FROM unnest('{join,heartbeat,sync,delete}'::text[]) g \g /dev/null
+SELECT is((SELECT group_state(g) FROM group_definitions g WHERE g.name = 'join'), 'Empty', 'late_members_are_not_described');
+SELECT is(pg_temp.join_classic('join', 'a'), 'unknown_member', 'a_late_member_cannot_evict_the_others_and_stay');
+SELECT is((classic_group_record_heartbeat('heartbeat', 'b', NULL, 2)).status, 'unknown_member', 'a_late_member_is_not_told_to_rejoin');
+SELECT is(pg_temp.sync('sync', 'b', 2), 'unknown_member', 'a_late_member_gets_no_assignment');
+SELECT lives_ok($$SELECT remove_group('delete')$$, 'late_members_do_not_occupy_the_group');
+SELECT pg_temp.join_classic('leader', 'a', _is_new => true), pg_temp.pass_deadline('leader') \g /dev/null
+SELECT is(pg_temp.sync('leader', 'a', 1, '{a}'), 'unknown_member', 'a_late_leader_assigns_nothing');
+
 -- The rebalance waits for a static member until its session timeout.
 SELECT pg_temp.join_classic('s', m, 'i' || m, _is_new => true) FROM unnest('{x,y}'::text[]) m \g /dev/null
 SELECT pg_temp.join_classic('s', 'x', 'ix') \g /dev/null

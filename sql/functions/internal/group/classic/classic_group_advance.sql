@@ -4,7 +4,7 @@
 --
 -- The join phase ends when all members have joined or the rebalance timeout expires. Members that missed it are
 -- removed, but static members (KIP-345) stay until their session times out. Members that miss the sync deadline are
--- removed and the others rejoin. The first request after a deadline, on any broker, performs the transition.
+-- removed and the others rejoin. The first request after a deadline performs the transition, in lock_group().
 CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_advance(_g pgcursus_internal.group_definitions)
 RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE

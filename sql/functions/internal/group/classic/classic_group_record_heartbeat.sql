@@ -3,7 +3,7 @@
 -- Returns:   status  NULL on success; rebalancing if the member must rejoin (the heartbeat still counts); or as
 --            classic_group_member_error();
 --            generation  NULL if the result must not be cached, because the member is waiting for partitions.
--- Tables:    group_definitions (read), group_members (locked), member_heartbeats (written).
+-- Tables:    group_definitions (read), group_members (locked), member_heartbeats (written), and as lock_group().
 CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_record_heartbeat(
   _group text, _member text, _instance text, _generation bigint, OUT status text, OUT group_id bigint,
   OUT generation bigint)
@@ -18,6 +18,9 @@ DECLARE
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);  -- a lost heartbeat is harmless: see member_expiry_cutoff()
   SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group;
+  IF _g.phase_deadline <= clock_timestamp() THEN
+    _g := lock_group(_group);
+  END IF;
   status := classic_group_member_error(_g, _member, _instance, _generation);
   group_id := _g.group_id;
   generation := _g.generation;
