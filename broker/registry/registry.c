@@ -71,14 +71,14 @@ CONTROL_STATEMENT(
 static CONTROL_STATEMENT(
     find_identical_schema,
     .base.sql = "SELECT * FROM pgcursus_internal.find_schema($1,$2,$3,$4,$5::jsonb,$6)",
-    .base.types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL, DB_TEXT, DB_BYTEA},
+    .base.types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL, DB_TEXT, DB_BYTEA_ARRAY},
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 /* A successful lookup acknowledges a registration, so it must wait for the standbys and is not
  * marked as read-only. */
 static CONTROL_STATEMENT(
     find_registered_schema,
     .base.sql = "SELECT * FROM pgcursus_internal.find_schema($1,$2,$3,$4,$5::jsonb,$6)",
-    .base.types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL, DB_TEXT, DB_BYTEA},
+    .base.types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL, DB_TEXT, DB_BYTEA_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 static CONTROL_STATEMENT(register_schema,
                          .base.sql =
@@ -87,7 +87,7 @@ static CONTROL_STATEMENT(register_schema,
                              "10::jsonb,$11,$12,$13)",
                          .base.types = {DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY,
                                         DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_TEXT, DB_TEXT, DB_INT4,
-                                        DB_BYTEA, DB_BYTEA},
+                                        DB_BYTEA_ARRAY, DB_BYTEA},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
                          .audit = {"register_schema", "subject", 1});
 static CONTROL_STATEMENT(reserve_schema_id,
@@ -100,7 +100,7 @@ static CONTROL_STATEMENT(import_schema,
                              "$1,$2,$3,$4,$5,$6,$7,$8,$9,$10::jsonb,$11::jsonb,$12,$13,$14,$15)",
                          .base.types = {DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_BYTEA,
                                         DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_TEXT,
-                                        DB_TEXT, DB_TEXT, DB_BOOL, DB_BYTEA, DB_BYTEA},
+                                        DB_TEXT, DB_TEXT, DB_BOOL, DB_BYTEA_ARRAY, DB_BYTEA},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
                          .audit = {"import_schema", "subject", 1});
 enum registered_column { REGISTERED_ID, REGISTERED_VERSION, REGISTERED_GUID };
@@ -297,9 +297,11 @@ static void registry_store(struct request *request) {
   const struct reference_arrays refers_to = registry_encode_references(request);
   struct db_value type = db_text(slice_text(schema_type_names[draft->type]));
   bool keeps_text = (draft->schema_id || !draft->keeps_normal_form) && registry_is_readable(draft);
-  struct db_value text = db_text(keeps_text ? draft->text : draft->normal_form);
+  struct db_value text = db_text(keeps_text                 ? draft->text
+                                 : draft->keeps_normal_form ? draft->normal_form
+                                                            : draft->unsorted_form);
   struct db_value fingerprint = db_text(draft->fingerprint);
-  struct db_value unsorted = db_text(draft->unsorted_fingerprint),
+  struct db_value old = db_text(draft->old_fingerprints),
                   resolved = db_text(draft->resolved_fingerprint);
   struct db_value version = db_number_if(draft->version != 0, draft->version);
   struct db_value names = db_text(refers_to.names), subjects = db_text(refers_to.subjects),
@@ -315,13 +317,13 @@ static void registry_store(struct request *request) {
         request, &import_schema,
         DB_VALUES(db_text(draft->subject), db_number(draft->schema_id), version, type, text,
                   fingerprint, names, subjects, versions, description, registry_contract(draft),
-                  db_text(draft->guid), db_number(draft->is_deleted), unsorted, resolved),
+                  db_text(draft->guid), db_number(draft->is_deleted), old, resolved),
         registry_on_registered);
   } else {
     request_query(request, &register_schema,
                   DB_VALUES(db_text(draft->subject), db_number(draft->revision), type, text,
                             fingerprint, names, subjects, versions, description,
-                            registry_contract(draft), version, unsorted, resolved),
+                            registry_contract(draft), version, old, resolved),
                   registry_on_registered);
   }
 }
@@ -468,7 +470,7 @@ static void registry_find_identical(struct request *request) {
       request, draft->is_new ? &find_registered_schema : &find_identical_schema,
       DB_VALUES(db_text(draft->subject), db_number_if(draft->version != 0, draft->version),
                 db_text(draft->fingerprint), db_number(draft->with_deleted),
-                registry_contract(draft), db_text(draft->unsorted_fingerprint)),
+                registry_contract(draft), db_text(draft->old_fingerprints)),
       registry_on_found);
 }
 
@@ -509,10 +511,11 @@ static void registry_take_fingerprints(struct request *request) {
   for (size_t i = 0; i < count; i++) sorted[i] = draft->references[i];
   qsort(sorted, count, sizeof *sorted, registry_order_references);
   draft->fingerprint = registry_hash(request, draft->normal_form, sorted, count);
-  if (count > 1) {
-    draft->unsorted_fingerprint =
-        registry_hash(request, draft->normal_form, draft->references, count);
-  }
+  struct db_array old = {0}; /* those of versions 0.2.0 and 0.1.0 */
+  db_array_begin(&old, DB_BYTEA);
+  db_array_add_bytes(&old, registry_hash(request, draft->unsorted_form, sorted, count));
+  db_array_add_bytes(&old, registry_hash(request, draft->unsorted_form, draft->references, count));
+  draft->old_fingerprints = db_array_keep(&old, &request->arena);
   if (draft->schema && draft->serialized.length) {
     draft->resolved_fingerprint = registry_hash(request, draft->serialized, NULL, 0);
   }
@@ -521,20 +524,22 @@ static void registry_take_fingerprints(struct request *request) {
 /* Normalization writes names in full, so its output can be much longer than the schema. */
 #define MAX_WRITTEN_BYTES (8 * SCHEMA_MAX_BYTES)
 
-/* Writes the normal form and, if wanted, the serialized form and the description. False if one is
+/* Writes the normal forms and, if wanted, the serialized form and the description. False if one is
  * too long. */
 static bool registry_write_forms(struct request *request) {
   struct registry_draft *draft = request->state;
   struct buffer normal = {.limit = MAX_WRITTEN_BYTES}, serialized = {.limit = MAX_WRITTEN_BYTES};
-  struct buffer description = {.limit = MAX_WRITTEN_BYTES};
+  struct buffer unsorted = {.limit = MAX_WRITTEN_BYTES}, description = {.limit = MAX_WRITTEN_BYTES};
   schema_write_normal(draft->schema, &normal);
+  schema_write_unsorted(draft->schema, &unsorted);
   bool needs_resolved = draft->is_new && draft->type == SCHEMA_AVRO && draft->reference_count > 0;
   if (draft->is_serialized || needs_resolved) schema_write_serialized(draft->schema, &serialized);
   if (draft->is_new) schema_write_description(draft->schema, &description);
-  bool fits =
-      !buffer_is_full(&normal) && !buffer_is_full(&serialized) && !buffer_is_full(&description);
+  bool fits = !buffer_is_full(&normal) && !buffer_is_full(&unsorted) &&
+              !buffer_is_full(&serialized) && !buffer_is_full(&description);
   draft->description = registry_keep(request, &description);
   draft->normal_form = registry_keep(request, &normal);
+  draft->unsorted_form = registry_keep(request, &unsorted);
   draft->serialized = registry_keep(request, &serialized);
   return fits;
 }
@@ -564,8 +569,9 @@ static void registry_run_parse(struct worker_job *job) {
   if (draft->schema == NULL) {
     draft->reason = slice_text(arena_copy_text(&request->arena, slice_text(problem)));
     draft->description = slice_of(NULL, 0);
-    draft->normal_form = draft->text;
+    draft->normal_form = draft->unsorted_form = draft->text;
   }
+  if (draft->unsorted_form.length == 0) draft->unsorted_form = draft->normal_form;
   registry_take_fingerprints(request);
 }
 

@@ -66,11 +66,11 @@ struct registry_draft {
   /* private to registry.c */
   void (*on_parsed)(struct request *request);
   struct schema *schema; /* NULL if the text cannot be parsed */
-  struct slice normal_form;
+  struct slice normal_form, unsorted_form;
   struct slice description; /* see schema_write_description() */
   struct slice serialized;
-  struct slice fingerprint, unsorted_fingerprint, resolved_fingerprint; /* see schema_texts */
-  const PGresult *imports;                                              /* referenced schemas */
+  struct slice fingerprint, old_fingerprints, resolved_fingerprint; /* see register_schema() */
+  const PGresult *imports;                                          /* referenced schemas */
   const PGresult *earlier; /* current page of versions to compare with */
   struct slice reason;     /* NULL data: no error */
   int64_t revision;

@@ -98,7 +98,7 @@ void schemas_show_setting(struct api_call *call) {
 
 /* `members` is a list of JSON members, each preceded by a comma. */
 static void change_settings(struct api_call *call, const char *members, request_callback on_done) {
-  const char *change = arena_format(&call->request.arena, "{%s}", members + 1);
+  const char *change = arena_format(&call->request.arena, "{%s}", members + (*members != '\0'));
   request_query(
       &call->request, &set_subject_settings,
       DB_VALUES(db_text(subject_or_all(call)), db_text(slice_text(change)),
@@ -112,13 +112,27 @@ static void on_set(struct request *request, const struct control_result *result)
   if (call) api_respond(call);
 }
 
-/* Finds a setting that only other registries support, so that the request can be rejected. */
+/* Whether a value is null, false or empty, or has only such members. Other registries' settings
+ * then ask for nothing. */
+static bool is_unset(struct json_object *value) {
+  if (json_object_is_type(value, json_type_object)) {
+    json_object_object_foreach(value, name, member) {
+      (void)name;
+      if (!is_unset(member)) return false;
+    }
+    return true;
+  }
+  if (json_object_is_type(value, json_type_array)) return json_object_array_length(value) == 0;
+  return !json_object_get_boolean(value);
+}
+
+/* Finds a setting that only other registries enforce, so that the request can be rejected. */
 static const char *find_other(const struct api_call *call) {
   if (call->body == NULL) return NULL;
   json_object_object_foreach(call->body, name, value) {
     const struct setting *setting = settings_of(call)->settings;
     while (setting->name && strcmp(setting->name, name) != 0) setting++;
-    if (value && setting->name == NULL) return name;
+    if (setting->name == NULL && !is_unset(value)) return name;
   }
   return NULL;
 }
@@ -158,11 +172,11 @@ void schemas_set_setting(struct api_call *call) {
     change = arena_format(&call->request.arena, "%s,\"%s\":%s", change, setting->column, value);
     echo = arena_format(&call->request.arena, "%s,\"%s\":%s", echo, setting->name, value);
   }
-  if (*change == '\0') {
+  if (*change == '\0' && (call->body == NULL || json_object_object_length(call->body) == 0)) {
     api_reject(call, 422, list->invalid, "The request contains no setting.");
     return;
   }
-  buffer_append_format(&call->reply.body, "{%s}", echo + 1);
+  buffer_append_format(&call->reply.body, "{%s}", echo + (*echo != '\0'));
   change_settings(call, change, on_set);
 }
 

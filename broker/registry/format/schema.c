@@ -102,6 +102,10 @@ void schema_write_normal(const struct schema *schema, struct buffer *out) {
   schema->language->write_normal(schema, out);
 }
 
+void schema_write_unsorted(const struct schema *schema, struct buffer *out) {
+  if (schema->language->write_unsorted) schema->language->write_unsorted(schema, out);
+}
+
 void schema_write_serialized(const struct schema *schema, struct buffer *out) {
   if (schema->language->write_serialized) schema->language->write_serialized(schema, out);
 }

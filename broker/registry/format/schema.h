@@ -51,10 +51,14 @@ size_t schema_memory(const struct schema *schema);
 void schema_free(struct schema *schema);
 
 /* Appends the normalized text. Normalization removes insignificant differences: whitespace,
- * comments, the order of JSON members and Protobuf fields, and the spelling of names.
+ * comments, the order of JSON members and Protobuf declarations, and the spelling of names.
  * Documentation, defaults, aliases, logical types and options are kept. Imports appear only by
  * name, so an equality check must also compare what they refer to. */
 void schema_write_normal(const struct schema *schema, struct buffer *out);
+
+/* Appends the normalized text with only the fields and options sorted, as versions before 0.3.0
+ * hashed it. Appends nothing except for Protobuf. */
+void schema_write_unsorted(const struct schema *schema, struct buffer *out);
 
 /* Appends a second form that schema_parse() also accepts. For Protobuf it is a base64
  * FileDescriptorProto, without the options that no import defines. For Avro it is the normalized

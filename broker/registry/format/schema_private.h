@@ -31,6 +31,7 @@ struct schema_language {
   size_t size; /* of the format's schema struct */
   bool (*parse)(struct schema *schema, const struct schema_source *source);
   void (*write_normal)(const struct schema *schema, struct buffer *out);
+  void (*write_unsorted)(const struct schema *schema, struct buffer *out);    /* or NULL */
   void (*write_serialized)(const struct schema *schema, struct buffer *out);  /* or NULL */
   void (*write_description)(const struct schema *schema, struct buffer *out); /* or NULL */
   bool (*reads)(struct comparison *comparison);

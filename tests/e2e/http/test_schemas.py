@@ -362,6 +362,38 @@ def test_invalid_avro_defaults_and_namespaces_need_a_setting(registry, new_name)
         assert registered[0] == 200 and registry.register(subject, text) == registered
 
 
+def test_settings_that_ask_for_nothing_are_accepted(registry, new_name):
+    unset = dict(validateFields=False, alias="", compatibilityGroup=None, defaultRuleSet={"domainRules": []})
+    path = f"/config/{new_name()}"
+    assert registry.request("PUT", path, unset) == (200, {})
+    assert registry.request("PUT", path, unset | {"compatibility": "FULL"}) == (200, {"compatibility": "FULL"})
+    assert registry.get(path) == {"compatibilityLevel": "FULL"}
+    assert registry.error_code("PUT", path, {"validateFields": True}) == 42203
+
+
+def test_protobuf_schemas_match_in_any_order_and_as_earlier_releases_stored_them(broker, registry, new_name):
+    def schema(imports, values):
+        lines = "".join(f'import "google/protobuf/{name}.proto"; ' for name in imports)
+        return {"schemaType": "PROTOBUF", "schema": f'syntax = "proto3"; {lines}enum Shade {{ Z = 0; {values} }}'}
+
+    def post(path, body):
+        status, found = registry.request("POST", f"/subjects/{subject}{path}", body)
+        assert status == 200, found
+        return found["id"]
+
+    subject, unsorted = new_name(), schema(["timestamp", "duration"], "Y = 2; X = 1;")
+    ordered = schema(["duration", "timestamp"], "X = 1; Y = 2;")
+    first = post("/versions", unsorted)
+    assert post("?normalize=true", ordered) == post("/versions", ordered) == first
+
+    stored_by_0_2_0 = "681f5a6f3458a66fdca09781b4953c5c95eb8b12402f30a57a4635729394445a"
+    change = f"UPDATE pgcursus_internal.schema_texts SET fingerprint = '\\x{stored_by_0_2_0}' WHERE schema_id = {first}"
+    sql(broker.dsn, change)
+    assert post("", unsorted) == post("/versions", unsorted) == first
+    assert post("/versions", ordered) != first  # as in 0.2.0
+    assert post("", unsorted) == first
+
+
 def test_contexts_and_unsupported_settings_are_rejected(registry, surgewave, new_name):
     for name in ":.ctx:s", ":.ctx:", ":.__GLOBAL:", "a%0Ab", "a%09b":
         assert registry.error_code("POST", f"/subjects/{name}/versions", {"schema": '"int"'}) == 42208
@@ -371,7 +403,7 @@ def test_contexts_and_unsupported_settings_are_rejected(registry, surgewave, new
         assert registry.error_code("GET", f"{path}=:.ctx:") == 42208
     with pytest.raises(Rejected, match="contexts are not supported"):
         surgewave.call("register_schema", subject=":.ctx:s", schema='"int"')
-    for name, value in ("alias", "x"), ("defaultRuleSet", {}), ("normalize", "yes"):
+    for name, value in ("alias", "x"), ("defaultRuleSet", {"domainRules": [{}]}), ("normalize", "yes"):
         response = registry.request("PUT", f"/config/{new_name()}", {name: value})[1]
         assert response["error_code"] == 42203 and name in response["message"]
     assert registry.error_code("PUT", f"/mode/{new_name()}", {"mode": "FORWARD"}) == 42204

@@ -166,6 +166,37 @@ static void equivalent_schemas_have_one_normal_form(void **state) {
        OLD_MESSAGE("optional int32 a=1;"), false},
       {"presence", MESSAGE("optional int32 a=1;"), MESSAGE("int32 a=1;"), false},
       {"reserved numbers", MESSAGE("reserved 1;"), MESSAGE(""), false},
+      {"the order and grouping of reserved numbers", MESSAGE("reserved 9, 3 to 5, 6, 4;"),
+       MESSAGE("reserved 3 to 6; reserved 9;"), true},
+      {"a gap between reserved numbers", MESSAGE("reserved 3, 5;"), MESSAGE("reserved 3 to 5;"),
+       false},
+      {"reserved enum numbers", PROTO3 "enum E { Z = 0; reserved 4 to max, 3; }",
+       PROTO3 "enum E { Z = 0; reserved 3 to max; }", true},
+      {"a gap between reserved enum numbers", PROTO3 "enum E { Z = 0; reserved 3, 5; }",
+       PROTO3 "enum E { Z = 0; reserved 3 to 5; }", false},
+      {"the order of reserved names", MESSAGE("reserved 'b', 'a';"),
+       MESSAGE("reserved 'a'; reserved 'b';"), true},
+      {"the order of imports",
+       PROTO3
+       "import public 'google/protobuf/timestamp.proto'; import 'google/protobuf/any.proto';",
+       PROTO3
+       "import 'google/protobuf/any.proto'; import public 'google/protobuf/timestamp.proto';",
+       true},
+      {"the order of enums and their values",
+       PROTO3 "enum F { F0 = 0; } enum E { Z = 0; Y = 2; X = -1; }",
+       PROTO3 "enum E { Z = 0; X = -1; Y = 2; } enum F { F0 = 0; }", true},
+      {"the default of an enum", "enum E { A = 1; B = 2; }", "enum E { B = 2; A = 1; }", false},
+      {"the first of several aliases",
+       PROTO3 "enum E { option allow_alias = true; Z = 0; A = 1; B = 1; }",
+       PROTO3 "enum E { option allow_alias = true; Z = 0; B = 1; A = 1; }", false},
+      {"the order of extensions",
+       OLD_MESSAGE("extensions 9, 5; extend M { optional int32 b = 9; optional int32 a = 5; }"),
+       OLD_MESSAGE("extensions 5, 9; extend M { optional int32 a = 5; } extend M { optional int32 "
+                   "b = 9; }"),
+       true},
+      {"the order of services and methods",
+       MESSAGE("") "service T {} service S { rpc B(M) returns (M); rpc A(M) returns (M); }",
+       MESSAGE("") "service S { rpc A(M) returns (M); rpc B(M) returns (M); } service T {}", true},
   };
   check_equality(SCHEMA_PROTOBUF, cases, COUNT(cases));
 }

@@ -75,7 +75,7 @@ static bool parse(struct schema *schema, const struct schema_source *source) {
   if (!parse_text(result, source, source->text)) return false;
   if (!result->file->was_serialized) return true;
   struct buffer text = {0};
-  proto_write_normal(schema, &text);
+  proto_write_unsorted(schema, &text);
   bool is_parsed = parse_text(result, source, buffer_slice(&text));
   buffer_release(&text);
   return is_parsed;
@@ -85,6 +85,7 @@ const struct schema_language proto_language = {
     .size = sizeof(struct proto_schema),
     .parse = parse,
     .write_normal = proto_write_normal,
+    .write_unsorted = proto_write_unsorted,
     .write_serialized = proto_write_serialized,
     .write_description = proto_write_description,
     .reads = proto_reads,

@@ -220,6 +220,7 @@ void proto_write_enum_value(struct buffer *out, const struct proto_type *type, s
 
 void proto_write_serialized(const struct schema *schema, struct buffer *out);
 void proto_write_normal(const struct schema *schema, struct buffer *out);
+void proto_write_unsorted(const struct schema *schema, struct buffer *out);
 void proto_write_description(const struct schema *schema, struct buffer *out);
 bool proto_reads(struct comparison *comparison);
 bool proto_decode(struct conversion *conversion, const struct payload *payload);

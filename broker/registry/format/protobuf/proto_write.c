@@ -1,5 +1,6 @@
 /* Normalizes a Protobuf schema: one statement per line, fully qualified type names, decimal
- * numbers, and options sorted by number. */
+ * numbers, and options sorted by number. The normal form also sorts every list whose order has no
+ * meaning. The order of messages has one: records name their type by its index. */
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
@@ -9,11 +10,52 @@
 #include "registry/format/protobuf/proto_option.h"
 #include "registry/format/protobuf/proto_scan.h"
 
+#define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
+
 struct writer {
   const struct proto_schema *schema;
   struct buffer *out;
   unsigned depth;
+  bool sorts;
+  struct arena arena; /* for order_of() */
 };
+
+struct sorting {
+  const struct proto_list *list;
+  int (*compare)(const void *item, const void *other);
+};
+
+static int compare_indexes(const void *left, const void *right, void *context) {
+  const struct sorting *sorting = context;
+  uint32_t a = *(const uint32_t *)left, b = *(const uint32_t *)right;
+  int order = sorting->compare(sorting->list->items[a], sorting->list->items[b]);
+  return order ? order : ORDER(a, b);
+}
+
+/* Returns the list's indexes in the order in which they are written. The first `fixed` items stay
+ * in place, and equal items keep their order. */
+static const uint32_t *order_of(struct writer *writer, const struct proto_list *list,
+                                int (*compare)(const void *, const void *), uint32_t fixed) {
+  uint32_t *indexes = arena_try_allocate(&writer->arena, (list->count + 1) * sizeof *indexes);
+  for (uint32_t i = 0; i < list->count; i++) indexes[i] = i;
+  if (writer->sorts && list->count > fixed)
+    qsort_r(indexes + fixed, list->count - fixed, sizeof *indexes, compare_indexes,
+            &(struct sorting){list, compare});
+  return indexes;
+}
+
+/* For slices, and structs whose first member is their name. */
+static int compare_names(const void *a, const void *b) {
+  return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
+}
+
+static int compare_ranges(const void *a, const void *b) {
+  return ORDER(((const struct proto_range *)a)->start, ((const struct proto_range *)b)->start);
+}
+
+static int compare_values(const void *a, const void *b) {
+  return ORDER(((const struct proto_value *)a)->number, ((const struct proto_value *)b)->number);
+}
 
 /* The output is always valid UTF-8. For `bytes`, all non-ASCII bytes are escaped, as in
  * descriptors. */
@@ -314,26 +356,39 @@ static void write_range(struct writer *writer, const char *word, const struct pr
 
 static void write_reserved(struct writer *writer, const struct proto_list *ranges,
                            const struct proto_list *names, bool is_enum) {
-  for (uint32_t i = 0; i < ranges->count; i++)
-    write_range(writer, "reserved", ranges->items[i], is_enum);
+  const uint32_t *order = order_of(writer, ranges, compare_ranges, 0);
+  for (uint32_t i = 0; i < ranges->count;) {
+    struct proto_range merged = *(const struct proto_range *)ranges->items[order[i++]];
+    for (; writer->sorts && i < ranges->count; i++) {
+      const struct proto_range *next = ranges->items[order[i]];
+      if (next->start > (int64_t)merged.end + is_enum) break;
+      if (next->end > merged.end) merged.end = next->end;
+    }
+    write_range(writer, "reserved", &merged, is_enum);
+  }
+  order = order_of(writer, names, compare_names, 0);
   for (uint32_t i = 0; i < names->count; i++) {
     begin_line(writer);
     buffer_append_text(writer->out, "reserved ");
-    write_quoted(writer->out, *(const struct slice *)names->items[i], false);
+    write_quoted(writer->out, *(const struct slice *)names->items[order[i]], false);
     buffer_append_text(writer->out, ";\n");
   }
 }
 
+/* The first value stays first, because it is the default. Among aliases, the first is the name that
+ * JSON shows. */
 static void write_enums(struct writer *writer, const struct proto_list *enums) {
+  const uint32_t *order = order_of(writer, enums, compare_names, 0);
   for (uint32_t i = 0; i < enums->count; i++) {
-    const struct proto_enum *type = enums->items[i];
+    const struct proto_enum *type = enums->items[order[i]];
+    const uint32_t *values = order_of(writer, &type->values, compare_values, 1);
     begin_line(writer);
     buffer_append_format(writer->out, "enum %.*s", SLICE_PRINT(type->base.name));
     begin_block(writer);
     write_options(writer, &type->options, PROTO_ENUM_OPTIONS, true, false);
     write_reserved(writer, &type->reserved_ranges, &type->reserved_names, true);
     for (uint32_t j = 0; j < type->values.count; j++) {
-      const struct proto_value *value = type->values.items[j];
+      const struct proto_value *value = type->values.items[values[j]];
       begin_line(writer);
       buffer_append_format(writer->out, "%.*s = %" PRId32, SLICE_PRINT(value->name), value->number);
       write_options(writer, &value->options, PROTO_VALUE_OPTIONS, false, false);
@@ -345,13 +400,14 @@ static void write_enums(struct writer *writer, const struct proto_list *enums) {
 
 /* Consecutive extensions of the same message share a block. */
 static void write_extensions(struct writer *writer, const struct proto_list *extensions) {
+  const uint32_t *order = order_of(writer, extensions, compare_names, 0);
   for (uint32_t i = 0; i < extensions->count;) {
-    struct slice extendee = ((const struct proto_field *)extensions->items[i])->extendee;
+    struct slice extendee = ((const struct proto_field *)extensions->items[order[i]])->extendee;
     begin_line(writer);
     buffer_append_format(writer->out, "extend %.*s", SLICE_PRINT(extendee));
     begin_block(writer);
     for (; i < extensions->count; i++) {
-      const struct proto_field *field = extensions->items[i];
+      const struct proto_field *field = extensions->items[order[i]];
       if (!slice_equals(field->extendee, extendee)) break;
       write_field(writer, field);
     }
@@ -364,8 +420,9 @@ static void write_message_body(struct writer *writer, const struct proto_message
   begin_block(writer);
   write_options(writer, &message->options, PROTO_MESSAGE_OPTIONS, true, false);
   write_reserved(writer, &message->reserved_ranges, &message->reserved_names, false);
+  const uint32_t *order = order_of(writer, &message->extension_ranges, compare_ranges, 0);
   for (uint32_t i = 0; i < message->extension_ranges.count; i++)
-    write_range(writer, "extensions", message->extension_ranges.items[i], false);
+    write_range(writer, "extensions", message->extension_ranges.items[order[i]], false);
   write_fields(writer, message, &next);
   write_messages_before(writer, &message->messages, &next, message->messages.count);
   write_enums(writer, &message->enums);
@@ -388,13 +445,15 @@ static void write_method(struct writer *writer, const struct proto_method *metho
 }
 
 static void write_services(struct writer *writer, const struct proto_list *services) {
+  const uint32_t *order = order_of(writer, services, compare_names, 0);
   for (uint32_t i = 0; i < services->count; i++) {
-    const struct proto_service *service = services->items[i];
+    const struct proto_service *service = services->items[order[i]];
+    const uint32_t *methods = order_of(writer, &service->methods, compare_names, 0);
     buffer_append_format(writer->out, "service %.*s", SLICE_PRINT(service->name));
     begin_block(writer);
     write_options(writer, &service->options, PROTO_SERVICE_OPTIONS, true, false);
     for (uint32_t j = 0; j < service->methods.count; j++)
-      write_method(writer, service->methods.items[j]);
+      write_method(writer, service->methods.items[methods[j]]);
     end_block(writer);
   }
 }
@@ -405,18 +464,20 @@ static bool has_index(const struct proto_list *indexes, uint32_t index) {
   return false;
 }
 
-static void write_imports(struct buffer *out, const struct proto_file *file) {
+static void write_imports(struct writer *writer, const struct proto_file *file) {
+  struct buffer *out = writer->out;
+  const uint32_t *order = order_of(writer, &file->imports, compare_names, 0);
   for (uint32_t i = 0; i < file->imports.count; i++) {
     buffer_append_text(out, "import ");
-    if (has_index(&file->public_imports, i)) buffer_append_text(out, "public ");
-    if (has_index(&file->weak_imports, i)) buffer_append_text(out, "weak ");
-    write_quoted(out, *(const struct slice *)file->imports.items[i], false);
+    if (has_index(&file->public_imports, order[i])) buffer_append_text(out, "public ");
+    if (has_index(&file->weak_imports, order[i])) buffer_append_text(out, "weak ");
+    write_quoted(out, *(const struct slice *)file->imports.items[order[i]], false);
     buffer_append_text(out, ";\n");
   }
 }
 
-void proto_write_normal(const struct schema *schema, struct buffer *out) {
-  struct writer writer = {.schema = proto_schema_of(schema), .out = out};
+static void write_file(const struct schema *schema, struct buffer *out, bool sorts) {
+  struct writer writer = {.schema = proto_schema_of(schema), .out = out, .sorts = sorts};
   const struct proto_file *file = writer.schema->file;
   uint32_t next = 0;
   buffer_append_text(out, "syntax = ");
@@ -424,10 +485,19 @@ void proto_write_normal(const struct schema *schema, struct buffer *out) {
   buffer_append_text(out, ";\n");
   if (file->package.length)
     buffer_append_format(out, "package %.*s;\n", SLICE_PRINT(file->package));
-  write_imports(out, file);
+  write_imports(&writer, file);
   write_options(&writer, &file->options, PROTO_FILE_OPTIONS, true, false);
   write_extensions(&writer, &file->extensions);
   write_messages_before(&writer, &file->messages, &next, file->messages.count);
   write_enums(&writer, &file->enums);
   write_services(&writer, &file->services);
+  arena_release(&writer.arena);
+}
+
+void proto_write_normal(const struct schema *schema, struct buffer *out) {
+  write_file(schema, out, true);
+}
+
+void proto_write_unsorted(const struct schema *schema, struct buffer *out) {
+  write_file(schema, out, false);
 }

@@ -6,7 +6,7 @@
 -- Tables:    subject_versions, schema_texts, schema_references (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_schema(
   _subject text, _version int, _fingerprint bytea, _with_deleted boolean, _contract jsonb DEFAULT '{}',
-  _unsorted_fingerprint bytea DEFAULT NULL)
+  _old_fingerprints bytea[] DEFAULT '{}')
 RETURNS TABLE (
   schema_id int, version int, schema_type text, schema_text text, refers_to text, guid text, contract text, subject text,
   is_deleted boolean, registered_ms bigint)
@@ -16,7 +16,7 @@ SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 BEGIN
   IF _fingerprint IS NOT NULL THEN
-    _version := coalesce(matching_version(_subject, _version, _fingerprint, _unsorted_fingerprint, _contract, _with_deleted), 0);
+    _version := coalesce(matching_version(_subject, _version, _fingerprint, _old_fingerprints, _contract, _with_deleted), 0);
   END IF;
   RETURN QUERY
     SELECT v.schema_id, v.version, t.schema_type, t.schema_text, references_of(v.schema_id)::text, t.guid, t.contract::text,

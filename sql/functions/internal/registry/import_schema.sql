@@ -12,7 +12,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.import_schema(
   _subject text, _schema_id int, _version int, _schema_type text, _schema_text text, _fingerprint bytea,
   _names text[], _subjects text[], _versions int[], _description jsonb DEFAULT NULL, _contract jsonb DEFAULT '{}',
-  _guid text DEFAULT NULL, _is_deleted boolean DEFAULT false, _unsorted_fingerprint bytea DEFAULT NULL,
+  _guid text DEFAULT NULL, _is_deleted boolean DEFAULT false, _old_fingerprints bytea[] DEFAULT '{}',
   _resolved_fingerprint bytea DEFAULT NULL,
   OUT schema_id int, OUT version int, OUT guid text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -21,7 +21,7 @@ SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 #print_strict_params off
 DECLARE
-  _fingerprints CONSTANT pg_catalog.bytea[] := ARRAY[_fingerprint, coalesce(_unsorted_fingerprint, _fingerprint)];
+  _fingerprints CONSTANT pg_catalog.bytea[] := _fingerprint || _old_fingerprints;
   _replaced_id  int;
 BEGIN
   PERFORM lock_subject(_subject, '{IMPORT}');
