@@ -208,6 +208,11 @@ static int on_record(void *context, struct source_range *range, const struct sou
   struct pending *pending = range->owner;
   const struct log_record *record = &found->record;
   if (record->timestamp > pending->greatest_ms) pending->greatest_ms = record->timestamp;
+  if (found->has_cut_name) {
+    import_report_once(copy->import, true,
+                       "header names in partition %d of topic \"%s\" are cut at a NUL byte",
+                       range->partition, range->topic);
+  }
   if (!fits_last_row(pending, found)) {
     struct row *added = memory_allocate(sizeof *added);
     *added = (struct row){.columns = columns_create(),

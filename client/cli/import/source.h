@@ -77,7 +77,8 @@ struct source_range {
 /* A committed record. Its bytes are valid during the callback. */
 struct source_record {
   struct log_record record;
-  bool is_stamped; /* its timestamp is a log append time */
+  bool is_stamped;   /* its timestamp is a log append time */
+  bool has_cut_name; /* a header's name has a NUL byte, and lacks everything from there on */
 };
 
 /* A status other than EXIT_DONE ends the read. */

@@ -69,10 +69,24 @@ static int finish_slot(struct reader *reader, struct slot *slot) {
   return end_range(reader, range);
 }
 
+/* librdkafka returns names as C strings, but its lookup compares their whole length. So it finds
+ * fewer headers with a name than seem to have it if one of them continues after a NUL byte. */
+static bool is_name_cut(const rd_kafka_headers_t *headers, size_t index, const char *name) {
+  const char *other;
+  const void *value;
+  size_t earlier = 0, size;
+  for (size_t i = 0; i < index; i++) {
+    earlier +=
+        rd_kafka_header_get_all(headers, i, &other, &value, &size) == 0 && strcmp(other, name) == 0;
+  }
+  return rd_kafka_header_get(headers, earlier, name, &value, &size) != 0;
+}
+
 /* Stores the message's headers in `block`, in the format of log/headers.h. False if they are
  * malformed. */
 static bool convert_headers(const rd_kafka_message_t *message, struct buffer *block,
-                            struct log_record *record) {
+                            struct source_record *found) {
+  struct log_record *record = &found->record;
   rd_kafka_headers_t *headers;
   rd_kafka_resp_err_t error = rd_kafka_message_headers(message, &headers);
   if (error) return error == RD_KAFKA_RESP_ERR__NOENT;
@@ -82,6 +96,7 @@ static bool convert_headers(const rd_kafka_message_t *message, struct buffer *bl
   block->length = 0;
   buffer_append_u32(block, (uint32_t)count);
   for (size_t i = 0; rd_kafka_header_get_all(headers, i, &name, &value, &size) == 0; i++) {
+    found->has_cut_name |= i < RECORD_MAX_HEADERS && is_name_cut(headers, i, name);
     buffer_append_string(block, slice_text(name));
     buffer_append_u32(block, value ? (uint32_t)size : UINT32_MAX);
     if (value) buffer_append(block, value, size);
@@ -102,7 +117,7 @@ static int visit_record(struct reader *reader, struct slot *slot,
                  .has_timestamp = true,
                  .timestamp = rd_kafka_message_timestamp(message, &type)}};
   found.is_stamped = type == RD_KAFKA_TIMESTAMP_LOG_APPEND_TIME;
-  if (!convert_headers(message, &reader->headers, &found.record)) {
+  if (!convert_headers(message, &reader->headers, &found)) {
     return cli_error("cannot read the headers at offset %" PRId64
                      " of partition %d of topic \"%s\"",
                      message->offset, message->partition, slot->range->topic);

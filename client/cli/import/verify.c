@@ -239,6 +239,8 @@ static int on_record(void *import, struct source_range *range, const struct sour
   comparison->has_record = false;
   if (comparison->source.hash != comparison->target.hash) {
     differ(comparison, "the records are not equal at offset", record->offset);
+  } else if (found->has_cut_name) {
+    differ(comparison, "a header's name is cut at a NUL byte at offset", record->offset);
   }
   return EXIT_DONE;
 }

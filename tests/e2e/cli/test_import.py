@@ -52,6 +52,20 @@ def run(source, target, name):
     return run
 
 
+@pytest.mark.parametrize("names", [[b"a\0b"], [b"a", b"\0"], [b"a", b"a\0", b"a"], [b"a", b"", b"a"]])
+def test_a_header_name_that_is_cut_at_a_nul_byte_is_reported(broker, name, run, names):
+    varint, sized = kafka_wire.varint, kafka_wire.sized
+    record = b"\0\0\0" + sized(None) + sized(b"v") + varint(len(names))
+    record += b"".join(sized(header) + sized(None) for header in names)
+    batch = kafka_wire.encode_batch([], body=sized(record), record_count=1, last_offset_delta=0)
+    with contextlib.closing(kafka_wire.Client(broker.listen)) as client:
+        client.produce_batch(name, batch)
+    is_cut = b"\0" in b"".join(names)
+    row, errors = run()
+    assert row["records"] == 1 and ("cut at a NUL byte" in errors) == is_cut
+    assert ("cut at a NUL byte at offset 0" in run("--verify", status=int(is_cut))[1]) == is_cut
+
+
 def test_consumers_of_every_protocol_read_across_gaps_to_the_end(source, target, name, run):
     source.write(name, range(3))
     source.trim(name, 2)
