@@ -1,6 +1,8 @@
 /* Framing and dispatch of Kafka requests. Each request and response is a 32-bit length followed by
  * a header and a body. A malformed request closes the connection, since the protocol has no error
  * response for it. */
+#include <stdio.h>
+
 #include "base/metrics.h"
 #include "base/report.h"
 #include "base/storable_text.h"
@@ -75,12 +77,16 @@ static void kafka_peek(struct client *base, struct next_request *next) {
     next->length = is_bare ? 4 : FIRST_BYTES;
     next->error = is_bare ? NULL : kafka_check_length(input);
     if (next->error == NULL && input.length < next->length) return;
+    bool has_header = next->error == NULL && !is_bare;
     if (next->error == NULL) {
       next->error = is_bare ? kafka_peek_sasl_message(client) : kafka_peek_header(client);
     }
     if (next->error) {
+      char api[100];
+      snprintf(api, sizeof api, "%s (key %d) v%d", client->api ? client->api->name : "unknown",
+               client->api_key, client->api_version);
       report_event(REPORT_INFO, "Kafka client rejected", "peer", client_peer(base), "reason",
-                   next->error, "api", client->api ? client->api->name : NULL, NULL);
+                   next->error, "api", has_header ? api : NULL, NULL);
       return;
     }
     connection_consume(client->base.connection, next->length);

@@ -8,6 +8,7 @@ import contextlib
 import json
 import pathlib
 import re
+import struct
 import time
 import uuid
 import zlib
@@ -347,6 +348,15 @@ def test_the_reasons_for_joining_and_leaving_are_logged(broker, new_name):
         "started",
         "stopped",
     ]
+
+
+@pytest.mark.parametrize("key, version, api", [(1, 99, "Fetch (key 1) v99"), (999, 2, "unknown (key 999) v2")])
+def test_a_rejected_api_is_logged_with_its_name_and_version(broker, key, version, api):
+    with contextlib.closing(kafka_wire.Client(broker.listen)) as client, pytest.raises((EOFError, ConnectionError)):
+        client.call("api_versions", 0)
+        client.socket.sendall(struct.pack(">ihhih", 10, key, version, 2, -1))
+        client.receive(1)
+    assert api in [event.get("api") for event in broker.events()]
 
 
 def test_offset_fetch_v10_returns_topic_ids(broker, topic):
