@@ -694,6 +694,7 @@ void broker_close(struct broker_process *broker) {
   if (broker->connectors) connector_runner_close(broker->connectors);
   if (broker->parts.heartbeats) heartbeats_close(broker->parts.heartbeats);
   if (broker->parts.control) control_close(broker->parts.control);
+  if (broker->parts.append) append_free(broker->parts.append);
   broker_limits_release(&broker->limits);
   audit_close();
   bucket_watch_close(broker->parts.bucket_watch);

@@ -58,7 +58,10 @@ int append_fixture_open(unsigned connections, size_t max_bytes, unsigned max_ite
 
 int append_fixture_close(void **state) {
   (void)state;
-  if (append) append_close(append);
+  if (append) {
+    append_close(append);
+    append_free(append);
+  }
   append = NULL;
   control_close(control);
   topics_free(topics);
