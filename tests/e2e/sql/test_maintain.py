@@ -380,6 +380,28 @@ def test_the_holder_of_a_restored_lease_begins_a_log_epoch(dsn, empty_database):
     assert value(empty_database, f"SELECT {INTERNAL}.log_epoch_is_over()") == "f"
 
 
+def test_nothing_is_relayed_before_a_restore_has_loaded_all_tables(dsn, empty_database):
+    publish(dsn, "dumped")
+    late, caller = f"{INTERNAL}.topic_definitions", Caller(empty_database)
+    sql(
+        empty_database,
+        output_of("pg_dump", "--section=pre-data", "--section=data", f"--exclude-table-data={late}", dsn),
+    )
+    with pytest.raises(psycopg.errors.ObjectNotInPrerequisiteState, match="during a restore"):
+        caller.call()
+    sql(empty_database, output_of("pg_dump", "--data-only", f"--table={late}", dsn))
+    sql(empty_database, output_of("pg_dump", "--section=post-data", dsn))
+    caller.run_until(lambda: payloads(empty_database) == ["dumped"])
+
+
+@pytest.mark.slow
+def test_a_standby_rejects_a_call_like_a_write(pair):
+    migrate(pair.primary.dsn)
+    wait_until(lambda: value(pair.standby.dsn, "SELECT to_regproc('pgcursus.maintain')"))
+    with pytest.raises(psycopg.errors.ReadOnlySqlTransaction):
+        Caller(pair.standby.dsn).call()
+
+
 @pytest.mark.slow
 def test_with_a_synchronous_standby_jobs_become_visible_before_listeners_are_notified(pair):
     dsn = with_topic(pair.primary.create_database())

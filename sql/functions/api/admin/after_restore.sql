@@ -6,7 +6,7 @@
 -- Tables:    delegation_tokens, console_sessions, subject_settings, broker_registrations, queue_holds (written), and as
 --            begin_log_epoch().
 --
--- For administrators. Run it once after the restore, before the brokers start.
+-- For administrators. Run it once after the restore, before brokers and callers of maintain() start.
 --
 -- Offsets beyond the restored log end will be reused, and the new epoch lets clients detect the truncation (KIP-320).
 -- Brokers detect most restores themselves, but not a copy of a cleanly stopped server. All delegation tokens and

@@ -11,7 +11,7 @@
 --            warning  a message for the caller's log, or NULL. Some steps also send warnings as notices.
 -- Example:   SELECT * FROM pgcursus.maintain('host-1:4711');
 -- Errors:    null_value_not_allowed; active_sql_transaction if the transaction has written;
---            object_not_in_prerequisite_state above READ COMMITTED.
+--            read_only_sql_transaction on a standby; object_not_in_prerequisite_state above READ COMMITTED, or during a restore.
 -- Tables:    as begin_stand_in() and run_stand_in().
 --
 -- The schema's owner can call it. Another role needs GRANT EXECUTE ON FUNCTION pgcursus.maintain, which gives no access
@@ -31,6 +31,8 @@ DECLARE
 BEGIN
   IF worker IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'null_value_not_allowed', MESSAGE = 'worker must not be NULL';
+  ELSIF pg_is_in_recovery() THEN
+    RAISE EXCEPTION USING ERRCODE = 'read_only_sql_transaction', MESSAGE = 'maintain() cannot run on a standby';
   ELSIF current_setting('transaction_isolation') <> 'read committed' THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = 'maintain() requires isolation level READ COMMITTED';
   ELSIF pg_current_xact_id_if_assigned() IS NOT NULL THEN
