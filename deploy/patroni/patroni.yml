@@ -22,8 +22,8 @@ etcd3:
 bootstrap:
   dcs:
     # A failover begins at most `ttl` seconds after the primary has failed. Keep loop_wait + 2 * retry_timeout
-    # within it. Patroni 3.2 and later raise a ttl below 20 to 20.
-    ttl: 12
+    # within it. Patroni accepts no ttl below 20.
+    ttl: 20
     loop_wait: 1
     retry_timeout: 5
     # While etcd is unavailable, the primary continues as long as it reaches all other members.
@@ -71,8 +71,8 @@ bootstrap:
 postgresql:
   listen: 0.0.0.0:5432
   connect_address: db1:5432
-  data_dir: /var/lib/postgresql/15/events
-  bin_dir: /usr/lib/postgresql/15/bin
+  data_dir: /var/lib/postgresql/17/events
+  bin_dir: /usr/lib/postgresql/17/bin
   pgpass: /var/lib/postgresql/events.pgpass
   authentication:
     superuser:

@@ -21,7 +21,7 @@ from history import History, Operation
 from world import Proxy, harness
 
 # Longer than Patroni's ttl, so that the leader key expires.
-ETCD_OUTAGE = 16
+ETCD_OUTAGE = 24
 # The producers whose recovery is timed. All use acks=all.
 PRODUCERS = {"Kafka": "kafka-idempotent", "CRS2": "crs2-idempotent", "SRWV": "srwv"}
 
