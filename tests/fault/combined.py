@@ -330,6 +330,7 @@ class Run:
         self.cluster = (combined_patroni.PatroniCluster if options.patroni else Cluster)(folder, options.brokers)
         self.cluster.slowdown *= options.slowdown
         self.rounds, self.round, self.samples = 0, None, []
+        self.table_sizes, self.first_ticks = [], resources.cpu_ticks()
         self.audits, self.carried = [], []  # the initial state of the next round
         self.required_coverage = list(REQUIRED_COVERAGE)
         # Each module has producers() and consumers().
@@ -463,6 +464,7 @@ class Run:
         self.delete_audited_data()
         if self.options.check_growth:
             self.samples.append(resources.measure(self.cluster))
+            self.table_sizes.append(resources.table_sizes(self.cluster))
             self.report(f"round {self.rounds}: {self.samples[-1]}")
         if "restore" in kinds:
             self.report(f"round {self.rounds}: restore")
@@ -625,7 +627,7 @@ def main():
             disposable.remove_directory(folder)
     for line in [", ".join(f"{name}: {count}" for name, count in run.coverage.items()), *run.cluster.summary()]:
         run.report(line)
-    for line in resources.summary(run.samples) if options.check_growth else []:
+    for line in resources.summary(run.samples, run.table_sizes, run.first_ticks) if options.check_growth else []:
         run.report(line)
     checks = rules.ALWAYS + rules.AFTER_DRAIN + python_rules.ALL * options.python_workers
     print("0 passed, 1 failed" if failed else f"{len(checks)} passed, 0 failed", flush=True)

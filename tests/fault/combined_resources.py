@@ -29,6 +29,34 @@ def measure(cluster):
     return Sample(broker.resident_bytes() / MIB, broker.descriptors(), size / MIB)
 
 
+def table_sizes(cluster):
+    """In MiB, with indexes and TOAST. The storage tables count as one."""
+    return dict(
+        cluster.query(
+            f"""SELECT regexp_replace(relname, '_[0-9]+$', ''), sum(pg_total_relation_size(oid))::float / {MIB}
+                  FROM pg_class WHERE relkind = 'r' GROUP BY 1"""
+        )
+    )
+
+
+def explain_growth(sizes):
+    """Names the tables whose median size grew most from the second third of the run to the last."""
+    thirds = sizes[len(sizes) // 3 : len(sizes) * 2 // 3], sizes[len(sizes) * 2 // 3 :]
+    medians = {
+        table: [statistics.median(sample.get(table) or 0 for sample in third) for third in thirds]
+        for table in sizes[-1]
+    }
+    tables = sorted(medians, key=lambda table: medians[table][0] - medians[table][1])[:3]
+    return "tables that grew most: " + ", ".join("{} from {:.1f} to {:.1f} MiB".format(t, *medians[t]) for t in tables)
+
+
+def cpu_ticks():
+    """The machine's idle time and its total time since it started. See proc_stat(5)."""
+    with open("/proc/stat") as file:
+        ticks = [int(word) for word in file.readline().split()[1:9]]
+    return ticks[3] + ticks[4], sum(ticks)
+
+
 def medians_of_thirds(samples):
     """Three samples, or none if the run was too short."""
     if len(samples) < MIN_SAMPLES:
@@ -48,12 +76,16 @@ def find_growth(samples):
     ]
 
 
-def summary(samples):
-    medians = medians_of_thirds(samples)
-    lines = [f"median of the {name} third: {median}" for name, median in zip(("first", "second", "last"), medians)]
-    return lines or [
-        f"resource growth was not checked: {len(samples)} rounds were measured, and it needs {MIN_SAMPLES}"
-    ]
+def summary(samples, sizes, first_ticks):
+    idle, total = (after - before for before, after in zip(first_ticks, cpu_ticks()))
+    lines = [f"the machine's CPUs were {100 - 100 * idle // total} % busy"]
+    if not (medians := medians_of_thirds(samples)):
+        return [
+            *lines,
+            f"resource growth was not checked: {len(samples)} rounds were measured, and it needs {MIN_SAMPLES}",
+        ]
+    lines += [f"median of the {name} third: {median}" for name, median in zip(("first", "second", "last"), medians)]
+    return [*lines, explain_growth(sizes[-len(samples) :])]
 
 
 # ---- after all data has been deleted ----------------------------------------------------------------

@@ -1,3 +1,4 @@
+import java.time.Instant;
 import java.util.Properties;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
@@ -21,6 +22,8 @@ public final class StreamsGroupCount {
     settings.put("group.protocol", "streams");
     settings.put("processing.guarantee", "exactly_once_v2");
     settings.put("statestore.cache.max.bytes", 0);
+    // With Kafka's defaults, the changelog would not be compacted for a week.
+    settings.put("topic.segment.ms", 10000);
     settings.put("default.key.serde", Serdes.StringSerde.class);
     settings.put("default.value.serde", Serdes.StringSerde.class);
 
@@ -35,6 +38,7 @@ public final class StreamsGroupCount {
 
     try (KafkaStreams streams = new KafkaStreams(builder.build(), settings)) {
       streams.setUncaughtExceptionHandler(error -> StreamThreadExceptionResponse.REPLACE_THREAD);
+      streams.setStateListener((state, old) -> System.out.println(Instant.now() + " " + state));
       streams.start();
       System.in.readAllBytes();
     }
