@@ -17,6 +17,7 @@ BULK_ROWS = {
     "uncompressed": "uncompressed",
     "small_batches": "lz4, 16 KiB batches",
     "small_batches_12": "lz4, 16 KiB batches, 12 partitions",
+    "small_batches_zstd": "zstd, 16 KiB batches",
     "partitions_96": "lz4, 96 partitions",
     "transactions": "lz4, transactions",
 }
@@ -106,6 +107,19 @@ SECTIONS = [
     ),
 ]
 
+# The Java consumer cannot read the lz4 batches of Nisshi 0.8.1.
+NISSHI_BULK_ROWS = ("small_batches_zstd", "zstd", "uncompressed")
+NISSHI_ROWS = (*NISSHI_BULK_ROWS, "latency")
+NISSHI_FIGURES = [
+    *bulk("produce", "records_per_second", NISSHI_BULK_ROWS, "produce, records/s: "),
+    *bulk("produce", "cpu", NISSHI_BULK_ROWS, "produce CPU, µs per record: "),
+    *bulk("consume", "records_per_second", NISSHI_BULK_ROWS, "replay, records/s: "),
+    *bulk("consume", "cpu", NISSHI_BULK_ROWS, "replay CPU, µs per record: "),
+    *bulk("produce", "wal_bytes", NISSHI_BULK_ROWS[:1], "WAL, bytes per record: "),
+    *bulk("produce", "disk_bytes", NISSHI_BULK_ROWS[:1], "disk, bytes per record: "),
+    *(figure._replace(label=f"end-to-end latency, {figure.label} in ms") for figure in LATENCIES[:2]),
+]
+
 # The figures, and their limits for default and packed storage as ratios to Kafka, flushed.
 TARGETS = [
     (bulk("consume", "client_bytes", ("lz4", "zstd"), "bytes to a consumer catching up, "), 1.1, 1.1),
@@ -167,7 +181,10 @@ def summary(results, has_charts=False):
         if lines:
             picture = [f"![{heading}](../pictures/kafka-{chart}.svg)"] if chart and has_charts else []
             parts += [f"### {heading}", *picture, table([unit, *SYSTEMS.values()], lines)]
-    return "\n\n".join([*parts, "### Targets", target_table(results)])
+    peers = {"default": SYSTEMS["default"], "packed": SYSTEMS["packed"], "nisshi": "Nisshi"}
+    if lines := [[f.label, *(f.text(results, s) for s in peers)] for f in NISSHI_FIGURES if f.text(results, "nisshi")]:
+        parts += ["### Nisshi on the same PostgreSQL", table(["", *peers.values()], lines)]
+    return "\n\n".join(parts)
 
 
 def setup_text(setup):
@@ -195,6 +212,9 @@ def headline_text(results):
         " `flush.messages=1`. With its defaults, Kafka acknowledges records before they are on disk."
     )
     lines = [[figure.label, *(cell(figure, system) for system in SYSTEMS)] for figure in HEADLINES]
+    if peer := NISSHI_FIGURES[0].value(results, "nisshi"):
+        label = f"produce with zstd, records/s ([Nisshi](#alternatives) on the same PostgreSQL: {number(peer)})"
+        lines.append([label, *(cell(NISSHI_FIGURES[0], system) for system in SYSTEMS)])
     return textwrap.fill(introduction, 100) + "\n\n" + table(["", *SYSTEMS.values()], lines)
 
 
@@ -229,10 +249,11 @@ def replace_generated(path, text):
 
 
 def publish(results, root):
-    """Rewrites the charts, and the generated sections of the comparison page and the README."""
+    """Rewrites the charts, and the generated sections of the comparison page, the targets and the README."""
     for heading, unit, chart, figures in SECTIONS:
         if chart:
             draw_chart(root / f"docs/pictures/kafka-{chart}.svg", f"{heading}, {unit}", figures, results)
     page = textwrap.fill(setup_text(results["setup"]), 100) + "\n\n" + summary(results, has_charts=True)
     replace_generated(root / "docs/operations/comparison-with-kafka.md", page)
+    replace_generated(root / "bench/kafka-targets.md", target_table(results))
     replace_generated(root / "README.md", headline_text(results))

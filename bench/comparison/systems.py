@@ -7,6 +7,7 @@ import os
 import pathlib
 import queue
 import socket
+import subprocess
 import threading
 import time
 from urllib.parse import quote
@@ -143,6 +144,45 @@ class Pgcursus:
             "disk_bytes": self.postgres.number(tables),
             "wal_bytes": self.postgres.number("SELECT pg_current_wal_lsn() - '0/0'"),
         }
+
+
+class Nisshi(Pgcursus):
+    """One Nisshi broker with its default settings, in another database of the same PostgreSQL server."""
+
+    def __init__(self, program, postgres, directory):
+        super().__init__(postgres, directory)
+        self.program, self.log_path, self.address = (
+            program,
+            directory / "nisshi.log",
+            f"127.0.0.1:{harness.free_port()}",
+        )
+        harness.sql(postgres.dsn, "CREATE DATABASE nisshi")
+        self.dsn = f"postgres://{postgres.dsn.partition('://')[2].rpartition('/')[0]}/nisshi"
+
+    def __enter__(self):
+        url = f"tcp://{self.address}"
+        options = ["--listener-url", url, "--advertised-listener-url", url, "--storage-engine", self.dsn, "--silent"]
+        with open(self.log_path, "a") as log:
+            self.broker = subprocess.Popen(
+                [self.program, "broker", *options, "--group-initial-rebalance-delay", "100ms"],
+                stdout=log,
+                stderr=log,
+                preexec_fn=harness.die_with_parent,
+            )
+        harness.wait_until(self._is_listening, what=f"Nisshi (see {self.log_path})")
+        return self
+
+    def _is_listening(self):
+        with contextlib.suppress(OSError), contextlib.closing(kafka_wire.Client(self.address)):
+            return True
+
+    def __exit__(self, *_):
+        self.broker.kill()
+        self.broker.wait()
+
+    def storage(self):
+        [[size]] = harness.sql(self.dsn, "SELECT pg_database_size(current_database())")
+        return super().storage() | {"disk_bytes": int(size)}
 
 
 class Kafka(apache_kafka.ApacheKafka):

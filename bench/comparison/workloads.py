@@ -9,6 +9,7 @@ from clients import TIMEOUT_SECONDS, find_number
 PARTITIONS = 4
 PRODUCER = {"acks": "all", "compression.type": "lz4", "batch.size": 131072, "linger.ms": 10}
 DEFAULT_BATCHES = {"batch.size": 16384, "linger.ms": 5}
+ZSTD = {"compression.type": "zstd"}
 BULK_RECORDS = 600_000
 FIXED_RATE = 20_000  # records per second
 
@@ -116,10 +117,11 @@ class Workloads:
 
 ROWS = {
     "lz4": Workloads.bulk,
-    "zstd": lambda self, system: self.bulk(system, {"compression.type": "zstd"}),
+    "zstd": lambda self, system: self.bulk(system, ZSTD),
     "uncompressed": lambda self, system: self.bulk(system, {"compression.type": "none"}),
     "small_batches": lambda self, system: self.bulk(system, DEFAULT_BATCHES, records=300_000),
     "small_batches_12": lambda self, system: self.bulk(system, DEFAULT_BATCHES, partitions=12, records=300_000),
+    "small_batches_zstd": lambda self, system: self.bulk(system, DEFAULT_BATCHES | ZSTD, records=300_000),
     "distant_1": lambda self, system: self.distant(system, 1),
     "distant_12": lambda self, system: self.distant(system, 12),
     "partitions_96": lambda self, system: self.bulk(system, partitions=96),
