@@ -39,7 +39,7 @@ BUCKET_PACKAGES := rclone
 # For bench/kafka and bench/brokers.
 BENCH_PACKAGES := python3-matplotlib python3-psutil python3-psycopg python3-yaml
 # For `make cluster` and its fault checker.
-CLUSTER_PACKAGES := patroni etcd-server python3-etcd python3-yaml haproxy openssl iproute2 nftables
+CLUSTER_PACKAGES := etcd-server python3-venv python3-yaml haproxy openssl iproute2 nftables
 # For `make test-platforms`: other systems and arm64.
 PLATFORM_PACKAGES := mmdebstrap debian-archive-keyring gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
 # Prometheus and promtool, for the alerts and the dashboard.
@@ -345,9 +345,11 @@ deps-query-engines: deps deps-test
 deps-aws-tools: deps deps-test
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import aws_tools; aws_tools.download()'
 
+# Debian 12's Patroni can lose acknowledged commits, so Patroni comes from PyPI, into the build folder.
 .PHONY: deps-cluster
-deps-cluster:
+deps-cluster: deps
 	@tools/install-packages $(CLUSTER_PACKAGES)
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import patroni; patroni.program("patroni")'
 
 .PHONY: deps-platforms
 deps-platforms:
@@ -395,7 +397,7 @@ demo: deps-demo ## the traffic of a small web shop, for the broker of `make run`
 	@tools/demo
 
 .PHONY: cluster
-cluster: deps deps-cluster ## three PostgreSQL servers under Patroni, three brokers and HAProxy on 127.0.0.1:9000
+cluster: deps-cluster ## three PostgreSQL servers under Patroni, three brokers and HAProxy on 127.0.0.1:9000
 	@$(MAKE) --no-print-directory build
 	@tools/cluster
 
@@ -558,6 +560,10 @@ dist: deps-build deps-dist ## source archive, Debian and Python packages, schema
 test-dist: dist ## install, start, upgrade and purge the packages in a clean Debian system; needs root
 	@tools/install-packages mmdebstrap systemd-container
 	@tests/packages/run $(BUILD)/dist
+
+.PHONY: release-check
+release-check: ## the checks of a release that are still due, or STEPS; takes several hours, and can be resumed
+	@tools/release-check $(STEPS)
 
 .PHONY: clean
 clean: ## remove what was built (never .run/)
