@@ -12,8 +12,9 @@
  *
  * Returned data (reply payloads, errors, records) is owned by the handle and valid until the next
  * call that receives. The library never terminates the process; running out of memory is reported
- * as a result. It does not reconnect: after PGCURSUS_BROKEN, close the handle and open a new
- * one. */
+ * as a result. It does not reconnect: after PGCURSUS_BROKEN, close the handle and open a new one.
+ *
+ * Experimental: the ABI may change in a minor release, so rebuild programs for each one. */
 #ifndef PGCURSUS_H
 #define PGCURSUS_H
 
