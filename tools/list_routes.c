@@ -60,7 +60,9 @@ static void print_console_api(void) {
       "(204). An error has a code in `error` and a description in `message`. For access control, "
       "see [security.md](../operations/security.md#console).\n\n"
       "The `pgcursus` command sends the same requests to the client port, in "
-      "[API_REQUEST](crs2-wire.md#137-api_request).");
+      "[API_REQUEST](crs2-wire.md#137-api_request).\n\n"
+      "**Experimental:** buckets and objects, and connectors "
+      "[may change or be removed](compatibility.md#experimental-features) in a minor release.");
   print_routes(&console_api);
 }
 
