@@ -34,6 +34,7 @@ oldest = pytest.mark.parametrize("versions", ["oldest"])
 CASES = pathlib.Path(__file__).with_name("frameworks")
 GUIDE = ROOT / "docs/guides/python.md"
 README = ROOT / "client/python/README.md"
+MAIN_README = ROOT / "README.md"
 LIBPQ_VARIABLES = {"host": "PGHOST", "port": "PGPORT", "user": "PGUSER", "dbname": "PGDATABASE"}
 JOBS = 20
 
@@ -184,15 +185,20 @@ def write_files_of(document, project):
         project.append(name, code)
 
 
-def test_the_three_commands_of_the_readme_lead_to_the_first_job(project, sdist, make_cluster):
+@pytest.mark.parametrize("readme", [README, MAIN_README], ids=["package", "main"])
+def test_the_three_commands_of_the_readme_lead_to_the_first_job(project, sdist, make_cluster, readme):
     cluster = make_cluster(is_new=True)
     sql(cluster.dsn, "CREATE ROLE shop LOGIN; CREATE DATABASE shop OWNER shop")
     project.connect_to(dsn_with(cluster.dsn, user="shop", dbname="shop"))
     project.run("-m", "venv", "new")
     project.python = project.directory / "new/bin/python"
     project.environment |= {"PYTHONPATH": "", "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(python_frameworks.WHEELS)}
-    write_files_of(README, project)
-    commands = re.findall(r"(?m)^    ((?:pip install|python -m pgcursus) .*)", README.read_text())
+    write_files_of(readme, project)
+    if readme == MAIN_README:  # it has the call in its text, instead of a file
+        [call] = re.findall(r"`(send_mail\.enqueue\(.*?\))`", readme.read_text())
+        project.append("shop.py", "import os, psycopg\nfrom tasks import send_mail\n")
+        project.append("shop.py", f"with psycopg.connect(os.environ['DATABASE_URL']) as db:\n    {call}\n")
+    commands = re.findall(r"(?m)^    ((?:pip install|python -m pgcursus) .*)", readme.read_text())
     install, setup, worker = (shlex.split(command, comments=True) for command in commands[:3])
     assert (setup[3], worker[3]) == ("setup", "worker")
 
