@@ -87,11 +87,13 @@ void srwv_fail_with(struct srwv_call *call, const struct control_result *result)
   srwv_fail(call, error, "%s", text);
 }
 
+bool srwv_query_failed(struct srwv_call *call, const struct control_result *result) {
+  if (result->status == CONTROL_OK) return false;
+  srwv_fail_with(call, result);
+  return true;
+}
+
 void srwv_respond_result(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
-  if (result->status == CONTROL_OK) {
-    srwv_respond(call);
-  } else {
-    srwv_fail_with(call, result);
-  }
+  if (!srwv_query_failed(call, result)) srwv_respond(call);
 }

@@ -69,10 +69,7 @@ static void acls_find(struct srwv_call *call,
 
 static void describe_on_rows(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   acls_list(call, result, NULL);
   srwv_respond(call);
 }
@@ -96,10 +93,7 @@ static void delete_on_done(struct request *request, const struct control_result 
 
 static void delete_on_rows(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   struct acl_change *removal = acl_change_begin(request);
   acls_list(call, result, removal);
   acl_change_store(removal, true, delete_on_done);

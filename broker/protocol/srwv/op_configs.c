@@ -32,11 +32,7 @@ bool srwv_configs_end(struct srwv_call *call, struct srwv_configs *configs) {
 static void alter_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   topics_forget(call->request.front_end->services.topics, call->topics.items->name);
-  if (result->status == CONTROL_OK) {
-    srwv_respond(call);
-  } else {
-    srwv_fail_with(call, result);
-  }
+  srwv_respond_result(request, result);
 }
 
 static void alter_on_topic(struct srwv_call *call, struct topic *topic) {
@@ -64,10 +60,7 @@ void srwv_handle_alter_config(struct srwv_call *call) {
 static void describe_on_rows(struct request *base, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(base);
   struct srwv_describe_config_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct config_overrides topics = config_overrides_listed(base, result);
   size_t count = topics.count ? topics.items->count : 0;
   response->topic = call->topics.items->name;

@@ -91,12 +91,9 @@ struct reading {
 static void read_on_row(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   const struct reading *reading = request->state;
-  if (result->status == CONTROL_OK) {
-    const struct connectors found = connectors_listed(request, result);
-    if (srwv_check_allocation(call, !request->exceeded)) reading->on_found(call, found.items);
-  } else {
-    srwv_fail_with(call, result);
-  }
+  if (srwv_query_failed(call, result)) return;
+  const struct connectors found = connectors_listed(request, result);
+  if (srwv_check_allocation(call, !request->exceeded)) reading->on_found(call, found.items);
 }
 
 static void read_connector(struct srwv_call *call,
@@ -198,10 +195,7 @@ void srwv_handle_restart_connector_task(struct srwv_call *call) {
 static void list_on_rows(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_list_connectors_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct connectors connectors = connectors_listed(request, result);
   struct name_list names = name_list_create(&request->arena, (int32_t)connectors.count);
   for (size_t i = 0; i < connectors.count; i++) name_list_add(&names, connectors.items[i].name);

@@ -174,10 +174,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_consumer_group_describe_request *request = call->body;
   struct srwv_consumer_group_describe_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   if (!SRWV_ARRAY_OR_FAIL(call, response->groups, consumer_group_describe_response_groups,
                           request->group_ids.count))
     return;

@@ -33,10 +33,7 @@ static bool cross_id_is_valid(struct slice id) {
 static void begin_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_cross_topic_txn_begin_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   response->transaction_id = cross_topic_begun(result);
   srwv_respond(call);
 }
@@ -58,10 +55,7 @@ void srwv_handle_cross_topic_txn_begin(struct srwv_call *call) {
 static void write_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_cross_topic_txn_add_write_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   enum cross_topic_state state = cross_topic_written(result, &response->pending_writes);
   response->error_code = (uint16_t)cross_error(state, CROSS_TOPIC_OPEN);
   srwv_respond(call);

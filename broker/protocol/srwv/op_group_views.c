@@ -31,10 +31,7 @@ bool srwv_view_is_denied(struct srwv_call *call, const struct access_result *res
 static void list_on_rows(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_list_groups_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   struct group_views groups = group_views_decode(request, result);
   if (!SRWV_ARRAY_OR_FAIL(call, response->groups, list_groups_response_groups, groups.count))
     return;
@@ -61,10 +58,7 @@ void srwv_handle_list_groups(struct srwv_call *call) {
 static void describe_on_rows(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_describe_group_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   struct group_views groups = group_views_decode(request, result);
   if (groups.count == 0) {
     srwv_fail(call, SRWV_GROUP_NOT_FOUND, "group does not exist");
@@ -158,10 +152,7 @@ static void lag_on_rows(struct request *base, const struct control_result *resul
   const struct srwv_get_group_lag_request *request = call->body;
   struct srwv_get_group_lag_response *response = call->response;
   response->group_id = request->group_id;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   struct group_lags groups = group_lags_decode(base, result);
   if (groups.count == 0) {
     srwv_fail(call, SRWV_GROUP_NOT_FOUND, "group does not exist");
@@ -218,10 +209,7 @@ static void summary_add(struct srwv_get_lag_summary_response *response,
 static void summary_on_rows(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_get_lag_summary_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   struct group_lags groups = group_lags_decode(request, result);
   if (!SRWV_ARRAY_OR_FAIL(call, response->groups, get_lag_summary_response_groups, groups.count))
     return;

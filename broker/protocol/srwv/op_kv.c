@@ -58,10 +58,7 @@ void srwv_handle_kv_delete_bucket(struct srwv_call *call) {
 static void list_buckets_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_kv_list_buckets_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct name_list names = buckets_listed(request, result);
   int32_t count = 0;
   response->buckets.items = names.items; /* filtered in place */
@@ -104,10 +101,7 @@ static void kv_get_respond(struct srwv_call *call, const struct bucket_entry *en
 
 static void kv_get_on_long_entry(struct request *base, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(base);
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct bucket_entry entry = buckets_large_entry(result);
   request_set_charge(&call->request, call->request.charged + entry.length);
   kv_get_respond(call, &entry);
@@ -159,11 +153,7 @@ static void kv_change_respond(struct srwv_call *call, const struct bucket_change
 
 static void kv_change_on_done(struct bucket_change *change, const struct control_result *result) {
   struct srwv_call *call = container_of(change, struct kv_change, change)->call;
-  if (result->status == CONTROL_OK) {
-    kv_change_respond(call, change);
-  } else {
-    srwv_fail_with(call, result);
-  }
+  if (!srwv_query_failed(call, result)) kv_change_respond(call, change);
 }
 
 static void kv_change_begin(struct srwv_call *call, struct slice bucket, struct slice key,
@@ -207,10 +197,7 @@ static void kv_respond_list(struct srwv_call *call, size_t bytes) {
 static void list_keys_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_kv_list_keys_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct name_list keys = buckets_listed(request, result);
   size_t bytes = 0;
   for (size_t i = 0; i < keys.count; i++) bytes += 2 + keys.items[i].length;
@@ -229,10 +216,7 @@ static void kv_history_on_done(struct request *base, const struct control_result
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_kv_history_request *request = call->body;
   struct srwv_kv_history_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct key_history history = buckets_history(base, result);
   size_t bytes = 0;
   if (!SRWV_ARRAY_OR_FAIL(call, response->entries, kv_history_response_entries, history.count))

@@ -258,10 +258,7 @@ static void watch_on_start(struct request *request, const struct control_result 
   struct srwv_kv_watch_response *response = call->response;
   struct srwv_watch *each;
   int64_t count = 0;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   if (call->request.client == NULL) {
     srwv_fail(call, SRWV_UNKNOWN_ERROR, "client disconnected");
     return;

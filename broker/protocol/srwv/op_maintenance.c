@@ -19,10 +19,7 @@ static bool maintenance_is_late(const struct srwv_call *call) {
 static void compact_on_step(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_trigger_log_compaction_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct compaction_step step = log_maintenance_compacted(request, result);
   if (!step.has_run) {
     srwv_fail(call, SRWV_UNKNOWN_ERROR,
@@ -49,10 +46,7 @@ void srwv_handle_trigger_log_compaction(struct srwv_call *call) {
 static void status_on_rows(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_get_compaction_status_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct compaction_states states = log_maintenance_described(request, result);
   if (!SRWV_ARRAY_OR_FAIL(call, response->topics, get_compaction_status_response_topics,
                           states.count))
@@ -120,10 +114,7 @@ static void verify_on_step(struct request *base, const struct control_result *re
   const struct srwv_verify_log_integrity_request *request = call->body;
   struct srwv_verify_log_integrity_response *response = call->response;
   struct log_verification *state = call->request.state;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   bool has_more = log_maintenance_verified(base, result, state);
   response->partitions_checked = state->partitions;
   response->batches_checked = state->batches;

@@ -64,10 +64,7 @@ static void nack_on_done(struct request *base, const struct control_result *resu
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_nack_request *request = call->body;
   struct srwv_nack_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   struct nack_outcome outcome = nack_decode(result);
   if (outcome.needs_topic.data) {
     nack_check_target(call, outcome.needs_topic);

@@ -70,10 +70,7 @@ static void object_put_on_finished(struct request *base, const struct control_re
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_obj_put_object_request *request = call->body;
   struct srwv_obj_info_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   *response =
       (struct srwv_obj_info_response){.name = request->name,
                                       .size = (int64_t)request->data.length,
@@ -86,10 +83,7 @@ static void object_put_on_finished(struct request *base, const struct control_re
 static void object_put_on_piece(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct object_put *put = call->request.state;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   put->position = objects_uploaded_bytes(result);
   object_put_continue(call);
 }
@@ -110,10 +104,7 @@ static void object_put_continue(struct srwv_call *call) {
 
 static void object_put_on_begun(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   struct object_put *put = arena_allocate_zeroed(&call->request.arena, sizeof *put);
   put->object_id = objects_upload_id(result);
   call->request.state = put;
@@ -143,10 +134,7 @@ static void object_on_info(struct request *base, const struct control_result *re
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_obj_get_object_info_request *request = call->body;
   struct srwv_obj_info_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct object_info info = objects_found(result);
   *response = (struct srwv_obj_info_response){.name = request->name,
                                               .size = info.bytes,
@@ -210,10 +198,7 @@ static void object_get_read(struct srwv_call *call);
 
 static void object_get_on_piece(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct name_list chunks = objects_chunks(request, result);
   if (chunks.count == 0) {
     object_get_begin(call); /* replaced or deleted meanwhile */
@@ -266,10 +251,7 @@ static void object_get_on_found(struct request *base, const struct control_resul
   const struct srwv_obj_get_object_request *request = call->body;
   struct srwv_obj_get_object_response *response = call->response;
   struct object_get *get = call->request.state;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct object_info info = objects_found(result);
   int64_t size = info.bytes;
   if (size > SRWV_MAX_PAYLOAD - INFO_ROOM) {
@@ -315,10 +297,7 @@ void srwv_handle_obj_get_object(struct srwv_call *call) {
 static void list_objects_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_obj_list_objects_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   size_t bytes = 0;
   const struct object_infos objects = objects_listed(request, result);
   if (!SRWV_ARRAY_OR_FAIL(call, response->objects, obj_list_objects_response_objects,

@@ -102,10 +102,7 @@ static void list_offsets_on_bounds(struct request *base, const struct control_re
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_list_offsets_request *request = call->body;
   struct srwv_list_offsets_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   struct log_offsets log = partition_logs_offsets(result, 0);
   if (!log.exists) {
     srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic was deleted");

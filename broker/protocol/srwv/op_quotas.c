@@ -21,10 +21,7 @@ static void quotas_wait(struct srwv_call *call, void (*on_done)(struct srwv_call
 static void config_on_row(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_get_quota_config_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct quota_defaults defaults = client_quotas_defaults(result);
   response->enabled = defaults.is_enforced;
   response->produce_rate_limit = defaults.rates.values[QUOTA_PRODUCER_BYTE_RATE];
@@ -41,10 +38,7 @@ void srwv_handle_get_quota_config(struct srwv_call *call) {
 
 static void config_on_set(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   quotas_wait(call, srwv_respond);
 }
 

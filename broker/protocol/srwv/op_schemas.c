@@ -21,13 +21,6 @@ static bool schema_check(struct srwv_call *call, struct slice subject) {
   return false;
 }
 
-static struct srwv_call *schema_call(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = srwv_call_of(request);
-  if (result->status == CONTROL_OK) return call;
-  srwv_fail_with(call, result);
-  return NULL;
-}
-
 static void schema_fail(struct srwv_call *call, const struct registry_result *registry_result) {
   switch (registry_result->outcome) {
     case REGISTRY_INVALID:
@@ -60,8 +53,8 @@ static struct registry_draft *schema_draft(struct srwv_call *call, struct slice 
 /* ------------------------------------------------------------------ subjects */
 
 static void list_on_rows(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = schema_call(request, result);
-  if (call == NULL) return;
+  struct srwv_call *call = srwv_call_of(request);
+  if (srwv_query_failed(call, result)) return;
   struct srwv_list_subjects_response *response = call->response;
   const struct name_list subjects = subjects_listed(request, result);
   response->subjects.items = subjects.items; /* filtered in place */
@@ -79,8 +72,8 @@ void srwv_handle_list_subjects(struct srwv_call *call) {
 }
 
 static void versions_on_rows(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = schema_call(request, result);
-  if (call == NULL) return;
+  struct srwv_call *call = srwv_call_of(request);
+  if (srwv_query_failed(call, result)) return;
   struct srwv_get_subject_versions_response *response = call->response;
   const struct version_list versions = subjects_versions(request, result);
   response->versions.items = versions.items;
@@ -159,8 +152,8 @@ static void schema_respond(struct srwv_call *call, const struct subject_schema *
 
 /* Access to any subject that uses the schema is sufficient. */
 static void by_id_on_row(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = schema_call(request, result);
-  if (call == NULL) return;
+  struct srwv_call *call = srwv_call_of(request);
+  if (srwv_query_failed(call, result)) return;
   const struct srwv_get_schema_by_id_request *requested = call->body;
   struct subject_schema schema;
   if (!subjects_schema_of_id(request, result, &schema)) {
@@ -177,8 +170,8 @@ void srwv_handle_get_schema_by_id(struct srwv_call *call) {
 }
 
 static void by_version_on_row(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = schema_call(request, result);
-  if (call == NULL) return;
+  struct srwv_call *call = srwv_call_of(request);
+  if (srwv_query_failed(call, result)) return;
   const struct srwv_get_schema_by_version_request *requested = call->body;
   struct subject_schema schema = subjects_schema_of_version(result);
   schema.subject = requested->subject;
@@ -194,8 +187,8 @@ void srwv_handle_get_schema_by_version(struct srwv_call *call) {
 /* ------------------------------------------------------------------ deleting */
 
 static void delete_subject_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = schema_call(request, result);
-  if (call == NULL) return;
+  struct srwv_call *call = srwv_call_of(request);
+  if (srwv_query_failed(call, result)) return;
   struct srwv_delete_subject_response *response = call->response;
   const struct version_list versions = subjects_versions(request, result);
   response->deleted_versions.items = versions.items;
@@ -212,8 +205,8 @@ void srwv_handle_delete_subject(struct srwv_call *call) {
 }
 
 static void delete_version_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = schema_call(request, result);
-  if (call == NULL) return;
+  struct srwv_call *call = srwv_call_of(request);
+  if (srwv_query_failed(call, result)) return;
   struct srwv_delete_schema_version_response *response = call->response;
   const struct version_list versions = subjects_versions(request, result);
   response->deleted_version = versions.count ? versions.items[0] : 0;
@@ -270,8 +263,8 @@ static struct slice compatibility_for_client(struct srwv_call *call, struct slic
 }
 
 static void config_on_row(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = schema_call(request, result);
-  if (call == NULL) return;
+  struct srwv_call *call = srwv_call_of(request);
+  if (srwv_query_failed(call, result)) return;
   const struct srwv_get_compatibility_config_request *requested = call->body;
   struct srwv_get_compatibility_config_response *response = call->response;
   response->compatibility = compatibility_for_client(call, subjects_compatibility(result));
@@ -284,11 +277,6 @@ void srwv_handle_get_compatibility_config(struct srwv_call *call) {
   struct slice subject = request->subject.length ? request->subject : slice_text("");
   if (subject.length && !schema_check(call, subject)) return;
   subjects_get_compatibility(&call->request, subject, config_on_row);
-}
-
-static void set_config_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = schema_call(request, result);
-  if (call) srwv_respond(call);
 }
 
 void srwv_handle_set_compatibility_config(struct srwv_call *call) {
@@ -309,7 +297,7 @@ void srwv_handle_set_compatibility_config(struct srwv_call *call) {
     return;
   }
   response->compatibility = compatibility_for_client(call, slice_text(word));
-  subjects_set_compatibility(&call->request, subject, word, set_config_on_done);
+  subjects_set_compatibility(&call->request, subject, word, srwv_respond_result);
 }
 
 void srwv_handle_get_schema_types(struct srwv_call *call) {

@@ -104,10 +104,7 @@ static void share_apply_acks(struct srwv_call *call, struct share_call *share, s
 /* Sets per-partition errors. If the query itself failed, responds and returns false. */
 static bool share_read_ack_result(struct srwv_call *call, const struct control_result *result) {
   const struct share_call *share = call->request.state;
-  if (result && result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return false;
-  }
+  if (result && srwv_query_failed(call, result)) return false;
   for (unsigned i = 0; i < share->part_count && result; i++) {
     struct share_part *part = &share->parts[i];
     if (part->error || part->batch_count <= 0) continue;
@@ -268,10 +265,7 @@ static void fetch_free(struct srwv_call *call) {
 static void fetch_on_acquired(struct request *base, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(base);
   const struct share_call *share = call->request.state;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   size_t bytes = 0;
   for (unsigned i = 0; i < share->base.range_count; i++) {
     const struct share_range *range = &share->base.ranges[i];

@@ -127,10 +127,7 @@ void srwv_handle_share_group_join(struct srwv_call *call) {
 static void leave_on_result(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_share_group_leave_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   response->error_code = (uint16_t)srwv_group_error(share_heartbeat_decode(request, result).status);
   srwv_respond(call);
 }
@@ -201,10 +198,7 @@ static void describe_on_topics(struct request *base) {
 
 static void describe_on_rows(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   struct share_group_views *groups = share_groups_decode(request, result);
   call->request.state = groups;
   share_find_topics(call, groups->topics, groups->topic_count, describe_on_topics);

@@ -54,10 +54,7 @@ static void describe_topic(struct srwv_call *call, struct share_topic_offsets to
 static void describe_on_rows(struct request *base, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_describe_share_group_offsets_request *request = call->body;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   struct share_offsets offsets = share_offsets_decode(base, result);
   bool is_all = request->topics.count <= 0;
   offsets_topic *topics =
@@ -104,10 +101,7 @@ void srwv_handle_describe_share_group_offsets(struct srwv_call *call) {
 static void alter_on_done(struct request *base, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_alter_share_group_offsets_request *request = call->body;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   offsets_topic *topics = offsets_begin(call, request->group_id, request->topics.count);
   if (!srwv_check_allocation(call, topics != NULL)) return;
   for (int32_t i = 0, index = 0; i < request->topics.count; i++) {
@@ -175,10 +169,7 @@ static void delete_on_done(struct request *base, const struct control_result *re
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_delete_share_group_offsets_request *request = call->body;
   struct srwv_delete_share_group_offsets_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   if (!SRWV_ARRAY_OR_FAIL(call, response->results, delete_share_group_offsets_response_results,
                           request->topics.count))
     return;

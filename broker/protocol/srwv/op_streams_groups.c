@@ -203,10 +203,7 @@ static void describe_group(struct srwv_call *call, const struct streams_group_vi
 static void describe_on_rows(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_streams_group_describe_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct streams_group_views groups = streams_groups_decode(request, result);
   for (int32_t i = 0; i < response->groups.count; i++) {
     struct srwv_streams_group_describe_response_groups *group = &response->groups.items[i];

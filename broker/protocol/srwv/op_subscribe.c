@@ -412,10 +412,7 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
   struct srwv_subscribe_response *response = call->response;
   const struct srwv_subscribe_request *request = call->body;
   struct fetcher_source *sources = call->request.state;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   if (subscribe_is_rejected(call)) return; /* recheck after the query */
   int32_t count = subscribe_count_partitions(request, call->topics.items->topic);
   response->subscription_id = request->subscription_id;

@@ -149,10 +149,7 @@ void srwv_handle_expire_delegation_token(struct srwv_call *call) {
 static void describe_on_rows(struct request *base, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(base);
   struct srwv_describe_delegation_tokens_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct delegation_tokens tokens = delegation_tokens_listed(base, result);
   if (!SRWV_ARRAY_OR_FAIL(call, response->tokens, describe_delegation_tokens_response_tokens,
                           tokens.count))

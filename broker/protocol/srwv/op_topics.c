@@ -92,10 +92,7 @@ static void describe_on_bounds(struct request *request, const struct control_res
   struct srwv_describe_topic_response *response = call->response;
   const struct topic *topic = call->topics.items->topic;
   const struct broker_list *brokers = brokers_list(request);
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   response->topic = slice_text(topic->name);
   response->topic_id = brokers_topic_id(request, topic->salted_log_id);
   response->partition_count = topic->partition_count;
@@ -161,10 +158,7 @@ static void trim_on_done(struct request *base, const struct control_result *resu
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_delete_records_request *request = call->body;
   struct srwv_delete_records_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct log_trim trimmed = partition_logs_trimmed(base, result, 0);
   if (trimmed.is_beyond) {
     trim_query(call, TRIM_ALL);

@@ -7,10 +7,7 @@
 static void list_on_rows(struct request *base, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(base);
   struct srwv_list_transactions_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   const struct txn_listings listings = transaction_views_listed(base, result);
   if (!SRWV_ARRAY_OR_FAIL(call, response->transactions, list_transactions_response_transactions,
                           listings.count))
@@ -55,10 +52,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_describe_transactions_request *request = call->body;
   struct srwv_describe_transactions_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   int32_t count = request->transactional_ids.count;
   const struct txn_descriptions found = transaction_views_described(base, result);
   bool *is_shown = arena_try_allocate_zeroed(&call->request.arena, found.count);

@@ -190,6 +190,10 @@ enum srwv_error srwv_error_of(struct srwv_call *call, const struct control_resul
                               const char **text);
 void srwv_fail_with(struct srwv_call *call, const struct control_result *result);
 
+/* Responds with the error and returns true if the status is not CONTROL_OK. */
+bool srwv_query_failed(struct srwv_call *call, const struct control_result *result)
+    __attribute__((warn_unused_result));
+
 /* A request_callback for a change that returns nothing: sends the response or the error. */
 void srwv_respond_result(struct request *request, const struct control_result *result);
 

@@ -103,10 +103,7 @@ void srwv_find_partition(struct srwv_call *call, struct slice name, int32_t part
 
 static void srwv_take_list(struct request *request, const struct control_result *result) {
   struct srwv_call *call = srwv_call_of(request);
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
+  if (srwv_query_failed(call, result)) return;
   struct listed_topics topics = topic_definitions_listed(request, result, NULL, slice_of(NULL, 0));
   void (*on_done)(struct request * request) = call->topics.on_done;
   if (!srwv_begin_topics(call, (int32_t)topics.count)) {
