@@ -227,6 +227,12 @@ void api_reject_result(struct api_call *call, const struct control_result *resul
   }
 }
 
+bool api_query_failed(struct api_call *call, const struct control_result *result) {
+  if (result->status == CONTROL_OK) return false;
+  api_reject_result(call, result);
+  return true;
+}
+
 void api_reject_remote_read(struct api_call *call, bool is_damaged, const char *reason) {
   api_reject(call, is_damaged ? MHD_HTTP_INTERNAL_SERVER_ERROR : MHD_HTTP_SERVICE_UNAVAILABLE,
              is_damaged ? "remote_object_damaged" : "remote_storage_unavailable",
@@ -235,30 +241,20 @@ void api_reject_remote_read(struct api_call *call, bool is_damaged, const char *
 
 void api_respond_row(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   json_append_row(&call->reply.body, result->rows, 0);
   api_respond(call);
 }
 
 void api_respond_empty(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
-  if (result->status == CONTROL_OK) {
-    api_respond(call);
-  } else {
-    api_reject_result(call, result);
-  }
+  if (!api_query_failed(call, result)) api_respond(call);
 }
 
 struct json_object *api_parse_row(struct api_call *call, const struct control_result *result,
                                   const char *parameter) {
   struct slice name = api_text(call, parameter);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return NULL;
-  }
+  if (api_query_failed(call, result)) return NULL;
   if (PQntuples(result->rows) == 0) {
     api_reject(call, MHD_HTTP_NOT_FOUND, "not_found", "The %s \"%.*s\" does not exist.", parameter,
                SLICE_PRINT(name));
@@ -279,10 +275,7 @@ static void respond_rows(struct request *request, const struct control_result *r
   struct api_call *call = api_call_of(request);
   const struct api_route *route = call->route;
   struct buffer *body = &call->reply.body;
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   if (route->list) {
     buffer_append_u8(body, '{');
     json_append_rows(body, route->list, result->rows);

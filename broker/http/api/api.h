@@ -157,6 +157,9 @@ void api_reject(struct api_call *call, unsigned status, const char *error, const
     __attribute__((format(printf, 4, 5)));
 /* Sends the error for any result other than CONTROL_OK. */
 void api_reject_result(struct api_call *call, const struct control_result *result);
+/* Sends that error and returns true if the status is not CONTROL_OK. */
+bool api_query_failed(struct api_call *call, const struct control_result *result)
+    __attribute__((warn_unused_result));
 
 /* Rejects a read for which remote storage is unavailable, or an object is missing or corrupt. */
 void api_reject_remote_read(struct api_call *call, bool is_damaged, const char *reason);

@@ -148,10 +148,7 @@ static bool read_bearer_token(struct api_call *call, struct slice *token) {
 
 static void on_session_found(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   if (db_get_bool(result->rows, 0, 0)) {
     request_authenticate(request, cookie_principal(call, call->cookie), IDENTITY_SESSION);
   }
@@ -234,10 +231,7 @@ void login_show(struct api_call *call) {
 
 static void on_session_stored(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   set_cookie(call, call->cookie, SESSION_SECONDS);
   login_show(call);
 }

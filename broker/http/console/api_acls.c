@@ -81,10 +81,7 @@ static void find_acls(struct api_call *call, request_callback on_rows) {
 
 static void list_on_rows(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   const struct acl_entries entries = acl_entries_listed(request, result);
   int64_t total = 0, skip = api_number(call, "skip"), limit = api_number(call, "limit");
   buffer_append_text(&call->reply.body, "{\"acls\":[");
@@ -105,10 +102,7 @@ static void list_acls(struct api_call *call) {
 
 static void delete_on_rows(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   const struct acl_entries entries = acl_entries_listed(request, result);
   struct acl_change *change = acl_change_begin(request);
   size_t count = 0;

@@ -85,10 +85,7 @@ static bool decode_data(struct api_call *call, struct slice *data) {
 static void on_listed(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   struct buffer *body = &call->reply.body;
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   const char *after = (const char *)api_text(call, "after").data;
   int64_t count = 0, limit = api_number(call, "limit");
   int last = 0;
@@ -170,12 +167,9 @@ struct key_change {
 
 static void on_key_changed(struct bucket_change *change, const struct control_result *result) {
   struct api_call *call = container_of(change, struct key_change, change)->call;
-  if (result->status == CONTROL_OK) {
-    buffer_append_format(&call->reply.body, "{\"revision\":%lld}", (long long)change->revision);
-    api_respond(call);
-  } else {
-    api_reject_result(call, result);
-  }
+  if (api_query_failed(call, result)) return;
+  buffer_append_format(&call->reply.body, "{\"revision\":%lld}", (long long)change->revision);
+  api_respond(call);
 }
 
 static void change_key(struct api_call *call, enum bucket_operation operation, struct slice value) {

@@ -45,10 +45,7 @@ static void append_connector(struct buffer *out, const struct connector *connect
 static void on_listed(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   struct buffer *body = &call->reply.body;
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   const struct connectors connectors = connectors_listed(request, result);
   buffer_append_text(body, "{\"connectors\":[");
   for (size_t i = 0; i < connectors.count; i++) {

@@ -35,10 +35,7 @@ static CONTROL_STATEMENT(drop_group, .base.sql = "SELECT pgcursus_internal.remov
 static void on_groups(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   struct buffer *body = &call->reply.body;
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   buffer_append_u8(body, '{');
   json_append_rows(body, call->route->list, result->rows);
   buffer_append_format(body, ",\"is_end\":%s}",
@@ -63,10 +60,7 @@ struct group_listing {
 static void on_names(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   const struct group_listing *listing = request->state;
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   struct name_list names = rows_to_names(request, result);
   size_t kept = 0;
   for (size_t i = 0; i < names.count; i++) {
@@ -81,10 +75,7 @@ static void on_names(struct request *request, const struct control_result *resul
 static void on_topics(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   struct group_listing *listing = request->state;
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   struct listed_topics topics = topic_definitions_listed(request, result, NULL, slice_of(NULL, 0));
   struct buffer hidden = {0};
   for (unsigned i = 0; i < topics.count; i++) {

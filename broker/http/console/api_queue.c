@@ -132,10 +132,7 @@ static bool read_ids(struct api_call *call, struct db_value *ids) {
 
 static void respond_jobs(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   buffer_append_u8(&call->reply.body, '{');
   json_append_rows(&call->reply.body, "jobs", result->rows);
   buffer_append_u8(&call->reply.body, '}');

@@ -36,10 +36,7 @@ static void append_quota(struct buffer *out, const struct client_quota *quota) {
 
 static void on_defaults(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   buffer_append_format(&call->reply.body, "\"is_enforced\":%s}",
                        client_quotas_defaults(result).is_enforced ? "true" : "false");
   api_respond(call);
@@ -48,10 +45,7 @@ static void on_defaults(struct request *request, const struct control_result *re
 static void on_quotas(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   struct buffer *out = &call->reply.body;
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   const struct client_quotas quotas = client_quotas_listed(request, result);
   size_t skip = (size_t)api_number(call, "skip"), end = skip + (size_t)api_number(call, "limit");
   buffer_append_text(out, "{\"quotas\":[");

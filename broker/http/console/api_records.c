@@ -238,10 +238,7 @@ static void on_written(struct worker_job *job) {
 static void on_schemas(struct request *request, const struct control_result *result) {
   const struct services *services = &request->front_end->services;
   const struct record_page *page = &((struct search *)request->state)->page;
-  if (result->status != CONTROL_OK) {
-    api_reject_result(api_call_of(request), result);
-    return;
-  }
+  if (api_query_failed(api_call_of(request), result)) return;
   bool is_slow = page->schemas.count > 0 || page->filter.field.data;
   request->job = (struct worker_job){.run = write_page, .done = on_written};
   worker_pool_submit(is_slow ? services->schema_workers : services->workers, &request->job);
@@ -319,10 +316,7 @@ static void load_next_block(struct search *search) {
 }
 
 static void on_rows(struct request *request, const struct control_result *result) {
-  if (result->status != CONTROL_OK) {
-    api_reject_result(api_call_of(request), result);
-    return;
-  }
+  if (api_query_failed(api_call_of(request), result)) return;
   struct search *search = request->state;
   search->rows = result->rows;
   load_next_block(search);

@@ -109,10 +109,7 @@ static void list_objects(struct verification *verification) {
 
 static void on_prefix(struct request *request, const struct control_result *result) {
   struct verification *verification = request->state;
-  if (result->status != CONTROL_OK) {
-    api_reject_result(verification->call, result);
-    return;
-  }
+  if (api_query_failed(verification->call, result)) return;
   verification->prefix = PQgetvalue(result->rows, 0, 0);
   list_objects(verification);
 }

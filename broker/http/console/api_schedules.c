@@ -15,10 +15,7 @@ static CONTROL_STATEMENT(show_schedules,
 
 static void on_topics_filtered(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   request_query(
       request, &show_schedules,
       DB_VALUES(rows_text_array(request, request->state, NULL),
@@ -28,10 +25,7 @@ static void on_topics_filtered(struct request *request, const struct control_res
 
 /* The topics are filtered before paging, so that `total` does not count hidden schedules. */
 static void on_topics(struct request *request, const struct control_result *result) {
-  if (result->status != CONTROL_OK) {
-    api_reject_result(api_call_of(request), result);
-    return;
-  }
+  if (api_query_failed(api_call_of(request), result)) return;
   struct name_list *topics = arena_allocate(&request->arena, sizeof *topics);
   *topics = rows_to_names(request, result);
   request->state = topics;

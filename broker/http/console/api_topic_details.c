@@ -27,10 +27,7 @@ static void append_config(struct buffer *out, struct slice name, struct effectiv
 static void on_overrides(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   struct buffer *body = &call->reply.body;
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   struct slice topic = api_text(call, "topic");
   const struct topic_overrides *set =
       config_overrides_find(config_overrides_listed(request, result), topic);

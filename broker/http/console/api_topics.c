@@ -356,10 +356,7 @@ struct trim {
 
 static void on_trimmed(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   const struct log_trim trimmed = partition_logs_trimmed(request, result, 0);
   long long partition = api_number(call, "partition"), before = api_number(call, "before");
   struct slice topic = api_text(call, "topic");

@@ -64,10 +64,7 @@ static void on_known(struct table_wait *wait) {
 /* The response waits until this broker applies the change, so that the user can log in at once. */
 static void on_changed(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   if (call->route->statement == &save_user) {
     buffer_append_format(&call->reply.body, "{\"is_new\":%s}",
                          db_get_bool(result->rows, 0, 0) ? "true" : "false");

@@ -145,9 +145,7 @@ static void reject_draft(struct api_call *call, const struct registry_result *re
 
 struct api_call *schemas_call_of(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
-  if (result->status == CONTROL_OK) return call;
-  api_reject_result(call, result);
-  return NULL;
+  return api_query_failed(call, result) ? NULL : call;
 }
 
 /* A JSON array paginated by the `offset` and `limit` parameters. */

@@ -71,10 +71,7 @@ static size_t measure_record(const struct share_acquire *acquire, const struct l
 static void on_acquired(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   const struct take *take = request->state;
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
+  if (api_query_failed(call, result)) return;
   if (take->acquire.range_count == 0 && long_poll_reject_empty(&take->poll, call)) return;
   size_t bytes = 0;
   for (unsigned i = 0; i < take->acquire.range_count; i++) {
