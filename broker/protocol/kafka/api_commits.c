@@ -251,10 +251,6 @@ struct fetch_offsets {
 
 static void fetch_offsets_next(struct kafka_call *call);
 
-static void fetch_offsets_free(struct kafka_call *call) {
-  topic_set_release(call->request.state);
-}
-
 static void fetch_offsets_fill(struct kafka_call *call, const struct committed_offset *offset,
                                struct offset_fetch_response_groups_topics_partitions *out) {
   const struct offset_fetch_request *request = call->body;
@@ -541,9 +537,7 @@ static void fetch_offsets_take_old(struct kafka_call *call, struct fetch_offsets
 
 void kafka_handle_offset_fetch(struct kafka_call *call) {
   const struct offset_fetch_request *request = call->body;
-  struct fetch_offsets *fetch = arena_allocate_zeroed(&call->request.arena, sizeof *fetch);
-  call->request.state = fetch;
-  call->on_free = fetch_offsets_free;
+  struct fetch_offsets *fetch = kafka_topics_create(call, sizeof *fetch);
   if (call->version >= 8) {
     fetch->wanted = request->groups.items;
     fetch->count = request->groups.count;

@@ -83,10 +83,6 @@ void kafka_handle_delete_groups(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ OffsetDelete */
 
-static void offset_delete_free(struct kafka_call *call) {
-  topic_set_release(call->request.state);
-}
-
 static void offset_delete_reject(struct kafka_call *call, enum kafka_error error) {
   struct offset_delete_response *response = call->response;
   response->error_code = (int16_t)error;
@@ -175,9 +171,7 @@ static void offset_delete_on_topics(struct request *base) {
 void kafka_handle_offset_delete(struct kafka_call *call) {
   const struct offset_delete_request *request = call->body;
   struct offset_delete_response *response = call->response;
-  struct topic_set *set = arena_allocate_zeroed(&call->request.arena, sizeof *set);
-  call->request.state = set;
-  call->on_free = offset_delete_free;
+  struct topic_set *set = kafka_topics_create(call, sizeof *set);
   enum kafka_error error = admin_check_group(call, request->group_id);
   if (error == KAFKA_NONE && request->group_id.length == 0) error = KAFKA_INVALID_GROUP_ID;
   if (error) {

@@ -133,16 +133,10 @@ static void metadata_on_found(struct request *base) {
   }
 }
 
-static void metadata_free(struct kafka_call *call) {
-  topic_set_release(call->request.state);
-}
-
 void kafka_handle_metadata(struct kafka_call *call) {
   const struct metadata_request *request = call->body;
   int32_t count = request->topics.count;
-  struct metadata *metadata = arena_allocate_zeroed(&call->request.arena, sizeof *metadata);
-  call->request.state = metadata;
-  call->on_free = metadata_free;
+  struct metadata *metadata = kafka_topics_create(call, sizeof *metadata);
   metadata->cluster = brokers_list(&call->request);
   if (disconnect_if_cut_off(call, metadata->cluster)) return;
   metadata->set.on_done = metadata_on_found;

@@ -40,16 +40,10 @@ static enum kafka_error offsets_unavailable_error(const struct kafka_call *call)
   return call->version < offsets->since ? KAFKA_NOT_LEADER_OR_FOLLOWER : KAFKA_STORAGE_ERROR;
 }
 
-static void offsets_free(struct kafka_call *call) {
-  topic_set_release(call->request.state);
-}
-
 /* Returns NULL if it has ended the call. */
 static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topics, int since,
                                           void (*on_topics)(struct request *)) {
-  struct offsets_call *offsets = arena_allocate_zeroed(&call->request.arena, sizeof *offsets);
-  call->request.state = offsets;
-  call->on_free = offsets_free;
+  struct offsets_call *offsets = kafka_topics_create(call, sizeof *offsets);
   if (!kafka_topics_begin(&offsets->set, call, topics)) return NULL;
   offsets->set.on_done = on_topics;
   offsets->since = since;

@@ -9,20 +9,9 @@
 #include "server/brokers.h"
 
 struct share_group_call {
-  struct topic_set set;
+  struct topic_set set;             /* first */
   struct share_group_views *groups; /* for ShareGroupDescribe */
 };
-
-static void share_group_free(struct kafka_call *call) {
-  topic_set_release(&((struct share_group_call *)call->request.state)->set);
-}
-
-static struct share_group_call *share_group_begin(struct kafka_call *call) {
-  struct share_group_call *own = arena_allocate_zeroed(&call->request.arena, sizeof *own);
-  call->request.state = own;
-  call->on_free = share_group_free;
-  return own;
-}
 
 enum kafka_error kafka_check_share_member(const struct kafka_call *call, struct slice group,
                                           struct slice member) {
@@ -204,7 +193,7 @@ static enum kafka_error heartbeat_check(struct kafka_call *call, const char **re
 
 void kafka_handle_share_group_heartbeat(struct kafka_call *call) {
   const struct share_group_heartbeat_request *request = call->body;
-  share_group_begin(call);
+  kafka_topics_create(call, sizeof(struct share_group_call));
   const char *reason;
   enum kafka_error error = heartbeat_check(call, &reason);
   if (error) {
@@ -291,7 +280,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
     kafka_respond(call);
     return;
   }
-  struct share_group_call *own = share_group_begin(call);
+  struct share_group_call *own = kafka_topics_create(call, sizeof *own);
   own->groups = share_groups_decode(request, result);
   if (!kafka_topics_begin(&own->set, call, own->groups->topic_count)) return;
   own->set.on_done = describe_on_topics;

@@ -187,16 +187,10 @@ void kafka_handle_describe_share_group_offsets(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ AlterShareGroupOffsets */
 
-static void offsets_free(struct kafka_call *call) {
-  topic_set_release(call->request.state);
-}
-
 /* Returns NULL if it has ended the call. */
 static struct topic_set *offsets_begin_topics(struct kafka_call *call, int32_t count,
                                               void (*on_done)(struct request *request)) {
-  struct topic_set *set = arena_allocate_zeroed(&call->request.arena, sizeof *set);
-  call->request.state = set;
-  call->on_free = offsets_free;
+  struct topic_set *set = kafka_topics_create(call, sizeof *set);
   if (!kafka_topics_begin(set, call, count)) return NULL;
   set->on_done = on_done;
   set->error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;

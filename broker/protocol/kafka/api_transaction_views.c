@@ -213,10 +213,6 @@ struct producers_call {
   size_t row_count;
 };
 
-static void producers_free(struct kafka_call *call) {
-  topic_set_release(call->request.state);
-}
-
 static void producers_fill(struct kafka_call *call, struct active_producers all, size_t first,
                            size_t end, struct describe_producers_response_topics_partitions *out) {
   if (!KAFKA_ARRAY(call, out->active_producers,
@@ -274,10 +270,8 @@ static void producers_on_topics(struct request *base) {
 void kafka_handle_describe_producers(struct kafka_call *call) {
   const struct describe_producers_request *request = call->body;
   struct describe_producers_response *response = call->response;
-  struct producers_call *producers = arena_allocate_zeroed(&call->request.arena, sizeof *producers);
+  struct producers_call *producers = kafka_topics_create(call, sizeof *producers);
   size_t capacity = 0;
-  call->request.state = producers;
-  call->on_free = producers_free;
   if (!kafka_topics_begin(&producers->set, call, request->topics.count)) return;
   kafka_topics_validate_names(&producers->set);
   producers->set.on_done = producers_on_topics;

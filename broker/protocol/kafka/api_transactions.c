@@ -189,17 +189,11 @@ static void add_partitions_on_topics(struct request *base) {
   txn_producer_begin(&call->request, &session, add_partitions_on_begun);
 }
 
-static void add_partitions_free(struct kafka_call *call) {
-  topic_set_release(call->request.state);
-}
-
 void kafka_handle_add_partitions_to_txn(struct kafka_call *call) {
   const struct add_partitions_to_txn_request *request = call->body;
   struct add_partitions_to_txn_response *response = call->response;
-  struct topic_set *set = arena_allocate_zeroed(&call->request.arena, sizeof *set);
+  struct topic_set *set = kafka_topics_create(call, sizeof *set);
   int32_t count = request->v3_and_below_topics.count;
-  call->request.state = set;
-  call->on_free = add_partitions_free;
   if (!kafka_topics_begin(set, call, count)) return;
   set->on_done = add_partitions_on_topics;
   set->error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
