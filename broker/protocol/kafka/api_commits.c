@@ -112,10 +112,8 @@ static void commit_in_transaction(struct request *base) {
 
 static enum kafka_error commit_add(struct commit_call *commit, const struct topic_set_item *topic,
                                    const struct offset_commit_request_topics_partitions *row) {
-  if (topic->error) return topic->error;
-  if (row->partition_index < 0 || row->partition_index >= topic->topic->partition_count) {
-    return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-  }
+  enum kafka_error error = kafka_partition_error(topic, row->partition_index);
+  if (error) return error;
   if (storable_text_length(row->committed_metadata) > MAX_METADATA) {
     return KAFKA_OFFSET_METADATA_TOO_LARGE;
   }

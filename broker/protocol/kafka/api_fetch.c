@@ -397,13 +397,10 @@ static enum kafka_error fetch_check(const struct kafka_call *call,
   if (request->replica_id >= 0 || request->replica_state.replica_id >= 0) {
     return KAFKA_NOT_LEADER_OR_FOLLOWER; /* no broker is a follower */
   }
-  if (topic->error) return topic->error;
-  if (wanted->partition < 0 || wanted->partition >= topic->topic->partition_count) {
-    return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-  }
-  enum kafka_error error =
-      kafka_check_leader_epoch((int32_t)greater(wanted->current_leader_epoch, -1),
-                               topic_leader_epoch(topic->topic, wanted->partition));
+  enum kafka_error error = kafka_partition_error(topic, wanted->partition);
+  if (error) return error;
+  error = kafka_check_leader_epoch((int32_t)greater(wanted->current_leader_epoch, -1),
+                                   topic_leader_epoch(topic->topic, wanted->partition));
   bool is_outside = wanted->fetch_offset < 0 ||
                     (wanted->fetch_offset > 0 && topic->topic == &kafka_offsets_topic);
   return error == KAFKA_NONE && is_outside ? KAFKA_OFFSET_OUT_OF_RANGE : error;

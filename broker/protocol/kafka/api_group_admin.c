@@ -146,10 +146,7 @@ static void offset_delete_on_members(struct request *base, const struct control_
     const struct topic_set_item *topic = &set->items[t];
     for (int32_t p = 0; p < request->topics.items[t].partitions.count; p++) {
       int32_t partition = request->topics.items[t].partitions.items[p].partition_index;
-      int fault = topic->error;
-      if (fault == 0 && (partition < 0 || partition >= topic->topic->partition_count)) {
-        fault = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-      }
+      enum kafka_error fault = kafka_partition_error(topic, partition);
       response->topics.items[t].partitions.items[p].error_code = (int16_t)fault;
       if (!fault) partition_list_add(&list, topic->topic->log_id, partition);
     }

@@ -52,10 +52,8 @@ static void markers_on_found(struct request *request, const struct control_resul
 }
 
 static enum kafka_error markers_check(const struct marker_target *target) {
-  int32_t partition = target->row->partition_index;
-  if (target->topic->error) return (enum kafka_error)target->topic->error;
-  if (partition < 0 || partition >= target->topic->topic->partition_count)
-    return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+  enum kafka_error error = kafka_partition_error(target->topic, target->row->partition_index);
+  if (error) return error;
   return target->marker->transaction_result ? KAFKA_INVALID_TXN_STATE : KAFKA_NONE;
 }
 

@@ -73,12 +73,6 @@ static enum kafka_error offsets_error(const struct kafka_call *call,
   return has_failed ? KAFKA_UNKNOWN_SERVER_ERROR : offsets_unavailable_error(call);
 }
 
-static enum kafka_error offsets_check(const struct topic_set_item *topic, int32_t partition) {
-  if (topic->error) return topic->error;
-  bool exists = partition >= 0 && partition < topic->topic->partition_count;
-  return exists ? KAFKA_NONE : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-}
-
 /* ------------------------------------------------------------------ ListOffsets */
 
 static void list_offsets_fill(const struct kafka_call *call, struct log_offsets log, int64_t wanted,
@@ -157,7 +151,7 @@ static void list_offsets_on_topics(struct request *base) {
           &request->topics.items[t].partitions.items[p];
       struct list_offsets_response_topics_partitions *row =
           &response->topics.items[t].partitions.items[p];
-      enum kafka_error error = offsets_check(topic, wanted->partition_index);
+      enum kafka_error error = kafka_partition_error(topic, wanted->partition_index);
       if (error == KAFKA_NONE && call->version < wanted_since(wanted->timestamp)) {
         error = KAFKA_UNSUPPORTED_VERSION;
       }
@@ -248,7 +242,7 @@ static void epochs_on_topics(struct request *base) {
           &request->topics.items[t].partitions.items[p];
       struct offset_for_leader_epoch_response_topics_partitions *row =
           &response->topics.items[t].partitions.items[p];
-      enum kafka_error error = offsets_check(topic, wanted->partition);
+      enum kafka_error error = kafka_partition_error(topic, wanted->partition);
       row->partition = wanted->partition;
       row->error_code = (int16_t)error;
       if (error || wanted->leader_epoch < 0) continue;

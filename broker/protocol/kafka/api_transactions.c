@@ -155,13 +155,6 @@ static void add_partitions_on_begun(struct request *base, const struct control_r
   add_partitions_respond(call, kafka_transaction_error(call, result));
 }
 
-static enum kafka_error add_partitions_check(const struct topic_set_item *topic,
-                                             int32_t partition) {
-  if (topic->error) return topic->error;
-  bool is_there = partition >= 0 && partition < topic->topic->partition_count;
-  return is_there ? KAFKA_NONE : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-}
-
 /* If any partition is invalid, the others get OPERATION_NOT_ATTEMPTED. */
 static void add_partitions_on_topics(struct request *base) {
   struct kafka_call *call = kafka_call_of(base);
@@ -173,7 +166,7 @@ static void add_partitions_on_topics(struct request *base) {
     struct add_partitions_to_txn_response_results_by_topic_v3_and_below *topic =
         &response->results_by_topic_v3_and_below.items[t];
     for (int32_t p = 0; p < topic->results_by_partition.count; p++) {
-      enum kafka_error error = add_partitions_check(
+      enum kafka_error error = kafka_partition_error(
           &set->items[t], topic->results_by_partition.items[p].partition_index);
       topic->results_by_partition.items[p].partition_error_code = (int16_t)error;
       if (error) is_whole = false;
