@@ -42,6 +42,10 @@ bool text_is_utf8(struct slice bytes) {
   return true;
 }
 
+bool text_is_storable(struct slice bytes) {
+  return bytes.length == 0 || (memchr(bytes.data, 0, bytes.length) == NULL && text_is_utf8(bytes));
+}
+
 void text_append_utf8(struct buffer *out, struct slice bytes) {
   while (bytes.length > 0) {
     size_t length = text_utf8_length(bytes);

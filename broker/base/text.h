@@ -15,6 +15,9 @@ size_t text_utf8_length(struct slice bytes);
 /* True when all of it is valid UTF-8 (NUL bytes are valid UTF-8). */
 bool text_is_utf8(struct slice bytes);
 
+/* Whether PostgreSQL can store the bytes as text: UTF-8 without NUL. Null and empty slices pass. */
+bool text_is_storable(struct slice bytes);
+
 /* Appends the bytes, with "?" for each that is not part of a UTF-8 character. The length is the
  * same. */
 void text_append_utf8(struct buffer *out, struct slice bytes);

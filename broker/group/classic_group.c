@@ -419,8 +419,7 @@ void classic_group_leave(struct request *request, struct slice group,
 #define NAME_LENGTH 1000u
 
 bool classic_name_is_valid(struct slice name) {
-  return name.length <= NAME_LENGTH && text_is_utf8(name) &&
-         (name.length == 0 || memchr(name.data, 0, name.length) == NULL);
+  return name.length <= NAME_LENGTH && text_is_storable(name);
 }
 
 bool classic_new_uuid(struct message_uuid *uuid) {

@@ -63,17 +63,12 @@ static size_t merge_duplicates(const struct log_record *record, struct member *m
   return kept;
 }
 
-/* True for valid PostgreSQL text: UTF-8 without NUL. */
-static bool is_text(struct slice bytes) {
-  return (bytes.length == 0 || memchr(bytes.data, 0, bytes.length) == NULL) && text_is_utf8(bytes);
-}
-
 /* Appends text as a string, and other bytes in base64 between `before` and `after`. */
 static void append_bytes(struct buffer *out, struct slice bytes, const char *before,
                          const char *after) {
   if (bytes.data == NULL) {
     buffer_append_text(out, "null");
-  } else if (is_text(bytes)) {
+  } else if (text_is_storable(bytes)) {
     text_append_json_string(out, bytes);
   } else {
     buffer_append_text(out, before);

@@ -60,7 +60,7 @@ void record_header_to_field(struct slice key, struct slice value, struct log_rec
     record->deliver_at = read_delivery_time(value);
     return;
   }
-  if (value.length == 0 || !text_is_utf8(value) || memchr(value.data, 0, value.length)) return;
+  if (value.length == 0 || !text_is_storable(value)) return;
   if (slice_equals_text(key, "cursus-event-type")) {
     record->event_type = value;
   } else if (slice_equals_text(key, "cursus-metadata")) {

@@ -142,12 +142,8 @@ const char *registry_find_compatibility(struct slice name) {
   return NULL;
 }
 
-static bool registry_is_storable(struct slice text) {
-  return text_is_utf8(text) && (text.length == 0 || !memchr(text.data, 0, text.length));
-}
-
 bool registry_name_is_valid(struct slice name) {
-  return name.length >= 1 && name.length <= 1000 && registry_is_storable(name);
+  return name.length >= 1 && name.length <= 1000 && text_is_storable(name);
 }
 
 bool registry_has_context(struct slice name) {
@@ -607,7 +603,7 @@ static void registry_on_imports(struct request *request, const struct control_re
 
 /* Checks made before parsing. Returns NULL or the error. */
 static const char *registry_precheck(struct request *request, const struct registry_draft *draft) {
-  if (!registry_is_storable(draft->text)) return "the schema is not valid UTF-8 text";
+  if (!text_is_storable(draft->text)) return "the schema is not valid UTF-8 text";
   if (draft->contract.length > MAX_CONTRACT_BYTES)
     return "metadata and rules are longer than 64 KiB";
   if (draft->reference_count > SCHEMA_MAX_IMPORTS) return "the schema has too many references";

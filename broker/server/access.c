@@ -322,7 +322,7 @@ void access_load_groups(struct request *request, const struct name_list *groups,
     struct name_list valid = name_list_create(&request->arena, (int32_t)groups->count);
     for (size_t i = 0; i < groups->count; i++) {
       struct slice name = groups->items[i];
-      if (name.length && text_is_utf8(name) && !memchr(name.data, 0, name.length)) {
+      if (name.length && text_is_storable(name)) {
         name_list_add(&valid, name);
       }
     }

@@ -30,13 +30,9 @@ static bool is_among(struct slice value, struct slice choices) {
   return false;
 }
 
-static bool is_text(struct slice text) {
-  return text_is_utf8(text) && (text.length == 0 || memchr(text.data, 0, text.length) == NULL);
-}
-
 const char *topic_config_append(struct buffer *members, struct slice name, struct slice value,
                                 struct arena *arena) {
-  if (!is_text(name) || !is_text(value)) {
+  if (!text_is_storable(name) || !text_is_storable(value)) {
     return arena_format(arena, "invalid config \"%.*s\": expected UTF-8 text without NUL",
                         SLICE_PRINT(text_truncate(name, 249)));
   }

@@ -142,7 +142,7 @@ static void append_bytes(struct writer *writer, const struct part *part) {
   bool is_partial = bytes.length < part->full_length; /* its last character may be incomplete */
   struct slice text = is_partial ? text_truncate(bytes, bytes.length - 1) : bytes;
   writer->is_truncated |= is_partial || bytes.length > writer->page->max_field_bytes;
-  if (text_is_utf8(text) && memchr(text.data, 0, text.length) == NULL) {
+  if (text_is_storable(text)) {
     append_excerpt(writer, text);
     return;
   }

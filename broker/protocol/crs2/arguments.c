@@ -73,7 +73,7 @@ static size_t count_characters(struct slice text) {
 }
 
 static const char *check_text(const struct field *field, struct slice text, struct arena *arena) {
-  if (field->rule != IS_BYTES && !field_is_text(text)) return "must be UTF-8 without NUL";
+  if (field->rule != IS_BYTES && !text_is_storable(text)) return "must be UTF-8 without NUL";
   if (field->rule == IS_PATTERN && count_characters(text) > MAX_PATTERN_CHARACTERS) {
     return "a pattern has at most 256 characters";
   }

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/delay.h"
@@ -60,9 +61,9 @@ static const char *convert_record(struct publish *publish, const struct record *
     return batch_reject(publish, "invalid_aggregate_version",
                         "an aggregate version is above 9223372036854775807");
   }
-  if (!field_is_text(record->producer_id) || !field_is_text(record->event_type) ||
-      !field_is_text(record->metadata) || !field_is_text(record->event_id) ||
-      !field_is_text(record->payload_digest)) {
+  if (!text_is_storable(record->producer_id) || !text_is_storable(record->event_type) ||
+      !text_is_storable(record->metadata) || !text_is_storable(record->event_id) ||
+      !text_is_storable(record->payload_digest)) {
     return batch_reject(publish, "batch_decode_failed",
                         "a text field of a record is not UTF-8 or contains NUL");
   }

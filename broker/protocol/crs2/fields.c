@@ -72,11 +72,6 @@ bool field_is_identifier(struct slice text) {
   return true;
 }
 
-bool field_is_text(struct slice text) {
-  if (text.length == 0) return true;
-  return memchr(text.data, 0, text.length) == NULL && text_is_utf8(text);
-}
-
 struct slice field_canonical_csv(struct arena *arena, struct slice text) {
   char *out = arena_try_allocate(arena, text.length + 1);
   if (out == NULL) return slice_text("");

@@ -28,9 +28,6 @@ const char *field_check_topic_name(struct slice text) __attribute__((warn_unused
  * control characters. UTF-8 is required because they are stored as text. */
 bool field_is_identifier(struct slice text);
 
-/* Whether PostgreSQL can store it as text: UTF-8 without NUL. */
-bool field_is_text(struct slice text);
-
 /* Normalizes a comma-separated list: trims the items and drops empty ones. */
 struct slice field_canonical_csv(struct arena *arena, struct slice text);
 

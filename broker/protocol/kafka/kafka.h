@@ -123,10 +123,8 @@ enum kafka_config_source {
   KAFKA_SOURCE_GROUP = 8,
 };
 
-/* Whether PostgreSQL can store the text: UTF-8 without NUL. Null and empty slices pass, and so do
- * the strings of a decoded request (base/storable_text.h). */
-bool kafka_text_is_storable(struct slice text);
-/* Like kafka_text_is_storable(), but limited to 1,000 bytes. Used for names. */
+/* Like text_is_storable(), which the strings of a decoded request pass (base/storable_text.h), but
+ * limited to 1,000 bytes. Used for names. */
 bool kafka_text_is_valid(struct slice text);
 
 extern const struct protocol kafka_protocol;

@@ -2,6 +2,7 @@
 
 #include "admin/metrics_subscriptions.h"
 #include "admin/telemetry.h"
+#include "base/text.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/configs.h"
 #include "protocol/kafka/topics.h"
@@ -64,7 +65,7 @@ static const char *apply_change(
   if (config == SUBSCRIPTION_CONFIGS)
     return arena_format(arena, "unrecognized client metrics config \"%.*s\"",
                         SLICE_PRINT(change->name));
-  if (!kafka_text_is_storable(change->value)) return "the value is not UTF-8 without NUL";
+  if (!text_is_storable(change->value)) return "the value is not UTF-8 without NUL";
   struct slice *value = &subscription->configs[config];
   if (change->config_operation == ALTER_SET) {
     *value = change->value;

@@ -266,12 +266,8 @@ void kafka_disconnect(struct kafka_call *call, const char *reason) {
   request_finish(&call->request);
 }
 
-bool kafka_text_is_storable(struct slice text) {
-  return text_is_utf8(text) && (text.length == 0 || memchr(text.data, 0, text.length) == NULL);
-}
-
 bool kafka_text_is_valid(struct slice text) {
-  return text.length <= 1000 && kafka_text_is_storable(text);
+  return text.length <= 1000 && text_is_storable(text);
 }
 
 /* ------------------------------------------------------------------ protocol interface */

@@ -9,7 +9,7 @@
 #include "protocol/srwv/srwv.h"
 
 static bool is_text(struct slice text) {
-  return text.data && text_is_utf8(text) && !memchr(text.data, '\0', text.length);
+  return text.data && text_is_storable(text);
 }
 
 /* Every request that names a connector starts with the name. */

@@ -16,7 +16,7 @@
 /* ------------------------------------------------------------------ authorization */
 
 bool srwv_is_text(struct slice name) {
-  return name.length > 0 && text_is_utf8(name) && memchr(name.data, 0, name.length) == NULL;
+  return name.length > 0 && text_is_storable(name);
 }
 
 bool srwv_kv_check(struct srwv_call *call, struct slice bucket, struct slice key) {

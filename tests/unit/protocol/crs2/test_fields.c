@@ -1,6 +1,7 @@
 /* Boundary values of the request field types. */
 #include "protocol/crs2/fields.h"
 
+#include "base/text.h"
 #include "unit.h"
 
 static struct slice repeated(char *room, size_t length) {
@@ -132,13 +133,13 @@ static void identifiers_are_validated(void **state) {
 
 static void text_fields_are_validated(void **state) {
   (void)state;
-  assert_true(field_is_text(slice_of(NULL, 0)));
-  assert_true(field_is_text(slice_text("any \n\t text \xE2\x82\xAC")));
-  assert_false(field_is_text(slice_of("a\0b", 3)));
-  assert_false(field_is_text(slice_of("\0", 1)));
-  assert_false(field_is_text(slice_text("\xFF")));
-  assert_false(field_is_text(slice_text("cut \xE2\x82")));
-  assert_false(field_is_text(slice_text("surrogate \xED\xA0\x80")));
+  assert_true(text_is_storable(slice_of(NULL, 0)));
+  assert_true(text_is_storable(slice_text("any \n\t text \xE2\x82\xAC")));
+  assert_false(text_is_storable(slice_of("a\0b", 3)));
+  assert_false(text_is_storable(slice_of("\0", 1)));
+  assert_false(text_is_storable(slice_text("\xFF")));
+  assert_false(text_is_storable(slice_text("cut \xE2\x82")));
+  assert_false(text_is_storable(slice_text("surrogate \xED\xA0\x80")));
 }
 
 static void comma_separated_lists_are_split(void **state) {
