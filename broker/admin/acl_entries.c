@@ -1,6 +1,5 @@
 #include "admin/acl_entries.h"
 
-#include <strings.h>
 #include "base/subnet.h"
 
 #include "db/control.h"
@@ -134,8 +133,7 @@ static bool begins_with(struct slice text, struct slice prefix) {
 static bool matches_part(const struct acl_filter *filter, enum acl_part part, struct slice text) {
   struct slice wanted = filter->parts[part];
   if (wanted.data == NULL || slice_equals(wanted, text)) return true;
-  return filter->ignores_case && wanted.length == text.length &&
-         strncasecmp((const char *)wanted.data, (const char *)text.data, text.length) == 0;
+  return filter->ignores_case && slice_equals_ignoring_case(wanted, text);
 }
 
 static bool matches_name(const struct acl_filter *filter, const struct acl_entry *entry) {

@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <strings.h>
 
 /* `data` may be NULL only when `length` is 0. The bytes are not NUL-terminated. */
 struct slice {
@@ -38,6 +39,12 @@ static inline int slice_compare(struct slice a, struct slice b) {
 
 static inline bool slice_equals_text(struct slice a, const char *text) {
   return slice_equals(a, slice_text(text));
+}
+
+/* As strncasecmp() compares: only ASCII letters are folded, and bytes after a NUL are ignored. */
+static inline bool slice_equals_ignoring_case(struct slice a, struct slice b) {
+  return a.length == b.length &&
+         (a.length == 0 || strncasecmp((const char *)a.data, (const char *)b.data, a.length) == 0);
 }
 
 #endif

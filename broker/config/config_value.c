@@ -123,8 +123,8 @@ static enum config_parsed parse_policy(char **field, const char *text, char **pr
   bool deletes = false, compacts = false;
   for (const char *rest = text; rest; rest = strchr(rest, ',') ? strchr(rest, ',') + 1 : NULL) {
     struct slice word = text_trim(slice_of(rest, strcspn(rest, ",")));
-    bool is_delete = word.length == 6 && strncasecmp((const char *)word.data, "delete", 6) == 0;
-    bool is_compact = word.length == 7 && strncasecmp((const char *)word.data, "compact", 7) == 0;
+    bool is_delete = slice_equals_ignoring_case(word, slice_text("delete"));
+    bool is_compact = slice_equals_ignoring_case(word, slice_text("compact"));
     if (!is_delete && !is_compact) {
       *problem = memory_format("\"%s\" is not delete, compact or both", text);
       return CONFIG_PARSE_OUT_OF_RANGE;

@@ -35,8 +35,7 @@ static struct slice authority_of(const char *url) {
 }
 
 static bool is_authority(const char *value, struct slice authority) {
-  return value && strlen(value) == authority.length &&
-         strncasecmp(value, (const char *)authority.data, authority.length) == 0;
+  return value && slice_equals_ignoring_case(slice_text(value), authority);
 }
 
 /* Checks the Host header, to defend against DNS rebinding. */

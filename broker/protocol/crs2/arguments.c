@@ -2,7 +2,6 @@
 #include "protocol/crs2/arguments.h"
 
 #include <string.h>
-#include <strings.h>
 
 #include "base/memory.h"
 #include "base/text.h"
@@ -28,16 +27,11 @@ struct slice field_find(const struct field *field, const struct request_fields *
 
 /* ------------------------------------------------------------------ values */
 
-static bool is_word(struct slice text, struct slice word) {
-  return text.length == word.length &&
-         strncasecmp((const char *)text.data, (const char *)word.data, word.length) == 0;
-}
-
 static const char *read_word(const struct field *field, struct slice text, struct arena *arena,
                              struct slice *target) {
   struct slice words = slice_text(field->words);
   for (struct slice word; text_take_item(&words, ' ', &word);) {
-    if (!is_word(text, word)) continue;
+    if (!slice_equals_ignoring_case(text, word)) continue;
     *target = word;
     return NULL;
   }
@@ -54,7 +48,8 @@ static const char *read_words(const struct field *field, struct slice text, stru
   for (struct slice word; text_take_item(&words, ' ', &word);) {
     unsigned found = 0;
     struct slice rest = items;
-    for (struct slice item; text_take_item(&rest, ',', &item);) found += is_word(item, word);
+    for (struct slice item; text_take_item(&rest, ',', &item);)
+      found += slice_equals_ignoring_case(item, word);
     if (found == 0) continue;
     if (length) out[length++] = ',';
     memcpy(out + length, word.data, word.length);
@@ -104,7 +99,7 @@ static const char *read_number(const struct field *field, struct slice text, str
   const int64_t *minimum = field->floor ? number_at(arguments, field->floor) : &field->minimum;
   uint64_t maximum = field_maximum(field, arguments), number = 0;
   bool is_number, is_below;
-  if (field->words && is_word(text, slice_text(field->words))) {
+  if (field->words && slice_equals_ignoring_case(text, slice_text(field->words))) {
     *target = field->otherwise;
     return NULL;
   }

@@ -3,7 +3,6 @@
 
 #include <ctype.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/text.h"
 
@@ -32,19 +31,14 @@ bool field_parse_int(struct slice text, int64_t *value) {
   return true;
 }
 
-bool field_equals_ignoring_case(struct slice text, const char *word) {
-  return text.length == strlen(word) &&
-         (text.length == 0 || strncasecmp((const char *)text.data, word, text.length) == 0);
-}
-
 bool field_parse_bool(struct slice text, bool *value) {
   text = text_trim(text);
-  if (field_equals_ignoring_case(text, "true")) {
+  if (slice_equals_ignoring_case(text, slice_text("true"))) {
     *value = true;
     return true;
   }
   *value = false;
-  return field_equals_ignoring_case(text, "false");
+  return slice_equals_ignoring_case(text, slice_text("false"));
 }
 
 static bool is_name_byte(uint8_t byte) {

@@ -34,7 +34,4 @@ struct slice field_canonical_csv(struct arena *arena, struct slice text);
 /* Matches the whole text against a glob: `*` is any sequence and `?` is one byte. */
 bool field_matches_pattern(struct slice pattern, struct slice text);
 
-/* ASCII case-insensitive comparison. */
-bool field_equals_ignoring_case(struct slice text, const char *word);
-
 #endif

@@ -1,6 +1,5 @@
 /* ListGroups (with the filters of KIP-518 and KIP-848) and DescribeGroups. Both cover the groups of
  * all protocols. */
-#include <strings.h>
 
 #include "admin/group_views.h"
 #include "protocol/kafka/apis.h"
@@ -17,10 +16,7 @@
 /* An empty filter matches everything. */
 static bool list_passes(const struct slice *filters, int32_t count, struct slice value) {
   for (int32_t i = 0; i < count; i++) {
-    if (filters[i].length == value.length &&
-        strncasecmp((const char *)filters[i].data, (const char *)value.data, value.length) == 0) {
-      return true;
-    }
+    if (slice_equals_ignoring_case(filters[i], value)) return true;
   }
   return count <= 0;
 }

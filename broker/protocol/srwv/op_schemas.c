@@ -2,7 +2,6 @@
  * registry/registry.h. */
 #include <json-c/json.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/json_scan.h"
 #include "base/text.h"
@@ -39,8 +38,7 @@ static void schema_fail(struct srwv_call *call, const struct registry_result *re
 static struct registry_draft *schema_draft(struct srwv_call *call, struct slice subject,
                                            struct slice type, struct slice text) {
   struct registry_draft *draft = arena_allocate_zeroed(&call->request.arena, sizeof *draft);
-  if (type.length == strlen("FLATBUFFERS") &&
-      strncasecmp((const char *)type.data, "FLATBUFFERS", type.length) == 0) {
+  if (slice_equals_ignoring_case(type, slice_text("FLATBUFFERS"))) {
     srwv_fail(call, SRWV_INVALID_SCHEMA, "schema type FLATBUFFERS is not supported");
     return NULL;
   }

@@ -3,7 +3,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <strings.h>
 
 #include "base/memory.h"
 #include "registry/format/json_text.h"
@@ -20,8 +19,7 @@ const char *const schema_type_names[] = {
 
 bool schema_type_find(struct slice name, enum schema_type *type) {
   for (unsigned i = 0; i < SCHEMA_TYPES; i++) {
-    if (name.length == strlen(schema_type_names[i]) &&
-        strncasecmp((const char *)name.data, schema_type_names[i], name.length) == 0) {
+    if (slice_equals_ignoring_case(name, slice_text(schema_type_names[i]))) {
       *type = (enum schema_type)i;
       return true;
     }

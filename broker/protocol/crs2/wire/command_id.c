@@ -1,8 +1,6 @@
 /* Command names, and conversion between the two numberings. */
 #include "protocol/crs2/wire/command_id.h"
 
-#include <strings.h>
-
 /* The shifted numbering gives this number to TXN_APPEND_STREAM. Commands from here up to its
  * standard number (54) move up by one. */
 #define SHIFTED_INSERTION COMMAND_SEND_OFFSETS_TO_TXN
@@ -38,8 +36,7 @@ const char *command_name(uint16_t command) {
 uint16_t command_by_name(struct slice name) {
   for (unsigned command = 1; command < COMMAND_COUNT; command++) {
     const char *candidate = command_names[command];
-    if (candidate && strlen(candidate) == name.length &&
-        strncasecmp(candidate, (const char *)name.data, name.length) == 0)
+    if (candidate && slice_equals_ignoring_case(slice_text(candidate), name))
       return (uint16_t)command;
   }
   return 0;

@@ -142,9 +142,7 @@ static bool link_field(struct linker *linker, struct slice scope, struct proto_f
 static bool has_name_of(struct linker *linker, const struct proto_field *field,
                         const struct proto_type *type) {
   struct slice name = field->name;
-  if (field->kind == PROTO_GROUP)
-    return name.length == type->name.length &&
-           strncasecmp((const char *)name.data, (const char *)type->name.data, name.length) == 0;
+  if (field->kind == PROTO_GROUP) return slice_equals_ignoring_case(name, type->name);
   return slice_equals(type->name, proto_entry_name(linker->arena, name));
 }
 

@@ -159,11 +159,11 @@ static void comma_separated_lists_are_split(void **state) {
 
 static void comparison_ignores_letter_case(void **state) {
   (void)state;
-  assert_true(field_equals_ignoring_case(slice_text("All"), "all"));
-  assert_true(field_equals_ignoring_case(slice_of(NULL, 0), ""));
-  assert_false(field_equals_ignoring_case(slice_text("al"), "all"));
-  assert_false(field_equals_ignoring_case(slice_text("alls"), "all"));
-  assert_false(field_equals_ignoring_case(slice_of("a\0l", 3), "all"));
+  assert_true(slice_equals_ignoring_case(slice_text("All"), slice_text("all")));
+  assert_true(slice_equals_ignoring_case(slice_of(NULL, 0), slice_text("")));
+  assert_false(slice_equals_ignoring_case(slice_text("al"), slice_text("all")));
+  assert_false(slice_equals_ignoring_case(slice_text("alls"), slice_text("all")));
+  assert_false(slice_equals_ignoring_case(slice_of("a\0l", 3), slice_text("all")));
 }
 
 int main(void) {
