@@ -37,6 +37,11 @@ static inline int slice_compare(struct slice a, struct slice b) {
   return order ? order : (a.length > b.length) - (a.length < b.length);
 }
 
+/* For qsort() and bsearch(): compares two slices, or two structs that start with a slice. */
+static inline int slice_compare_items(const void *a, const void *b) {
+  return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
+}
+
 static inline bool slice_equals_text(struct slice a, const char *text) {
   return slice_equals(a, slice_text(text));
 }

@@ -86,17 +86,10 @@ static void offset_commits_on_end(void *owner, struct db_queue_item *queued, enu
 /* ------------------------------------------------------------------ sending */
 
 /* Items are sorted by group and topic, so that all brokers lock rows in the same order. */
-static int compare_slices(struct slice a, struct slice b) {
-  size_t shorter = a.length < b.length ? a.length : b.length;
-  int order = shorter ? memcmp(a.data, b.data, shorter) : 0;
-  if (order != 0) return order;
-  return (a.length > b.length) - (a.length < b.length);
-}
-
 static int compare_items(const void *a, const void *b) {
   const struct offset_commit *const *left = a, *const *right = b;
-  int order = compare_slices((*left)->group, (*right)->group);
-  return order ? order : compare_slices((*left)->topic, (*right)->topic);
+  int order = slice_compare((*left)->group, (*right)->group);
+  return order ? order : slice_compare((*left)->topic, (*right)->topic);
 }
 
 static void offset_commits_choose_items(struct offset_commits *commits) {

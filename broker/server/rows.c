@@ -4,12 +4,8 @@
 
 #include "db/array.h"
 
-static int compare_names(const void *left, const void *right) {
-  return slice_compare(*(const struct slice *)left, *(const struct slice *)right);
-}
-
 void *rows_find(const void *items, size_t count, size_t item_size, struct slice name) {
-  return count ? bsearch(&name, items, count, item_size, compare_names) : NULL;
+  return count ? bsearch(&name, items, count, item_size, slice_compare_items) : NULL;
 }
 
 struct name_list rows_to_names(struct request *request, const struct control_result *result) {

@@ -18,17 +18,10 @@ enum scram_mechanism { SCRAM_SHA256 = 1, SCRAM_SHA512 = 2 };
 
 /* One mention of a user in a request. */
 struct mention {
-  struct slice name;
-  int32_t index; /* in the request */
+  struct slice name; /* first */
+  int32_t index;     /* in the request */
   bool is_repeated;
 };
-
-static int compare_names(const void *a, const void *b) {
-  struct slice x = ((const struct mention *)a)->name, y = ((const struct mention *)b)->name;
-  size_t length = x.length < y.length ? x.length : y.length;
-  int order = length ? memcmp(x.data, y.data, length) : 0;
-  return order ? order : (x.length > y.length) - (x.length < y.length);
-}
 
 static int compare_indexes(const void *a, const void *b) {
   return ((const struct mention *)a)->index - ((const struct mention *)b)->index;
@@ -38,7 +31,7 @@ static int compare_indexes(const void *a, const void *b) {
  * their number. Both APIs respond once per user, and reject a user that is named twice. */
 static int32_t mentions_merge(struct mention *mentions, int32_t count) {
   if (count <= 0) return 0;
-  qsort(mentions, (size_t)count, sizeof *mentions, compare_names);
+  qsort(mentions, (size_t)count, sizeof *mentions, slice_compare_items);
   int32_t kept = 1;
   for (int32_t i = 1; i < count; i++) {
     if (slice_equals(mentions[i].name, mentions[kept - 1].name)) {

@@ -70,7 +70,7 @@ void kafka_handle_delete_groups(struct kafka_call *call) {
   const struct slice *names = request->groups_names.items;
   size_t count = (size_t)request->groups_names.count;
   const enum repeat *repeats =
-      kafka_find_repeats(&call->request.arena, names, count, sizeof *names, kafka_compare_names);
+      kafka_find_repeats(&call->request.arena, names, count, sizeof *names, slice_compare_items);
   if (!KAFKA_ARRAY_OR_FAIL(call, response->results, delete_groups_response_results, count)) return;
   response->results.count = 0;
   for (size_t i = 0; i < count; i++) {

@@ -163,7 +163,7 @@ static void describe_reject_repeated(struct kafka_call *call) {
   offsets_group *groups = response->groups.items;
   size_t count = (size_t)response->groups.count;
   const enum repeat *repeats =
-      kafka_find_repeats(&call->request.arena, groups, count, sizeof *groups, kafka_compare_names);
+      kafka_find_repeats(&call->request.arena, groups, count, sizeof *groups, slice_compare_items);
   if (repeats == NULL) return;
   for (size_t i = 0; i < count; i++) {
     if (repeats[i] == REPEAT_LATER) groups[i].error_code = KAFKA_INVALID_REQUEST;

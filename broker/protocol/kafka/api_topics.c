@@ -122,7 +122,7 @@ static void changes_list_wanted(struct kafka_call *call, struct topic_changes *c
                                 const void *topics, int32_t count, size_t size) {
   struct arena *arena = &call->request.arena;
   const enum repeat *repeats =
-      kafka_find_repeats(arena, topics, (size_t)count, size, kafka_compare_names);
+      kafka_find_repeats(arena, topics, (size_t)count, size, slice_compare_items);
   changes->wanted = arena_try_allocate(arena, (size_t)count * sizeof *changes->wanted);
   if (changes->wanted == NULL) return;
   for (int32_t i = 0; i < count; i++) {

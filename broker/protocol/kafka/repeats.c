@@ -37,7 +37,3 @@ const enum repeat *kafka_find_repeats(struct arena *arena, const void *items, si
   }
   return repeats;
 }
-
-int kafka_compare_names(const void *left, const void *right) {
-  return slice_compare(*(const struct slice *)left, *(const struct slice *)right);
-}

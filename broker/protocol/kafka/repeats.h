@@ -17,7 +17,4 @@ enum repeat {
 const enum repeat *kafka_find_repeats(struct arena *arena, const void *items, size_t count,
                                       size_t size, int (*compare)(const void *, const void *));
 
-/* Compares two slices, or two structs whose first member is a slice. */
-int kafka_compare_names(const void *left, const void *right);
-
 #endif

@@ -92,10 +92,6 @@ static void heartbeat_on_done(struct request *request, const struct streams_resu
   srwv_respond(call);
 }
 
-static int compare_names(const void *left, const void *right) {
-  return slice_compare(*(const struct slice *)left, *(const struct slice *)right);
-}
-
 /* Returns the repartition sink topics of all subtopologies, sorted. */
 static struct name_list heartbeat_list_sinks(struct arena *arena,
                                              const struct streams_topology *topology) {
@@ -106,7 +102,7 @@ static struct name_list heartbeat_list_sinks(struct arena *arena,
     const struct name_list own = topology->items[i].sinks;
     for (size_t s = 0; s < own.count; s++) name_list_add(&sinks, own.items[s]);
   }
-  if (sinks.count > 0) qsort(sinks.items, sinks.count, sizeof *sinks.items, compare_names);
+  if (sinks.count > 0) qsort(sinks.items, sinks.count, sizeof *sinks.items, slice_compare_items);
   return sinks;
 }
 

@@ -136,10 +136,7 @@ const char *error_class_name(enum error_class error_class) {
 static int compare_fields(const void *left, const void *right) {
   struct slice a = (*(const struct error_field *const *)left)->name;
   struct slice b = (*(const struct error_field *const *)right)->name;
-  size_t shorter = a.length < b.length ? a.length : b.length;
-  int order = shorter ? memcmp(a.data, b.data, shorter) : 0;
-  if (order != 0 || a.length == b.length) return order;
-  return a.length < b.length ? -1 : 1;
+  return slice_compare(a, b);
 }
 
 /* Fills `sorted` (room for all fields) in name order. */
