@@ -4,14 +4,8 @@
 #include <openssl/evp.h>
 #include <string.h>
 
+#include "base/base64.h"
 #include "base/text.h"
-
-static void append_base64(struct buffer *out, struct slice bytes) {
-  size_t length = (bytes.length + 2) / 3 * 4;
-  uint8_t *text = buffer_reserve(out, length + 1); /* and a NUL */
-  EVP_EncodeBlock(text, bytes.data, (int)bytes.length);
-  (void)buffer_extend(out, length);
-}
 
 /* The value of the next attribute, which must have this letter. */
 static bool take_attribute(struct slice *message, char letter, struct slice *value) {
@@ -81,7 +75,7 @@ void scram_challenge(struct scram *scram, struct slice salt, unsigned iterations
   buffer_append_slice(&auth_message, random);
   size_t nonce_length = auth_message.length - nonce_at;
   buffer_append_text(&auth_message, ",s=");
-  append_base64(&auth_message, salt);
+  base64_append(&auth_message, salt);
   buffer_append_format(&auth_message, ",i=%u", iterations);
   buffer_append(response, auth_message.data + start, auth_message.length - start);
   buffer_append_u8(&auth_message, ',');
@@ -105,7 +99,7 @@ bool scram_take_proof(struct scram *scram, struct slice message) {
     proof_at = is_proof ? item.data : NULL;
     proof = is_proof ? slice_of(item.data + 2, item.length - 2) : proof;
   }
-  append_base64(&expected, buffer_slice(&scram->header));
+  base64_append(&expected, buffer_slice(&scram->header));
   bool is_valid =
       proof_at != NULL && slice_equals(binding, buffer_slice(&expected)) &&
       nonce.length >= scram->nonce.length &&
@@ -142,7 +136,7 @@ void scram_prove(const struct scram *scram, const struct credential *credential,
   password_hmac(scram->algorithm, slice_of(credential->server_key, size),
                 buffer_slice(&scram->auth_message), signature);
   buffer_append_text(response, "v=");
-  append_base64(response, slice_of(signature, size));
+  base64_append(response, slice_of(signature, size));
 }
 
 void scram_release(struct scram *scram) {

@@ -4,6 +4,7 @@
 #include <openssl/evp.h>
 #include <string.h>
 
+#include "base/base64.h"
 #include "base/text.h"
 
 static const char *const mechanisms[PASSWORD_ALGORITHMS] = {"SCRAM-SHA-256", "SCRAM-SHA-512"};
@@ -42,10 +43,8 @@ bool credential_equals(const struct credential *a, const struct credential *b) {
 }
 
 static void append_field(struct buffer *out, char separator, const uint8_t *bytes, size_t size) {
-  size_t length = (size + 2) / 3 * 4;
   buffer_append_u8(out, (uint8_t)separator);
-  EVP_EncodeBlock(buffer_reserve(out, length + 1), bytes, (int)size); /* and a NUL */
-  (void)buffer_extend(out, length);
+  base64_append(out, slice_of(bytes, size));
 }
 
 void credential_format(const struct credential *credential, struct buffer *out) {

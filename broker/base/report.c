@@ -83,10 +83,7 @@ static void append_timestamp(struct buffer *line) {
 /* Truncates to REPORT_LONGEST_VALUE bytes at a character boundary. */
 static struct slice shorten(const char *text) {
   struct slice value = slice_of(text, strnlen(text, REPORT_LONGEST_VALUE + 1));
-  if (value.length <= REPORT_LONGEST_VALUE) return value;
-  value.length = REPORT_LONGEST_VALUE;
-  while (value.length && (value.data[value.length] & 0xC0) == 0x80) value.length--;
-  return value;
+  return text_truncate(value, REPORT_LONGEST_VALUE);
 }
 
 static bool needs_quotes(struct slice value) {

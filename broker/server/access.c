@@ -199,16 +199,7 @@ static const PGresult *access_policy_rows(const struct request *request) {
 
 /* The first row whose key is not less than `key`. */
 static int access_seek_policy(const PGresult *rows, struct slice key) {
-  int low = 0, high = PQntuples(rows);
-  while (low < high) {
-    int middle = low + (high - low) / 2;
-    if (slice_compare(db_get_bytes(rows, middle, POLICY_COLUMN_KEY), key) < 0) {
-      low = middle + 1;
-    } else {
-      high = middle;
-    }
-  }
-  return low;
+  return db_find_row(rows, POLICY_COLUMN_KEY, key, false);
 }
 
 /* Returns false unless the row exists and has this key. `topic` borrows from `rows`. */

@@ -218,12 +218,8 @@ struct replica_list topic_assigned_replicas(const struct topic *topic, int32_t p
 /* ------------------------------------------------------------------ policy */
 
 static bool list_contains(const char *list, const char *name) {
-  size_t length = strlen(name);
-  for (const char *item = list; *item;) {
-    size_t item_length = strcspn(item, ",");
-    if (item_length == length && memcmp(item, name, length) == 0) return true;
-    item += item_length;
-    if (*item == ',') item++;
+  for (struct slice rest = slice_text(list), item; text_take_item(&rest, ',', &item);) {
+    if (slice_equals_text(item, name)) return true;
   }
   return false;
 }

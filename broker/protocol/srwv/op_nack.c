@@ -3,6 +3,7 @@
  * subscription. The copy requires write access to the dead-letter topic. */
 #include <endian.h>
 
+#include "log/record_headers.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 #include "queue/nack.h"
@@ -15,11 +16,7 @@
 static struct slice nack_header(struct srwv_call *call) {
   uint32_t count = htole32((uint32_t)call->request.config->nack_max_retries);
   struct buffer block = {0};
-  buffer_append_u32(&block, 1);
-  buffer_append_u32(&block, sizeof COUNT_HEADER - 1);
-  buffer_append_slice(&block, slice_text(COUNT_HEADER));
-  buffer_append_u32(&block, sizeof count);
-  buffer_append_slice(&block, slice_of(&count, sizeof count));
+  record_header_add(&block, slice_text(COUNT_HEADER), slice_of(&count, sizeof count));
   struct slice kept = arena_copy(&call->request.arena, buffer_slice(&block));
   buffer_release(&block);
   return kept;

@@ -107,8 +107,7 @@ static void srwv_take_list(struct request *request, const struct control_result 
   struct listed_topics topics = topic_definitions_listed(request, result, NULL, slice_of(NULL, 0));
   void (*on_done)(struct request * request) = call->topics.on_done;
   if (!srwv_begin_topics(call, (int32_t)topics.count)) {
-    for (size_t i = 0; i < topics.count; i++) topic_release(topics.items[i]);
-    free(topics.items);
+    listed_topics_release(topics);
     return;
   }
   for (size_t i = 0; i < topics.count; i++) {
