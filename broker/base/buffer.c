@@ -105,6 +105,11 @@ void buffer_append_string(struct buffer *buffer, struct slice bytes) {
   buffer_append_slice(buffer, bytes);
 }
 
+void buffer_append_varint(struct buffer *buffer, uint64_t value) {
+  for (; value >= 0x80; value >>= 7) buffer_append_u8(buffer, (uint8_t)(value | 0x80));
+  buffer_append_u8(buffer, (uint8_t)value);
+}
+
 void buffer_patch_u32(struct buffer *buffer, size_t position, uint32_t value) {
   if (buffer->is_short || buffer_is_full(buffer)) return;
   assert(position <= buffer->length && buffer->length - position >= sizeof value);

@@ -46,6 +46,8 @@ void buffer_append_u8(struct buffer *buffer, uint8_t value);
 void buffer_append_u16(struct buffer *buffer, uint16_t value);
 void buffer_append_u32(struct buffer *buffer, uint32_t value);
 void buffer_append_u64(struct buffer *buffer, uint64_t value);
+/* Appends an unsigned LEB128 number: seven bits per byte, the least significant first. */
+void buffer_append_varint(struct buffer *buffer, uint64_t value);
 
 /* Overwrites four bytes at `position`, which must lie inside the buffer. */
 void buffer_patch_u32(struct buffer *buffer, size_t position, uint32_t value);

@@ -26,9 +26,7 @@ static const char snappy_invalid[] = "the data is not valid snappy";
 /* Stores the input as a single literal. The library starts a new literal every 64 KiB, and that
  * overhead would push a payload close to the frame limit over it. */
 static void snappy_store(struct slice plain, struct buffer *out) {
-  size_t length = plain.length;
-  for (; length > 0x7F; length >>= 7) buffer_append_u8(out, (uint8_t)(length | 0x80));
-  buffer_append_u8(out, (uint8_t)length);
+  buffer_append_varint(out, plain.length);
   uint32_t last = htole32((uint32_t)plain.length - 1);
   buffer_append_u8(out, SNAPPY_LONG_LITERAL);
   buffer_append(out, &last, sizeof last);

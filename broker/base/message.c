@@ -92,7 +92,8 @@ static int64_t message_number(enum message_type type, const void *address) {
   }
 }
 
-uint32_t message_read_uvarint(struct cursor *cursor) {
+/* Unsigned varint: least significant seven bits first, at most five bytes. */
+static uint32_t message_read_uvarint(struct cursor *cursor) {
   uint64_t value = 0;
   for (unsigned shift = 0; shift < 35; shift += 7) {
     uint8_t byte = cursor_u8(cursor);
@@ -104,11 +105,6 @@ uint32_t message_read_uvarint(struct cursor *cursor) {
   }
   cursor->failed = true;
   return 0;
-}
-
-void message_append_uvarint(struct buffer *out, uint32_t value) {
-  for (; value >= 0x80; value >>= 7) buffer_append_u8(out, (uint8_t)(value | 0x80));
-  buffer_append_u8(out, (uint8_t)value);
 }
 
 /* ------------------------------------------------------------------ defaults */
@@ -396,7 +392,7 @@ static void message_write_members(const struct writing *writing,
 
 static void message_write_length(const struct writing *writing, bool is_short, int32_t length) {
   if (writing->is_flexible) {
-    message_append_uvarint(writing->out, (uint32_t)(length + 1));
+    buffer_append_varint(writing->out, (uint32_t)(length + 1));
   } else if (is_short) {
     buffer_append_u16(writing->out, (uint16_t)length);
   } else {
@@ -508,7 +504,7 @@ static void message_write_tags(const struct writing *writing, const struct messa
                                const void *message) {
   uint32_t count = 0;
   for (int pass = 0; pass < 2; pass++) { /* the first pass counts them */
-    if (pass == 1) message_append_uvarint(writing->out, count);
+    if (pass == 1) buffer_append_varint(writing->out, count);
     for (unsigned i = 0; i < layout->field_count; i++) {
       const struct message_field *field = &layout->fields[i];
       const char *address = (const char *)message + field->offset;
@@ -524,8 +520,8 @@ static void message_write_tags(const struct writing *writing, const struct messa
       struct writing inner = *writing;
       inner.out = &value;
       message_write_field(&inner, field, address);
-      message_append_uvarint(writing->out, (uint32_t)field->tag);
-      message_append_uvarint(writing->out, (uint32_t)value.length);
+      buffer_append_varint(writing->out, (uint32_t)field->tag);
+      buffer_append_varint(writing->out, (uint32_t)value.length);
       buffer_append_slice(writing->out, buffer_slice(&value));
       buffer_release(&value);
     }

@@ -133,8 +133,4 @@ int16_t message_encode(const struct message_layout *layout, int version, const v
 /* Skips a tagged fields section. */
 void message_skip_tags(struct cursor *cursor);
 
-/* Unsigned varint: least significant seven bits first, at most five bytes. */
-uint32_t message_read_uvarint(struct cursor *cursor);
-void message_append_uvarint(struct buffer *out, uint32_t value);
-
 #endif

@@ -85,7 +85,7 @@ bool page_writer_add_bytes(struct page_writer *page, struct slice value) {
 static void append_levels(struct buffer *out, struct buffer *levels, size_t count, unsigned bits) {
   size_t start = out->length, groups = (count + 7) / 8;
   buffer_extend(out, 4);
-  thrift_append_varint(out, groups << 1 | 1);
+  buffer_append_varint(out, groups << 1 | 1);
   pad_with_zeros(levels, groups * bits);
   buffer_append_slice(out, buffer_slice(levels));
   patch_length(out, start);

@@ -5,13 +5,8 @@
 /* Field ID deltas and list sizes share a byte with a type. */
 #define MAX_NIBBLE 15u
 
-void thrift_append_varint(struct buffer *out, uint64_t value) {
-  for (; value >= 0x80; value >>= 7) buffer_append_u8(out, (uint8_t)(value | 0x80));
-  buffer_append_u8(out, (uint8_t)value);
-}
-
 static void append_zigzag(struct buffer *out, int64_t value) {
-  thrift_append_varint(out, ((uint64_t)value << 1) ^ (value < 0 ? UINT64_MAX : 0));
+  buffer_append_varint(out, ((uint64_t)value << 1) ^ (value < 0 ? UINT64_MAX : 0));
 }
 
 static void begin_field(struct thrift *thrift, unsigned field, enum thrift_type type) {
@@ -38,14 +33,14 @@ void thrift_i64(struct thrift *thrift, unsigned field, int64_t value) {
 
 void thrift_binary(struct thrift *thrift, unsigned field, struct slice value) {
   begin_field(thrift, field, THRIFT_BINARY);
-  thrift_append_varint(thrift->out, value.length);
+  buffer_append_varint(thrift->out, value.length);
   buffer_append_slice(thrift->out, value);
 }
 
 void thrift_list(struct thrift *thrift, unsigned field, enum thrift_type type, uint32_t count) {
   begin_field(thrift, field, THRIFT_LIST);
   buffer_append_u8(thrift->out, (uint8_t)((count < MAX_NIBBLE ? count : MAX_NIBBLE) << 4 | type));
-  if (count >= MAX_NIBBLE) thrift_append_varint(thrift->out, count);
+  if (count >= MAX_NIBBLE) buffer_append_varint(thrift->out, count);
 }
 
 void thrift_begin_struct(struct thrift *thrift, unsigned field) {

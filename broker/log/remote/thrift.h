@@ -28,9 +28,6 @@ struct thrift {
   unsigned last_field[THRIFT_MAX_DEPTH]; /* of each open struct */
 };
 
-/* An unsigned LEB128 number. */
-void thrift_append_varint(struct buffer *out, uint64_t value);
-
 void thrift_true(struct thrift *thrift, unsigned field);
 void thrift_i32(struct thrift *thrift, unsigned field, int32_t value);
 void thrift_i64(struct thrift *thrift, unsigned field, int64_t value);

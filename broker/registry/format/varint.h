@@ -17,11 +17,6 @@ static inline uint64_t varint_take(struct cursor *cursor) {
   return 0;
 }
 
-static inline void varint_put(struct buffer *out, uint64_t value) {
-  for (; value >= 0x80; value >>= 7) buffer_append_u8(out, (uint8_t)(value | 0x80));
-  buffer_append_u8(out, (uint8_t)value);
-}
-
 static inline int64_t zigzag_decode(uint64_t bits) {
   return (int64_t)(bits >> 1 ^ -(bits & 1));
 }

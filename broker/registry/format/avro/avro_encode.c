@@ -21,7 +21,7 @@ static bool encode_value(struct conversion *conversion, const struct avro_type *
                          struct input input);
 
 static void put_long(struct conversion *conversion, int64_t value) {
-  varint_put(&conversion->out, zigzag_encode(value));
+  buffer_append_varint(&conversion->out, zigzag_encode(value));
 }
 
 static void put_bytes(struct conversion *conversion, struct slice bytes) {

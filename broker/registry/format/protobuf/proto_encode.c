@@ -31,7 +31,7 @@ static const struct proto_schema *schema_of(const struct conversion *conversion)
 
 static void put_tag(struct conversion *conversion, const struct proto_field *field,
                     enum proto_wire wire) {
-  varint_put(&conversion->out, (uint64_t)field->number << 3 | wire);
+  buffer_append_varint(&conversion->out, (uint64_t)field->number << 3 | wire);
 }
 
 /* Turns the output after `start` into a length-delimited field. */
@@ -40,7 +40,7 @@ static void wrap(struct conversion *conversion, const struct proto_field *field,
   size_t length = out->length - start;
   uint8_t head[20];
   put_tag(conversion, field, PROTO_LENGTH);
-  varint_put(out, length);
+  buffer_append_varint(out, length);
   size_t head_length = out->length - start - length;
   memcpy(head, out->data + start + length, head_length);
   memmove(out->data + start + head_length, out->data + start, length);
@@ -400,7 +400,8 @@ bool proto_encode(struct conversion *conversion, struct slice name, struct slice
   if (count == 0)
     return conversion_fail(conversion, "the schema defines no message \"%.*s\"", SLICE_PRINT(name));
   if (count == 1 && indexes[0] == 0) count = 0;
-  varint_put(&conversion->out, zigzag_encode((int64_t)count));
-  for (size_t i = 0; i < count; i++) varint_put(&conversion->out, zigzag_encode(indexes[i]));
+  buffer_append_varint(&conversion->out, zigzag_encode((int64_t)count));
+  for (size_t i = 0; i < count; i++)
+    buffer_append_varint(&conversion->out, zigzag_encode(indexes[i]));
   return encode_message(conversion, message, json);
 }

@@ -42,18 +42,18 @@ bool proto_take_entry(struct cursor *cursor, struct proto_entry *entry) {
 
 void proto_put_packed(struct buffer *out, enum proto_wire wire, uint64_t value) {
   if (wire == PROTO_VARINT)
-    varint_put(out, value);
+    buffer_append_varint(out, value);
   else
     little_endian_put(out, value, wire == PROTO_64_BITS ? 8 : 4);
 }
 
 void proto_put_number(struct buffer *out, uint32_t number, enum proto_wire wire, uint64_t value) {
-  varint_put(out, (uint64_t)number << 3 | wire);
+  buffer_append_varint(out, (uint64_t)number << 3 | wire);
   proto_put_packed(out, wire, value);
 }
 
 void proto_put_bytes(struct buffer *out, uint32_t number, struct slice bytes) {
-  varint_put(out, (uint64_t)number << 3 | PROTO_LENGTH);
-  varint_put(out, bytes.length);
+  buffer_append_varint(out, (uint64_t)number << 3 | PROTO_LENGTH);
+  buffer_append_varint(out, bytes.length);
   buffer_append_slice(out, bytes);
 }
