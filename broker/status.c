@@ -107,38 +107,35 @@ static void status_write_metrics(void *context, struct buffer *out) {
   }
 }
 
-static struct metric_series *gauge(const char *name, const char *help) {
-  return metric_with(metric_gauge(name, help, NULL, NULL), NULL, NULL);
-}
-
 struct status *status_open(const struct status_options *options) {
   struct status *status = memory_allocate_zeroed(1, sizeof *status);
   status->options = *options;
   status->report_wait_at_us = clock_monotonic_us() + FIRST_WAIT_REPORT_US;
-  status->connections = gauge("pgcursus_connections", "Open client connections.");
+  status->connections = metric_plain_gauge("pgcursus_connections", "Open client connections.");
   status->listener_connections = metric_gauge(
       "pgcursus_listener_connections", "Open client connections, by listener.", "listener", NULL);
   status->connections_max =
-      gauge("pgcursus_connections_max", "Maximum number of client connections.");
+      metric_plain_gauge("pgcursus_connections_max", "Maximum number of client connections.");
   status->database_ready =
-      gauge("pgcursus_database_ready", "1 if all PostgreSQL connections are ready.");
-  status->memory_used =
-      gauge("pgcursus_request_memory_bytes", "Memory held by requests and uploads in progress.");
-  metric_set(gauge("pgcursus_request_memory_max_bytes", "Memory budget for requests in progress."),
+      metric_plain_gauge("pgcursus_database_ready", "1 if all PostgreSQL connections are ready.");
+  status->memory_used = metric_plain_gauge("pgcursus_request_memory_bytes",
+                                           "Memory held by requests and uploads in progress.");
+  metric_set(metric_plain_gauge("pgcursus_request_memory_max_bytes",
+                                "Memory budget for requests in progress."),
              (double)options->parts->config->request_memory_bytes);
-  status->cache_used = gauge("pgcursus_tail_cache_bytes", "Memory held by the tail cache.");
-  status->standby_missing =
-      gauge("pgcursus_standby_missing",
-            "1 while publishes with acks=all wait for a synchronous standby that is missing.");
-  status->appends_pending = gauge("pgcursus_appends_pending", "Publishes queued or in flight.");
+  status->cache_used =
+      metric_plain_gauge("pgcursus_tail_cache_bytes", "Memory held by the tail cache.");
+  status->standby_missing = metric_plain_gauge(
+      "pgcursus_standby_missing",
+      "1 while publishes with acks=all wait for a synchronous standby that is missing.");
+  status->appends_pending =
+      metric_plain_gauge("pgcursus_appends_pending", "Publishes queued or in flight.");
   status->resident_memory =
-      gauge("process_resident_memory_bytes", "Resident memory size in bytes.");
-  status->cpu_seconds =
-      metric_with(metric_counter("process_cpu_seconds_total",
-                                 "Total user and system CPU time in seconds.", NULL, NULL),
-                  NULL, NULL);
-  metric_set(gauge("process_start_time_seconds",
-                   "Start time of the process, in seconds since the Unix epoch."),
+      metric_plain_gauge("process_resident_memory_bytes", "Resident memory size in bytes.");
+  status->cpu_seconds = metric_plain_counter("process_cpu_seconds_total",
+                                             "Total user and system CPU time in seconds.");
+  metric_set(metric_plain_gauge("process_start_time_seconds",
+                                "Start time of the process, in seconds since the Unix epoch."),
              (double)clock_wall_us() / 1e6);
   return status;
 }

@@ -259,11 +259,9 @@ void audit_report_changes(const PGresult *rows) {
 void audit_open(struct ev_loop *loop, struct control *control) {
   audit.loop = loop;
   audit.control = control;
-  audit.suppressed_total = metric_with(
-      metric_counter("pgcursus_audit_events_suppressed_total",
-                     "Audit events that were only counted, because they exceeded a rate limit.",
-                     NULL, NULL),
-      NULL, NULL);
+  audit.suppressed_total = metric_plain_counter(
+      "pgcursus_audit_events_suppressed_total",
+      "Audit events that were only counted, because they exceeded a rate limit.");
   ev_timer_init(&audit.batch_timer, audit_on_batch_timer, 0., 0.);
   ev_timer_init(&audit.interval_timer, audit_on_interval_timer, INTERVAL_SECONDS, INTERVAL_SECONDS);
   ev_timer_start(loop, &audit.interval_timer);

@@ -123,6 +123,14 @@ struct metric_series *metric_with(struct metric *metric, const char *value1, con
   return series;
 }
 
+struct metric_series *metric_plain_counter(const char *name, const char *help) {
+  return metric_with(metric_counter(name, help, NULL, NULL), NULL, NULL);
+}
+
+struct metric_series *metric_plain_gauge(const char *name, const char *help) {
+  return metric_with(metric_gauge(name, help, NULL, NULL), NULL, NULL);
+}
+
 void metric_add(struct metric_series *series, double amount) {
   assert(series->metric->type != METRIC_HISTOGRAM);
   assert(series->metric->type == METRIC_GAUGE || amount >= 0);

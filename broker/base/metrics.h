@@ -26,6 +26,10 @@ struct metric *metric_histogram(const char *name, const char *help, const char *
  * pointer on hot paths. */
 struct metric_series *metric_with(struct metric *metric, const char *value1, const char *value2);
 
+/* These register a family without labels, and return its only series. */
+struct metric_series *metric_plain_counter(const char *name, const char *help);
+struct metric_series *metric_plain_gauge(const char *name, const char *help);
+
 void metric_add(struct metric_series *series, double amount);    /* counter, gauge */
 void metric_set(struct metric_series *series, double value);     /* gauge, or external counter */
 void metric_observe(struct metric_series *series, double value); /* histogram */

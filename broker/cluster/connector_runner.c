@@ -155,10 +155,6 @@ void connector_runner_report_overdue(const PGresult *rows) {
                "connector", PQgetvalue(rows, 0, column), NULL);
 }
 
-static struct metric_series *counter(const char *name, const char *help) {
-  return metric_with(metric_counter(name, help, NULL, NULL), NULL, NULL);
-}
-
 struct connector_runner *connector_runner_open(const struct database *database,
                                                const char *broker_id) {
   struct connector_runner *runner = memory_allocate_zeroed(1, sizeof *runner);
@@ -167,14 +163,16 @@ struct connector_runner *connector_runner_open(const struct database *database,
   runner->calls[CLAIM] = (struct db_call){.statement = CLAIM};
   runner->calls[RUN] = (struct db_call){.statement = RUN, .parameters = &runner->broker_id};
   runner->calls[CLEAN_UP] = (struct db_call){.statement = CLEAN_UP};
-  runner->records =
-      counter("pgcursus_connector_records_total", "Records that connectors moved on this broker.");
-  runner->skipped = counter("pgcursus_connector_skipped_offsets_total",
-                            "Offsets that were removed before a sink connector received them.");
-  runner->errors =
-      counter("pgcursus_connector_errors_total", "Steps of connectors that were rolled back.");
-  runner->failures = counter("pgcursus_connector_failures_total",
-                             "Times that a connector stopped after five consecutive errors.");
+  runner->records = metric_plain_counter("pgcursus_connector_records_total",
+                                         "Records that connectors moved on this broker.");
+  runner->skipped =
+      metric_plain_counter("pgcursus_connector_skipped_offsets_total",
+                           "Offsets that were removed before a sink connector received them.");
+  runner->errors = metric_plain_counter("pgcursus_connector_errors_total",
+                                        "Steps of connectors that were rolled back.");
+  runner->failures =
+      metric_plain_counter("pgcursus_connector_failures_total",
+                           "Times that a connector stopped after five consecutive errors.");
   ev_timer_init(&runner->timer, runner_on_timer, 0., 0.);
   runner->timer.data = runner;
   for (struct lane *lane = runner->lanes; lane < runner->lanes + LANES; lane++) {

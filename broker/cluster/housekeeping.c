@@ -363,10 +363,8 @@ static void housekeeping_on_state(struct db_connection *connection, void *owner,
 static const double step_bounds[] = {0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.5, 1, 5};
 
 static void register_metrics(struct housekeeping *housekeeping) {
-  housekeeping->active =
-      metric_with(metric_gauge("pgcursus_housekeeping_active",
-                               "1 if this broker is the housekeeping leader.", NULL, NULL),
-                  NULL, NULL);
+  housekeeping->active = metric_plain_gauge("pgcursus_housekeeping_active",
+                                            "1 if this broker is the housekeeping leader.");
   housekeeping->steps = metric_counter("pgcursus_housekeeping_steps_total",
                                        "Housekeeping transactions.", "task", NULL);
   housekeeping->changed_rows = metric_counter(

@@ -403,10 +403,8 @@ static void control_open_pool(struct control_pool *pool, const struct control_op
   memcpy(pool->setup, setup[index], sizeof pool->setup);
   pool->connections = index == URGENT_POOL ? options->connections[CONTROL_READ_COMMITTED] > 0
                                            : options->connections[index];
-  pool->retries_total = metric_with(
-      metric_counter("pgcursus_control_retries_total",
-                     "Control-plane transactions retried after a conflict.", NULL, NULL),
-      NULL, NULL);
+  pool->retries_total = metric_plain_counter(
+      "pgcursus_control_retries_total", "Control-plane transactions retried after a conflict.");
   pool->queue = db_queue_open(&(struct db_queue_options){.database = options->database,
                                                          .statements = prepared,
                                                          .statement_count = count,

@@ -135,11 +135,9 @@ struct listen *listen_open(const struct listen_options *options) {
   listen->options = *options;
   listen->batch.on_result = listen_on_result;
   listen->batch.on_done = listen_on_done;
-  listen->queue_usage = metric_with(
-      metric_gauge("pgcursus_notification_queue_usage",
-                   "Fraction of PostgreSQL's notification queue in use, between 0 and 1.", NULL,
-                   NULL),
-      NULL, NULL);
+  listen->queue_usage =
+      metric_plain_gauge("pgcursus_notification_queue_usage",
+                         "Fraction of PostgreSQL's notification queue in use, between 0 and 1.");
   db_health_add_connection(options->database->health);
   const struct db_connection_options connection_options = {
       .database = options->database,

@@ -517,26 +517,17 @@ static void pool_proceed(void *owner) {
 /* ------------------------------------------------------------------ lifecycle */
 
 static void register_metrics(struct db_pool *pool) {
-  pool->open_gauge =
-      metric_with(metric_gauge("pgcursus_database_connections",
-                               "Open PostgreSQL connections of this broker.", NULL, NULL),
-                  NULL, NULL);
-  metric_set(metric_with(metric_gauge("pgcursus_database_connections_max",
-                                      "The setting max_database_connections.", NULL, NULL),
-                         NULL, NULL),
+  pool->open_gauge = metric_plain_gauge("pgcursus_database_connections",
+                                        "Open PostgreSQL connections of this broker.");
+  metric_set(metric_plain_gauge("pgcursus_database_connections_max",
+                                "The setting max_database_connections."),
              pool->max_sessions);
-  pool->waiting_gauge =
-      metric_with(metric_gauge("pgcursus_database_connection_waiters",
-                               "Transactions that wait for a PostgreSQL connection.", NULL, NULL),
-                  NULL, NULL);
-  pool->opened_total =
-      metric_with(metric_counter("pgcursus_database_connections_opened_total",
-                                 "PostgreSQL connections that were established.", NULL, NULL),
-                  NULL, NULL);
-  pool->failed_total =
-      metric_with(metric_counter("pgcursus_database_connection_failures_total",
-                                 "Failed attempts to connect to PostgreSQL.", NULL, NULL),
-                  NULL, NULL);
+  pool->waiting_gauge = metric_plain_gauge("pgcursus_database_connection_waiters",
+                                           "Transactions that wait for a PostgreSQL connection.");
+  pool->opened_total = metric_plain_counter("pgcursus_database_connections_opened_total",
+                                            "PostgreSQL connections that were established.");
+  pool->failed_total = metric_plain_counter("pgcursus_database_connection_failures_total",
+                                            "Failed attempts to connect to PostgreSQL.");
 }
 
 struct db_pool *db_pool_open(const struct database *database, unsigned max_sessions,

@@ -635,9 +635,7 @@ struct db_session *db_session_create(const struct db_session_options *options) {
   session->state = DB_CONNECTING;
   session->tail = &session->head;
   session->statements_total =
-      metric_with(metric_counter("pgcursus_database_statements_total",
-                                 "Statements sent to PostgreSQL.", NULL, NULL),
-                  NULL, NULL);
+      metric_plain_counter("pgcursus_database_statements_total", "Statements sent to PostgreSQL.");
   ev_io_init(&session->read_watcher, on_readable, -1, EV_READ);
   ev_io_init(&session->write_watcher, on_writable, -1, EV_WRITE);
   ev_timer_init(&session->response_timer, on_response_timeout, 0., 0.);

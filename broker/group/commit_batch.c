@@ -236,12 +236,9 @@ static void register_metrics(struct offset_commits *commits) {
                                    "Offset commits per database transaction.", NULL, NULL, sizes,
                                    sizeof sizes / sizeof *sizes),
                   NULL, NULL);
-  commits->retries_total = metric_with(
-      metric_counter(
-          "pgcursus_offset_commit_retries_total",
-          "Offset commits retried after a rebalance, a failed transaction or a lost connection.",
-          NULL, NULL),
-      NULL, NULL);
+  commits->retries_total = metric_plain_counter(
+      "pgcursus_offset_commit_retries_total",
+      "Offset commits retried after a rebalance, a failed transaction or a lost connection.");
 }
 
 struct offset_commits *offset_commits_open(const struct database *database) {

@@ -279,14 +279,10 @@ struct heartbeats *heartbeats_open(const struct heartbeats_options *options) {
   heartbeats->catalog_version = clock_wall_us(); /* brokers start at different times */
   heartbeats->batch.on_result = heartbeats_on_result;
   heartbeats->batch.on_done = heartbeats_on_done;
-  heartbeats->written_total =
-      metric_with(metric_counter("pgcursus_heartbeats_written_total",
-                                 "Member heartbeats written to PostgreSQL.", NULL, NULL),
-                  NULL, NULL);
-  heartbeats->cached_total =
-      metric_with(metric_counter("pgcursus_heartbeats_from_memory_total",
-                                 "Heartbeats handled without a query.", NULL, NULL),
-                  NULL, NULL);
+  heartbeats->written_total = metric_plain_counter("pgcursus_heartbeats_written_total",
+                                                   "Member heartbeats written to PostgreSQL.");
+  heartbeats->cached_total = metric_plain_counter("pgcursus_heartbeats_from_memory_total",
+                                                  "Heartbeats handled without a query.");
   heartbeats->connection = db_connection_open(
       &(struct db_connection_options){.database = options->database,
                                       .statements = statements,

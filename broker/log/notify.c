@@ -285,10 +285,8 @@ struct notifier *notifier_open(const struct notifier_options *options) {
   notifier->options = *options;
   notifier->batch.on_done = notifier_on_done;
   notifier->payloads = memory_allocate_zeroed(MAX_PAYLOADS, sizeof *notifier->payloads);
-  notifier->sent_total =
-      metric_with(metric_counter("pgcursus_notifications_sent_total",
-                                 "Notifications sent to other brokers.", NULL, NULL),
-                  NULL, NULL);
+  notifier->sent_total = metric_plain_counter("pgcursus_notifications_sent_total",
+                                              "Notifications sent to other brokers.");
   choose_sender(notifier);
   deferred_init(&notifier->deferred, options->database->loop, notifier_on_iteration_end, notifier);
   ev_timer_init(&notifier->timer, notifier_on_timer, 0., 0.);

@@ -16,9 +16,8 @@ enum { RETRY_AFTER_MS = 1000 };
 static struct metric_series *waiting;
 
 void long_polls_register_metrics(void) {
-  struct metric *gauge = metric_gauge("pgcursus_rest_waiting_requests",
-                                      "REST requests that are waiting for records.", NULL, NULL);
-  waiting = metric_with(gauge, NULL, NULL);
+  waiting = metric_plain_gauge("pgcursus_rest_waiting_requests",
+                               "REST requests that are waiting for records.");
 }
 
 /* May free the call. */

@@ -447,24 +447,17 @@ static void register_metrics(struct append *append) {
       metric_with(metric_histogram("pgcursus_append_batch_requests",
                                    "Produce requests per append batch.", NULL, NULL, sizes, count),
                   NULL, NULL);
-  append->records_total = metric_with(
-      metric_counter("pgcursus_records_appended_total",
-                     "Records appended by this broker, except those of publish().", NULL, NULL),
-      NULL, NULL);
-  append->bytes_total =
-      metric_with(metric_counter("pgcursus_bytes_appended_total",
-                                 "Bytes of the records appended by this broker.", NULL, NULL),
-                  NULL, NULL);
-  append->out_of_space_total = metric_with(
-      metric_counter("pgcursus_appends_out_of_space_total",
-                     "Publishes that were rejected because of max_storage_bytes or a full disk.",
-                     NULL, NULL),
-      NULL, NULL);
+  append->records_total =
+      metric_plain_counter("pgcursus_records_appended_total",
+                           "Records appended by this broker, except those of publish().");
+  append->bytes_total = metric_plain_counter("pgcursus_bytes_appended_total",
+                                             "Bytes of the records appended by this broker.");
+  append->out_of_space_total = metric_plain_counter(
+      "pgcursus_appends_out_of_space_total",
+      "Publishes that were rejected because of max_storage_bytes or a full disk.");
   append->retries_total =
-      metric_with(metric_counter("pgcursus_append_retries_total",
-                                 "Appends retried after a failed transaction or a lost connection.",
-                                 NULL, NULL),
-                  NULL, NULL);
+      metric_plain_counter("pgcursus_append_retries_total",
+                           "Appends retried after a failed transaction or a lost connection.");
 }
 
 static void prepare_setup(struct append *append) {

@@ -461,18 +461,14 @@ struct outbox *outbox_open(const struct outbox_options *options) {
   outbox->options = *options;
   outbox->batch.on_result = outbox_on_result;
   outbox->batch.on_done = outbox_on_done;
-  outbox->active = metric_with(
-      metric_gauge("pgcursus_outbox_active", "1 if this broker runs the outbox relay.", NULL, NULL),
-      NULL, NULL);
-  outbox->delay = metric_with(
-      metric_gauge("pgcursus_outbox_delay_seconds",
-                   "Age of the oldest committed record of publish() that is not in the log yet.",
-                   NULL, NULL),
-      NULL, NULL);
-  outbox->records = metric_with(
-      metric_counter("pgcursus_outbox_records_total",
-                     "Records that this broker relayed from the outbox to the log.", NULL, NULL),
-      NULL, NULL);
+  outbox->active =
+      metric_plain_gauge("pgcursus_outbox_active", "1 if this broker runs the outbox relay.");
+  outbox->delay = metric_plain_gauge(
+      "pgcursus_outbox_delay_seconds",
+      "Age of the oldest committed record of publish() that is not in the log yet.");
+  outbox->records =
+      metric_plain_counter("pgcursus_outbox_records_total",
+                           "Records that this broker relayed from the outbox to the log.");
   struct metric *dropped =
       metric_counter("pgcursus_outbox_dropped_records_total",
                      "Records of publish() that this broker dropped: topic_removed (the topic was "

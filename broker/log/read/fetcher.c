@@ -769,14 +769,10 @@ void fetcher_begin(struct fetcher *fetcher, struct identity *identity) {
 static struct metric_series *records_total, *bytes_total;
 
 void fetcher_register_metrics(void) {
-  records_total =
-      metric_with(metric_counter("pgcursus_records_delivered_total",
-                                 "Records delivered to consumers by this broker.", NULL, NULL),
-                  NULL, NULL);
-  bytes_total = metric_with(
-      metric_counter("pgcursus_bytes_delivered_total",
-                     "Payload and key bytes delivered to consumers, as stored.", NULL, NULL),
-      NULL, NULL);
+  records_total = metric_plain_counter("pgcursus_records_delivered_total",
+                                       "Records delivered to consumers by this broker.");
+  bytes_total = metric_plain_counter("pgcursus_bytes_delivered_total",
+                                     "Payload and key bytes delivered to consumers, as stored.");
 }
 
 /* Partial batches are prorated by offset range, which is approximate after compaction. */

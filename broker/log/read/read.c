@@ -799,19 +799,13 @@ struct read_pool *read_pool_open(const struct read_options *options) {
   pool->options = *options;
   pool->arrived_tail = &pool->arrived;
   pool->queries_total =
-      metric_with(metric_counter("pgcursus_read_queries_total",
-                                 "Fetch queries sent to the primary.", NULL, NULL),
-                  NULL, NULL);
-  pool->bounds_queries_total = metric_with(
-      metric_counter("pgcursus_read_bounds_queries_total",
-                     "Queries for the offsets of several partitions of a fetch, without "
-                     "their records.",
-                     NULL, NULL),
-      NULL, NULL);
-  pool->cache_hits_total =
-      metric_with(metric_counter("pgcursus_read_cache_hits_total",
-                                 "Reads served wholly from the tail cache.", NULL, NULL),
-                  NULL, NULL);
+      metric_plain_counter("pgcursus_read_queries_total", "Fetch queries sent to the primary.");
+  pool->bounds_queries_total =
+      metric_plain_counter("pgcursus_read_bounds_queries_total",
+                           "Queries for the offsets of several partitions of a fetch, without "
+                           "their records.");
+  pool->cache_hits_total = metric_plain_counter("pgcursus_read_cache_hits_total",
+                                                "Reads served wholly from the tail cache.");
   deferred_init(&pool->deferred, options->database->loop, read_on_iteration_end, pool);
   pool->queue = db_queue_open(&(struct db_queue_options){.database = options->database,
                                                          .statements = read_statements,

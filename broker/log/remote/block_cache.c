@@ -361,11 +361,9 @@ struct block_cache *block_cache_open(const struct block_cache_options *options) 
   for (size_t i = 0; options->s3 && i < sizeof outcomes / sizeof *outcomes; i++) {
     metric_add(metric_with(cache->loads_total, outcomes[i], NULL), 0);
   }
-  cache->bytes_gauge = metric_with(
-      metric_gauge("pgcursus_remote_cache_bytes",
-                   "Memory held by blocks from remote storage, including loads in flight.", NULL,
-                   NULL),
-      NULL, NULL);
+  cache->bytes_gauge =
+      metric_plain_gauge("pgcursus_remote_cache_bytes",
+                         "Memory held by blocks from remote storage, including loads in flight.");
   return cache;
 }
 

@@ -217,21 +217,17 @@ static void on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   remote_call(check->remote, &check->call, &remote_owner_key, NULL, on_key);
 }
 
-static struct metric_series *gauge(const char *name, const char *help) {
-  return metric_with(metric_gauge(name, help, NULL, NULL), NULL, NULL);
-}
-
 struct owner_check *owner_check_start(struct remote_storage *remote) {
   struct owner_check *check = memory_allocate_zeroed(1, sizeof *check);
   check->remote = remote;
-  check->is_owner_gauge =
-      gauge("pgcursus_remote_store_owned",
-            "1 while this broker may upload, offload and delete: it has recently confirmed that "
-            "remote storage belongs to this database.");
-  check->is_foreign_gauge =
-      gauge("pgcursus_remote_store_foreign",
-            "1 if remote storage belongs to another copy of the database, or is not the "
-            "database's store.");
+  check->is_owner_gauge = metric_plain_gauge(
+      "pgcursus_remote_store_owned",
+      "1 while this broker may upload, offload and delete: it has recently confirmed that "
+      "remote storage belongs to this database.");
+  check->is_foreign_gauge = metric_plain_gauge(
+      "pgcursus_remote_store_foreign",
+      "1 if remote storage belongs to another copy of the database, or is not the "
+      "database's store.");
   ev_init(&check->timer, on_timer);
   check_again(check, 0);
   return check;

@@ -65,10 +65,8 @@ static void encode_claimed(struct worker_job *job) {
 static void count_compressed(const struct fetch_batch *item) {
   static struct metric_series *total;
   if (total == NULL) {
-    total = metric_with(
-        metric_counter("pgcursus_fetch_compressed_batches_total",
-                       "Batches that this broker compressed for Kafka consumers.", NULL, NULL),
-        NULL, NULL);
+    total = metric_plain_counter("pgcursus_fetch_compressed_batches_total",
+                                 "Batches that this broker compressed for Kafka consumers.");
   }
   if (item->compression.codec && item->batch->packed.bytes.length == 0) metric_add(total, 1);
 }
