@@ -49,7 +49,8 @@ const struct topic_overrides *config_overrides_find(struct config_overrides over
   return ROWS_FIND(overrides, topic);
 }
 
-struct slice topic_overrides_get(const struct topic_overrides *overrides, const char *name) {
+/* Returns a null slice if the config is not overridden or `overrides` is NULL. */
+static struct slice topic_overrides_get(const struct topic_overrides *overrides, const char *name) {
   for (size_t i = 0; overrides && i < overrides->count; i++) {
     if (slice_equals_text(overrides->items[i].name, name)) return overrides->items[i].value;
   }

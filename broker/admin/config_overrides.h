@@ -31,9 +31,6 @@ struct config_overrides config_overrides_listed(struct request *request,
 const struct topic_overrides *config_overrides_find(struct config_overrides overrides,
                                                     struct slice topic);
 
-/* Returns a null slice if the config is not overridden or `overrides` is NULL. */
-struct slice topic_overrides_get(const struct topic_overrides *overrides, const char *name);
-
 enum config_source { CONFIG_FROM_TOPIC, CONFIG_FROM_BROKER, CONFIG_FROM_DEFAULT };
 
 struct effective_config {

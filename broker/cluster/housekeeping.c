@@ -98,8 +98,6 @@ struct housekeeping {
   struct metric *steps, *changed_rows, *records, *bytes, *errors, *seconds;
 };
 
-static void housekeeping_proceed(struct housekeeping *housekeeping);
-
 /* ------------------------------------------------------------------ sending */
 
 /* Sends one transaction: `statement`, after `first` if that is another one. */

@@ -17,7 +17,6 @@
 #define DB_INT8 20
 #define DB_INT4 23
 #define DB_TEXT 25
-#define DB_FLOAT8 701
 #define DB_BYTEA_ARRAY 1001
 #define DB_INT4_ARRAY 1007
 #define DB_TEXT_ARRAY 1009
@@ -33,7 +32,7 @@
 
 /* Storage for one fixed-size value in network byte order. */
 union db_scalar {
-  uint64_t int8; /* float8 too */
+  uint64_t int8;
   uint32_t int4;
   uint8_t boolean;
 };
@@ -46,12 +45,6 @@ static inline struct db_parameter db_int8(union db_scalar *storage, int64_t valu
 static inline struct db_parameter db_int4(union db_scalar *storage, int32_t value) {
   storage->int4 = htobe32((uint32_t)value);
   return (struct db_parameter){.data = &storage->int4, .length = 4};
-}
-
-static inline struct db_parameter db_float8(union db_scalar *storage, double value) {
-  memcpy(&storage->int8, &value, sizeof storage->int8);
-  storage->int8 = htobe64(storage->int8);
-  return (struct db_parameter){.data = &storage->int8, .length = 8};
 }
 
 static inline struct db_parameter db_bool(union db_scalar *storage, bool value) {

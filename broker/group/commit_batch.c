@@ -56,11 +56,6 @@ void offset_commit_add(struct offset_commit *item, int32_t partition, int64_t ne
   db_array_add_int8(&item->offsets, next_offset);
 }
 
-void offset_commit_release(struct offset_commit *item) {
-  db_array_release(&item->partitions);
-  db_array_release(&item->offsets);
-}
-
 static void offset_commits_complete(struct offset_commit *item, enum control_status status,
                                     const char *code, const char *detail) {
   /* After an attempt with an unknown outcome, a failure does not prove that nothing was
@@ -71,7 +66,8 @@ static void offset_commits_complete(struct offset_commit *item, enum control_sta
     detail = "";
   }
   const struct control_result result = {.status = status, .code = code, .detail = detail};
-  offset_commit_release(item);
+  db_array_release(&item->partitions);
+  db_array_release(&item->offsets);
   item->on_done(item, &result);
 }
 

@@ -43,9 +43,6 @@ struct offset_commit {
 /* Adds a partition and the next offset to consume from it. */
 void offset_commit_add(struct offset_commit *item, int32_t partition, int64_t next_offset);
 
-/* Frees the entries of an item that was not submitted. */
-void offset_commit_release(struct offset_commit *item);
-
 struct offset_commits *offset_commits_open(const struct database *database)
     __attribute__((returns_nonnull, warn_unused_result));
 

@@ -17,13 +17,11 @@
 #include "server/name_list.h"
 #include "topic/topics.h"
 
-struct client;
 struct front_end;
 struct identity;
 struct services;
 struct request;
 struct user_proof;
-struct users;
 
 /* The resources that a request names. Those that its operation does not concern are ignored, and
  * so are empty ones. The strings must stay valid until `on_done`. */

@@ -29,7 +29,6 @@
 /* A request beside long polls cannot queue for memory (net/admission.c), so it tries again. */
 #define MEMORY_RETRY_SECONDS 0.05
 
-static void client_process(struct client *client);
 static void client_throttle(struct client *client, ev_tstamp seconds);
 
 void client_authenticate(struct client *client, const char *principal,

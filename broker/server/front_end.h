@@ -20,7 +20,6 @@ struct append;
 struct bucket_changes;
 struct bucket_watch;
 struct client;
-struct connection;
 struct control;
 struct endpoint;
 struct ev_loop;

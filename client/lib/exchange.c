@@ -41,7 +41,8 @@ static enum pgcursus_result fail_without_memory(struct pgcursus *client) {
   return client_fail(client, PGCURSUS_NO_MEMORY, "%s", memory_is_exhausted);
 }
 
-enum pgcursus_result client_fail_transport(struct pgcursus *client) {
+/* Fails with the transport's last error, or with errno. */
+static enum pgcursus_result client_fail_transport(struct pgcursus *client) {
   const struct pgcursus_transport *transport = client->transport;
   const char *problem = transport->problem ? transport->problem(transport) : "";
   if (!*problem) problem = strerror(errno);

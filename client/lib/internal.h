@@ -62,9 +62,6 @@ struct pgcursus_transport *client_tls_connect(int fd, const struct pgcursus_tls 
                                               const char *host, int64_t deadline, char *problem,
                                               size_t size);
 
-/* Fails with the transport's last error, or with errno. */
-enum pgcursus_result client_fail_transport(struct pgcursus *client);
-
 /* Writes queued bytes. Returns OK once all are written, AGAIN or BROKEN. */
 enum pgcursus_result client_write_some(struct pgcursus *client);
 
