@@ -17,11 +17,6 @@ static ssize_t plain_write(int fd, void *state, const struct iovec *parts, size_
   return sendmsg(fd, &message, MSG_NOSIGNAL);
 }
 
-static bool plain_has_pending_input(const void *state) {
-  (void)state;
-  return false;
-}
-
 static bool plain_never(const void *state) {
   (void)state;
   return false;
@@ -46,7 +41,7 @@ static void plain_close(int fd, void *state) {
 const struct transport_ops transport_plain = {
     .read = plain_read,
     .write = plain_write,
-    .has_pending_input = plain_has_pending_input,
+    .has_pending_input = plain_never,
     .read_needs_write = plain_never,
     .write_needs_read = plain_never,
     .is_handshaking = plain_never,

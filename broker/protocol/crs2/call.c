@@ -130,7 +130,7 @@ void call_reply_built(struct call *call, size_t expected_bytes,
   reply_built(call, expected_bytes, build, built);
 }
 
-static void build_text(struct call *call, struct buffer *out) {
+void call_build_text(struct call *call, struct buffer *out) {
   buffer_append_slice(out, buffer_slice(&call->text));
 }
 
@@ -138,7 +138,7 @@ void call_reply_bytes(struct call *call, struct slice payload) {
   if (call_fail_if_marked(call)) return;
   if (call_needs_worker(call, payload.length)) {
     buffer_append_slice(&call->text, payload);
-    call_reply_built(call, payload.length, build_text, NULL);
+    call_reply_built(call, payload.length, call_build_text, NULL);
     return;
   }
   encode_small(call, FRAME_OK, payload);

@@ -75,6 +75,9 @@ void call_reply_built(struct call *call, size_t expected_bytes,
                       void (*build)(struct call *call, struct buffer *out),
                       void (*built)(struct call *call));
 
+/* A `build` function that appends `call->text`. */
+void call_build_text(struct call *call, struct buffer *out);
+
 /* Like call_reply_built(), with several STREAM frames (docs/reference/crs2-wire.md#135-two-frames).
  * `build` is called for each frame in order, with `call->frame_index` set. */
 void call_reply_stream_frames(struct call *call, unsigned frame_count, size_t expected_bytes,

@@ -3,17 +3,13 @@
 #include "protocol/crs2/handlers.h"
 #include "server/api_relay.h"
 
-static void build_response(struct call *call, struct buffer *out) {
-  buffer_append_slice(out, buffer_slice(&call->text));
-}
-
 static void on_response(struct request *request, unsigned status, struct slice body) {
   struct call *call = call_of(request);
   buffer_append_format(&call->text, "{\"status\":%u,\"body\":", status);
   buffer_append_slice(&call->text, body.length ? body : slice_text("null"));
   buffer_append_u8(&call->text, '}');
   call_set_charge(call, request->charged + call->text.capacity);
-  call_reply_built(call, call->text.length, build_response, NULL);
+  call_reply_built(call, call->text.length, call_build_text, NULL);
 }
 
 void handle_api_request(struct call *call) {

@@ -688,13 +688,9 @@ static struct slice failure_detail(struct call *call, const struct field_error *
   return value.length ? value : failure->sent;
 }
 
-static void build_envelope(struct call *call, struct buffer *out) {
-  buffer_append_slice(out, buffer_slice(&call->text));
-}
-
 void command_fail_in_envelope(struct call *call, const char *error) {
   buffer_append_format(&call->text, "{\"error\":\"%s\",\"status\":\"ERROR\"}", error);
-  call_reply_stream_frames(call, 1, 0, build_envelope, NULL);
+  call_reply_stream_frames(call, 1, 0, call_build_text, NULL);
 }
 
 void command_reject(struct call *call, const struct field_error *failure) {
