@@ -23,6 +23,11 @@ static inline struct slice slice_text(const char *text) {
   return (struct slice){.data = (const uint8_t *)text, .length = text ? strlen(text) : 0};
 }
 
+/* The bytes after the first `count`, which must not exceed the length. */
+static inline struct slice slice_skip(struct slice bytes, size_t count) {
+  return count ? slice_of(bytes.data + count, bytes.length - count) : bytes;
+}
+
 /* The two arguments of "%.*s". */
 #define SLICE_PRINT(slice) (int)(slice).length, (const char *)(slice).data
 

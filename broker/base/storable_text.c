@@ -12,10 +12,6 @@ static bool begins_with_escape(struct slice text) {
   return text.length >= ESCAPE_SIZE && memcmp(text.data, ESCAPE, ESCAPE_SIZE) == 0;
 }
 
-static struct slice skip(struct slice text, size_t length) {
-  return slice_of(text.data + length, text.length - length);
-}
-
 /* Removes the first character from nonempty bytes, and returns its storable form. */
 static struct slice take_escaped(struct slice *bytes) {
   size_t length = text_utf8_length(*bytes);
@@ -23,7 +19,7 @@ static struct slice take_escaped(struct slice *bytes) {
                          : bytes->data[0] == 0        ? slice_text(ESCAPE "0")
                          : begins_with_escape(*bytes) ? slice_text(ESCAPE ESCAPE)
                                                       : slice_of(bytes->data, length);
-  *bytes = skip(*bytes, length ? length : 1);
+  *bytes = slice_skip(*bytes, length ? length : 1);
   return escaped;
 }
 
@@ -32,7 +28,7 @@ static struct slice take_restored(struct slice *text) {
   struct slice restored = slice_of(text->data, 1);
   size_t length = 1;
   if (begins_with_escape(*text)) {
-    struct slice rest = skip(*text, ESCAPE_SIZE);
+    struct slice rest = slice_skip(*text, ESCAPE_SIZE);
     if (begins_with_escape(rest)) {
       restored.length = ESCAPE_SIZE;
       length = 2 * ESCAPE_SIZE;
@@ -41,7 +37,7 @@ static struct slice take_restored(struct slice *text) {
       length = ESCAPE_SIZE + 1;
     }
   }
-  *text = skip(*text, length);
+  *text = slice_skip(*text, length);
   return restored;
 }
 

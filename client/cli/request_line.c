@@ -4,14 +4,6 @@
 
 #include "base/text.h"
 
-static struct slice slice_until(struct slice text, size_t end) {
-  return slice_of(text.data, end);
-}
-
-static struct slice slice_from(struct slice text, size_t start) {
-  return slice_of(text.data + start, text.length - start);
-}
-
 /* Finds `marker` at the start of a word. Returns the text's length if it does not occur. */
 static size_t find_marker(struct slice text, const char *marker) {
   size_t length = strlen(marker);
@@ -29,8 +21,8 @@ static bool take_tail(struct slice *rest, const char *marker, struct request_fie
   if (at == rest->length) return false;
   size_t length = strlen(marker);
   field->name = slice_of(rest->data + at, length - 1);
-  field->value = text_trim(slice_from(*rest, at + length));
-  *rest = text_trim(slice_until(*rest, at));
+  field->value = text_trim(slice_skip(*rest, at + length));
+  *rest = text_trim(slice_of(rest->data, at));
   return true;
 }
 
@@ -39,8 +31,8 @@ static struct slice take_word(struct slice *rest) {
   struct slice text = text_trim(*rest);
   size_t end = 0;
   while (end < text.length && !text_is_space(text.data[end])) end++;
-  *rest = slice_from(text, end);
-  return slice_until(text, end);
+  *rest = slice_skip(text, end);
+  return slice_of(text.data, end);
 }
 
 static void count_words(struct slice rest, size_t *fields, size_t *positionals) {
@@ -58,7 +50,7 @@ static void parse_words(struct slice rest, struct request_fields *request) {
     }
     size_t at = (size_t)(equals - word.data);
     request->fields[request->field_count++] =
-        (struct request_field){.name = slice_until(word, at), .value = slice_from(word, at + 1)};
+        (struct request_field){.name = slice_of(word.data, at), .value = slice_skip(word, at + 1)};
   }
 }
 
@@ -79,8 +71,8 @@ const char *request_parse_line(struct slice line, struct arena *arena, struct sl
   line = text_trim(line);
   if (line.length == 0) return "the line is empty";
   const uint8_t *space = memchr(line.data, ' ', line.length);
-  *command = slice_until(line, space ? (size_t)(space - line.data) : line.length);
-  struct slice rest = slice_from(line, command->length);
+  *command = slice_of(line.data, space ? (size_t)(space - line.data) : line.length);
+  struct slice rest = slice_skip(line, command->length);
   struct request_field tails[2];
   size_t tail_count = take_tails(&rest, tails), field_count, positional_count;
   count_words(rest, &field_count, &positional_count);

@@ -25,10 +25,6 @@ static bool starts_with(struct slice text, const char *start) {
   return text.length >= length && memcmp(text.data, start, length) == 0;
 }
 
-static struct slice without_start(struct slice text, size_t length) {
-  return length ? slice_of(text.data + length, text.length - length) : text;
-}
-
 /* Resolves a relative URI (the subset of RFC 3986, section 5.2, that schemas use). */
 static struct slice join_uri(struct arena *arena, struct slice base, struct slice reference) {
   bool has_scheme = text_before(reference, ':').length < text_before(reference, '/').length;
@@ -37,13 +33,13 @@ static struct slice join_uri(struct arena *arena, struct slice base, struct slic
   if (starts_with(reference, "/")) {
     const uint8_t *host = base.length ? memmem(base.data, base.length, "://", 3) : NULL;
     start = host ? (size_t)(host + 3 - base.data) : 0;
-    start += text_before(without_start(base, start), '/').length;
+    start += text_before(slice_skip(base, start), '/').length;
   } else {
     while (start && base.data[start - 1] != '/') start--;
   }
   while (starts_with(reference, "./") || starts_with(reference, "../")) {
     bool is_up = reference.data[1] == '.';
-    reference = without_start(reference, is_up ? 3 : 2);
+    reference = slice_skip(reference, is_up ? 3 : 2);
     for (start -= is_up && start; is_up && start && base.data[start - 1] != '/';) start--;
   }
   return slice_text(arena_format(arena, "%.*s%.*s", SLICE_PRINT(slice_of(base.data, start)),
@@ -174,8 +170,8 @@ static bool load_import(struct json_library *library, struct slice reference, st
   for (size_t i = 0; i < source->import_count; i++) {
     const struct schema_import *import = &source->imports[i];
     struct slice name =
-        starts_with(import->name, "./") ? without_start(import->name, 2) : import->name;
-    struct slice wanted = starts_with(reference, "./") ? without_start(reference, 2) : reference;
+        starts_with(import->name, "./") ? slice_skip(import->name, 2) : import->name;
+    struct slice wanted = starts_with(reference, "./") ? slice_skip(reference, 2) : reference;
     if (!slice_equals(name, wanted) && !slice_equals(import->name, uri)) continue;
     struct json_object *value = json_parse(library->schema, source, import->text);
     if (!value) return schema_import_error(source, import->name);
@@ -227,7 +223,7 @@ static struct json_object *find_part(struct json_object *value, const char *name
 static bool follow_pointer(const struct json_library *library, struct slice pointer,
                            struct json_location *location) {
   struct slice part;
-  pointer = without_start(pointer, 1);
+  pointer = slice_skip(pointer, 1);
   while (location->value && text_take_item(&pointer, '/', &part))
     *location = json_step(library, *location,
                           find_part(location->value, decode_part(&library->schema->arena, part)));
@@ -238,7 +234,7 @@ bool json_resolve(struct json_library *library, struct json_location from, struc
                   struct json_location *found) {
   struct arena *arena = &library->schema->arena;
   struct slice path = text_before(reference, '#');
-  struct slice fragment = without_start(reference, path.length + (path.length < reference.length));
+  struct slice fragment = slice_skip(reference, path.length + (path.length < reference.length));
   struct slice uri = path.length ? join_uri(arena, from.resource->uri, path) : from.resource->uri;
   const struct json_address *address = path.length ? find_address(library, uri) : NULL;
   *found = address ? address->location : (struct json_location){from.resource->root, from.resource};
