@@ -55,12 +55,7 @@ void srwv_handle_get_metadata(struct srwv_call *call) {
     srwv_list_topics(call, metadata_respond);
     return;
   }
-  if (!srwv_begin_topics(call, request->topics.count)) return;
-  for (int32_t i = 0; i < request->topics.count; i++) {
-    call->topics.items[i].name = request->topics.items[i];
-  }
-  call->topics.on_done = metadata_respond;
-  topic_set_find(&call->topics);
+  srwv_find_topics(call, request->topics.items, request->topics.count, metadata_respond);
 }
 
 /* ------------------------------------------------------------------ brokers */

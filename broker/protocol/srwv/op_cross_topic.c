@@ -167,10 +167,7 @@ static void commit_on_names(struct request *request, const struct control_result
     return;
   }
   const struct name_list names = cross_topic_topics(request, result);
-  if (!srwv_begin_topics(call, (int32_t)names.count)) return;
-  for (size_t i = 0; i < names.count; i++) call->topics.items[i].name = names.items[i];
-  call->topics.on_done = commit_on_topics;
-  topic_set_find(&call->topics);
+  srwv_find_topics(call, names.items, (int32_t)names.count, commit_on_topics);
 }
 
 void srwv_handle_cross_topic_txn_commit(struct srwv_call *call) {

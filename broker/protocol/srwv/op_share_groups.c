@@ -22,15 +22,6 @@
     }                                                                                       \
   } while (0)
 
-static void share_find_topics(struct srwv_call *call, const struct slice *names, int32_t count,
-                              void (*on_done)(struct request *request)) {
-  topic_set_release(&call->topics);
-  if (!srwv_begin_topics(call, count)) return;
-  for (int32_t i = 0; i < count; i++) call->topics.items[i].name = names[i];
-  call->topics.on_done = on_done;
-  topic_set_find(&call->topics);
-}
-
 /* ------------------------------------------------------------------ heartbeats */
 
 static void heartbeat_respond(struct srwv_call *call, enum srwv_error error) {
@@ -74,7 +65,8 @@ static void heartbeat_on_result(struct request *request, const struct control_re
   }
   response->member_epoch = (int32_t)member.epoch;
   response->heartbeat_interval_ms = member.heartbeat_interval_ms;
-  share_find_topics(call, member.topics, member.topic_count, heartbeat_on_topics);
+  topic_set_release(&call->topics); /* those of the request */
+  srwv_find_topics(call, member.topics, member.topic_count, heartbeat_on_topics);
 }
 
 /* The subscribed topics are added to the group, so the client needs read access to them. */
@@ -116,7 +108,7 @@ void srwv_handle_share_group_heartbeat(struct srwv_call *call) {
     heartbeat_respond(call, SRWV_INVALID_REQUEST);
     return;
   }
-  share_find_topics(call, request->topics.items, request->topics.count, heartbeat_query);
+  srwv_find_topics(call, request->topics.items, request->topics.count, heartbeat_query);
 }
 
 void srwv_handle_share_group_join(struct srwv_call *call) {
@@ -201,7 +193,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
   if (srwv_query_failed(call, result)) return;
   struct share_group_views *groups = share_groups_decode(request, result);
   call->request.state = groups;
-  share_find_topics(call, groups->topics, groups->topic_count, describe_on_topics);
+  srwv_find_topics(call, groups->topics, groups->topic_count, describe_on_topics);
 }
 
 static void describe_on_loaded(struct request *base) {

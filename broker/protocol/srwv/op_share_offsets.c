@@ -199,12 +199,7 @@ static void delete_on_checked(struct request *base, const struct access_result *
   struct srwv_call *call = srwv_call_of(base);
   const struct srwv_delete_share_group_offsets_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
-  if (!srwv_begin_topics(call, request->topics.count)) return;
-  for (int32_t i = 0; i < request->topics.count; i++) {
-    call->topics.items[i].name = request->topics.items[i];
-  }
-  call->topics.on_done = delete_on_topics;
-  topic_set_find(&call->topics);
+  srwv_find_topics(call, request->topics.items, request->topics.count, delete_on_topics);
 }
 
 void srwv_handle_delete_share_group_offsets(struct srwv_call *call) {

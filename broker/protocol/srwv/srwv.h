@@ -219,6 +219,11 @@ void srwv_create_missing(struct srwv_call *call, void (*on_done)(struct request 
  * it responds and returns false. */
 bool srwv_begin_topics(struct srwv_call *call, int32_t count) __attribute__((warn_unused_result));
 
+/* Looks up the named topics into call->topics. On failure, responds instead of calling `on_done`.
+ */
+void srwv_find_topics(struct srwv_call *call, const struct slice *names, int32_t count,
+                      void (*on_done)(struct request *request));
+
 /* Loads all topics into call->topics, with an error for unauthorized ones. The definitions are
  * partial; see topic_from_list_row(). On failure, responds instead of calling `on_done`. */
 void srwv_list_topics(struct srwv_call *call, void (*on_done)(struct request *request));

@@ -80,6 +80,14 @@ bool srwv_begin_topics(struct srwv_call *call, int32_t count) {
   return srwv_check_allocation(call, has_items);
 }
 
+void srwv_find_topics(struct srwv_call *call, const struct slice *names, int32_t count,
+                      void (*on_done)(struct request *request)) {
+  if (!srwv_begin_topics(call, count)) return;
+  for (int32_t i = 0; i < count; i++) call->topics.items[i].name = names[i];
+  call->topics.on_done = on_done;
+  topic_set_find(&call->topics);
+}
+
 void srwv_find_topic(struct srwv_call *call, struct slice name, bool creates,
                      void (*on_found)(struct srwv_call *call, struct topic *topic)) {
   if (!srwv_begin_topics(call, 1)) return;
