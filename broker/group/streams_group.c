@@ -1,6 +1,7 @@
 #include "group/streams_group.h"
 
 #include "base/hash.h"
+#include "base/json_scan.h"
 #include "group/classic_group.h"
 #include "group/heartbeats.h"
 #include "group/streams_json.h"
@@ -68,7 +69,7 @@ static void heartbeat_on_created(struct request *request, const char *failure) {
 /* Fills in the result, and returns the internal topics to create. */
 static struct streams_internal_topics heartbeat_decode(struct arena *arena, struct slice json,
                                                        struct streams_result *result) {
-  struct json_object *response = streams_json_parse(json);
+  struct json_object *response = json_scan_parse_own(json);
   struct json_object *statuses = json_object_object_get(response, "statuses");
   for (int i = 0; i < STREAMS_STATUS_COUNT; i++) {
     result->statuses[i] = streams_json_text(arena, statuses, status_names[i]);
@@ -256,7 +257,7 @@ struct streams_group_views streams_groups_decode(struct request *request,
                                          .state = db_get_bytes(result->rows, row, GROUP_STATE)};
     if (request->exceeded) continue;
     struct json_object *description =
-        streams_json_parse(db_get_bytes(result->rows, row, GROUP_DESCRIPTION));
+        json_scan_parse_own(db_get_bytes(result->rows, row, GROUP_DESCRIPTION));
     streams_json_read_group(&request->arena, description, group);
     json_object_put(description);
     const struct name_list topics = streams_topology_topics(&request->arena, &group->topology);

@@ -182,10 +182,6 @@ const char *streams_json_write_heartbeat(struct request *request,
 
 /* ------------------------------------------------------------------ reading */
 
-struct json_object *streams_json_parse(struct slice text) {
-  return json_scan_parse_own(text);
-}
-
 static struct json_object *member_of(struct json_object *object, const char *name) {
   return json_object_object_get(object, name);
 }

@@ -12,9 +12,6 @@ const char *streams_json_write_heartbeat(struct request *request,
                                          const struct streams_heartbeat *heartbeat,
                                          struct slice *json);
 
-/* Parses a document that PostgreSQL has produced. Release it with json_object_put(). */
-struct json_object *streams_json_parse(struct slice text) __attribute__((warn_unused_result));
-
 /* These read a member of `object` into the arena. A member that is missing or null is absent. */
 struct slice streams_json_text(struct arena *arena, struct json_object *object, const char *name);
 int32_t streams_json_int(struct json_object *object, const char *name); /* absent: 0 */

@@ -201,16 +201,12 @@ static void keep_texts(struct topic_list *list) {
   }
 }
 
-static void reject_without_stats(struct api_call *call) {
-  api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable",
-             "PostgreSQL is unavailable.");
-}
-
 static void on_stats(struct stats_wait *wait, const struct stats_results *results) {
   struct topic_list *list = container_of(wait, struct topic_list, wait);
   struct api_call *call = list->call;
   if (results == NULL) {
-    reject_without_stats(call);
+    api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable",
+               "PostgreSQL is unavailable.");
     return;
   }
   list->taken_us = results->taken_us;

@@ -32,6 +32,6 @@ enum srwv_error srwv_membership_error(enum consumer_status status);
 enum srwv_error srwv_group_access_error(const struct srwv_call *call, struct slice group);
 
 /* Responds with success, or with the error for `status`. */
-void srwv_respond_group_status(struct srwv_call *call, enum classic_status status);
+void srwv_respond_group_status(struct request *request, enum classic_status status);
 
 #endif

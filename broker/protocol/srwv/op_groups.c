@@ -40,7 +40,8 @@ enum srwv_error srwv_group_error(enum classic_status status) {
   return SRWV_UNKNOWN_ERROR;
 }
 
-void srwv_respond_group_status(struct srwv_call *call, enum classic_status status) {
+void srwv_respond_group_status(struct request *request, enum classic_status status) {
+  struct srwv_call *call = srwv_call_of(request);
   enum srwv_error error = srwv_group_error(status);
   if (error) {
     srwv_fail(call, error, "%s",
@@ -159,7 +160,7 @@ static void sync_on_done(struct request *request, const struct classic_result *r
   struct srwv_call *call = srwv_call_of(request);
   struct srwv_sync_group_response *response = call->response;
   response->assignment = result->assignment;
-  srwv_respond_group_status(call, result->status);
+  srwv_respond_group_status(request, result->status);
 }
 
 void srwv_handle_sync_group(struct srwv_call *call) {
@@ -186,7 +187,7 @@ void srwv_handle_sync_group(struct srwv_call *call) {
 static void leave_on_done(struct request *request, enum classic_status status,
                           const enum classic_status *of_members) {
   bool is_unknown = status == CLASSIC_OK && of_members[0] == CLASSIC_UNKNOWN_GROUP;
-  srwv_respond_group_status(srwv_call_of(request), is_unknown ? CLASSIC_UNKNOWN_GROUP : status);
+  srwv_respond_group_status(request, is_unknown ? CLASSIC_UNKNOWN_GROUP : status);
 }
 
 static void leave_on_checked(struct request *base, const struct access_result *result) {
@@ -204,14 +205,10 @@ void srwv_handle_leave_group(struct srwv_call *call) {
   srwv_check_view(call, request->group_id, leave_on_checked);
 }
 
-static void heartbeat_on_done(struct request *request, enum classic_status status) {
-  srwv_respond_group_status(srwv_call_of(request), status);
-}
-
 void srwv_handle_heartbeat(struct srwv_call *call) {
   const struct srwv_heartbeat_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
   struct slice member = request->member_id.data ? request->member_id : slice_text("");
   classic_group_heartbeat(&call->request, request->group_id, member, slice_of(NULL, 0),
-                          request->generation_id, heartbeat_on_done);
+                          request->generation_id, srwv_respond_group_status);
 }

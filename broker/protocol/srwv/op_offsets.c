@@ -11,10 +11,6 @@
 
 /* ------------------------------------------------------------------ CommitOffset */
 
-static void commit_on_done(struct request *request, enum classic_status status) {
-  srwv_respond_group_status(srwv_call_of(request), status);
-}
-
 /* A commit without a generation is accepted even if the group has members. */
 static void commit_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_commit_offset_request *request = call->body;
@@ -24,7 +20,7 @@ static void commit_on_topic(struct srwv_call *call, struct topic *topic) {
   commit->member = is_member ? request->member_id : slice_of(NULL, 0);
   commit->generation = is_member ? request->generation_id : -1;
   commit->is_forced = !is_member;
-  commit->on_done = commit_on_done;
+  commit->on_done = srwv_respond_group_status;
   group_offsets_add(commit, topic->log_id, request->partition, request->offset, -1,
                     slice_of(NULL, 0));
   group_offsets_commit(&call->request, commit);
