@@ -187,11 +187,11 @@ static void guess_name(struct cli *cli, const char *message, char guess[static C
   }
 }
 
-int api_report(struct cli *cli, struct json_object *error, int http_status, const char *hint) {
+int api_report(struct cli *cli, struct json_object *error, int http_status) {
   const char *sentence = api_string(error, "message");
   char *message = reword(sentence ? sentence : "The request failed.");
   char guess[CLI_GUESS] = "";
-  if (hint == NULL) hint = find_hint(api_string(error, "error"));
+  const char *hint = find_hint(api_string(error, "error"));
   if (hint == NULL) guess_name(cli, message, guess);
   (void)cli_error("%s%s%s", message, hint ? ". " : "", hint ? hint : guess);
   if (cli_is_verbose) fprintf(stderr, "%d %s\n", http_status, json_object_to_json_string(error));
@@ -204,7 +204,7 @@ int api_request(struct cli *cli, const char *route, struct json_object *paramete
   struct json_object *body;
   int http_status;
   int status = api_try(cli, route, parameters, &body, &http_status);
-  if (status == EXIT_DONE && http_status >= 400) status = api_report(cli, body, http_status, NULL);
+  if (status == EXIT_DONE && http_status >= 400) status = api_report(cli, body, http_status);
   if (response) *response = status == EXIT_DONE ? json_object_get(body) : NULL;
   json_object_put(body);
   return status;

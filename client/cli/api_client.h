@@ -45,8 +45,8 @@ int api_request_all(struct cli *cli, const char *route, struct json_object *para
 int api_try(struct cli *cli, const char *route, struct json_object *parameters,
             struct json_object **response, int *http_status) __attribute__((warn_unused_result));
 
-/* Reports such an error response, followed by `hint` unless it is NULL. Returns the exit status. */
-int api_report(struct cli *cli, struct json_object *error, int http_status, const char *hint);
+/* Reports such an error response, with a hint if there is one. Returns the exit status. */
+int api_report(struct cli *cli, struct json_object *error, int http_status);
 
 /* ---- responses ------------------------------------------------------------------------------- */
 

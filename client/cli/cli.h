@@ -74,7 +74,8 @@ int cli_main(int argc, char **argv);
 const struct cli_command *cli_find_command(int count, char **words, int *used);
 
 /* Like options_parse(), with the global options added. Requires `minimum` to `maximum` positional
- * arguments (maximum < 0: unlimited). Returns false if the command should exit with `*status`. */
+ * arguments (maximum < 0: unlimited). Returns false if the command should exit with `*status`,
+ * which is otherwise EXIT_DONE. */
 bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv, int minimum,
                int maximum, int *word_count, int *status) __attribute__((warn_unused_result));
 

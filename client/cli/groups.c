@@ -15,17 +15,6 @@ const char *group_text(struct json_object *object, const char *name) {
   return json_object_object_get_ex(object, name, &value) ? json_object_get_string(value) : "";
 }
 
-struct json_object *group_array(struct json_object *object, const char *name) {
-  struct json_object *value;
-  bool is_array = json_object_object_get_ex(object, name, &value) &&
-                  json_object_is_type(value, json_type_array);
-  return is_array ? value : NULL;
-}
-
-size_t group_length(struct json_object *array) {
-  return array ? json_object_array_length(array) : 0;
-}
-
 /* ---- groups ---------------------------------------------------------------------------------- */
 
 int groups_list(struct cli *cli, const char *list, const char *type, struct json_object **all) {

@@ -25,9 +25,7 @@ int group_print_members(const struct cli *cli, struct json_object *group)
 int group_committed(struct cli *cli, const char *group, const char *topic, int32_t partition,
                     int64_t *committed) __attribute__((warn_unused_result));
 
-/* Accessors for the broker's JSON. A missing member yields "" or NULL. */
+/* A member of the broker's JSON as text, or "" if it is missing. */
 const char *group_text(struct json_object *object, const char *name);
-struct json_object *group_array(struct json_object *object, const char *name);
-size_t group_length(struct json_object *array);
 
 #endif

@@ -15,7 +15,7 @@
 /* ---- brokers and topics ---------------------------------------------------------------------- */
 
 static void take_brokers(struct overview *overview, struct json_object *list) {
-  size_t count = group_length(list);
+  size_t count = api_length(list);
   overview->brokers = memory_allocate_zeroed(count + 1, sizeof *overview->brokers);
   for (size_t i = 0; i < count; i++) {
     struct json_object *broker = json_object_array_get_idx(list, i);
@@ -29,7 +29,7 @@ static void take_brokers(struct overview *overview, struct json_object *list) {
 
 /* Partitions come sorted by topic. */
 static void take_topics(struct overview *overview, struct json_object *list) {
-  size_t count = group_length(list);
+  size_t count = api_length(list);
   overview->topics = memory_allocate_zeroed(count + 1, sizeof *overview->topics);
   for (size_t i = 0; i < count; i++) {
     struct json_object *partition = json_object_array_get_idx(list, i);
@@ -59,8 +59,8 @@ static int query_brokers(struct cli *cli, struct overview *overview) {
   free(text);
   if (!cluster) return cli_error("CLUSTER_STATUS response is not valid JSON");
   overview->taken_at = clock_monotonic_us();
-  take_brokers(overview, group_array(cluster, "brokers"));
-  take_topics(overview, group_array(cluster, "partitions"));
+  take_brokers(overview, api_member(cluster, "brokers"));
+  take_topics(overview, api_member(cluster, "partitions"));
   if (json_object_object_get_ex(cluster, "storage", NULL)) {
     overview->storage = memory_copy_text(group_text(cluster, "storage"));
     overview->has_storage_problem = strcmp(group_text(cluster, "storage_state"), "ok") != 0;

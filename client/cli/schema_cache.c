@@ -44,7 +44,7 @@ static int fetch(struct cli *cli, const char *name, struct cached_schema *schema
   } else if (http_status == 404) {
     snprintf(schema->problem, sizeof schema->problem, "schema %s does not exist", name);
   } else if (http_status >= 400) {
-    status = api_report(cli, response, http_status, NULL);
+    status = api_report(cli, response, http_status);
   } else {
     parse_response(response, schema);
   }

@@ -154,7 +154,6 @@ static int change_each(struct cli *cli, int argc, char **argv, const char *route
                                .examples = example};
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
-  status = EXIT_DONE;
   for (int i = 0; i < words && status == EXIT_DONE; i++) {
     status = api_request(cli, route, API_FIELDS({"connector", argv[i]}), NULL);
   }

@@ -190,7 +190,6 @@ int cmd_group_delete(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
-  status = EXIT_DONE;
   for (int i = 0; i < words && status == EXIT_DONE; i++) {
     status = api_request(cli, "DELETE /groups/{group}", API_FIELDS({"group", argv[i]}), NULL);
     if (status == EXIT_DONE) status = print_deleted(cli, argv[i]);

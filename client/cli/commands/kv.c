@@ -165,7 +165,6 @@ int cmd_kv_delete(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 2, -1, &words, &status)) return status;
-  status = EXIT_DONE;
   for (int i = 1; i < words && status == EXIT_DONE; i++) {
     struct json_object *response;
     status = api_request(

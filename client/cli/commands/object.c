@@ -167,7 +167,6 @@ int cmd_object_delete(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 2, -1, &words, &status)) return status;
-  status = EXIT_DONE;
   for (int i = 1; i < words && status == EXIT_DONE; i++) {
     status = api_request(cli, "DELETE /stores/{store}/objects",
                          API_FIELDS({"store", argv[0]}, {"name", argv[i]}), NULL);

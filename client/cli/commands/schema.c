@@ -214,14 +214,13 @@ static int inherit_compatibility(struct cli *cli, const char *subject,
   int status = api_try(cli, "DELETE /subjects/{subject}/compatibility",
                        API_FIELDS({"subject", subject}), response, &http_status);
   if (status != EXIT_DONE) return status;
-  if (http_status >= 400 && http_status != 404)
-    return api_report(cli, *response, http_status, NULL);
+  if (http_status >= 400 && http_status != 404) return api_report(cli, *response, http_status);
   bool had_level = http_status != 404;
   json_object_put(*response);
   status = api_try(cli, "GET /subjects/{subject}", API_FIELDS({"subject", subject}), response,
                    &http_status);
   if (status != EXIT_DONE || http_status < 400) return status;
-  if (http_status != 404 || !had_level) return api_report(cli, *response, http_status, NULL);
+  if (http_status != 404 || !had_level) return api_report(cli, *response, http_status);
   json_object_put(*response);
   *response = API_FIELDS({"subject", subject});
   return EXIT_DONE;

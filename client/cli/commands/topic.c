@@ -132,7 +132,7 @@ static int try_create(struct cli *cli, struct json_object *settings, bool *is_cr
   int status = api_try(cli, "POST /topics", json_object_get(settings), &response, &http_status);
   *is_created = !slice_equals_text(slice_text(api_string(response, "error")), "topic_exists");
   if (status == EXIT_DONE && *is_created && http_status >= 400) {
-    status = api_report(cli, response, http_status, NULL);
+    status = api_report(cli, response, http_status);
   }
   json_object_put(response);
   return status;
@@ -418,7 +418,7 @@ static int delete_topic(struct cli *cli, const char *topic, bool if_exists) {
       api_try(cli, "DELETE /topics/{topic}", API_FIELDS({"topic", topic}), &response, &http_status);
   bool is_deleted = http_status < 400;
   if (status == EXIT_DONE && !is_deleted && !(if_exists && http_status == 404)) {
-    status = api_report(cli, response, http_status, NULL);
+    status = api_report(cli, response, http_status);
   }
   json_object_put(response);
   if (status != EXIT_DONE) return status;

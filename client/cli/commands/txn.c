@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api_client.h"
 #include "base/buffer.h"
 #include "base/json_scan.h"
 #include "base/memory.h"
@@ -38,9 +39,9 @@ int cmd_txn_status(struct cli *cli, int argc, char **argv) {
 /* ---- txn list -------------------------------------------------------------------------------- */
 
 static void add_transaction(struct table *table, struct json_object *row) {
-  struct json_object *touched = group_array(row, "partitions");
+  struct json_object *touched = api_member(row, "partitions");
   struct buffer partitions = {0};
-  for (size_t i = 0; i < group_length(touched); i++) {
+  for (size_t i = 0; i < api_length(touched); i++) {
     buffer_append_format(&partitions, "%s%s", i ? "," : "",
                          json_object_get_string(json_object_array_get_idx(touched, i)));
   }
@@ -82,7 +83,7 @@ int cmd_txn_list(struct cli *cli, int argc, char **argv) {
     return cli_error("TXN_STATUS response is not a list");
   }
   struct table table = TABLE(columns);
-  for (size_t i = 0; i < group_length(list); i++) {
+  for (size_t i = 0; i < api_length(list); i++) {
     add_transaction(&table, json_object_array_get_idx(list, i));
   }
   json_object_put(list);
