@@ -29,12 +29,6 @@ bool srwv_configs_end(struct srwv_call *call, struct srwv_configs *configs) {
 
 /* ------------------------------------------------------------------ AlterConfig */
 
-static void alter_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = srwv_call_of(request);
-  topics_forget(call->request.front_end->services.topics, call->topics.items->name);
-  srwv_respond_result(request, result);
-}
-
 static void alter_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_alter_config_request *request = call->body;
   struct srwv_configs configs = {0};
@@ -47,7 +41,7 @@ static void alter_on_topic(struct srwv_call *call, struct topic *topic) {
                                       .mode = TOPIC_ALTER,
                                       .configs = configs.object,
                                       .keeps_unknown = true};
-  save_topic(&call->request, &change, alter_on_done);
+  save_topic(&call->request, &change, srwv_respond_topic_change);
 }
 
 void srwv_handle_alter_config(struct srwv_call *call) {

@@ -48,14 +48,9 @@ void srwv_handle_create_topic(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ DeleteTopic */
 
-static void delete_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = srwv_call_of(request);
-  topics_forget(call->request.front_end->services.topics, call->topics.items->name);
-  srwv_respond_result(request, result);
-}
-
 static void delete_on_topic(struct srwv_call *call, struct topic *topic) {
-  topic_definitions_delete(&call->request, slice_text(topic->name), false, delete_on_done);
+  topic_definitions_delete(&call->request, slice_text(topic->name), false,
+                           srwv_respond_topic_change);
 }
 
 void srwv_handle_delete_topic(struct srwv_call *call) {
@@ -139,7 +134,7 @@ static void partitions_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_create_partitions_request *request = call->body;
   const struct topic_change change = {.name = slice_text(topic->name),
                                       .partitions = request->total_partitions};
-  add_partitions(&call->request, &change, delete_on_done);
+  add_partitions(&call->request, &change, srwv_respond_topic_change);
 }
 
 void srwv_handle_create_partitions(struct srwv_call *call) {

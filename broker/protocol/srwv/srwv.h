@@ -224,6 +224,9 @@ bool srwv_begin_topics(struct srwv_call *call, int32_t count) __attribute__((war
 void srwv_find_topics(struct srwv_call *call, const struct slice *names, int32_t count,
                       void (*on_done)(struct request *request));
 
+/* Like srwv_respond_result(), after forgetting the cached topic that srwv_find_topic() found. */
+void srwv_respond_topic_change(struct request *request, const struct control_result *result);
+
 /* Loads all topics into call->topics, with an error for unauthorized ones. The definitions are
  * partial; see topic_from_list_row(). On failure, responds instead of calling `on_done`. */
 void srwv_list_topics(struct srwv_call *call, void (*on_done)(struct request *request));

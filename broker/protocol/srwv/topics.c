@@ -132,3 +132,8 @@ void srwv_list_topics(struct srwv_call *call, void (*on_done)(struct request *re
   call->topics.on_done = on_done;
   topic_admin_list(&call->request, srwv_take_list);
 }
+
+void srwv_respond_topic_change(struct request *request, const struct control_result *result) {
+  topics_forget(request->front_end->services.topics, srwv_call_of(request)->topics.items->name);
+  srwv_respond_result(request, result);
+}
