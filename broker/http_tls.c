@@ -17,13 +17,10 @@ static struct tls_files files_of(const struct config *config) {
 }
 
 static void report_certificate(const struct tls_files *files, const struct tls_server *tls) {
-  static struct metric *expiry;
-  if (!expiry) {
-    expiry = metric_gauge(
-        "pgcursus_http_tls_certificate_expiry_timestamp_seconds",
-        "Expiry time of the HTTP port's certificate, in seconds since the Unix epoch.", NULL, NULL);
-  }
-  metric_set(metric_with(expiry, NULL, NULL), (double)tls_server_expiry(tls));
+  struct metric_series *expiry = metric_plain_gauge(
+      "pgcursus_http_tls_certificate_expiry_timestamp_seconds",
+      "Expiry time of the HTTP port's certificate, in seconds since the Unix epoch.");
+  metric_set(expiry, (double)tls_server_expiry(tls));
   report_event(REPORT_INFO, "HTTP certificate loaded", "certificate", files->certificate, NULL);
 }
 

@@ -29,20 +29,16 @@ static struct tls_files files_of(const struct config *config,
 }
 
 void security_export_expiry(const struct endpoint *endpoints) {
-  static struct metric *expiry;
   int64_t earliest = INT64_MAX;
   for (const struct endpoint *endpoint = endpoints; endpoint; endpoint = endpoint->next) {
     int64_t at = endpoint->tls ? tls_server_expiry(endpoint->tls) : INT64_MAX;
     if (at < earliest) earliest = at;
   }
   if (earliest == INT64_MAX) return;
-  if (!expiry) {
-    expiry = metric_gauge(
-        "pgcursus_tls_certificate_expiry_timestamp_seconds",
-        "Earliest expiry time of the listeners' TLS certificates, in seconds since the Unix epoch.",
-        NULL, NULL);
-  }
-  metric_set(metric_with(expiry, NULL, NULL), (double)earliest);
+  struct metric_series *expiry = metric_plain_gauge(
+      "pgcursus_tls_certificate_expiry_timestamp_seconds",
+      "Earliest expiry time of the listeners' TLS certificates, in seconds since the Unix epoch.");
+  metric_set(expiry, (double)earliest);
 }
 
 static void report_certificate(const char *path, const struct tls_server *tls) {

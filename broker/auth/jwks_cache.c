@@ -170,14 +170,11 @@ static void register_metrics(struct jwks_cache *cache) {
   cache->fetches = metric_counter(
       "pgcursus_oauth_jwks_fetches_total",
       "Fetches of the OAuth issuer's key set, by outcome (ok or failed).", "outcome", NULL);
-  struct metric *keys = metric_gauge("pgcursus_oauth_jwks_keys",
-                                     "Usable keys in the OAuth issuer's key set.", NULL, NULL);
-  struct metric *fetched_at = metric_gauge(
+  cache->key_count =
+      metric_plain_gauge("pgcursus_oauth_jwks_keys", "Usable keys in the OAuth issuer's key set.");
+  cache->fetched_at = metric_plain_gauge(
       "pgcursus_oauth_jwks_fetch_timestamp_seconds",
-      "Time of the last successful fetch of the key set, in seconds since the Unix epoch.", NULL,
-      NULL);
-  cache->key_count = metric_with(keys, NULL, NULL);
-  cache->fetched_at = metric_with(fetched_at, NULL, NULL);
+      "Time of the last successful fetch of the key set, in seconds since the Unix epoch.");
 }
 
 struct jwks_cache *jwks_cache_open(const struct jwks_cache_options *options) {
