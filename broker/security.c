@@ -1,7 +1,6 @@
 /* Loads the configured certificates and logs their status. File contents are never logged. */
 #include "security.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 

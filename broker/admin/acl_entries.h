@@ -6,7 +6,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "auth/acls.h"
 #include "base/slice.h"
 #include "db/array.h"
 #include "server/request.h"

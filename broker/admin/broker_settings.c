@@ -5,7 +5,6 @@
 #include "config/config.h"
 #include "net/endpoint.h"
 #include "server/brokers.h"
-#include "server/rows.h"
 
 static const struct known_setting {
   const char *own_name, *name;

@@ -5,7 +5,6 @@
 #ifndef PGCURSUS_ADMIN_GROUP_VIEWS_H
 #define PGCURSUS_ADMIN_GROUP_VIEWS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "db/control.h"

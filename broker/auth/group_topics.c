@@ -1,7 +1,6 @@
 #include "auth/group_topics.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <uthash.h>
 
 #include "base/memory.h"

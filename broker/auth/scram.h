@@ -4,7 +4,6 @@
 #define PGCURSUS_AUTH_SCRAM_H
 
 #include <stdbool.h>
-#include <stddef.h>
 
 #include "base/buffer.h"
 #include "base/credential.h"

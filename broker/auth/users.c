@@ -3,7 +3,6 @@
  * derived from them must never be logged. */
 #include "auth/users.h"
 
-#include <ev.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,7 +5,6 @@
 #include <lz4hc.h>
 
 #include "base/compress_codec.h"
-#include "base/cursor.h"
 #include "base/memory.h"
 
 #define LZ4_DESCRIPTOR_FLAGS 4u /* offset of the descriptor's flag byte, after the magic */

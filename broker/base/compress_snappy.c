@@ -4,7 +4,6 @@
  * only if it is within the limit and the input is long enough to produce it. */
 #include <endian.h>
 #include <snappy-c.h>
-#include <stdbool.h>
 
 #include "base/compress_codec.h"
 #include "base/cursor.h"

@@ -1,8 +1,6 @@
 /* One reader and one writer for all messages, driven by their layouts. */
 #include "base/message.h"
 
-#include <limits.h>
-
 #include "base/storable_text.h"
 #include "base/text.h"
 

@@ -15,7 +15,6 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "base/slice.h"
 
 #define uthash_malloc(size) memory_allocate(size)
 #include <uthash.h>

@@ -5,8 +5,6 @@
 #ifndef PGCURSUS_BASE_METRICS_H
 #define PGCURSUS_BASE_METRICS_H
 
-#include <stdint.h>
-
 #include "base/buffer.h"
 
 struct metric;        /* a family: name, help, type, label names */

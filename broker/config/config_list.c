@@ -1,7 +1,6 @@
 /* Parses the list settings sasl_users and static_consumer_groups from JSON in which all scalars are
  * strings (see config_file.c). The read_*() functions return NULL or an allocated error message. */
 #include <json-c/json.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>

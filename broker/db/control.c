@@ -7,7 +7,6 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "base/clock.h"
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"

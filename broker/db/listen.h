@@ -4,7 +4,6 @@
 #define PGCURSUS_DB_LISTEN_H
 
 #include <stdbool.h>
-#include <stdint.h>
 
 struct database;
 struct listen;

@@ -13,7 +13,6 @@
 #include <sys/ioctl.h>
 #include <uthash.h>
 
-#include "base/clock.h"
 #include "base/deferred.h"
 #include "base/memory.h"
 #include "base/metrics.h"

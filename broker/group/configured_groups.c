@@ -4,7 +4,6 @@
 
 #include <ev.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"

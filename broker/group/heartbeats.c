@@ -1,7 +1,6 @@
 #include "group/heartbeats.h"
 
 #include <ev.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <uthash.h>

@@ -3,7 +3,6 @@
 #ifndef PGCURSUS_GROUP_OFFSET_LOOKUPS_H
 #define PGCURSUS_GROUP_OFFSET_LOOKUPS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/slice.h"

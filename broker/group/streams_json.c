@@ -1,6 +1,5 @@
 #include "group/streams_json.h"
 
-#include "base/json_scan.h"
 #include "base/text.h"
 #include "group/classic_group.h"
 

@@ -5,7 +5,6 @@
  * loop. */
 #include <errno.h>
 #include <stdlib.h>
-#include <utlist.h>
 
 #include "base/clock.h"
 #include "base/memory.h"

@@ -1,6 +1,5 @@
 #include "net/host.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <ifaddrs.h>
 #include <inttypes.h>

@@ -12,7 +12,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "auth/acls.h"
 #include "base/slice.h"
 #include "db/control.h"
 #include "registry/format/schema.h"

@@ -3,7 +3,6 @@
 #include "server/access.h"
 
 #include <stddef.h>
-#include <string.h>
 
 #include "auth/group_topics.h"
 #include "auth/users.h"

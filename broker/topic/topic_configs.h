@@ -4,12 +4,10 @@
 #define PGCURSUS_TOPIC_TOPIC_CONFIGS_H
 
 #include <stdbool.h>
-#include <stdint.h>
 
 #include "base/arena.h"
 #include "base/buffer.h"
 #include "base/slice.h"
-#include "db/control.h"
 
 enum topic_config_type {
   TOPIC_CONFIG_BOOLEAN,

@@ -6,7 +6,6 @@
 #include "group/offset_commit.h"
 #include "log/transactions.h"
 #include "server/access.h"
-#include "server/client.h"
 #include "server/request.h"
 
 void txn_producer_init(struct request *request, const struct txn_producer *last, int64_t timeout_ms,

@@ -1,7 +1,6 @@
 /* `completion`: the shell scripts, and the --words mode that they call on each Tab. */
 #include "completion.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "api_client.h"

@@ -1,7 +1,6 @@
 /* See overview.h. */
 #include "overview.h"
 
-#include <inttypes.h>
 #include <json-c/json.h>
 #include <stdlib.h>
 #include <string.h>

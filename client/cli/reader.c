@@ -2,7 +2,6 @@
 #include "reader.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "base/text.h"
 

@@ -4,7 +4,6 @@
  * permanently broken. The only command-specific knowledge here is that PUBLISH with acks 0 has no
  * response and READ_STREAM may have two. */
 #include <errno.h>
-#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>

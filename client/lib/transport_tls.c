@@ -4,7 +4,6 @@
  * The broker's certificate and its host name or address are verified unless `insecure` is set. */
 #include <arpa/inet.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 #include <poll.h>

@@ -11,7 +11,6 @@
 
 #include "auth/users.h"
 #include "base/json_scan.h"
-#include "base/memory.h"
 #include "base/text.h"
 #include "db/error_code.h"
 #include "http/api/login.h"

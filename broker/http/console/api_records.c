@@ -4,7 +4,6 @@
  * cannot look into packed topics or apply filters to decoded values, so for those
  * choose_page_rows.sql returns whole rows of the log, which a worker thread unpacks. For a tiered
  * topic it also returns blocks in remote storage, which are loaded first. */
-#include <stdlib.h>
 
 #include "base/memory.h"
 #include "db/array.h"

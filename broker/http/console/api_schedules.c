@@ -1,6 +1,5 @@
 /* GET /schedules: the recurring jobs of the topics that the client may describe. */
 #include "http/console/routes.h"
-#include "http/json.h"
 #include "server/access.h"
 #include "server/rows.h"
 

@@ -6,9 +6,7 @@
 #include <string.h>
 
 #include "admin/partition_logs.h"
-#include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"
-#include "auth/acls.h"
 #include "base/clock.h"
 #include "base/text.h"
 #include "cluster/stats.h"

@@ -3,7 +3,6 @@
 
 #include "auth/users.h"
 #include "http/console/routes.h"
-#include "http/json.h"
 
 static CONTROL_STATEMENT(
     show_users, .base.sql = "SELECT * FROM pgcursus_internal.show_users($1::jsonb,$2,$3,$4)",

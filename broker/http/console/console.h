@@ -2,8 +2,6 @@
 #ifndef PGCURSUS_HTTP_CONSOLE_CONSOLE_H
 #define PGCURSUS_HTTP_CONSOLE_CONSOLE_H
 
-#include <stdbool.h>
-
 struct console;
 struct db_health;
 struct exchange;

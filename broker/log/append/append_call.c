@@ -1,5 +1,4 @@
 /* Encodes the rows of a batch as calls of the SQL append functions. Performs no I/O. */
-#include <stdlib.h>
 
 #include "base/memory.h"
 #include "log/append/append_batch.h"

@@ -1,7 +1,6 @@
 /* Merging, encoding and result decoding for append_events(). Performs no I/O. Two events of one
  * stream must never share a call, because the second one's version could not be checked. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/memory.h"
 #include "db/array.h"

@@ -2,7 +2,6 @@
  * topic is reloaded once. Their items are then revalidated in order and keep their positions. */
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 #include <utlist.h>
 
 #include "base/memory.h"

@@ -15,7 +15,6 @@
 #define PGCURSUS_LOG_READ_READ_H
 
 #include <stdbool.h>
-#include <stddef.h>
 #include <stdint.h>
 
 #include "log/batch.h"

@@ -8,10 +8,8 @@
 #define PGCURSUS_LOG_REMOTE_OBJECT_FORMAT_H
 
 #include <stdbool.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include "base/buffer.h"
 #include "log/batch.h"
 
 /* Where a block is in its object, and how to verify it. */

@@ -3,7 +3,6 @@
 #include <endian.h>
 
 #include "base/text.h"
-#include "log/remote/thrift.h"
 
 const struct parquet_leaf parquet_leaves[PARQUET_COLUMN_COUNT] = {
     [PARQUET_PARTITION] = {"partition", PARQUET_INT32, PARQUET_UNANNOTATED, 0, false},

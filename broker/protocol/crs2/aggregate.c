@@ -2,12 +2,9 @@
  * a call is rejected only after the definition has been reloaded. */
 #include "protocol/crs2/aggregate.h"
 
-#include <string.h>
-
 #include "base/hash.h"
 #include "db/error_code.h"
 #include "protocol/crs2/commands.h"
-#include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 
 /* Limit on retries after a stale topic definition. Definitions rarely change. */

@@ -4,7 +4,6 @@
 #define PGCURSUS_PROTOCOL_CRS2_AGGREGATE_H
 
 #include <stdbool.h>
-#include <stdint.h>
 
 #include "event_stream/event_stream.h"
 #include "protocol/crs2/call.h"

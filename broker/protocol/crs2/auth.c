@@ -2,13 +2,11 @@
 #include "protocol/crs2/auth.h"
 
 #include <stddef.h>
-#include <string.h>
 
 #include "auth/users.h"
 #include "base/text.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
-#include "protocol/crs2/crs2.h"
 #include "protocol/crs2/fields.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/session.h"

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "protocol/crs2/commands.h"
-#include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/publish.h"
 #include "transaction/single_transaction.h"

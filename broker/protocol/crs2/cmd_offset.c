@@ -1,12 +1,10 @@
 /* FETCH_OFFSET, COMMIT_OFFSET and BATCH_COMMIT (docs/reference/crs2.md#groups-and-offsets). The SQL
  * function that stores an offset checks partition ownership in the same transaction. */
 #include <stddef.h>
-#include <string.h>
 
 #include "group/assigned_group.h"
 #include "group/commit_batch.h"
 #include "protocol/crs2/call.h"
-#include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/offset_list.h"

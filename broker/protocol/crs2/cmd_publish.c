@@ -1,17 +1,14 @@
 /* The append path shared by all publishing commands, and PUBLISH of a single record
  * (docs/reference/crs2.md#publish). */
 #include <stddef.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/hash.h"
 #include "base/text.h"
 #include "log/record_headers.h"
 #include "net/endpoint.h"
-#include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/delay.h"
-#include "protocol/crs2/fields.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/publish.h"
 #include "protocol/crs2/session.h"

@@ -1,13 +1,8 @@
 /* PUBLISH of a CBV2 batch (docs/reference/crs2.md#publish), which is appended atomically. */
-#include <stdlib.h>
-#include <string.h>
 
 #include "base/text.h"
-#include "protocol/crs2/commands.h"
-#include "protocol/crs2/crs2.h"
 #include "protocol/crs2/delay.h"
 #include "protocol/crs2/fields.h"
-#include "protocol/crs2/handlers.h"
 #include "protocol/crs2/publish.h"
 
 #define TRANSACTION_FIELDS                                                                      \

@@ -1,14 +1,12 @@
 /* READ_STREAM and READ_STREAM_HISTORY (docs/reference/crs2.md#event-streams). The response is two
  * STREAM frames: a JSON envelope and a batch. Some errors are sent as an envelope alone
  * (docs/reference/crs2-wire.md#135-two-frames). */
-#include <string.h>
 
 #include "base/text.h"
 #include "log/read/stream_page.h"
 #include "protocol/crs2/aggregate.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/consume_response.h"
-#include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/wire/batch.h"
 

@@ -2,11 +2,9 @@
  * (docs/guides/event-streams.md#aggregate-replay): describe and read the retained events of one
  * aggregate. Committed offsets are not affected. */
 #include <limits.h>
-#include <string.h>
 
 #include "base/text.h"
 #include "protocol/crs2/aggregate.h"
-#include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 
 /* ------------------------------------------------------------------ proof */

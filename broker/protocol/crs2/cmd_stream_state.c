@@ -1,7 +1,6 @@
 /* STREAM_VERSION, SAVE_SNAPSHOT and READ_SNAPSHOT (docs/reference/crs2.md#event-streams). */
 #include "base/text.h"
 #include "protocol/crs2/aggregate.h"
-#include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 
 /* ------------------------------------------------------------------ STREAM_VERSION */

@@ -1,6 +1,5 @@
 /* LIST, DESCRIBE, METADATA and LIST_OFFSETS (docs/reference/crs2.md#topic-metadata). Each queries
  * PostgreSQL, so responses are never stale. */
-#include <string.h>
 
 #include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"
@@ -13,7 +12,6 @@
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/json.h"
-#include "protocol/crs2/session.h"
 #include "server/access.h"
 #include "topic/topics.h"
 

@@ -4,7 +4,6 @@
 
 #include "admin/topic_definitions.h"
 #include "protocol/crs2/call.h"
-#include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/json.h"
 #include "server/access.h"

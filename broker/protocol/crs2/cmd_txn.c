@@ -2,11 +2,9 @@
  * (docs/reference/crs2.md#transactions). The state machine is implemented in SQL. */
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
-#include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/json.h"
 #include "protocol/crs2/offset_list.h"
-#include "protocol/crs2/session.h"
 #include "transaction/single_transaction.h"
 
 #define LIST_DEFAULT 1000

@@ -1,10 +1,7 @@
 /* TXN_PUBLISH (docs/reference/crs2.md#transactions): appends one record in a transaction, through
  * the common publish path. TXN_APPEND_STREAM shares its responses. */
-#include <string.h>
 
 #include "base/hash.h"
-#include "protocol/crs2/commands.h"
-#include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/publish.h"
 #include "transaction/single_transaction.h"

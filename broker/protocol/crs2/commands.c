@@ -5,11 +5,9 @@
 #include <stddef.h>
 #include <string.h>
 
-#include "base/memory.h"
 #include "config/config.h"
 #include "protocol/crs2/auth.h"
 #include "protocol/crs2/call.h"
-#include "protocol/crs2/crs2.h"
 #include "protocol/crs2/fields.h"
 #include "protocol/crs2/handlers.h"
 

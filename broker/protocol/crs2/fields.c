@@ -1,7 +1,6 @@
 /* Parsers for the field types, independent of any command. */
 #include "protocol/crs2/fields.h"
 
-#include <ctype.h>
 #include <string.h>
 
 #include "base/text.h"

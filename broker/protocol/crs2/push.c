@@ -7,7 +7,6 @@
 #include <ev.h>
 #include <stddef.h>
 #include <stdlib.h>
-#include <string.h>
 #include <utlist.h>
 
 #include "base/clock.h"

@@ -4,9 +4,6 @@
 #include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"
 
-#include <stdlib.h>
-
-#include "base/memory.h"
 #include "protocol/crs2/auth.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/crs2.h"

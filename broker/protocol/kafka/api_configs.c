@@ -13,7 +13,6 @@
 #include "protocol/kafka/internal_topics.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/metrics_configs.h"
-#include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "server/save_topic.h"
 #include "topic/topic_configs.h"

@@ -7,7 +7,6 @@
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/repeats.h"
-#include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 
 static enum kafka_error admin_check_group(const struct kafka_call *call, struct slice group) {

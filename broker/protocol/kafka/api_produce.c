@@ -12,7 +12,6 @@
 #include "net/budget.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
-#include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "protocol/kafka/wire/record_batch.h"
 

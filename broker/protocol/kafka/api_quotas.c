@@ -3,7 +3,6 @@
 #include <math.h>
 
 #include "admin/client_quotas.h"
-#include "base/text.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"

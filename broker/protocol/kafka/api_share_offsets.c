@@ -4,7 +4,6 @@
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/repeats.h"
-#include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "queue/share_offsets.h"
 #include "server/brokers.h"

@@ -10,7 +10,6 @@
 #include "protocol/kafka/internal_topics.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/repeats.h"
-#include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "server/brokers.h"
 #include "server/save_topic.h"

@@ -5,7 +5,6 @@
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
-#include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "protocol/kafka/transaction_error.h"
 #include "transaction/transaction.h"

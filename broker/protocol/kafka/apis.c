@@ -2,7 +2,6 @@
 #include <stddef.h>
 #include <stdio.h>
 
-#include "base/text.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
 #include "server/brokers.h"

@@ -2,8 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/slice.h"
-
 struct elements {
   const char *items;
   size_t size;

@@ -3,7 +3,6 @@
  * response for it. */
 #include <stdio.h>
 
-#include "base/metrics.h"
 #include "base/report.h"
 #include "base/storable_text.h"
 #include "base/text.h"

@@ -1,6 +1,5 @@
 /* Connect: managing connectors (docs/reference/srwv-protocol.md#administration). A connector has
  * one task, number 0, whose state is the connector's. */
-#include <string.h>
 
 #include "admin/connectors.h"
 #include "base/text.h"

@@ -10,7 +10,6 @@
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 #include "protocol/srwv/stores.h"
-#include "server/access.h"
 
 #define CHUNK_BYTES 131072
 /* Bytes per write and chunks per read. A producer's commit may wait for the WAL flush of a piece,

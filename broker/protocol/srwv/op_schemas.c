@@ -1,7 +1,6 @@
 /* Schema registry (docs/reference/srwv-protocol.md#schema-registry), on top of
  * registry/registry.h. */
 #include <json-c/json.h>
-#include <string.h>
 
 #include "base/json_scan.h"
 #include "base/text.h"

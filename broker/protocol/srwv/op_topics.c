@@ -1,7 +1,6 @@
 /* CreateTopic, DeleteTopic, ListTopics, DescribeTopic, CreatePartitions and DeleteRecords
  * (docs/reference/srwv-protocol.md#administration). */
 #include "admin/partition_logs.h"
-#include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"
 #include "db/control.h"
 #include "protocol/srwv/configs.h"

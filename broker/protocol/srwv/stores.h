@@ -2,7 +2,6 @@
 #ifndef PGCURSUS_PROTOCOL_SRWV_STORES_H
 #define PGCURSUS_PROTOCOL_SRWV_STORES_H
 
-#include "auth/acls.h"
 #include "protocol/srwv/srwv.h"
 
 /* Whether the name is non-empty UTF-8 without NUL. */

@@ -1,6 +1,5 @@
 /* `schema` commands, which manage the schema registry through the management API. */
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "api_client.h"

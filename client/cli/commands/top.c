@@ -1,12 +1,10 @@
 /* `top`: a refreshing view of brokers, topics and groups, with rates between samples. */
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/memory.h"
 #include "overview.h"
 

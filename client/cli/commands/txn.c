@@ -1,12 +1,10 @@
 /* `txn` commands: inspecting transactions and aborting a hanging one. */
 #include <json-c/json.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "api_client.h"
 #include "base/buffer.h"
 #include "base/json_scan.h"
-#include "base/memory.h"
 #include "cli.h"
 #include "groups.h"
 #include "table.h"

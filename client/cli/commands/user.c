@@ -2,10 +2,8 @@
  *
  * Passwords are hashed on the client, so they never reach the server or its log. */
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <termios.h>
-#include <unistd.h>
 
 #include "api_client.h"
 #include "base/buffer.h"

@@ -2,8 +2,6 @@
  * directly into the frame's buffer. */
 #include "protocol/crs2/wire/batch.h"
 
-#include <endian.h>
-
 #include "base/cursor.h"
 #include "base/memory.h"
 

@@ -5,7 +5,6 @@
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_COMMAND_ID_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_COMMAND_ID_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/slice.h"

@@ -2,7 +2,6 @@
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_REQUEST_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_REQUEST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/arena.h"

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <uthash.h>
 
-#include "base/text.h"
 #include "registry/format/avro/avro.h"
 #include "registry/format/json_text.h"
 
