@@ -2,6 +2,7 @@
 
 #include "db/control.h"
 #include "net/endpoint.h"
+#include "server/rows.h"
 
 static CONTROL_STATEMENT(
     cluster_state,
@@ -63,19 +64,17 @@ void cluster_status_read_partitions(struct request *request, request_callback on
 struct cluster_partition_list cluster_status_partitions(struct request *request,
                                                         const struct control_result *result) {
   const PGresult *rows = result->rows;
-  int count = PQntuples(rows);
-  struct cluster_partition *items =
-      arena_try_allocate(&request->arena, (size_t)count * sizeof *items);
-  if (items == NULL) count = 0;
-  for (int row = 0; row < count; row++) {
-    items[row] = (struct cluster_partition){
+  struct cluster_partition_list list;
+  if (!ROWS_ALLOCATE(request, list, rows)) return list;
+  for (int row = 0; row < PQntuples(rows); row++) {
+    list.items[row] = (struct cluster_partition){
         .topic = db_get_bytes(rows, row, CLUSTER_PARTITION_TOPIC),
         .partition = db_get_int4(rows, row, CLUSTER_PARTITION_NUMBER),
         .leader_epoch = db_get_int8(rows, row, CLUSTER_PARTITION_LEADER_EPOCH),
         .end_offset = db_get_int8(rows, row, CLUSTER_PARTITION_END_OFFSET),
         .preferred_broker = db_get_bytes(rows, row, CLUSTER_PARTITION_PREFERRED_BROKER)};
   }
-  return (struct cluster_partition_list){items, (size_t)count};
+  return list;
 }
 
 void cluster_status_elect_leader(struct request *request, struct slice topic, int64_t partition,

@@ -111,18 +111,16 @@ void single_txn_list(struct request *request, int64_t limit, request_callback on
 struct single_txn_listings single_txn_listed(struct request *request,
                                              const struct control_result *result) {
   const PGresult *rows = result->rows;
-  int count = PQntuples(rows);
-  struct single_txn_listing *items =
-      arena_try_allocate(&request->arena, (size_t)count * sizeof *items);
-  if (items == NULL) count = 0;
-  for (int row = 0; row < count; row++) {
+  struct single_txn_listings list;
+  if (!ROWS_ALLOCATE(request, list, rows)) return list;
+  for (int row = 0; row < PQntuples(rows); row++) {
     struct cursor cursor;
     size_t touched_count =
         db_array_open(&cursor, db_get_bytes(rows, row, TRANSACTION_LIST_TOUCHED));
     struct slice *touched = arena_try_allocate(&request->arena, touched_count * sizeof *touched);
     if (touched == NULL) return (struct single_txn_listings){0};
     for (size_t i = 0; i < touched_count; i++) touched[i] = db_array_next(&cursor);
-    items[row] = (struct single_txn_listing){
+    list.items[row] = (struct single_txn_listing){
         .id = db_get_bytes(rows, row, TRANSACTION_LIST_ID),
         .producer_id = db_get_bytes(rows, row, TRANSACTION_LIST_PRODUCER_ID),
         .state = db_get_bytes(rows, row, TRANSACTION_LIST_STATE),
@@ -134,5 +132,5 @@ struct single_txn_listings single_txn_listed(struct request *request,
         .touched = touched,
         .touched_count = touched_count};
   }
-  return (struct single_txn_listings){items, (size_t)count};
+  return list;
 }
