@@ -33,7 +33,8 @@ static int compare_indexes(const void *left, const void *right, void *context) {
 }
 
 /* Returns the list's indexes in the order in which they are written. The first `fixed` items stay
- * in place, and equal items keep their order. */
+ * in place, and equal items keep their order. Declarations start with their name, so
+ * slice_compare_items() sorts them. */
 static const uint32_t *order_of(struct writer *writer, const struct proto_list *list,
                                 int (*compare)(const void *, const void *), uint32_t fixed) {
   uint32_t *indexes = arena_try_allocate(&writer->arena, (list->count + 1) * sizeof *indexes);
@@ -42,11 +43,6 @@ static const uint32_t *order_of(struct writer *writer, const struct proto_list *
     qsort_r(indexes + fixed, list->count - fixed, sizeof *indexes, compare_indexes,
             &(struct sorting){list, compare});
   return indexes;
-}
-
-/* For slices, and structs whose first member is their name. */
-static int compare_names(const void *a, const void *b) {
-  return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
 }
 
 static int compare_ranges(const void *a, const void *b) {
@@ -366,7 +362,7 @@ static void write_reserved(struct writer *writer, const struct proto_list *range
     }
     write_range(writer, "reserved", &merged, is_enum);
   }
-  order = order_of(writer, names, compare_names, 0);
+  order = order_of(writer, names, slice_compare_items, 0);
   for (uint32_t i = 0; i < names->count; i++) {
     begin_line(writer);
     buffer_append_text(writer->out, "reserved ");
@@ -378,7 +374,7 @@ static void write_reserved(struct writer *writer, const struct proto_list *range
 /* The first value stays first, because it is the default. Among aliases, the first is the name that
  * JSON shows. */
 static void write_enums(struct writer *writer, const struct proto_list *enums) {
-  const uint32_t *order = order_of(writer, enums, compare_names, 0);
+  const uint32_t *order = order_of(writer, enums, slice_compare_items, 0);
   for (uint32_t i = 0; i < enums->count; i++) {
     const struct proto_enum *type = enums->items[order[i]];
     const uint32_t *values = order_of(writer, &type->values, compare_values, 1);
@@ -400,7 +396,7 @@ static void write_enums(struct writer *writer, const struct proto_list *enums) {
 
 /* Consecutive extensions of the same message share a block. */
 static void write_extensions(struct writer *writer, const struct proto_list *extensions) {
-  const uint32_t *order = order_of(writer, extensions, compare_names, 0);
+  const uint32_t *order = order_of(writer, extensions, slice_compare_items, 0);
   for (uint32_t i = 0; i < extensions->count;) {
     struct slice extendee = ((const struct proto_field *)extensions->items[order[i]])->extendee;
     begin_line(writer);
@@ -445,10 +441,10 @@ static void write_method(struct writer *writer, const struct proto_method *metho
 }
 
 static void write_services(struct writer *writer, const struct proto_list *services) {
-  const uint32_t *order = order_of(writer, services, compare_names, 0);
+  const uint32_t *order = order_of(writer, services, slice_compare_items, 0);
   for (uint32_t i = 0; i < services->count; i++) {
     const struct proto_service *service = services->items[order[i]];
-    const uint32_t *methods = order_of(writer, &service->methods, compare_names, 0);
+    const uint32_t *methods = order_of(writer, &service->methods, slice_compare_items, 0);
     buffer_append_format(writer->out, "service %.*s", SLICE_PRINT(service->name));
     begin_block(writer);
     write_options(writer, &service->options, PROTO_SERVICE_OPTIONS, true, false);
@@ -466,7 +462,7 @@ static bool has_index(const struct proto_list *indexes, uint32_t index) {
 
 static void write_imports(struct writer *writer, const struct proto_file *file) {
   struct buffer *out = writer->out;
-  const uint32_t *order = order_of(writer, &file->imports, compare_names, 0);
+  const uint32_t *order = order_of(writer, &file->imports, slice_compare_items, 0);
   for (uint32_t i = 0; i < file->imports.count; i++) {
     buffer_append_text(out, "import ");
     if (has_index(&file->public_imports, order[i])) buffer_append_text(out, "public ");
