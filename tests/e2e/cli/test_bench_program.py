@@ -27,6 +27,7 @@ def test_append_stream_reports_its_records(bench, new_name):
     assert bench("append-stream", "-t", new_name(), "-c", 4, "-n", 100)["records"] >= 100
 
 
+@pytest.mark.slow
 def test_read_stream_reports_its_records(bench, cli, new_name):
     topic = new_name()
     for _ in range(2):  # the second run finds the stream of the first

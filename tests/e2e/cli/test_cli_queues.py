@@ -44,6 +44,7 @@ def test_a_preview_of_a_reset_counts_settled_jobs_after_an_unsettled_one(broker,
     assert status == 0 and "2 records would be replayed, 0 would be skipped" in errors
 
 
+@pytest.mark.slow
 def test_jobs_are_counted_and_listed_by_state(broker, topic, queue):
     publish(broker, topic, 7)
     take = f"FROM pgcursus.take('{queue}', '{topic}', 1, '10 minutes')"

@@ -102,6 +102,7 @@ def test_shell_completion_offers_commands_options_topics_and_groups(shell, broke
     assert wait_until(lambda: subprocess.check_output(bash, text=True, env=shell.environment).split()) == [topic]
 
 
+@pytest.mark.slow
 def test_top_and_cluster_report_brokers_topics_and_lock_holders(shell, broker, shared, topic, client):
     client.publish(topic, "x")
     options = ["-b", broker.listen, "--json"]

@@ -51,6 +51,7 @@ def test_keys_are_put_read_listed_and_deleted(cli, broker, bucket):
         assert status == 1 and "bucket" in errors and bucket in errors, command
 
 
+@pytest.mark.slow
 def test_a_large_value_is_limited_by_its_bucket_and_by_the_request_size(cli, bucket, new_name):
     large, value = new_name(), random.Random(SEED).randbytes(8 << 20)
     assert cli("kv", "create", large, "--max-value-bytes", 9 << 20)[0] == 0

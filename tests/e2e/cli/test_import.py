@@ -305,6 +305,7 @@ def test_two_followers_copy_each_record_once_and_stop_at_the_cut_over(source, ta
     assert Side(target.listen).read(name) == source.read(name)
 
 
+@pytest.mark.slow
 def test_schemas_keep_their_ids_references_deletions_and_levels(start_broker, cluster, target):
     old = start_broker(cluster.create_database())
     there, here = Registry(old), Registry(target)

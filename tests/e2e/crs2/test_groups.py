@@ -465,6 +465,7 @@ def test_configured_groups_are_registered_before_clients_are_served(start_broker
         assert _rejections(broker) == {"wrong": "group_differs", "other": "group_differs"}
 
 
+@pytest.mark.slow
 def test_a_configured_group_is_registered_once_its_topics_exist(start_broker, database, tmp_path):
     broker = start_broker(database, **_configured(tmp_path, "- {name: g, topics: [a, b]}"))
     with broker.client() as client:

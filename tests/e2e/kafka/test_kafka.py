@@ -292,6 +292,7 @@ def test_decompression_of_a_produce_request_is_bounded(broker, topic):
     assert broker.resident_bytes() - before < 200 << 20
 
 
+@pytest.mark.slow
 def test_an_offset_commit_on_a_locked_group_times_out_as_retriable(start_broker, database):
     sql(database, "SELECT pgcursus.create_topic('t', 1)")
     with contextlib.closing(Kafka(start_broker(database, client_request_timeout_ms=500).listen)) as client:

@@ -77,6 +77,7 @@ def test_retention_waits_for_acquired_jobs_and_then_dead_letters_them(start_brok
     assert ann.fetch(acknowledgements=[(0, 1, 1, [ACCEPT])]) == [] and ann.errors == [INVALID_RECORD_STATE]
 
 
+@pytest.mark.slow
 def test_compaction_gaps_do_not_multiply_the_cost_of_a_batch(start_broker, database):
     """Each gap starts another range of acquired records. The broker must not read a copy of the batch for each."""
     broker = start_broker(database, tail_cache_bytes=0)

@@ -170,6 +170,7 @@ def test_log_append_time_applies_to_crs2(kafka, client, broker, second_broker, n
             assert reader.fetch(topic)[0]["timestamp"] > 10**12
 
 
+@pytest.mark.slow
 def test_retention_and_compaction_follow_the_configs_on_every_broker(database, start_broker):
     one, two = (
         start_broker(

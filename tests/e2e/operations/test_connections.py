@@ -560,6 +560,7 @@ def test_an_idle_broker_exits_without_waiting_for_the_drain_timeout(start_broker
     assert all(client.is_closed() for client in clients)
 
 
+@pytest.mark.slow
 def test_sighup_is_harmless(broker, client, topic):
     for number in range(5):
         broker.process.send_signal(signal.SIGHUP)

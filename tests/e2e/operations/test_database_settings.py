@@ -88,6 +88,7 @@ def test_sessions_do_not_inherit_the_defaults_of_the_database(empty_database, st
     assert seen() == [expected] * 3
 
 
+@pytest.mark.slow
 def test_member_expiry_does_not_depend_on_datestyle(database, start_broker):
     set_defaults(database, UNUSUAL)
     broker = start_broker(database, consumer_session_timeout_ms=300, consumer_heartbeat_check_ms=100)

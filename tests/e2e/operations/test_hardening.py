@@ -34,6 +34,7 @@ def test_a_program_is_hardened(program):
         assert re.search(pattern, shown), pattern
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "variable, is_fortified", [("CFLAGS=", True), ("OPTIMIZE=-O0", False), ("CFLAGS=-O0", False), ("SANITIZE=1", False)]
 )

@@ -24,6 +24,7 @@ def test_all_parts_report_the_same_version(broker):
     assert broker.metric(f'pgcursus_build_info{{version="{VERSION}"}}') == 1
 
 
+@pytest.mark.slow
 def test_make_names_a_missing_library_before_it_compiles(tmp_path):
     environment = {name: value for name, value in os.environ.items() if name != "MAKEFLAGS"}
     command = ["make", "-C", ROOT, f"BUILD={tmp_path}", "CPPFLAGS=-nostdinc"]

@@ -120,6 +120,7 @@ def test_an_upgrade_replaces_functions_without_waiting_for_writers_or_a_dump(dat
     assert sql(database, outdated) == []
 
 
+@pytest.mark.slow
 def test_a_migrator_waits_for_another_until_its_timeout(database):
     sql(database, OUTDATE_A_FUNCTION)
     with SqlSession(database) as holder:
@@ -280,6 +281,7 @@ def test_a_database_restored_without_owners_and_privileges_gets_them_back(databa
     assert sql(empty_database, "SELECT pgcursus.publish_now('t', NULL, 'w', 0)") == [["0"]]
 
 
+@pytest.mark.slow
 def test_wrong_privileges_are_repaired_and_an_administrators_grants_are_kept(database, outsider):
     """A restore by the owner leaves correct owners but wrong privileges."""
     sql(

@@ -3,6 +3,8 @@
 import shutil
 import subprocess
 
+import pytest
+
 from harness import ROOT
 
 MAKEFILE = """
@@ -11,6 +13,7 @@ analyze lint site:
 """
 
 
+@pytest.mark.slow
 def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_code(tmp_path):
     def commit(path, text="changed"):
         (tmp_path / path).parent.mkdir(exist_ok=True)

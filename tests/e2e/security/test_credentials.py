@@ -95,6 +95,7 @@ def test_a_dump_or_a_migrated_copy_lacks_the_secret_that_proves_a_role(cluster, 
     assert sql(copy, query) != [[secret]]
 
 
+@pytest.mark.slow
 def test_a_dump_does_not_suffice_to_log_in(secure, new_name):
     user, password = new_name(), "a password that is long enough"
     user_add(secure, user, password, "--permissions", "admin")
@@ -333,6 +334,7 @@ def form_of(challenges):
     return *((kind(salt), iterations) for salt, iterations in challenges), challenges[0][0] == challenges[1][0]
 
 
+@pytest.mark.slow
 def test_a_scram_challenge_does_not_reveal_whether_a_user_exists(start_broker, database):
     generator = random.Random(SEED)
     stored = {  # the salts and iteration counts for SCRAM-SHA-256 and SCRAM-SHA-512

@@ -123,6 +123,7 @@ def test_a_regex_subscription_does_not_reveal_hidden_topics(broker, kafka, grant
     assert (error(name, "merger-"), error(name, "mergez-"), error("root", "merger-")) == (0, 0, 128)
 
 
+@pytest.mark.slow
 def test_describe_alone_does_not_show_configs(broker, crs2, grant, topic):
     app, console = crs2("app"), http(broker, "app")
 

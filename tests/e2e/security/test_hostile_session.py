@@ -247,7 +247,8 @@ def server_log(cluster):
     return (cluster.directory / "data" / "server.log").read_text(errors="replace")
 
 
-@pytest.mark.parametrize("role, types", [("user", "pg_temp"), pytest.param("broker", "own", marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("role, types", [("user", "pg_temp"), ("broker", "own")])
 def test_no_function_runs_the_code_of_its_callers_session_or_shows_it_other_data(world, role, types):
     surface = surface_of(world.database, role)
     with Session(world.database, role) as ordinary:
@@ -282,6 +283,7 @@ def test_no_function_runs_the_code_of_its_callers_session_or_shows_it_other_data
     assert list(outcomes.values()).count("ok") > len(outcomes) / 2 > 150
 
 
+@pytest.mark.slow
 def test_the_hostile_session_exploits_a_function_without_the_defences(world):
     sql(
         world.database,
@@ -333,6 +335,7 @@ def test_no_function_shows_what_an_applications_function_passes_to_it(world):
     assert outcomes.count("ok") > 20
 
 
+@pytest.mark.slow
 def test_the_planners_estimates_for_a_view_do_not_depend_on_content(world):
     sql(
         world.database,

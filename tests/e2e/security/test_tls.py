@@ -638,6 +638,7 @@ def test_the_cli_does_not_retry_after_a_wrong_signature(cli, start_broker, datab
         assert status == 2 and reason in errors, (options, errors)
 
 
+@pytest.mark.slow
 def test_a_password_argument_is_erased_from_the_process_list():
     with socket.create_server(("127.0.0.1", 0)) as silent:
         process = subprocess.Popen(

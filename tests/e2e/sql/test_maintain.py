@@ -183,6 +183,7 @@ def test_a_brokers_relay_notifies_listeners(dsn, start_broker):
     check_listeners_are_notified_by_the_relay(dsn)
 
 
+@pytest.mark.slow
 def test_with_prepared_transactions_the_relay_polls(make_cluster):
     dsn = with_topic(make_cluster(max_prepared_transactions=2).create_database())
     caller = Caller(dsn)
@@ -243,6 +244,7 @@ def test_a_call_writes_nothing_while_a_broker_is_live(broker):
     assert caller.call() == ("broker", datetime.timedelta(seconds=5), None, 0, None)
 
 
+@pytest.mark.slow
 def test_it_works_through_a_pooler_and_leaves_no_state(dsn, scratch):
     settings = re.findall(r"`(pgcursus\.[a-z_]+)`", (ROOT / "docs/internals/schema.md").read_text())
     listener = Listener(dsn, "SELECT pgcursus.listen('t')")
@@ -258,6 +260,7 @@ def test_it_works_through_a_pooler_and_leaves_no_state(dsn, scratch):
     assert listener.drain()
 
 
+@pytest.mark.slow
 def test_the_grant_suffices_and_gives_no_access_to_records(make_cluster):
     dsn = with_topic(make_cluster().create_database())
     sql(dsn, "CREATE ROLE plain; GRANT USAGE ON SCHEMA pgcursus TO plain")
@@ -278,6 +281,7 @@ def test_the_grant_suffices_and_gives_no_access_to_records(make_cluster):
             caller.db.execute(query)
 
 
+@pytest.mark.slow
 def test_forged_settings_and_rollbacks_lose_and_reorder_nothing(dsn):
     caller = Caller(dsn)
     publish(dsn, "0")
@@ -332,6 +336,7 @@ def test_a_caller_that_does_not_commit_is_disconnected(dsn):
     two.run_until(lambda: payloads(dsn) == ["first", "second"], 40 * SLOWNESS)
 
 
+@pytest.mark.slow
 def test_a_failing_or_blocked_step_does_not_stop_the_others(dsn):
     sql(
         dsn,
@@ -352,6 +357,7 @@ def test_a_failing_or_blocked_step_does_not_stop_the_others(dsn):
     assert {"removed_logs", "outbox_deliver"} <= failed
 
 
+@pytest.mark.slow
 def test_a_crash_begins_a_log_epoch_and_sequences_are_raised(make_cluster):
     cluster = make_cluster()
     dsn = with_topic(cluster.create_database())
@@ -380,6 +386,7 @@ def test_the_holder_of_a_restored_lease_begins_a_log_epoch(dsn, empty_database):
     assert value(empty_database, f"SELECT {INTERNAL}.log_epoch_is_over()") == "f"
 
 
+@pytest.mark.slow
 def test_nothing_is_relayed_before_a_restore_has_loaded_all_tables(dsn, empty_database):
     publish(dsn, "dumped")
     late, caller = f"{INTERNAL}.topic_definitions", Caller(empty_database)
@@ -469,6 +476,7 @@ def test_the_default_retention_applies_in_a_new_installation(database, empty_dat
     assert kept(empty_database) == (0, 0)
 
 
+@pytest.mark.slow
 def test_the_settings_of_a_stopped_broker_apply(dsn, start_broker):
     broker = start_broker(dsn, log_retention_hours=1000, idempotency_key_ttl_ms=1000 * 3600000)
     wait_until(lambda: value(dsn, f"SELECT log_retention_hours FROM {INTERNAL}.housekeeping_settings") == "1000")
@@ -500,6 +508,7 @@ def test_after_an_upgrade_only_topic_configs_apply_until_a_broker_has_run(cluste
     wait_until(lambda: kept(dsn) == (0, 0), what="the broker's default")
 
 
+@pytest.mark.slow
 def test_a_tiered_topic_keeps_the_records_that_no_broker_has_uploaded(dsn):
     sql(
         dsn,

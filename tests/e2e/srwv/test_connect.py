@@ -262,6 +262,7 @@ def test_the_plugin_catalogue_has_the_built_in_connectors(first):
     assert [first.error_code(name) for name in ("get_plugin", "install_plugin", "pull_plugin")] == [2, 90, 90]
 
 
+@pytest.mark.slow
 def test_the_command_line_manages_connectors(app, cli, topic):
     def connector(*arguments):
         code, output, errors = cli("connector", *arguments)

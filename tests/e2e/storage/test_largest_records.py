@@ -63,9 +63,8 @@ def store_and_read(start_broker, database, read_everything):
     return run
 
 
-@pytest.mark.parametrize(
-    "dimension", [pytest.param(name, marks=[] if name == "header_count" else pytest.mark.slow) for name in DIMENSIONS]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("dimension", DIMENSIONS)
 def test_every_reader_is_bounded_for_arrays(store_and_read, dimension):
     store_and_read(dimension, "arrays", int(os.environ.get("PGCURSUS_TEST_RECORD_MIB", 8)) * MIB)
 

@@ -133,6 +133,7 @@ def test_sql_decodes_transactions(session, kafka, twins):
     assert_same_rows(session, twins, {LZ4}, COLUMNS.replace("payload", "CASE WHEN NOT is_control THEN payload END"))
 
 
+@pytest.mark.slow
 def test_sql_decodes_the_batches_of_librdkafka(broker, session, twins):
     lines = "".join(f'k:{{"order": {n}, "note": "{"n" * (n % 300)}"}}\n' for n in range(1000))
     for topic in twins:

@@ -581,7 +581,8 @@ def test_records_round_trip_after_compaction(database, start_broker):
     check(broker, log.topic, {offset: log.records[offset] for offset in left})
 
 
-@pytest.mark.parametrize("rejecter", ["kafka", pytest.param("sql", marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("rejecter", ["kafka", "sql"])
 def test_records_round_trip_through_share_fetches_and_dead_letters(broker, second_broker, new_name, rejecter):
     """A broker appends dead letters directly. Those of SQL workers pass through the outbox."""
     log, group = Log(broker, new_name()).fill(), new_name()

@@ -132,6 +132,7 @@ def test_every_interface_reads_across_both_tiers(history, broker, database, kafk
         assert [record["offset"] for record in page["records"]] == list(offsets)
 
 
+@pytest.mark.slow
 def test_a_stalled_store_delays_only_the_partitions_that_need_it(history, broker, bucket, kafka):
     """KAFKA-14915, KAFKA-15776."""
     bucket.requests.clear()
