@@ -47,6 +47,7 @@ SELECT ok(pg_temp.may_write(), 'the_owner_may_write');
 SELECT is(pg_temp.check_store(_url => 's3://b/other'), 'foreign', 'a_broker_with_another_url_may_not');
 SELECT ok(pg_temp.may_write(), 'and_does_not_stop_the_others');
 
+CREATE TEMPORARY TABLE copied_tokens AS TABLE remote_owner_tokens;
 SELECT begin_log_epoch() \g /dev/null
 SELECT ok(NOT pg_temp.may_write(), 'a_new_epoch_stops_writes_at_once');
 SELECT token AS before FROM owner_object \gset
@@ -55,6 +56,7 @@ SELECT is(pg_temp.checks(1, '5 minutes'), 'waiting', 'time_without_checks_does_n
 SELECT is(pg_temp.checks(5), 'waiting waiting waiting waiting waiting', 'so_the_wait_starts_again');
 SELECT is((SELECT token FROM owner_object), :'before', 'and_nothing_is_written');
 SELECT is(pg_temp.checks(1), 'owner', 'after_a_failover_it_ends');
+SELECT is_empty('SELECT 1 FROM owner_object o JOIN copied_tokens c ON c.token::text = o.token', 'with_a_token_that_no_copy_knows');
 
 SELECT begin_log_epoch(), pg_temp.checks(2) \g /dev/null
 UPDATE owner_object SET token = gen_random_uuid();

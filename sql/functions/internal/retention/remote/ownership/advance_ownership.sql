@@ -49,6 +49,8 @@ BEGIN
   ELSE
     state := 'waiting';
     _store.changed_at := _now;
+    -- A copy knows the token that was issued last, so it would not notice that one.
+    INSERT INTO remote_owner_tokens (number) SELECT max(t.number) + 1 FROM remote_owner_tokens t;
   END IF;
   state := coalesce(state, 'foreign');
 
