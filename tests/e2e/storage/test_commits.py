@@ -239,3 +239,21 @@ def test_another_broker_reads_the_partitions_of_a_notification_with_one_query(ka
 
         # A poll may notice the records before the notification arrives.
         assert any(count_queries(offset) < 5 for offset in range(10))
+
+
+@pytest.mark.slow
+def test_a_broker_stops_while_a_part_of_a_request_waits_for_its_topic(make_cluster, start_broker):
+    """The failed lookup submits the other part during the shutdown. ASan would report a use after free."""
+    cluster = make_cluster()
+    broker = start_broker(cluster.create_database(), drain_timeout_ms=200)
+    with contextlib.closing(Kafka(broker.listen)) as kafka:
+        kafka.create_topics("t", partitions=1)
+        kafka.fetch("t")
+        cluster.freeze()
+        try:
+            idle = broker.metric("pgcursus_request_memory_bytes")
+            kafka.begin("produce", 9, produce_request({"t": {p: encode_batch([("k", "v")]) for p in (0, 1)}}))
+            wait_until(lambda: broker.metric("pgcursus_request_memory_bytes") > idle)
+            broker.stop()
+        finally:
+            cluster.thaw()
