@@ -336,6 +336,9 @@ class Run:
         # Each module has producers() and consumers().
         self.modules = [workloads, combined_connect, combined_delay, combined_packed, combined_shared, combined_streams]
         self.modules += [combined_crowd, combined_jobs]
+        if options.streams_application:
+            # Kafka Streams initializes its producer before it restores its state. If the ID expires meanwhile, it starts again.
+            self.cluster.settings = self.cluster.settings | {"transactional_id_expiration_ms": 60000}
         if not options.no_acls:
             self.modules.append(combined_access)
         if options.python_workers:

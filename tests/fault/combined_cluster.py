@@ -57,6 +57,7 @@ class Cluster:
     has_slow_commits = False  # Kafka producers then send bursts of large records
     slowdown = 1  # multiplies a workload's pause after a successful step
     spares_last_broker = False  # from the faults that restart brokers, so that a leak has time to show
+    settings = SETTINGS  # of the brokers
     has_store = False  # whether start() starts an S3 server
 
     def __init__(self, folder, broker_count):
@@ -122,7 +123,7 @@ class Cluster:
             listen=self.addresses[index],
             broker_id=f"broker-{index}",
             **self.broker_addresses(index),
-            **SETTINGS,
+            **self.settings,
             **(self.store.settings if self.store else {}) | self.own_settings.get(index, {}) | settings,
             **(FEW_CONNECTIONS if index == 0 else {}),
         )
