@@ -152,8 +152,8 @@ static void join_on_loaded(struct request *base) {
   join->instance = request->group_instance_id;
   join->client_id = call->request.client_id;
   join->session_ms = request->session_timeout_ms;
-  join->rebalance_ms =
-      call->version >= 1 ? request->rebalance_timeout_ms : request->session_timeout_ms;
+  join->rebalance_ms = request->rebalance_timeout_ms > 0 ? request->rebalance_timeout_ms
+                                                         : request->session_timeout_ms;
   join->format = "classic";
   join->type = request->protocol_type;
   join->needs_id = call->version >= 4;

@@ -67,6 +67,19 @@ SELECT lives_ok($$SELECT remove_group('delete')$$, 'late_members_do_not_occupy_t
 SELECT pg_temp.join_classic('leader', 'a', _is_new => true), pg_temp.pass_deadline('leader') \g /dev/null
 SELECT is(pg_temp.sync('leader', 'a', 1, '{a}'), 'unknown_member', 'a_late_leader_assigns_nothing');
 
+SELECT pg_temp.join_classic('orphan', m, _is_new => true) FROM unnest('{a,b}'::text[]) m \g /dev/null
+SELECT pg_temp.join_classic('orphan', 'a'), pg_temp.sync('orphan', 'b', 2), pg_temp.pass_deadline('orphan') \g /dev/null
+SELECT is((classic_group_sync_late('orphan', 'b', NULL, 2, NULL, NULL, '{}', '{}')).status, 'done', 'no_follower_waits_for_a_removed_leader');
+
+SELECT pg_temp.join_classic('tardy', m, 'i' || m, _is_new => true) FROM unnest('{x,y}'::text[]) m \g /dev/null
+SELECT pg_temp.join_classic('tardy', 'x', 'ix'), pg_temp.sync('tardy', 'x', 2, '{x,y}') \g /dev/null
+SELECT pg_temp.join_classic('tardy', 'x', 'ix'), pg_temp.pass_deadline('tardy'), pg_temp.join_classic('tardy', 'y', 'iy') \g /dev/null
+SELECT is(pg_temp.join_classic('tardy', 'x', 'ix'), 'done 4 led by x: x y', 'a_late_static_member_joins_the_next_generation');
+
+SELECT pg_temp.join_group('reused', 'm', 't') \g /dev/null
+UPDATE group_definitions SET phase = 'joining', phase_deadline = now() - interval '1 s' WHERE name = 'reused';
+SELECT is(count_live_members((lock_group('reused')).group_id), 1::bigint, 'the_deadline_of_a_deleted_group_does_not_apply_to_another_kind');
+
 -- The rebalance waits for a static member until its session timeout.
 SELECT pg_temp.join_classic('s', m, 'i' || m, _is_new => true) FROM unnest('{x,y}'::text[]) m \g /dev/null
 SELECT pg_temp.join_classic('s', 'x', 'ix') \g /dev/null

@@ -14,7 +14,7 @@ AS $$
     JOIN pgcursus_internal.group_definitions g ON g.group_id = _group_id
    WHERE m.group_id = _group_id AND pgcursus_internal.is_member_expired(m, NULL) IS NOT TRUE
      AND (m.protocols IS NOT NULL OR g.selector <> 'members' OR g.group_type IS NOT NULL)
-     AND CASE WHEN g.phase_deadline IS NULL OR g.phase_deadline > clock_timestamp() THEN true
+     AND CASE WHEN g.selector <> 'members' OR g.phase_deadline IS NULL OR g.phase_deadline > clock_timestamp() THEN true
               WHEN g.phase = 'joining' THEN m.instance_id IS NOT NULL OR m.joined_generation = g.generation + 1
               ELSE m.has_synced END
 $$;

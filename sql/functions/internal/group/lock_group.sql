@@ -19,7 +19,7 @@ DECLARE
 BEGIN
   SELECT g.* INTO _found FROM group_definitions g WHERE g.name = _group FOR UPDATE;
   PERFORM pg_advisory_xact_lock(group_lock_key(_group));
-  IF _found.registered AND _found.phase_deadline <= clock_timestamp() THEN
+  IF _found.registered AND _found.selector = 'members' AND _found.phase_deadline <= clock_timestamp() THEN
     RETURN classic_group_advance(_found);
   END IF;
   RETURN _found;

@@ -117,7 +117,8 @@ BEGIN
 
   IF _g.phase IS NULL THEN
     _g := classic_group_begin_join(_g, _first_wait_ms);
-  ELSIF (_g.phase IN ('syncing', 'stable') AND (_has_changed OR _replaced IS NOT NULL))
+  ELSIF (_g.phase IN ('syncing', 'stable')
+         AND (_has_changed OR _replaced IS NOT NULL OR _m.joined_generation IS DISTINCT FROM _g.generation))
         OR (_g.phase = 'stable' AND _g.leader_id = _m.member_id) THEN
     _g := classic_group_begin_join(_g, NULL);
   END IF;

@@ -2,7 +2,8 @@
 --
 -- Tables:    as classic_group_sync_member().
 --
--- It never returns rebalancing; the member learns of the rebalance from its next heartbeat.
+-- It never returns rebalancing; the member learns of the rebalance from its next heartbeat. If the leader has
+-- been removed before it sent the assignments, they are empty.
 CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_sync_late(
   _group text, _member text, _instance text, _generation bigint, _type text, _protocol text,
   _members text[], _assignments bytea[])
@@ -32,8 +33,9 @@ BEGIN
   _result.member_id := _member;
   _result.group_id := _g.group_id;
   _result.generation := _g.generation;
-  _result.status := CASE WHEN _m.assignment IS NULL THEN 'wait' ELSE 'done' END;
-  _result.assignment := _m.assignment;
+  _result.status := CASE WHEN _m.assignment IS NULL AND classic_group_member_error(_g, _g.leader_id, NULL, NULL) IS NULL
+                         THEN 'wait' ELSE 'done' END;
+  _result.assignment := CASE _result.status WHEN 'done' THEN coalesce(_m.assignment, '') END;
   _result.wait_ms := classic_group_retry_ms(_g, _m);
   RETURN _result;
 END
