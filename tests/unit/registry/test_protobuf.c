@@ -194,6 +194,10 @@ static void equivalent_schemas_have_one_normal_form(void **state) {
        OLD_MESSAGE("extensions 5, 9; extend M { optional int32 a = 5; } extend M { optional int32 "
                    "b = 9; }"),
        true},
+      {"the order of groups in extensions",
+       OLD_MESSAGE("extensions 1, 2; extend M { optional group B = 2 {} optional group A = 1 {} }"),
+       OLD_MESSAGE("extensions 1, 2; extend M { optional group A = 1 {} optional group B = 2 {} }"),
+       false},
       {"the order of services and methods",
        MESSAGE("") "service T {} service S { rpc B(M) returns (M); rpc A(M) returns (M); }",
        MESSAGE("") "service S { rpc A(M) returns (M); rpc B(M) returns (M); } service T {}", true},

@@ -396,7 +396,10 @@ static void write_enums(struct writer *writer, const struct proto_list *enums) {
 
 /* Consecutive extensions of the same message share a block. */
 static void write_extensions(struct writer *writer, const struct proto_list *extensions) {
-  const uint32_t *order = order_of(writer, extensions, slice_compare_items, 0);
+  uint32_t fixed = 0; /* a group is also a message, so it keeps its place */
+  for (uint32_t i = 0; i < extensions->count; i++)
+    if (((const struct proto_field *)extensions->items[i])->is_owner) fixed = i + 1;
+  const uint32_t *order = order_of(writer, extensions, slice_compare_items, fixed);
   for (uint32_t i = 0; i < extensions->count;) {
     struct slice extendee = ((const struct proto_field *)extensions->items[order[i]])->extendee;
     begin_line(writer);
