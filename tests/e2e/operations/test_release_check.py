@@ -32,8 +32,9 @@ def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_code(tmp_pat
         shutil.copy(ROOT / path, tmp_path / path)
     commit("Makefile", MAKEFILE)
     assert check("lint", "analyze").returncode == 0 and states() == ["passed", "passed"]
-    commit("sql/README.md")
+    commit("docs/testing.md", (tmp_path / "docs/testing.md").read_text())
     assert states() == ["passed", "passed"]
+    commit("broker/README.md")
     commit("sql/function.sql")
     assert states() == ["stale", "passed"]
 
