@@ -29,7 +29,7 @@ class Workloads:
     def _open_connections(self, system):
         """Keeps the cost of a restarted broker's first requests out of the next measurement."""
         topic = system.create_topic(PARTITIONS)
-        self._produce(system, topic, 2000)
+        self._produce(system, topic, 2000, PRODUCER | ZSTD)
         self.clients.consume(system.server.address, topic, 2000, topic).result(TIMEOUT_SECONDS)
 
     def distant(self, system, partitions):
