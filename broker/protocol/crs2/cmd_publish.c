@@ -1,6 +1,7 @@
 /* The append path shared by all publishing commands, and PUBLISH of a single record
  * (docs/reference/crs2.md#publish). */
 #include <stddef.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/hash.h"
@@ -154,9 +155,13 @@ static bool is_transactional_producer(struct slice id) {
 static const char *publish_check_producers(struct publish *publish) {
   if (publish->produce.item.transaction) return NULL;
   for (const struct columns *row = publish->produce.item.rows; row; row = row->next) {
-    if (!row->idempotent || !is_transactional_producer(buffer_slice(&row->producer_id))) continue;
+    struct slice id = buffer_slice(&row->producer_id);
+    if (!row->idempotent || !is_transactional_producer(id)) continue;
     publish->error_code = "invalid_producer_id";
-    return "a producer id of the form txn-<16 hexadecimal digits> is reserved for transactions";
+    snprintf(publish->error_text, sizeof publish->error_text,
+             "producer id %.*s has the form that is reserved for transactions", (int)id.length,
+             (const char *)id.data);
+    return publish->error_text;
   }
   return NULL;
 }

@@ -21,6 +21,7 @@ struct publish {
   const char *(*build)(struct publish *publish);
   const char *error_code; /* the error code if `build` fails */
   const char *error_reason;
+  char error_text[96]; /* for a reason that is not a constant */
   /* Optional. Handles the result and returns true, or returns false for the default response. */
   bool (*respond)(struct publish *publish, const struct append_result *result);
   /* for the acknowledgement */

@@ -331,10 +331,10 @@ def test_a_classic_member_of_an_old_generation_cannot_commit_in_a_transaction(ka
 @pytest.mark.parametrize("epoch", [0, 1 << 62], ids=["same epoch", "higher epoch"])
 def test_a_crs2_publish_cannot_change_the_sequence_of_a_transactional_producer(client, producer, topic, epoch):
     stored_id = "txn-" + hashlib.sha256(producer.name.encode()).hexdigest()[:16]
-    with pytest.raises(BrokerError, match="invalid_producer_id"):
+    with pytest.raises(BrokerError, match=f"invalid_producer_id.*{stored_id}"):
         client.publish(topic, "forged", producer=stored_id, acks="all", isIdempotent="true", seqNum=1, epoch=epoch)
     records = [Record(b"forged", producer_id=name.encode(), seq_num=1, epoch=epoch) for name in ("a", stored_id, "b")]
-    with pytest.raises(BrokerError, match="invalid_producer_id"):
+    with pytest.raises(BrokerError, match=f"invalid_producer_id.*{stored_id}"):
         client.publish_batch(Batch(topic, 0, records, acks="all", idempotent=True, batch_start=1, batch_end=1))
     producer.write(topic, "real")
     producer.end(committed=True)
