@@ -13,7 +13,7 @@ import urllib.request
 
 import pytest
 import tiering
-from harness import BUILD, CLI, ROOT, SLOWNESS, dsn_with, free_port, sql, wait_until
+from harness import BUILD, CLI, ROOT, SLOWNESS, conda_programs, dsn_with, free_port, sql, wait_until
 
 TIMEOUT = 60 * SLOWNESS  # seconds
 PROJECT = f"test-{os.getpid()}"  # keeps the tests apart from a user's volumes
@@ -42,12 +42,18 @@ def payloads(dsn):
     return sql(dsn, "SELECT payload_text FROM pgcursus.records WHERE topic = 'hello' ORDER BY \"offset\"")
 
 
+def pg_dump_for(dsn):
+    """pg_dump refuses a server that is newer than itself."""
+    [[number]] = sql(dsn, "SHOW server_version_num")
+    return conda_programs(f"postgresql={number[:2]}") / "pg_dump"
+
+
 def assert_unprivileged_brokers(dsn):
     users = """SELECT DISTINCT usename, rolsuper, rolcreaterole, pg_has_role(usesysid, 'pgcursus_owner', 'MEMBER')
                  FROM pg_stat_activity JOIN pg_roles r ON r.oid = usesysid
                 WHERE datname = 'pgcursus' AND application_name <> 'psql'"""
     assert sql(dsn, users) == [["pgcursusd", "f", "f", "f"]]
-    assert "pgcursus_internal.record_batches" in run("pg_dump", dsn)
+    assert "pgcursus_internal.record_batches" in run(pg_dump_for(dsn), dsn)
     with pytest.raises(RuntimeError, match="password authentication failed"):
         sql(dsn_with(dsn, user="pgcursusd"), "SELECT")  # with the owner's password
 
