@@ -448,6 +448,14 @@ soak: deps-clients deps-java deps-s3 ## all clients under all faults for SOAK_SE
 	  --streams-application --python-workers --check-growth --seed $(or $(SEED),$$SRANDOM) $(if $(FAULTS),--faults $(FAULTS)) \
 	  $(if $(SLOWDOWN),--slowdown $(SLOWDOWN))
 
+FAILOVERS ?= 20
+
+.PHONY: failovers
+failovers: deps-clients deps-cluster ## the fault checker on a Patroni cluster, until FAILOVERS (20) have happened; needs root
+	@$(MAKE) --no-print-directory build
+	@PGCURSUS_BUILD=$(BUILD) $(TEST_PYTHON) -B tests/fault/combined.py --patroni --failovers $(FAILOVERS) \
+	  --faults primary_killed,switchover,primary_isolated
+
 .PHONY: pictures
 pictures: ## update the screenshots in docs/ from the demo
 	@CONSOLE_PICTURES=$(CURDIR)/docs/pictures $(MAKE) --no-print-directory test-full TESTS=tests/console/test_pictures.py
