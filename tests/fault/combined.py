@@ -398,7 +398,8 @@ class Run:
 
     def has_had_enough_faults(self):
         has_failovers = self.coverage["failovers"] >= self.options.failovers
-        return has_failovers and time.monotonic() - self.began > self.options.seconds
+        has_samples = not self.options.check_growth or len(self.samples) >= resources.MIN_SAMPLES
+        return has_failovers and has_samples and time.monotonic() - self.began > self.options.seconds
 
     def is_complete(self):
         if not self.has_had_enough_faults():

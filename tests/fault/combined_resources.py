@@ -79,11 +79,8 @@ def find_growth(samples):
 def summary(samples, sizes, first_ticks):
     idle, total = (after - before for before, after in zip(first_ticks, cpu_ticks()))
     lines = [f"the machine's CPUs were {100 - 100 * idle // total} % busy"]
-    if not (medians := medians_of_thirds(samples)):
-        return [
-            *lines,
-            f"resource growth was not checked: {len(samples)} rounds were measured, and it needs {MIN_SAMPLES}",
-        ]
+    if not (medians := medians_of_thirds(samples)):  # the run has failed
+        return lines
     lines += [f"median of the {name} third: {median}" for name, median in zip(("first", "second", "last"), medians)]
     return [*lines, explain_growth(sizes[-len(samples) :])]
 
