@@ -86,10 +86,12 @@ def test_make_run_serves_records_that_are_not_ascii(system, tmp_path):
     assert output.endswith("crème\n")
 
 
-def test_make_test_passes(system):
+def test_make_test_passes(system, record_property):
     output = system.run(readme_command("test"))
     print(output)
-    assert re.search(r"^\d{4,} passed, 0 failed\n\Z", output, re.MULTILINE)
+    totals = re.search(r"^The tests took (\d+) s\.\n(\d{4,} passed), 0 failed\n\Z", output, re.MULTILINE)
+    assert totals
+    record_property(f"make test on {system.root.name}", f"{totals[2]} in {totals[1]} s")
     assert not [line for line in re.findall(r"^\d+ skipped: .*", output, re.MULTILINE) if "S3" not in line]
 
 

@@ -26,6 +26,7 @@ class Result:
     # (the argument of tests/run that repeats it, its output or None for all that the job has printed)
     failures: list = dataclasses.field(default_factory=list)
     test_seconds: dict = dataclasses.field(default_factory=dict)  # by test, where a file has several
+    figures: list = dataclasses.field(default_factory=list)  # (name, value) from pytest's record_property
 
 
 def count(pattern, text):
@@ -195,6 +196,7 @@ class PytestFile(Job):
             self.add_skip(report)
         elif report.when == "call":
             outcome.passed += 1
+            outcome.figures += report.user_properties
 
 
 class PlatformFile(PytestFile):
