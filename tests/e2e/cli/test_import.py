@@ -66,6 +66,7 @@ def test_a_header_name_that_is_cut_at_a_nul_byte_is_reported(broker, name, run, 
     assert ("cut at a NUL byte at offset 0" in run("--verify", status=int(is_cut))[1]) == is_cut
 
 
+@pytest.mark.slow
 def test_consumers_of_every_protocol_read_across_gaps_to_the_end(source, target, name, run):
     source.write(name, range(3))
     source.trim(name, 2)

@@ -79,6 +79,7 @@ def test_a_header_sets_the_field_that_it_names(cli, broker, topic, in_transactio
     assert status == 1 and "cursus-deliver-at" in errors
 
 
+@pytest.mark.slow
 def test_records_of_confluent_serializers_are_decoded_and_reproduced(cli, broker, topic, make_topic):
     written = serialized_records.write(broker, topic)
     records = lines_of(cli("consume", topic, "-e", "-d", "--json"))

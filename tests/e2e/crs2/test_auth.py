@@ -310,6 +310,7 @@ def test_adding_an_existing_user_is_rejected(shared, manage):
     assert manage(shared.dsn, "remove", "erin")[0] == 0
 
 
+@pytest.mark.slow
 def test_an_unreachable_database_exits_with_status_2(manage):
     status, _, errors = manage("host=127.0.0.1 port=1", "list")
     assert status == 2 and "database" in errors

@@ -138,6 +138,7 @@ def test_records_are_paginated_across_partitions(api, make_topic):
     ], "the response size is capped"
 
 
+@pytest.mark.slow
 def test_an_offset_reset_matches_its_preview(api, client, make_topic, new_name):
     topic, group = make_topic(), new_name() + "/ü"
     for n in range(5):

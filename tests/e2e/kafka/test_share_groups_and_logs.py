@@ -106,6 +106,7 @@ def test_a_member_follows_a_topic_that_is_created_again(broker, new_name):
     assert ann.heartbeat().fetch() == [(0, 0, 1, "new")]
 
 
+@pytest.mark.slow
 def test_the_jobs_of_a_killed_broker_can_be_acknowledged_on_another(start_broker, database):
     doomed, other = start_broker(database), start_broker(database)
     site = Site(other, "jobs")

@@ -87,6 +87,7 @@ def test_no_migrate_serves_a_database_that_was_prepared_by_the_printed_script(st
     assert done.returncode == 0 and "applied" not in done.stderr, done.stderr
 
 
+@pytest.mark.slow
 def test_a_user_without_the_broker_role_is_told_which_role_to_get(make_cluster):
     cluster = make_cluster()
     sql(cluster.dsn, 'CREATE ROLE "New" LOGIN; CREATE DATABASE second')

@@ -69,6 +69,7 @@ def apply_printed_script(dsn):
 # ---- installation and upgrade --------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_migrating_twice_changes_nothing(empty_database):
     migrate(empty_database)
     before = history(empty_database)

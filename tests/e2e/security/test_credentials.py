@@ -251,6 +251,7 @@ def test_a_user_without_permissions_logs_in_but_is_restricted(secure, new_name):
     assert create_topic_error(secure, "limited", "limited-password", new_name()) == 29
 
 
+@pytest.mark.slow
 def test_invalid_credential_changes_are_rejected_per_user(secure, new_name):
     admin = log_in(secure, "PLAIN", "root", "root-password")
 

@@ -179,6 +179,7 @@ def crl(ca, tmp_path):
     return path
 
 
+@pytest.mark.slow
 def test_a_revoked_certificate_loses_its_connections_and_gets_no_new_one(start_broker, database, ca, tls, crl):
     broker = start_broker(database, tls_crl_path=crl, log_level="debug", **tls)
     stolen, other = ca.issue("stolen"), ca.issue("other")
