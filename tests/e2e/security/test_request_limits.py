@@ -484,7 +484,12 @@ def test_no_request_multiplies_an_array_by_a_name_or_by_stored_data(start_broker
     cases += [(what, api, None, fields) for api, what, fields in products(srwv_wire.MESSAGES, lambda f: f.count)]
     for case in sorted(cases, key=lambda case: is_destructive(case[1])):
         target.send(*case)
-    assert target.faults == []
+    assert target.faults == [], "\n".join(target.faults)
+
+
+# Records do not count against the ceiling. A generated record has up to 63 MiB, and a read holds it three times: in
+# libpq's buffer, in the query's result and in a batch.
+RECORD_MEMORY = {"produce": 500 << 20, "PUBLISH": 500 << 20, "fetch": 210 << 20, "share_fetch": 210 << 20}
 
 
 @pytest.mark.slow
@@ -502,10 +507,9 @@ def test_no_generated_request_exhausts_memory_or_holds_the_event_loop(start_brok
         api, version, fields = generator.request()
         if is_destructive(api) or "quota" in api or "/users" in api:  # they would spoil later requests
             continue
-        # Records do not count against the ceiling.
-        memory = 500 << 20 if api in ("produce", "PUBLISH") else 120 << 20
+        memory = RECORD_MEMORY.get(api, 120 << 20)
         target.send(f"request {number} of seed {SEED}, {api} {version},", api, version, fields, memory)
-    assert target.faults == []
+    assert target.faults == [], "\n".join(target.faults)
 
 
 # ---- schemas -------------------------------------------------------------------------------------
