@@ -50,7 +50,7 @@ class Slot:
         self.socket.setblocking(False)
         self.receiver, self.unsent = channel.Receiver(self.socket), bytearray()
         self.loop.add_reader(self.socket, on_readable)
-        self.is_ready = self.is_killed = self.is_closed = self.has_run_coroutines = False
+        self.is_ready = self.is_killed = self.is_closed = self.has_run_coroutines = self.has_send_failed = False
         self.job_count = 0
         self.kill_at = time.monotonic() + start_timeout  # if the process has not started, or not ended by itself
 
@@ -63,8 +63,9 @@ class Slot:
         try:
             del self.unsent[: self.socket.send(self.unsent)]
         except OSError as error:
-            if not isinstance(error, BlockingIOError):  # the process has ended, which has_ended() notices
+            if not isinstance(error, BlockingIOError):  # the process is ending, which has_ended() notices
                 self.unsent.clear()
+                self.has_send_failed = True
         if self.unsent:
             self.loop.add_writer(self.socket, self.flush)
         else:
@@ -100,6 +101,10 @@ class Slot:
         if time.monotonic() >= self.kill_at:
             watchdog.kill_session(self.process.pid)
         return self.process.poll() is not None  # not the socket's end: a process that a task has forked may hold it
+
+    def has_missed_last_message(self) -> bool:
+        """Whether the process has ended without reading it."""
+        return self.has_send_failed or self.receiver.was_reset
 
     def remove(self) -> None:
         watchdog.kill_session(self.process.pid)

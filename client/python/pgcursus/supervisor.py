@@ -185,8 +185,8 @@ class Supervisor:
             log.error("killed a process with %d coroutines, because one did not end when cancelled", len(deliveries))
         if not slot.is_ready:  # the application cannot be imported at present
             self.start_at = now + START_PAUSE_SECONDS
+        is_innocent = slot.is_killed or (len(deliveries) == 1 and slot.has_missed_last_message())  # or not started
         for delivery in deliveries:
-            is_innocent = slot.is_killed or (slot.receiver.was_reset and not delivery.is_coroutine)  # or not started
             outcome = delivery.interruption or (Outcome("release") if is_innocent else Outcome("retry", error))
             # Any of the coroutines may have crashed the process or blocked its loop.
             delivery.outcome = dataclasses.replace(outcome, may_be_last=len(deliveries) == 1)

@@ -290,8 +290,11 @@ def test_a_function_runs_as_in_a_script(app):
     assert len(app.started()) == 3 and len(set(app.pids())) == 1
 
 
-def test_a_job_is_not_blamed_for_a_process_that_ended_before_it_started(app):
-    jobs = [app.enqueue("close_loop"), app.enqueue("note_once", name="a")]
+@pytest.mark.parametrize("ending", ["close_loop", "close_loop_and_channel"])
+@pytest.mark.parametrize("task", ["note_once", "wait_once"])
+def test_a_job_is_not_blamed_for_a_process_that_ended_before_it_started(app, ending, task):
+    app.touch("continue")
+    jobs = [app.enqueue(ending), app.enqueue(task, name="a")]
     app.wait_for_relay()
     app.start()
     for job in jobs:

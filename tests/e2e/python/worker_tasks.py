@@ -1,18 +1,22 @@
 """The application of the worker's tests. Its tasks record their starts in the current directory."""
 
 import asyncio
+import atexit
 import contextlib
+import gc
 import multiprocessing
 import os
 import pathlib
 import re
 import signal
+import socket
 import subprocess
 import threading
 import time
 
 import psycopg
 
+import pgcursus.runner
 import pgcursus.supervisor
 import pgcursus.worker
 
@@ -266,7 +270,17 @@ def close_loop():
     asyncio.get_event_loop().close()
 
 
+@main.task(name="close_loop_and_channel")
+def close_loop_and_channel():
+    """The worker's next message cannot be sent, but the process is still there for a while."""
+    close_loop.function()
+    for runner in filter(lambda value: type(value) is pgcursus.runner.Runner, gc.get_objects()):
+        runner.worker.shutdown(socket.SHUT_RD)
+    atexit.register(time.sleep, 1)
+
+
 main.task(name="note_once", max_attempts=1)(note.function)
+main.task(name="wait_once", max_attempts=1)(wait.function)
 for task in (
     wait,
     wait_in_thread,
