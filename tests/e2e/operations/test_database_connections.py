@@ -13,6 +13,7 @@ from crs2client import BrokerError
 from harness import SLOWNESS, Load, SqlSession, dsn_with, sql, status_of, wait_until
 
 IDLE_CONNECTIONS = 4
+SCRAPE_STATEMENTS = 7  # with which the housekeeping leader collects statistics for a request to /metrics
 FAILURES = "pgcursus_database_connection_failures_total"
 OF_BROKERS = "FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE 'pgcursus %'"
 
@@ -132,7 +133,11 @@ def test_a_missing_standby_leaves_connections_for_other_work(start_broker, pair,
 
 @pytest.mark.slow
 def test_idle_brokers_hold_four_connections_and_send_few_statements(start_broker, database):
-    brokers = [start_broker(database, database_idle_timeout_ms=3000) for _ in range(2)]
+    brokers = [start_broker(database, database_idle_timeout_ms=3000)]
+    # The broker that has both roles sends the most statements.
+    for role in "pgcursus_housekeeping_active", "pgcursus_outbox_active":
+        wait_until(lambda: brokers[0].metric(role) == 1, what=role)
+    brokers.append(start_broker(database, database_idle_timeout_ms=3000))
     create_topic(brokers[0], "t")
     with Load(brokers, "t", 4) as load:
         load.wait_for_acks(200)
@@ -143,7 +148,8 @@ def test_idle_brokers_hold_four_connections_and_send_few_statements(start_broker
         began = time.monotonic()
         time.sleep(seconds)
         after = [broker.metric("pgcursus_database_statements_total") for broker in brokers]
-        return max(new - old for new, old in zip(after, before)) < 2 * (time.monotonic() - began)
+        counts = after[0] - before[0] - SCRAPE_STATEMENTS, after[1] - before[1]
+        return max(counts) < 2 * (time.monotonic() - began)
 
     wait_until(send_few_statements, what="fewer than two statements per second")
     assert count_backends(database) == 2 * IDLE_CONNECTIONS
