@@ -25,7 +25,7 @@ def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_code(tmp_pat
         return subprocess.run([tmp_path / "tools/release-check", *arguments], capture_output=True, text=True)
 
     def states():
-        return [line.split()[1].rstrip(",") for line in check("--list", "lint", "analyze").stdout.splitlines()]
+        return [line.split()[1] for line in check("--list", "lint", "analyze").stdout.splitlines()]
 
     for path in "tools/release-check", "docs/testing.md", ".gitignore":
         (tmp_path / path).parent.mkdir(exist_ok=True)
@@ -33,6 +33,7 @@ def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_code(tmp_pat
     commit("Makefile", MAKEFILE)
     assert check("lint", "analyze").returncode == 0 and states() == ["passed", "passed"]
     commit("docs/testing.md", (tmp_path / "docs/testing.md").read_text())
+    shutil.rmtree(tmp_path / ".run/release-check")  # as in another clone
     assert states() == ["passed", "passed"]
     commit("broker/README.md")
     commit("sql/function.sql")
