@@ -329,7 +329,7 @@ class Run:
         self.random, self.coverage = random.Random(options.seed), collections.Counter()
         self.cluster = (combined_patroni.PatroniCluster if options.patroni else Cluster)(folder, options.brokers)
         self.cluster.slowdown *= options.slowdown
-        # A producer's state must outlast its pauses, or the broker is right to accept a fenced epoch.
+        # If a producer's state expires between two of its requests, the broker accepts an older epoch.
         ttl_ms = int(self.cluster.settings["producer_state_ttl_ms"] * self.cluster.slowdown)
         self.cluster.settings = self.cluster.settings | {"producer_state_ttl_ms": ttl_ms}
         self.rounds, self.round, self.samples = 0, None, []
