@@ -22,7 +22,10 @@ from resource_usage import Usage, measured
 
 MIB = 1 << 20
 SETTINGS = tiering.PROMPT | dict(
-    log_compaction_check_interval_ms=100, log_min_cleanable_dirty_ratio=0.01, log_segment_bytes=300
+    log_compaction_check_interval_ms=100,
+    log_min_cleanable_dirty_ratio=0.01,
+    log_segment_bytes=300,
+    remote_cache_bytes=16 * MIB,  # prefetching can fill half of it, whatever the reader has asked for
 )
 # The copies of a record in a PostgreSQL session. The conversion of a large header to jsonb needs more.
 COPIES, HEADER_COPIES = 8, 13
