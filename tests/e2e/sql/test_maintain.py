@@ -542,7 +542,8 @@ def test_the_database_stops_growing_under_a_stream_of_jobs(make_cluster):
             time.sleep(max(due - time.monotonic(), 0))
             if batch % 250 == 0:
                 sizes.append(int(value(dsn, size)))
-    assert caller.warnings == []
+    # On a busy machine, autovacuum can hold a lock for longer than a step waits. The step is retried.
+    assert [warning for warning in caller.warnings if "SQLSTATE 55P03" not in warning] == []
     # A stall can enlarge the outbox in any quarter, so one quarter that adds less than half of its payloads suffices.
     assert min(after - before for before, after in zip(sizes, sizes[1:])) < 50000 * 64 / 2, sizes
     assert int(value(dsn, "SELECT count(*) FROM pgcursus.records")) < 100000
