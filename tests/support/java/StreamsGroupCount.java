@@ -22,8 +22,10 @@ public final class StreamsGroupCount {
     settings.put("group.protocol", "streams");
     settings.put("processing.guarantee", "exactly_once_v2");
     settings.put("statestore.cache.max.bytes", 0);
-    // With Kafka's defaults, the changelog would not be compacted for a week.
+    // With Kafka's defaults, the changelog would not be compacted for a week, and would then keep
+    // each transaction's marker for a day.
     settings.put("topic.segment.ms", 10000);
+    settings.put("topic.delete.retention.ms", 60000);
     settings.put("default.key.serde", Serdes.StringSerde.class);
     settings.put("default.value.serde", Serdes.StringSerde.class);
 
