@@ -50,6 +50,20 @@ SELECT pg_temp.close('t') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'once_closed_it_does');
 SELECT is(pg_temp.shown('t'), '2:-=1 3:a=2 4:-=x 5:-=y 6:-=2 7:b= 10:c=late', 'compaction_works_across_segments');
 
+-- Segments that lose all their rows do not accumulate. Each of these records fills a segment.
+SELECT count(*) FROM pg_temp.create_topic('emptied', 1, _cleanup_policy => 'delete,compact') \g /dev/null
+SELECT pg_temp.keyed('emptied', '{a=1,a=2,a=3,b=1,a=4,a=5,a=6,c=1,c=2}') \g /dev/null
+SELECT pg_temp.append('emptied', '{""}') \g /dev/null
+SELECT pg_temp.keyed('emptied', '{d=11,d=22}') \g /dev/null
+SELECT pg_temp.age('emptied', '9 days', 0, 4) \g /dev/null
+SELECT pg_temp.compacted(0.001, 1) \g /dev/null
+SELECT is(pg_temp.segments('emptied'), '0-3:0 3-6:2 6-8:2 8-9:2 9-10:0 10-11:3 11+3', 'an_emptied_segment_joins_the_previous_one');
+SELECT pg_temp.retain(_segment_bytes => 1) \g /dev/null
+SELECT is(pg_temp.bounds('emptied'), '6-12', 'younger_segments_that_have_joined_do_not_delay_retention');
+SELECT count(pg_temp.keyed('emptied', ARRAY['d=' || n])), max(pg_temp.compacted(0.001, 1)) FROM generate_series(10, 59) n \g /dev/null
+SELECT pg_temp.compacted(0.001, 1) \g /dev/null
+SELECT is(pg_temp.segments('emptied'), '6-8:2 8-9:2 9-60:0 60-61:3 61+3', 'updates_of_one_key_add_no_segments');
+
 -- Producers: the newest record of each is kept as an anchor.
 SELECT count(*) FROM pg_temp.create_topic('p', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('p', '{1,2,3}', 0, 'idem', 1, 1, _keys => '{a,b,c}') \g /dev/null
@@ -272,6 +286,9 @@ CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$
                            WHERE b.log_id = s.log_id AND b.partition = s.partition
                              AND b.base_offset >= s.base_offset AND b.base_offset < s.end_offset) b
       WHERE s.byte_count <> b.stored OR b.stored <> b.real),
+    (SELECT 'gap at ' || min(s.end_offset)
+       FROM log_segments s JOIN cleaner_states u USING (log_id, partition)
+      WHERE s.end_offset <> u.active_base AND (segment_at(s.log_id, s.partition, s.end_offset)).base_offset IS DISTINCT FROM s.end_offset),
     (SELECT 'sums of ' || min(u.log_id)
        FROM cleaner_states u
       WHERE (u.closed_bytes, u.keyed_bytes, u.latest_bytes) <>

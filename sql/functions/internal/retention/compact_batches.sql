@@ -6,7 +6,8 @@
 --            done  the number of rows rewritten or deleted; records, bytes  the amounts removed.
 -- Errors:    none.
 -- Tables:    record_batches, log_segments, partition_states, latest_keys (written), latest_producers,
---            transaction_states (read), and as save_producer_states(), compact_markers() and forget_compacted_jobs().
+--            transaction_states (read), and as save_producer_states(), compact_markers(), forget_compacted_jobs() and
+--            drop_empty_segment().
 --
 -- Once index_latest() has indexed its key, a record is removed if a closed segment has a later record with that key, or
 -- if its transaction was aborted. Each producer's latest record is kept.
@@ -139,6 +140,9 @@ BEGIN
     cleaner.closed_bytes := cleaner.closed_bytes - bytes - _markers.removed_bytes;
     cleaner.keyed_bytes := cleaner.keyed_bytes - bytes;
     PERFORM notify_trimmed(cleaner.log_id, cleaner.partition, _to);
+  END IF;
+  IF _to = _segment.end_offset THEN
+    PERFORM drop_empty_segment(cleaner.log_id, cleaner.partition, _segment.base_offset);
   END IF;
   cleaner.cleaned_offset := greatest(cleaner.cleaned_offset, _to);
   IF _to < cleaner.pass_end THEN
