@@ -57,12 +57,12 @@ SELECT pg_temp.append('emptied', '{""}') \g /dev/null
 SELECT pg_temp.keyed('emptied', '{d=11,d=22}') \g /dev/null
 SELECT pg_temp.age('emptied', '9 days', 0, 4) \g /dev/null
 SELECT pg_temp.compacted(0.001, 1) \g /dev/null
-SELECT is(pg_temp.segments('emptied'), '0-3:0 3-6:2 6-8:2 8-9:2 9-10:0 10-11:3 11+3', 'an_emptied_segment_joins_the_previous_one');
+SELECT is(pg_temp.segments('emptied'), '0-3:0 3-4:2 4-6:0 6-7:2 7-8:0 8-9:2 9-10:0 10-11:3 11+3', 'adjacent_emptied_segments_become_one');
 SELECT pg_temp.retain(_segment_bytes => 1) \g /dev/null
-SELECT is(pg_temp.bounds('emptied'), '6-12', 'younger_segments_that_have_joined_do_not_delay_retention');
+SELECT is(pg_temp.bounds('emptied'), '4-12', 'records_and_offsets_expire_as_they_would_have');
 SELECT count(pg_temp.keyed('emptied', ARRAY['d=' || n])), max(pg_temp.compacted(0.001, 1)) FROM generate_series(10, 59) n \g /dev/null
 SELECT pg_temp.compacted(0.001, 1) \g /dev/null
-SELECT is(pg_temp.segments('emptied'), '6-8:2 8-9:2 9-60:0 60-61:3 61+3', 'updates_of_one_key_add_no_segments');
+SELECT is(pg_temp.segments('emptied'), '4-6:0 6-7:2 7-8:0 8-9:2 9-10:0 10-60:0 60-61:3 61+3', 'updates_of_one_key_add_no_segments');
 
 -- Producers: the newest record of each is kept as an anchor.
 SELECT count(*) FROM pg_temp.create_topic('p', 1, _cleanup_policy => 'compact') \g /dev/null

@@ -7,7 +7,7 @@
 -- Errors:    none.
 -- Tables:    record_batches, log_segments, partition_states, latest_keys (written), latest_producers,
 --            transaction_states (read), and as save_producer_states(), compact_markers(), forget_compacted_jobs() and
---            drop_empty_segment().
+--            merge_empty_segments().
 --
 -- Once index_latest() has indexed its key, a record is removed if a closed segment has a later record with that key, or
 -- if its transaction was aborted. Each producer's latest record is kept.
@@ -142,7 +142,7 @@ BEGIN
     PERFORM notify_trimmed(cleaner.log_id, cleaner.partition, _to);
   END IF;
   IF _to = _segment.end_offset THEN
-    PERFORM drop_empty_segment(cleaner.log_id, cleaner.partition, _segment.base_offset);
+    PERFORM merge_empty_segments(cleaner.log_id, cleaner.partition, _segment.base_offset);
   END IF;
   cleaner.cleaned_offset := greatest(cleaner.cleaned_offset, _to);
   IF _to < cleaner.pass_end THEN
