@@ -48,5 +48,13 @@ UPDATE nack_retries SET expires_at = now() - interval '1 hour';
 UPDATE partition_states SET earliest_offset = 1 WHERE log_id = :log;
 SELECT expire_nack_retries() \g /dev/null
 SELECT is_empty('SELECT FROM nack_retries', 'it_is_forgotten_with_the_record');
+
+SELECT count(*) FROM pg_temp.create_topic('c', 1, _cleanup_policy => 'compact') \g /dev/null
+SELECT count(pg_temp.append('c', '{v}', _keys => '{k}')) FROM generate_series(1, 3) \g /dev/null
+SELECT nack_record(log_id, 0, n, 0, '.DLQ', header_block('{}'), true) FROM topic_definition('c'), generate_series(0, 1) n \g /dev/null
+SELECT count(compact_logs(0.01, 1, 604800000)) FROM generate_series(1, 20) \g /dev/null
+UPDATE nack_retries SET expires_at = now() - interval '1 hour';
+SELECT expire_nack_retries() \g /dev/null
+SELECT is(ARRAY(SELECT record_offset FROM nack_retries), '{1}', 'it_is_forgotten_when_compaction_removes_the_record');
 SELECT * FROM finish();
 ROLLBACK;

@@ -1,6 +1,6 @@
 -- expire_nack_retries: deletes a few expired rows of nack_retries.
 --
--- Tables:    nack_retries (written), partition_states, topic_definitions (read).
+-- Tables:    nack_retries (written), and as topic_of_log() and visible_offsets().
 --
 -- The row of a routed record that still exists is kept, and checked again after a day.
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_nack_retries()
@@ -14,11 +14,8 @@ DECLARE
 BEGIN
   FOR _row IN SELECT n.* FROM nack_retries n WHERE n.expires_at < _now ORDER BY n.expires_at LIMIT 100 FOR UPDATE SKIP LOCKED
   LOOP
-    IF _row.is_routed AND EXISTS (SELECT
-                                    FROM partition_states p
-                                    JOIN topic_definitions t USING (log_id)
-                                   WHERE p.log_id = _row.log_id AND p.partition = _row.partition
-                                     AND p.earliest_offset <= _row.record_offset) THEN
+    IF _row.is_routed AND topic_of_log(_row.log_id) IS NOT NULL
+       AND NOT isempty((visible_offsets(_row.log_id, _row.partition, _row.record_offset, _row.record_offset + 1, 1, 1)).offsets) THEN
       UPDATE nack_retries n SET expires_at = _now + interval '1 day'
        WHERE n.log_id = _row.log_id AND n.partition = _row.partition AND n.record_offset = _row.record_offset;
     ELSE
