@@ -102,10 +102,6 @@ class Slot:
             watchdog.kill_session(self.process.pid)
         return self.process.poll() is not None  # not the socket's end: a process that a task has forked may hold it
 
-    def has_missed_last_message(self) -> bool:
-        """Whether the process has ended without reading it."""
-        return self.has_send_failed or self.receiver.was_reset
-
     def remove(self) -> None:
         watchdog.kill_session(self.process.pid)
         self.set_deadline(None)

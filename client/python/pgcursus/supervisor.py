@@ -65,7 +65,8 @@ class Supervisor:
 
     def is_open(self, slot: Slot) -> bool:
         """Whether the process will accept more jobs."""
-        return not slot.is_closed and slot.job_count < (self.options.max_jobs_per_process or math.inf)
+        is_ending = slot.is_closed or slot.has_send_failed
+        return not is_ending and slot.job_count < (self.options.max_jobs_per_process or math.inf)
 
     def can_run_jobs(self) -> bool:
         may_start = time.monotonic() >= self.start_at
@@ -88,10 +89,9 @@ class Supervisor:
     def start_jobs(self, now: float) -> None:
         startable = [delivery for delivery in self.waiting if delivery.is_isolated or not delivery.runs_alone]
         for delivery in startable[:]:
-            if slot := self.choose_slot(delivery):
+            if (slot := self.choose_slot(delivery)) and self.try_start(delivery, slot, now):
                 startable.remove(delivery)
                 self.waiting.remove(delivery)
-                self.start(delivery, slot, now)
         if self.is_stopping or now < self.start_at:
             return self.release(startable)
         # Each function needs a process, and the coroutines share one. Starting one keeps a core busy.
@@ -115,13 +115,17 @@ class Supervisor:
         rank = lambda slot: (len(self.running[slot]), slot.has_run_coroutines == delivery.is_coroutine)
         return max(filter(fits, self.running), key=rank, default=None)
 
-    def start(self, delivery: Delivery, slot: Slot, now: float) -> None:
+    def try_start(self, delivery: Delivery, slot: Slot, now: float) -> bool:
+        """False if the process is ending and has not received the job."""
+        slot.set_deadline(min(slot.deadline or math.inf, delivery.lease_ends_at - self.margin))
+        slot.send("run", delivery.job, delivery.is_coroutine)
+        if slot.has_send_failed:
+            return False
         delivery.started_at, delivery.timeout_at = now, now + delivery.timeout
         self.running[slot][delivery.job.receipt] = delivery
         slot.job_count += 1
         slot.has_run_coroutines |= delivery.is_coroutine
-        slot.set_deadline(min(slot.deadline or math.inf, delivery.lease_ends_at - self.margin))
-        slot.send("run", delivery.job, delivery.is_coroutine)
+        return True
 
     # ---- ending
 
@@ -185,7 +189,7 @@ class Supervisor:
             log.error("killed a process with %d coroutines, because one did not end when cancelled", len(deliveries))
         if not slot.is_ready:  # the application cannot be imported at present
             self.start_at = now + START_PAUSE_SECONDS
-        is_innocent = slot.is_killed or (len(deliveries) == 1 and slot.has_missed_last_message())  # or not started
+        is_innocent = slot.is_killed or (len(deliveries) == 1 and slot.receiver.was_reset)  # or not started
         for delivery in deliveries:
             outcome = delivery.interruption or (Outcome("release") if is_innocent else Outcome("retry", error))
             # Any of the coroutines may have crashed the process or blocked its loop.

@@ -301,6 +301,15 @@ def test_a_job_is_not_blamed_for_a_process_that_ended_before_it_started(app, end
         app.wait_for(job, "completed")
 
 
+def test_coroutines_that_cannot_be_sent_to_an_ending_process_use_no_attempt(app):
+    app.touch("continue")
+    app.start("--concurrency=2")
+    app.wait_for(app.enqueue("close_loop_and_channel"), "completed")
+    for job in [app.enqueue("wait_once", name=name) for name in "ab"]:
+        app.wait_for(job, "completed")
+    assert sorted(app.started()) == [("a", 1), ("b", 1)]
+
+
 def test_a_process_that_hangs_at_its_start_is_replaced(app):
     app.start_blocked("block", "--concurrency=2", f"--stall-timeout={SLOWNESS}")
     app.touch("hanging-start")
