@@ -647,5 +647,9 @@ def test_a_member_never_receives_a_hidden_topic_that_another_member_has_matched(
     interval = [{"name": "consumer.assignment.interval.ms", "value": "15000"}]
     resource = {"resource_type": 32, "resource_name": prefix, "configs": interval}
     assert admin.call("incremental_alter_configs", 1, resources=[resource])["responses"][0]["error_code"] == 0
-    assert denied.step().assigned == set()
-    wait_until(lambda: len(allowed.step().assigned) == 2)
+
+    def has_both_partitions():
+        assert denied.step().assigned == set()  # repeated, because the broker's cache may answer the first ones
+        return len(allowed.step().assigned) == 2
+
+    wait_until(has_both_partitions)
