@@ -8,6 +8,10 @@
 #define PROTO3 "syntax='proto3';"
 #define MESSAGE(fields) PROTO3 "message M {" fields "}"
 #define OLD_MESSAGE(fields) "message M {" fields "}"
+#define SAME_NUMBER(option)                                                             \
+  PROTO3                                                                                \
+      "import 'google/protobuf/descriptor.proto'; extend google.protobuf.FileOptions {" \
+      "int32 a = 5000; int32 b = 5000; } option " option " = 1;"
 #define GOOGLE_TYPE(name) "import 'google/type/" name ".proto';"
 
 static void compatibility_follows_the_resolution_rules(void **state) {
@@ -124,6 +128,8 @@ static void invalid_schemas_are_rejected_with_a_reason(void **state) {
       {"a body that does not end", PROTO3 "message M {", "found the end"},
       {"a number twice", MESSAGE("int32 a=1; int32 b=1;"), "'a' and 'b' both have the number 1"},
       {"a name twice", MESSAGE("int32 a=1; int32 a=2;"), "has two fields 'a'"},
+      {"an extension twice", EXTENDED("int32") "extend M { optional int32 e = 6; }",
+       "the extension 'e' is defined twice"},
       {"a type twice", PROTO3 "message M {} message M {}", "the type 'M' is defined twice"},
       {"a type that is not there", MESSAGE("x.N n=1;"),
        "'M' refers to 'x.N', which is defined neither"},
@@ -154,6 +160,7 @@ static void equivalent_schemas_have_one_normal_form(void **state) {
        MESSAGE("repeated .M.ABEntry a_b = 1; message ABEntry { option map_entry = true;"
                "string key = 1; M value = 2; }"),
        true},
+      {"options whose extensions have one number", SAME_NUMBER("(a)"), SAME_NUMBER("(b)"), false},
       {"ways to write an option", MESSAGE("option deprecated = true; option (a.b) = 1;"),
        MESSAGE("option (a.b)=1; option deprecated=true;"), true},
       {"the usual name in JSON", MESSAGE("int32 a_b=1 [json_name='aB'];"), MESSAGE("int32 a_b=1;"),

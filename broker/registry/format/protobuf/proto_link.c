@@ -290,6 +290,14 @@ static bool link_services(struct linker *linker, const struct proto_file *file) 
   return true;
 }
 
+/* Independent files may give two extensions one number. proto_find_number() must then find the same
+ * one, in whatever order they were defined. */
+static int compare_extensions(const void *a, const void *b) {
+  const struct proto_field *const *left = a, *const *right = b;
+  int order = proto_compare_numbers(a, b);
+  return order ? order : slice_compare((*left)->full_name, (*right)->full_name);
+}
+
 bool proto_link(struct proto_schema *schema, const struct schema_source *source) {
   struct linker linker = {.schema = schema, .source = source, .arena = &schema->base.arena};
   /* descriptor.proto defines the options. */
@@ -305,9 +313,9 @@ bool proto_link(struct proto_schema *schema, const struct schema_source *source)
       return false;
   }
   if (schema->extensions.count)
-    qsort(schema->extensions.items, schema->extensions.count, sizeof(void *),
-          proto_compare_numbers);
-  (void)name_index_build_list(&schema->extension_index, linker.arena, schema->extensions.items,
-                              schema->extensions.count);
-  return true;
+    qsort(schema->extensions.items, schema->extensions.count, sizeof(void *), compare_extensions);
+  const struct slice *duplicate = name_index_build_list(
+      &schema->extension_index, linker.arena, schema->extensions.items, schema->extensions.count);
+  return !duplicate ||
+         schema_error(source, "the extension \"%.*s\" is defined twice", SLICE_PRINT(*duplicate));
 }

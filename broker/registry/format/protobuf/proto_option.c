@@ -72,10 +72,10 @@ static const struct proto_field *find_extension(const struct reader *reader,
                                                 struct slice name) {
   const struct proto_field *field =
       proto_find(&reader->schema->extension_index, reader->schema->file->package, name);
-  bool extends = field && field->extendee.length == message->base.full_name.length + 1 &&
-                 memcmp(field->extendee.data + 1, message->base.full_name.data,
-                        message->base.full_name.length) == 0;
-  return extends ? field : NULL;
+  /* If its number stands for another field, the option is not encoded, but kept as text. */
+  bool owns_number =
+      field && proto_find_number(reader->schema, message, (uint32_t)field->number) == field;
+  return owns_number ? field : NULL;
 }
 
 /* `name: value`, `name { ... }`, `[an.extension]: value` or `name: [value, value]` */
