@@ -8,10 +8,10 @@
 #define PROTO3 "syntax='proto3';"
 #define MESSAGE(fields) PROTO3 "message M {" fields "}"
 #define OLD_MESSAGE(fields) "message M {" fields "}"
-#define SAME_NUMBER(option)                                                             \
-  PROTO3                                                                                \
-      "import 'google/protobuf/descriptor.proto'; extend google.protobuf.FileOptions {" \
-      "int32 a = 5000; int32 b = 5000; } option " option " = 1;"
+#define SAME_NUMBER(option)                                                         \
+  PROTO3                                                                            \
+  "import 'google/protobuf/descriptor.proto'; extend google.protobuf.FileOptions {" \
+  "int32 a = 5000; int32 b = 5000; } option " option " = 1;"
 #define GOOGLE_TYPE(name) "import 'google/type/" name ".proto';"
 
 static void compatibility_follows_the_resolution_rules(void **state) {
