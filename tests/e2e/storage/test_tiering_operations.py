@@ -231,6 +231,7 @@ def test_doctor_reports_brokers_without_the_store(owner, start_broker, database,
     assert f"other has {second.url}" in doctor(owner)["remote_storage_differs"]
     owner.stop()
     wait_until(lambda: "remote_storage_differs" not in doctor(other), every=0.2, what="the owner to leave")
+    wait_until(lambda: "remote_storage_foreign" in doctor(other), every=0.2, what="the first check of the other store")
     assert "the database uses the store" in doctor(other)["remote_storage_foreign"]
     assert probes(second) == []
 
