@@ -31,6 +31,7 @@ static void print_rule(const struct field *field) {
   if (field->words) printf(" `%s`", field->words);
   if (field->minimum && field->minimum != INT64_MIN) printf(" from %" PRId64, field->minimum);
   if (field->maximum > 0) printf(" up to %" PRId64, field->maximum);
+  if (field->maximum > 0 && field->rule < IS_BOOLEAN) printf(" bytes");
   if (field->ceiling) printf(" up to a configured limit");
   if (field->otherwise > 0) printf("; default %" PRId64, field->otherwise);
 }
