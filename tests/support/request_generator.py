@@ -7,6 +7,7 @@ repeat array elements, name existing objects, and compress extremely well.
 import functools
 import json
 import random
+import re
 import urllib.parse
 import zlib
 
@@ -14,7 +15,7 @@ import crs2client
 import kafka_codecs
 import kafka_wire
 import srwv_wire
-from harness import sql
+from harness import ROOT, sql
 from kafka_wire import varint
 from registry_client import Registry
 from rights_cases import CASES
@@ -191,6 +192,15 @@ class CaseGenerator:
         else:
             fields = self._enlarge(fields | self._options(OPTIONS, case), MAX_HTTP_BYTES)
         return case.name, "http", fields | {"path": f"{path}?{query}"}
+
+    def long_lists(self):
+        """Yields each CRS2 command with the longest list in each of its fields: the name, the field and the payload."""
+        reference = (ROOT / "docs/reference/commands.md").read_text()
+        for case in {case.name: case for case in self.cases if case.protocol == "crs2"}.values():
+            fields = self._render(case.fields, self.names[0])
+            usage = re.search(rf"(?m)^`{case.name}\b(.*)`$", reference)[1]
+            for name in re.findall(r"\w+", usage):
+                yield case.name, name, crs2client.encode_request(fields | {name: "n," * (MAX_CRS2_BYTES // 2)})
 
     def _options(self, table, case):
         options = [

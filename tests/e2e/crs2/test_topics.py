@@ -83,6 +83,12 @@ REJECTIONS = {
         "invalid_topic_policy",
         {"field": "cleanup_policy", "reason": Text()},
     ),
+    "read_acl_too_long": (
+        None,
+        {"read_acl": "a" * 65537},
+        "invalid_topic_policy",
+        {"field": "read_acl", "reason": "must have at most 65536 bytes"},
+    ),
     "retention_hours_word": (None, {"retention_hours": "soon"}, "invalid_retention_hours", {"value": "soon"}),
     "retention_hours_empty": (None, {"retention_hours": ""}, "invalid_retention_hours", {"value": ""}),
     "retention_bytes_word": (None, {"retention_bytes": "1k"}, "invalid_retention_bytes", {"value": "1k"}),

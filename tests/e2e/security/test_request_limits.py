@@ -493,6 +493,15 @@ RECORD_MEMORY = {"produce": 500 << 20, "PUBLISH": 500 << 20, "fetch": 210 << 20,
 
 
 @pytest.mark.slow
+def test_no_field_of_a_crs2_command_is_split_into_millions_of_items(start_broker, database):
+    target = Target(start_broker, database)
+    CaseGenerator.create_objects(target.broker)
+    for command, field, payload in CaseGenerator(SEED, ["big"]).long_lists():
+        target.send(f"{command} {field}", command, "crs2", payload, RECORD_MEMORY.get(command, 120 << 20))
+    assert target.faults == [], "\n".join(target.faults)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("protocols", ["kafka_and_srwv", "crs2_and_http"])
 def test_no_generated_request_exhausts_memory_or_holds_the_event_loop(start_broker, database, protocols):
     """`make fuzz` runs this for FUZZ_SECONDS, with a random seed."""

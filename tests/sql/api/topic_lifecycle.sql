@@ -29,6 +29,8 @@ SELECT throws_ok(format('SELECT alter_topic(''t'', %s, %L)', partitions, setting
                (4, '{"partitioner": "x"}', 'invalid value "x" for topic setting "partitioner": expected one of murmur2, hash_key, round_robin'),
                (4, '{"read_acl": ["a,b"]}', 'invalid value ["a,b"] for topic setting "read_acl": expected an array of names without commas'),
                (4, '{"read_acl": [null]}', 'invalid value [null] for topic setting "read_acl": expected an array of names without commas'),
+               (4, jsonb_build_object('write_acl', ARRAY[repeat('a', 65535), 'b'])::text,
+                'topic setting "write_acl" is too long: expected at most 64 KiB, with a comma between names'),
                (4, '{"write_acl": "a"}', 'invalid value "a" for topic setting "write_acl": expected an array of names without commas')
        ) AS v (partitions, settings, reason);
 SELECT throws_ok($$SELECT create_topic(NULL)$$, '22023', NULL, 'a_topic_needs_a_name');

@@ -25,6 +25,9 @@ BEGIN
        OR jsonb_path_exists(_given, 'strict $[*] ? (@.type() != "string" || @ == "" || @ like_regex ",")', silent => true) THEN
       PERFORM reject_topic_setting(
         _name, 'invalid value %s for topic setting "%s": expected an array of names without commas', left(_given::text, 100), _name);
+    ELSIF (SELECT sum(octet_length(n) + 1) - 1 FROM jsonb_array_elements_text(nullif(_given, 'null')) n) > 65536 THEN
+      PERFORM reject_topic_setting(
+        _name, 'topic setting "%s" is too long: expected at most 64 KiB, with a comma between names', _name);
     END IF;
     RETURN coalesce(nullif(_given, 'null'), '[]');
   ELSIF _text <> ALL (_choices) THEN
