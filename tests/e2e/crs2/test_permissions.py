@@ -296,6 +296,7 @@ def test_acl_entries_are_compared_exactly(as_user, new_name):
         "*": True,
         "": False,
         "**": False,
+        "x," * 32765 + "reader": True,  # 64 KiB, the longest list
     }.items():
         topic = new_name()
         admin.call("CREATE", topic=topic, partitions=1, auth_policy="acl", read_acl=acl)

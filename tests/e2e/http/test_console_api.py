@@ -39,6 +39,11 @@ def test_without_authentication_only_local_same_origin_requests_are_served(api):
     assert api.request("GET", "/console/groups/any", If_None_Match=headers["ETag"])[0] == 304
 
 
+def test_a_topic_s_list_of_principals_is_limited_to_64_kib(api, new_name):
+    status, response = api.post("/topics", {"topic": new_name(), "read_acl": ["a" * 65535, "b"]})
+    assert status == 400 and '"read_acl" is too long' in response["message"]
+
+
 def test_the_api_enforces_permissions_and_topic_policies(start_broker, database):
     broker = start_broker(database, enable_sasl=True, sasl_users=USERS, console_url="https://console.example.com")
     api = Api(broker)

@@ -33,6 +33,11 @@ SELECT throws_ok(format('SELECT alter_topic(''t'', %s, %L)', partitions, setting
                 'topic setting "write_acl" is too long: expected at most 64 KiB, with a comma between names'),
                (4, '{"write_acl": "a"}', 'invalid value "a" for topic setting "write_acl": expected an array of names without commas')
        ) AS v (partitions, settings, reason);
+SELECT lives_ok($$SELECT alter_topic('t', settings => jsonb_build_object('write_acl', ARRAY[repeat('a', 65534), 'b']))$$,
+                'a_list_may_have_64_kib');
+UPDATE topic_definitions t SET write_acl = t.write_acl || '{c}' WHERE t.name = 't';
+SELECT alter_topic('t', settings => '{"retention.ms": 7}') \g /dev/null
+SELECT is((SELECT t.write_acl[2:] FROM topic_definitions t WHERE t.name = 't'), '{b,c}', 'a_longer_list_of_an_earlier_release_is_kept');
 SELECT throws_ok($$SELECT create_topic(NULL)$$, '22023', NULL, 'a_topic_needs_a_name');
 SELECT throws_ok(format('SELECT %s(''missing'')', f), '42704', 'topic "missing" does not exist', f || '_needs_the_topic')
   FROM unnest('{alter_topic,drop_topic}'::text[]) f;
