@@ -430,12 +430,14 @@ class Broker:
         self.process.send_signal(signal.SIGTERM)
 
     def metric(self, name):
-        """The sum of a metric's series."""
-        with urllib.request.urlopen(f"http://{self.http}/metrics", timeout=20 * SLOWNESS) as response:
-            lines = response.read().decode().splitlines()
-        values = [float(line.split()[-1]) for line in lines if re.match(rf"{name}[ {{]", line)]
-        assert values, f"no metric {name}"
-        return sum(values)
+        """The sum of a metric's series. Waits for the first, because a series with labels is created on first use."""
+
+        def values():
+            with urllib.request.urlopen(f"http://{self.http}/metrics", timeout=20 * SLOWNESS) as response:
+                lines = response.read().decode().splitlines()
+            return [float(line.split()[-1]) for line in lines if re.match(rf"{name}[ {{]", line)]
+
+        return sum(wait_until(values, what=f"the metric {name}"))
 
     # Resource usage, from /proc.
 
