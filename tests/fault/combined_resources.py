@@ -29,25 +29,54 @@ def measure(cluster):
     return Sample(broker.resident_bytes() / MIB, broker.descriptors(), size / MIB)
 
 
+class TableSize(typing.NamedTuple):
+    """In MiB, with TOAST."""
+
+    live_rows: float
+    unused_space: float  # dead rows, free space and page headers
+    indexes: float
+
+
+# The storage tables count as one, and wholly as live: they are only appended to, and reading them would delay TRUNCATE.
+TABLE_SIZES = """
+    SELECT name, sum(live), sum(heap - live), sum(total - heap)
+      FROM pg_class c, regexp_replace(c.relname, '_[0-9]+$', '') name, pg_total_relation_size(c.oid) total,
+           LATERAL (SELECT sum(pg_relation_size(part)) AS heap,
+                           sum(CASE name WHEN 'record_batches' THEN pg_relation_size(part)
+                                         ELSE (pgstattuple(part::regclass)).tuple_len END) AS live
+                      FROM unnest(array_remove(ARRAY[c.oid, c.reltoastrelid], 0::oid)) part) parts
+     WHERE c.relkind = 'r' AND c.relpersistence <> 't' AND NOT c.relisshared AND total IS NOT NULL
+     GROUP BY name"""
+
+
 def table_sizes(cluster):
-    """In MiB, with indexes and TOAST. The storage tables count as one."""
-    return dict(
-        cluster.query(
-            f"""SELECT regexp_replace(relname, '_[0-9]+$', ''), sum(pg_total_relation_size(oid))::float / {MIB}
-                  FROM pg_class WHERE relkind = 'r' GROUP BY 1"""
-        )
-    )
+    """A TableSize for each table's name."""
+    with cluster.connect() as session:
+        session.execute("CREATE EXTENSION IF NOT EXISTS pgstattuple")
+        rows = session.execute(TABLE_SIZES).fetchall()
+    return {table: TableSize(*(int(size or 0) / MIB for size in sizes)) for table, *sizes in rows}
+
+
+def thirds_of(samples):
+    return [samples[len(samples) * number // 3 : len(samples) * (number + 1) // 3] for number in range(3)]
 
 
 def explain_growth(sizes):
-    """Names the tables whose median size grew most from the second third of the run to the last."""
-    thirds = sizes[len(sizes) // 3 : len(sizes) * 2 // 3], sizes[len(sizes) * 2 // 3 :]
-    medians = {
-        table: [statistics.median(sample.get(table) or 0 for sample in third) for third in thirds]
-        for table in sizes[-1]
+    """Two lines on the growth from the second third of the run to the last: by kind of space, and by table."""
+
+    def medians(value_of):
+        return [statistics.median(map(value_of, third)) for third in thirds_of(sizes)[1:]]
+
+    def describe(changes):
+        return ", ".join(f"{name} from {before:.1f} to {after:.1f} MiB" for name, (before, after) in changes)
+
+    kinds = {
+        kind.replace("_", " "): medians(lambda tables: sum(getattr(size, kind) for size in tables.values()))
+        for kind in TableSize._fields
     }
-    tables = sorted(medians, key=lambda table: medians[table][0] - medians[table][1])[:3]
-    return "tables that grew most: " + ", ".join("{} from {:.1f} to {:.1f} MiB".format(t, *medians[t]) for t in tables)
+    tables = {table: medians(lambda tables: sum(tables.get(table, ()))) for table in sizes[-1]}
+    grew_most = sorted(tables.items(), key=lambda table: table[1][0] - table[1][1])[:3]
+    return [f"growth of all tables: {describe(kinds.items())}", f"tables that grew most: {describe(grew_most)}"]
 
 
 def cpu_ticks():
@@ -61,8 +90,7 @@ def medians_of_thirds(samples):
     """Three samples, or none if the run was too short."""
     if len(samples) < MIN_SAMPLES:
         return []
-    thirds = [samples[len(samples) * number // 3 : len(samples) * (number + 1) // 3] for number in range(3)]
-    return [Sample(*map(statistics.median, zip(*third))) for third in thirds]
+    return [Sample(*map(statistics.median, zip(*third))) for third in thirds_of(samples)]
 
 
 def find_growth(samples):
@@ -82,7 +110,7 @@ def summary(samples, sizes, first_ticks):
     if not (medians := medians_of_thirds(samples)):  # the run has failed
         return lines
     lines += [f"median of the {name} third: {median}" for name, median in zip(("first", "second", "last"), medians)]
-    return [*lines, explain_growth(sizes[-len(samples) :])]
+    return lines + explain_growth(sizes[-len(samples) :])
 
 
 # ---- after all data has been deleted ----------------------------------------------------------------

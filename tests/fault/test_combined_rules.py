@@ -3,7 +3,7 @@
 import pytest
 
 import combined_rules as rules
-from combined_resources import Sample, explain_growth, find_growth
+from combined_resources import Sample, TableSize, explain_growth, find_growth
 from combined_rules import COMMITTED, EXACTLY_ONCE_GROUP, INPUT, OUTPUT, QUEUE, UNCOMMITTED, Log, Tiers
 from test_rules import Story
 
@@ -512,10 +512,21 @@ def test_a_corrupted_history_is_rejected(check, doctor):
         check(story.history())
 
 
-def test_the_tables_that_grew_most_are_named():
-    sizes = [{"flat": 50, "leaking": number, "shrinking": 9 - number, "slow": number / 10} for number in range(9)]
-    expected = "leaking from 4.0 to 7.0 MiB, slow from 0.4 to 0.7 MiB, flat from 50.0 to 50.0 MiB"
-    assert explain_growth(sizes) == f"tables that grew most: {expected}"
+def test_growth_is_explained_by_kind_of_space_and_by_table():
+    sizes = [
+        {
+            "flat": TableSize(50, 0, 0),
+            "leaking": TableSize(number, 0, number),
+            "shrinking": TableSize(0, 0, 9 - number),
+            "bloating": TableSize(0, number / 10, 0),
+        }
+        for number in range(9)
+    ]
+    assert explain_growth(sizes) == [
+        "growth of all tables: live rows from 54.0 to 57.0 MiB, unused space from 0.4 to 0.7 MiB,"
+        " indexes from 9.0 to 9.0 MiB",
+        "tables that grew most: leaking from 8.0 to 14.0 MiB, bloating from 0.4 to 0.7 MiB, flat from 50.0 to 50.0 MiB",
+    ]
 
 
 def test_steady_growth_of_a_resource_is_reported_but_a_filling_cache_and_a_spike_are_not():
