@@ -34,10 +34,10 @@ class TableSize(typing.NamedTuple):
 
     live_rows: float
     unused_space: float  # dead rows, free space and page headers
-    indexes: float
+    indexes: float  # with the free space and visibility maps
 
 
-# The storage tables count as one, and wholly as live: they are only appended to, and reading them would delay TRUNCATE.
+# The storage tables count as one, and wholly as live rows, because reading them would delay their TRUNCATE.
 TABLE_SIZES = """
     SELECT name, sum(live), sum(heap - live), sum(total - heap)
       FROM pg_class c, regexp_replace(c.relname, '_[0-9]+$', '') name, pg_total_relation_size(c.oid) total,

@@ -195,6 +195,28 @@ def test_with_prepared_transactions_the_relay_polls(make_cluster):
     assert value(dsn, IS_IDLE) == "f"
 
 
+@pytest.mark.slow
+def test_the_outbox_and_a_queue_reuse_their_space_after_a_vacuum(make_cluster):
+    """An index page is reusable at the latest after the second vacuum, so the sizes are constant from then on."""
+    dsn = with_topic(make_cluster(autovacuum="off", jit="off").create_database())
+    caller = Caller(dsn)
+    tables = [f"{INTERNAL}.{name}" for name in ("outbox_records", "queue_positions", "queue_deliveries")]
+
+    def sizes_after(vacuums):
+        for _ in range(vacuums):
+            for _ in range(200):
+                caller.db.execute("SELECT pgcursus.publish('t', n::text, 'job') FROM generate_series(1, 8) n")
+                caller.call()
+                caller.db.execute("SELECT pgcursus.acknowledge(receipt) FROM pgcursus.take('g', 't', 16)")
+            caller.db.execute(f"VACUUM {', '.join(tables)}")
+        query = "SELECT pg_table_size(t), pg_indexes_size(t) FROM unnest(%s::regclass[]) t"
+        return [size for row in caller.db.execute(query, [tables]) for size in row]
+
+    before, after = sizes_after(3), sizes_after(6)
+    assert all(new <= 1.3 * old + 32768 for old, new in zip(before, after)), (before, after)
+    assert len(payloads(dsn)) > 14_000
+
+
 def test_one_caller_has_the_lease_until_it_stops_or_expires(dsn):
     one, two = Caller(dsn, "one"), Caller(dsn, "two")
     one.call()
