@@ -10,6 +10,7 @@ import pytest
 import crs2client as crs2
 from cli_command import ENVIRONMENT, EXIT_TIMEOUT
 from credentials import credential
+from deployment import freeze, thaw
 from fleet import Fleet
 from harness import BROKER, CLI, SANITIZER_REPORT, sql, wait_until
 from rejection import rejected
@@ -346,12 +347,15 @@ def test_sighup_reloads_the_users_file(start_broker, database, tmp_path):
 @pytest.mark.slow
 def test_users_are_reloaded_after_a_missed_notification(start_broker, database, manage):
     broker = start_broker(database, enable_sasl=True)
-    sql(
-        database,
-        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE 'LISTEN%'"
-        " AND application_name LIKE 'pgcursus %' AND datname = current_database()",
-    )
-    assert manage(database, "add", "late", "--permissions", "*", "--password-file", "-", data=b"late\n")[0] == 0
+    # The session that listens also holds the lock of the broker's registration.
+    end_listener = """SELECT pg_terminate_backend(pid, 60000) FROM pg_locks JOIN pg_database d ON d.oid = database
+                       WHERE classid = 1885823844 AND datname = current_database()"""
+    freeze(broker)
+    try:
+        assert sql(database, end_listener) == [["t"]]
+        assert manage(database, "add", "late", "--permissions", "*", "--password-file", "-", data=b"late\n")[0] == 0
+    finally:
+        thaw(broker)
     wait_until(lambda: may_log_in(broker, "late", "late"))
 
 
