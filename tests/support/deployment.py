@@ -13,6 +13,7 @@ import time
 
 import crs2client as crs2
 import harness
+import kafka_wire
 from crs2client import BrokerError, CodecError
 from harness import ROOT, SLOWNESS, Cluster, free_port, sql, wait_until
 
@@ -376,6 +377,15 @@ class Producers:
                     assert [r.payload for r in mine] == [prefix + b"%d" % (n + 1) for n in range(len(mine))]
                     assert len(mine) >= len(producer.offsets), "an acknowledged record is lost"
                     assert [r.offset for r in mine][: len(producer.offsets)] == producer.offsets
+
+
+def wait_for_discovery(*brokers):
+    """Waits until each broker's cached list, by which it routes and notifies, has all of them."""
+    for broker in brokers:
+        with contextlib.closing(kafka_wire.Client(broker.listen)) as client:
+            wait_until(
+                lambda: len(client.call("metadata", 12, topics=[])["brokers"]) == len(brokers), what="all brokers"
+            )
 
 
 def freeze(broker):

@@ -106,12 +106,16 @@ def test_shell_completion_offers_commands_options_topics_and_groups(shell, broke
 def test_top_and_cluster_report_brokers_topics_and_lock_holders(shell, broker, shared, topic, client):
     client.publish(topic, "x")
     options = ["-b", broker.listen, "--json"]
-    seen = json.loads(shell(*options, "top", "--once", "--interval-ms", "100")[1])
-    assert {"topic": topic, "partitions": 1, "published": 1, "rate": 0} in seen["topics"]
-    assert any(
-        target["address"] == broker.listen and target["alive"] and target["db_connections"] >= 4
-        for target in seen["brokers"]
-    )
+
+    def shows_all_connections():
+        seen = json.loads(shell(*options, "top", "--once", "--interval-ms", "100")[1])
+        assert {"topic": topic, "partitions": 1, "published": 1, "rate": 0} in seen["topics"]
+        return any(
+            target["address"] == broker.listen and target["alive"] and target["db_connections"] >= 4
+            for target in seen["brokers"]
+        )
+
+    wait_until(shows_all_connections, what="the broker's connections to PostgreSQL")
     with SqlSession(shared.dsn) as session:
         session.run(f"BEGIN; SELECT pgcursus.publish_now('{topic}', NULL, 'x'); SELECT pg_sleep(1.1)")
         status, out, errors = shell(*options, "cluster")

@@ -11,6 +11,7 @@ import crs2client as crs2
 import kafka_wire
 from crs2_stream import Stream
 from crs2client import Batch, Record
+from deployment import wait_for_discovery
 from harness import SLOWNESS, sql, wait_until
 from rejection import Text, rejected
 
@@ -44,7 +45,7 @@ class Trio:
         self.dsn = dsn
         self.brokers = {name: start(dsn, broker_id=name) for name in names}
         self.clients = {name: broker.client() for name, broker in self.brokers.items()}
-        wait_until(lambda: all(active(c) == sorted(names) for c in self.clients.values()), what="registration")
+        wait_for_discovery(*self.brokers.values())
 
     def address(self, name):
         return self.brokers[name].listen
@@ -65,7 +66,6 @@ def test_membership_and_leadership_follow_a_kill_and_a_shutdown(trio, new_name):
     a.call("CREATE", topic=topic, partitions=48)  # enough for every broker to lead some
 
     # All brokers report the same leaders, and every broker leads some partitions.
-    wait_until(lambda: len(set(leaders(a, topic))) == 3, what="three leaders")
     assert set(leaders(a, topic)) == {trio.address(n) for n in "abc"}
     assert leaders(a, topic) == leaders(b, topic) == leaders(trio.clients["c"], topic)
     described = a.call("DESCRIBE", topic=topic).json["partitions"]

@@ -10,7 +10,7 @@ import many_topics
 import srwv_wire
 from api_client import Api
 from crs2client import BrokerError
-from harness import SLOWNESS, metric_of, sql, wait_until
+from harness import SLOWNESS, sql, wait_until
 
 TOPICS, PARTITIONS = 10000, 10
 WITHIN = 120 * SLOWNESS
@@ -53,7 +53,7 @@ def test_everything_works_at_max_topics_and_max_partitions(database, start_broke
     assert len(cli_command.run(broker, "topic", "list")[1].splitlines()) == TOPICS
 
     assert "checked broker" in cli_command.run(broker, "doctor")[2]  # it waits for new statistics
-    assert metric_of(broker, "pgcursus_metrics_omitted_series") == TOPICS - 1000
+    assert broker.metric("pgcursus_metrics_omitted_series") == TOPICS - 1000
     assert Api(broker).get("/topics")["total"] == TOPICS
     assert Api(broker).get("/topics/t1")["partitions"] == PARTITIONS
     assert Api(broker).get("/overview")["largest"]

@@ -24,6 +24,7 @@ from harness import (
     dsn_with,
     sql,
     status_of,
+    wait_for_database,
     wait_until,
 )
 from proxy import Proxy
@@ -103,6 +104,9 @@ def test_an_upgrade_is_refused_while_an_older_broker_runs(start_broker, database
 def freeze_and_end_sessions(broker, condition):
     """Stops the broker's process, and ends those of its sessions in pg_stat_activity that meet the condition."""
     wait_until(lambda: sql(broker.dsn, "SELECT pgcursus_internal.live_broker_keys() <> '{}'") == [["t"]])
+    # A session that is still connecting would be missed.
+    wait_until(lambda: broker.metric("pgcursus_housekeeping_active") and broker.metric("pgcursus_outbox_active"))
+    wait_for_database(broker)
     os.kill(broker.pid, signal.SIGSTOP)
     sessions = (
         f"FROM pg_stat_activity WHERE datname = current_database() AND application_name ^@ 'pgcursus ' AND {condition}"

@@ -11,6 +11,7 @@ import kafka_wire
 import srwv_wire
 from api_client import Api
 from crs2client import BrokerError
+from deployment import wait_for_discovery
 from harness import CLI, SqlSession, sql, wait_until
 
 NEVER_MS = 600_000  # a poll interval longer than any test
@@ -31,12 +32,9 @@ def relay_of(brokers):
 def test_a_published_record_wakes_consumers_of_every_broker(database, start_broker):
     brokers = [start_broker(database, wait_poll_interval_ms=NEVER_MS) for _ in range(2)]
     relay_of(brokers)
+    wait_for_discovery(*brokers)
     with brokers[0].client() as one, brokers[1].client() as two:
         one.call("CREATE", topic="t", partitions=1)
-        wait_until(
-            lambda: all(c.call("LIST_CLUSTER").text.count('"active"') == 2 for c in (one, two)),
-            what="the registration of both brokers",
-        )
         for number in range(3):  # both while the relay polls and when it is idle
             pending = [
                 (c, c.send("CONSUME", dict(topic="t", partition=0, offset=number, member="m", wait_ms=25_000)))

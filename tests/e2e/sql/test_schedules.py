@@ -99,16 +99,16 @@ def test_each_run_is_published_once_despite_deployments_and_the_death_of_the_rel
     wait_until(lambda: any(broker.metric("pgcursus_outbox_active") for broker in brokers), what="a relay")
     relay, other = sorted(brokers, key=lambda broker: -broker.metric("pgcursus_outbox_active"))
     # The runs come due while the relay is idle, and the second half cannot be published before it is killed.
-    sql(database, set_next_run("now() + interval '2 s'"))
     with psycopg.connect(database) as holder:
-        holder.execute("SELECT FROM pgcursus_internal.schedule_definitions WHERE name::int > 100 FOR UPDATE")
+        holder.execute("SELECT FROM pgcursus_internal.schedule_definitions WHERE name::int > 100 FOR KEY SHARE")
+        sql(database, set_next_run("now() + interval '2 s'"))
         wait_until(lambda: relay.metric("pgcursus_outbox_records_total") > 0, within=30 * SLOWNESS, what="a run")
         relay.kill()
     change = "SELECT pgcursus.schedule(n::text, 't', '@yearly', payload => {}) FROM generate_series(1, 200) n"
     with concurrent.futures.ThreadPoolExecutor() as pool:
         list(pool.map(lambda version: sql(database, change.format(version)), range(3)))
     assert final_runs(database) == list(range(1, 201))
-    assert other.metric("pgcursus_outbox_records_total") > 0
+    wait_until(lambda: other.metric("pgcursus_outbox_records_total"), what="the other relay's count")
 
 
 @pytest.mark.slow

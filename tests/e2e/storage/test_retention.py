@@ -32,7 +32,7 @@ def offsets(client, topic, partition=0):
 
 def housekeeping_total(brokers, unit, task):
     """A step is counted a moment after its changes become visible."""
-    return sum(harness.metric_of(broker, f'pgcursus_housekeeping_{unit}_total{{task="{task}"}}') for broker in brokers)
+    return sum(broker.metric(f'pgcursus_housekeeping_{unit}_total{{task="{task}"}}') for broker in brokers)
 
 
 def payload(number):
