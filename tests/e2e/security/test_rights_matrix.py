@@ -13,6 +13,7 @@ import pytest
 
 import rights_table
 from credentials import credential
+from harness import wait_until
 from rights_cases import CASES
 from rights_clients import PASSWORD, leaves, send
 from rights_table import Entry
@@ -273,6 +274,11 @@ def test_requests_need_exactly_the_rights_in_the_table(database, start_broker, p
                 trial.world.root = root
                 requests.append((case, trial, trial.world.render([case.fields, case.shows, list(case.uses)])[0]))
 
+        stored = "SELECT FROM pgcursus_internal.housekeeping_settings WHERE consumer_heartbeat_check_ms = %s"
+        wait_until(
+            lambda: connection.execute(stored, [SETTINGS["consumer_heartbeat_check_ms"]]).rowcount,
+            what="the housekeeping leader's settings",
+        )
         before = rights_table.read_state(connection)
         for request in requests:
             if not request[1].is_allowed:
