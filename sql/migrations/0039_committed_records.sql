@@ -1,0 +1,1 @@
+-- The public readers omit markers and uncommitted records.
