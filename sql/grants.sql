@@ -35,7 +35,7 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_writer', 'SELECT', 'TABLE', 'pgcursus_internal.caller_tickets'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.read_as,
-  pgcursus_internal.offset_at_as, pgcursus_internal.listen_as,
+  pgcursus_internal.offset_at_as, pgcursus_internal.listen_as, pgcursus_internal.bytes_of,
   pgcursus_internal.record_ranges_as, pgcursus_internal.next_batches_as, pgcursus_internal.batch_records_as,
   pgcursus_internal.read_stream_as, pgcursus_internal.decode_payload_as, pgcursus_internal.kv_changes_as,
   pgcursus_internal.kv_get_as, pgcursus_internal.kv_history_as, pgcursus_internal.kv_listen_as,
@@ -314,7 +314,7 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.raise_sequences'),
 
 ('pgcursus_reader', 'SELECT', 'TABLE', '
-  pgcursus.topics, pgcursus.partitions, pgcursus.records,
+  pgcursus.topics, pgcursus.partitions, pgcursus.records, pgcursus.raw_records,
   pgcursus.groups, pgcursus.members, pgcursus.group_lag, pgcursus.queues, pgcursus.transactions, pgcursus.streams,
   pgcursus.brokers, pgcursus.partition_holders, pgcursus.help
 '),
@@ -426,21 +426,30 @@ WITH administrative (names) AS (VALUES ('
            OR h.grantee IN (SELECT r.oid FROM known_roles r WHERE r.prefix NOT IN (SELECT c.prefix FROM choice c)) AS is_wrong
     FROM held h
    WHERE (h.kind, h.name, h.grantee, h.privilege) NOT IN (TABLE needed)
+), helpers AS (
+  -- The functions that a public object may have begun to call in this upgrade. The conversions give access to nothing.
+  SELECT o.kind, o.name
+    FROM objects o
+   WHERE o.is_new AND NOT o.is_private AND o.name LIKE 'pgcursus_internal.%'
+      OR o.name IN ('pgcursus.text_of', 'pgcursus_internal.bytes_of') AND EXISTS (SELECT FROM objects n WHERE n.is_new)
 ), carried AS (
   -- An upgrade keeps an administrator's grant on a public object usable, by granting the new helpers that it needs.
   SELECT DISTINCT o.kind, o.name, e.grantee, CASE o.kind WHEN 'TABLE' THEN 'SELECT' WHEN 'SCHEMA' THEN 'USAGE' ELSE 'EXECUTE' END
     FROM extra e
    CROSS JOIN LATERAL (
       SELECT CASE WHEN e.kind = 'TABLE' THEN
-                    (SELECT string_agg(pg_get_viewdef(d.refobjid), ' ')  -- the view, and those that it reads
-                       FROM (SELECT DISTINCT d.refobjid
-                               FROM pg_rewrite w
-                               JOIN pg_depend d ON (d.classid, d.objid) = ('pg_rewrite'::regclass, w.oid)
-                              WHERE w.ev_class = e.identity::regclass AND d.refclassid = 'pg_class'::regclass) d)
+                    (WITH RECURSIVE views (oid) AS (  -- the view, and those that it reads
+                       SELECT e.identity::regclass::oid
+                        UNION
+                       SELECT d.refobjid
+                         FROM views v
+                         JOIN pg_rewrite w ON w.ev_class = v.oid
+                         JOIN pg_depend d ON (d.classid, d.objid) = ('pg_rewrite'::regclass, w.oid)
+                        WHERE d.refclassid = 'pg_class'::regclass)
+                     SELECT string_agg(pg_get_viewdef(v.oid), ' ') FROM views v)
                   ELSE (SELECT p.prosrc FROM pg_proc p WHERE p.oid = e.identity::regprocedure AND NOT p.prosecdef) END
        WHERE e.kind IN ('TABLE', 'FUNCTION') AND e.name LIKE 'pgcursus.%' AND NOT e.is_wrong) s (body)
-    JOIN objects n ON n.is_new AND NOT n.is_private AND n.name LIKE 'pgcursus_internal.%'
-                      AND strpos(s.body, split_part(n.name, '.', 2) || '(') > 0
+    JOIN helpers n ON strpos(s.body, split_part(n.name, '.', 2) || '(') > 0
     JOIN objects o ON (o.kind, o.name) = (n.kind, n.name)
                    OR s.body LIKE '%caller_ticket%'
                       AND o.name IN ('pgcursus_internal', 'pgcursus_internal.caller_tickets', 'pgcursus_internal.caller_ticket',

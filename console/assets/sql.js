@@ -54,7 +54,7 @@ export function recordsSql({ topic, partition, at, key, contains, header, field 
     '       LATERAL (SELECT pgcursus.decode_payload(key) AS decoded_key, pgcursus.decode_payload(payload) AS decoded) d'];
   if (isSeek) return `${start.join('\n')};`;
   return [/,\s*"/.test(contains) && '-- jsonb reorders the members of a decoded payload, so text that spans several may not match.', ...start,
-    ` WHERE topic = ${quote(topic)} AND NOT is_control AND coalesce(transaction_state, 'committed') = 'committed'`,
+    ` WHERE topic = ${quote(topic)}`,
     partition !== '' && `   AND partition = ${integer(partition)}`,
     isOffset && `   AND "offset" >= ${integer(at)}`,
     isForward && !isOffset && at !== 'earliest' && `   AND appended_at >= ${quote(at)}`,

@@ -12,6 +12,8 @@
 --   metadata         event metadata
 --   headers          record headers, as in the view records
 --   idempotency_key  as passed to publish()
+--   key_text         the key as text; NULL if it is not UTF-8 text
+--   payload_text     the payload as text; NULL if it is not UTF-8 text
 CREATE OR REPLACE VIEW pgcursus.delayed WITH (security_barrier) AS
 SELECT t.name AS topic,
        d.id,
@@ -23,7 +25,9 @@ SELECT t.name AS topic,
        c.event_type,
        c.metadata,
        pgcursus_internal.other_headers(d.headers, d.event_type, d.schema_version, d.aggregate_version, d.metadata) AS headers,
-       c.idempotency_key
+       c.idempotency_key,
+       pgcursus.text_of(c.key) AS key_text,
+       pgcursus.text_of(c.payload) AS payload_text
   FROM pgcursus_internal.topic_definitions t
  -- OFFSET 0 keeps the caller's conditions from being applied before the access check.
  CROSS JOIN LATERAL (

@@ -4,23 +4,27 @@
 -- ID, at a cost that does not depend on the backlog.
 --
 -- Columns:
---   group       queue name
---   topic       topic name
---   id          the result of publish(); negative for a record that was written otherwise
---   state       scheduled, waiting, running or retrying
---   attempts    number of deliveries so far, including a running one
---   error       the last error that a worker reported
---   until       when the job's delay, lease or backoff ends
---   partition   partition number
---   offset      offset; NULL until the record is in the log
---   key         record key
---   payload     record value
---   timestamp   record timestamp, or else the time when it was published or appended
---   event_type  event type
---   metadata    metadata set by the producer
---   headers     record headers, as in take()
+--   group         queue name
+--   topic         topic name
+--   id            the result of publish(); negative for a record that was written otherwise
+--   state         scheduled, waiting, running or retrying
+--   attempts      number of deliveries so far, including a running one
+--   error         the last error that a worker reported
+--   until         when the job's delay, lease or backoff ends
+--   partition     partition number
+--   offset        offset; NULL until the record is in the log
+--   key           record key
+--   payload       record value
+--   timestamp     record timestamp, or else the time when it was published or appended
+--   event_type    event type
+--   metadata      metadata set by the producer
+--   headers       record headers, as in take()
+--   key_text      the key as text; NULL if it is not UTF-8 text
+--   payload_text  the payload as text; NULL if it is not UTF-8 text
 CREATE OR REPLACE VIEW pgcursus.jobs WITH (security_barrier) AS
-SELECT g.name AS "group", t.name AS topic, (j.job).*
+SELECT g.name AS "group", t.name AS topic, (j.job).*,
+       pgcursus.text_of((j.job).key) AS key_text,
+       pgcursus.text_of((j.job).payload) AS payload_text
   FROM pgcursus_internal.group_definitions g
   JOIN pgcursus_internal.topic_definitions t ON t.name = ANY (g.topics)
  CROSS JOIN LATERAL (

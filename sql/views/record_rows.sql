@@ -1,8 +1,10 @@
 -- record_rows: record batches unpacked into records, with the index columns of each batch.
 --
--- Internal; the basis of the view records and of read(). One malformed record must not fail a query, so a
+-- Internal; the basis of the view raw_records and of read(). One malformed record must not fail a query, so a
 -- schema_version outside the range of int becomes NULL, and a timestamp outside the years 1 to 9999 becomes the append
 -- time. So does -1, Kafka's value for "no timestamp".
+--
+-- is_committed excludes markers and the records of aborted and open transactions. A condition on it skips whole batches.
 --
 -- A packed record with an unsupported_codec has no content here. A query that may reach one must pass it to
 -- fail_unsupported_codec(), after its access check.
@@ -47,7 +49,8 @@ SELECT b.log_id,
        r.schema_version AS stored_schema_version,
        r.unsupported_codec,
        b.event_ids[r.n] AS event_id,
-       b.payload_digests[r.n] AS payload_digest
+       b.payload_digests[r.n] AS payload_digest,
+       b.kind = 0 AND (b.transaction_id IS NULL OR (x.state = 'committed') IS TRUE) AS is_committed
   FROM pgcursus_internal.record_batches b
   -- LIMIT prevents a hash join, which would read all batches before it returns the first.
   LEFT JOIN LATERAL (

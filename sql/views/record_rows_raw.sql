@@ -1,10 +1,6 @@
--- records: the records of all topics in PostgreSQL, including aborted and control records.
+-- raw_records: the log as it is stored, with transaction markers and the records of aborted and open transactions.
 --
--- The history of a tiered topic, below partitions.local_start_offset, is in the files that remote_files lists instead.
--- Use it to scan topics. A condition on offset still unpacks every batch; the function records() returns the same rows
--- and seeks by index. The first 17 columns match the type log_record. Topics that the role may not read are omitted,
--- and the view is a security barrier. A packed batch that is compressed with gzip, snappy or zstd raises an error,
--- unless a comparison on topic, partition, offset, timestamp or appended_at excludes its records.
+-- Use it to inspect transactions, and the view records for an application's data. The notes on that view apply here too.
 --
 -- Columns:
 --   topic              topic name
@@ -27,12 +23,14 @@
 --   payload_text       the payload as text; NULL if it is not UTF-8 text
 --   payload_json       the payload as jsonb; NULL if it is not valid JSON
 --   batch_offset       base offset of the record's batch; the record's own offset once batches have been merged
-CREATE OR REPLACE VIEW pgcursus.records WITH (security_barrier) AS
+--   key_text           the key as text; NULL if it is not UTF-8 text
+--   is_committed       whether the view records has the row
+CREATE OR REPLACE VIEW pgcursus.raw_records WITH (security_barrier) AS
 WITH retained AS NOT MATERIALIZED (
   -- Leakproof comparisons are pushed below the barrier. The CASE keeps them from silently discarding a record whose
   -- content is unknown.
   SELECT t.name AS topic, p.partition, r.base_offset, r."offset", r."timestamp", r.appended_at, r.producer_id,
-         r.producer_epoch, r.sequence, r.transaction_state, r.is_control, r.is_merged, r.row_appended_at,
+         r.producer_epoch, r.sequence, r.transaction_state, r.is_control, r.is_committed, r.is_merged, r.row_appended_at,
          CASE WHEN c.is_readable THEN r.key END AS key,
          CASE WHEN c.is_readable THEN r.payload END AS payload,
          CASE WHEN c.is_readable THEN r.event_type END AS event_type,
@@ -76,7 +74,9 @@ SELECT r.topic,
        r.headers,
        pgcursus.text_of(r.payload) AS payload_text,
        pgcursus.json_of(r.payload) AS payload_json,
-       r.batch_offset
+       r.batch_offset,
+       pgcursus.text_of(r.key) AS key_text,
+       r.is_committed
   -- Two branches, so that conditions on appended_at and batch_offset need to unpack only merged batches.
   FROM (SELECT o.*, o.row_appended_at AS append_time, o.base_offset AS batch_offset FROM retained o WHERE NOT o.is_merged
          UNION ALL

@@ -20,6 +20,8 @@
 --   dead_letter_topic   topic that stores the dead letter
 --   dead_letter_offset  offset in that topic
 --   id                  job ID, as in take()
+--   key_text            the key as text; NULL if it is not UTF-8 text
+--   payload_text        the payload as text; NULL if it is not UTF-8 text
 --
 -- Views are created in the order of their file names, and this one must follow record_rows.
 CREATE OR REPLACE VIEW pgcursus.dead_letters WITH (security_barrier) AS
@@ -40,7 +42,9 @@ SELECT r.headers ->> '__dlq.errors.group' AS "group",
               '{}') AS headers,
        t.name AS dead_letter_topic,
        r."offset" AS dead_letter_offset,
-       pgcursus_internal.dead_letter_id(r.headers) AS id
+       pgcursus_internal.dead_letter_id(r.headers) AS id,
+       pgcursus.text_of(r.key) AS key_text,
+       pgcursus.text_of(r.payload) AS payload_text
   FROM pgcursus_internal.topic_definitions t
   JOIN pgcursus_internal.partition_states p ON p.log_id = t.log_id AND p.partition = 0
  -- OFFSET 0 keeps the caller's conditions from being applied before the access check.
@@ -48,7 +52,7 @@ SELECT r.headers ->> '__dlq.errors.group' AS "group",
     SELECT x.*
       FROM pgcursus_internal.record_rows x
      WHERE x.log_id = t.log_id AND x.partition = 0 AND x.base_offset >= p.earliest_offset
-       AND coalesce(x.transaction_state, 'committed') = 'committed'
+       AND x.is_committed
        AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
     OFFSET 0) r
  WHERE right(t.name, 4) = '.dlq' AND r.headers ? '__dlq.errors.group'

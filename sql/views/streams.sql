@@ -12,16 +12,17 @@
 --   snapshot_version  version of the latest snapshot; NULL if there is none
 --   snapshot_at       time when that snapshot was saved
 --   log_id            internal ID of the topic's log
+--   aggregate_text    the stream's key as text; NULL if it is not UTF-8 text
 CREATE OR REPLACE VIEW pgcursus.streams WITH (security_barrier) AS
 SELECT t.name AS topic,
-       CASE WHEN t.log_id = v.log_id  -- prevents a leak; see records.sql
-            THEN coalesce(b.keys[v.record_offset - v.base_offset + 1], v.stream_key) END AS aggregate,
+       k.aggregate,
        v.version,
        v.partition,
        b.appended_at AS last_event_at,
        s.version AS snapshot_version,
        s.saved_at AS snapshot_at,
-       t.log_id
+       t.log_id,
+       pgcursus.text_of(k.aggregate) AS aggregate_text
   FROM pgcursus_internal.topic_definitions t
   JOIN (SELECT DISTINCT ON (l.log_id, l.stream_key) l.*
           FROM pgcursus_internal.stream_versions l
@@ -32,5 +33,9 @@ SELECT t.name AS topic,
    AND b.base_offset >= (SELECT p.earliest_offset FROM pgcursus_internal.partition_states p
                           WHERE p.log_id = v.log_id AND p.partition = v.partition)
   LEFT JOIN pgcursus_internal.stream_snapshots s ON s.log_id = v.log_id AND s.stream_key = v.stream_key
+ -- The CASE keeps the caller's conditions from being applied before the access check.
+ CROSS JOIN LATERAL (
+    SELECT CASE WHEN t.log_id = v.log_id
+                THEN coalesce(b.keys[v.record_offset - v.base_offset + 1], v.stream_key) END AS aggregate) k
  WHERE pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
    AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);

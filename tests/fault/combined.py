@@ -105,7 +105,7 @@ def take_audit(cluster):
         dead_letters = {value_of(payload) for [payload] in letters}
         readable = session.execute(
             """SELECT topic, partition, "offset", payload FROM pgcursus.records
-                WHERE topic = ANY (%s) AND NOT is_control AND coalesce(transaction_state, 'committed') = 'committed'""",
+                WHERE topic = ANY (%s)""",
             [[name for name, topic in TOPICS.items() if not topic.is_packed]],
             binary=True,
         )

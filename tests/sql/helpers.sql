@@ -109,7 +109,7 @@ CREATE FUNCTION pg_temp.contents(_topic text, _partition int DEFAULT 0) RETURNS 
 LANGUAGE sql AS $$
   SELECT string_agg(format('%s:%s', r."offset", convert_from(r.payload, 'UTF8')), ' '
                     ORDER BY r."offset")
-    FROM pgcursus.records r
+    FROM pgcursus.raw_records r
    WHERE r.topic = _topic AND r.partition = _partition
 $$;
 

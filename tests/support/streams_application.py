@@ -19,7 +19,7 @@ TOTALS = f"""
       FULL JOIN (SELECT pgcursus.text_of(key) AS word, count(*) AS counts,
                         max(pgcursus.text_of(payload)::bigint) AS greatest_count
                    FROM pgcursus.records
-                  WHERE topic = '{COUNTS}' AND NOT is_control AND transaction_state = 'committed'
+                  WHERE topic = '{COUNTS}'
                   GROUP BY 1) AS output USING (word)"""
 
 

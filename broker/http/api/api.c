@@ -337,6 +337,12 @@ static void run_route(struct api_call *call) {
   }
 }
 
+static void run_route_on(struct api_call *call, struct topic *topic) {
+  topic_release(call->topic); /* the check is repeated if the body names a resource */
+  call->topic = topic ? topic_retain(topic) : NULL;
+  run_route(call);
+}
+
 /* A cached policy may grant access, but a denial is confirmed against a freshly loaded topic. */
 static void on_topic(struct topic_load *load, enum control_status status, struct topic *topic,
                      const char *reason) {
@@ -347,16 +353,16 @@ static void on_topic(struct topic_load *load, enum control_status status, struct
     api_reject(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
                "The access policy of topic \"%s\" denies read access.", topic->name);
   } else {
-    run_route(call); /* reports a missing topic itself */
+    run_route_on(call, topic); /* reports a missing topic itself */
   }
 }
 
 static void check_policy(struct api_call *call) {
   struct topics *topics = call->request.front_end->services.topics;
   struct slice name = api_text(call, "topic");
-  const struct topic *topic = topics_find(topics, name);
+  struct topic *topic = topics_find(topics, name);
   if (topic && access_allows_topic(&call->request, topic)) {
-    run_route(call);
+    run_route_on(call, topic);
     return;
   }
   struct policy_check *check = arena_allocate_zeroed(&call->request.arena, sizeof *check);
@@ -575,6 +581,7 @@ static void api_free_call(struct request *request) {
   struct api_call *call = api_call_of(request);
   if (call->on_free) call->on_free(call);
   json_object_put(call->body);
+  topic_release(call->topic);
   identity_release(call->actor.identity);
 }
 

@@ -91,6 +91,7 @@ struct api_call {
   struct exchange *exchange;
   const struct api *api;
   const struct api_route *route;
+  struct topic *topic; /* the parameter `topic` if the route `reads_records`, and it exists */
   char *path_values[API_MAX_PARAMETERS];
   const char *content_type;               /* of the response */
   void (*on_body)(struct api_call *call); /* this and the next two are private to api_body.c */

@@ -35,13 +35,13 @@ static CONTROL_STATEMENT(show_job,
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(
     cancel_jobs,
-    .base.sql = "SELECT * FROM pgcursus_internal.change_jobs($1,$2,'cancel_job',$3::bigint[])",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+    .base.sql = "SELECT * FROM pgcursus_internal.change_jobs($1,$2,'cancel_job',$3::bigint[],$4)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED,
     .audit = {"cancel_job", "group", 1});
 static CONTROL_STATEMENT(
     retry_jobs,
-    .base.sql = "SELECT * FROM pgcursus_internal.change_jobs($1,$2,'run_job_now',$3::bigint[])",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+    .base.sql = "SELECT * FROM pgcursus_internal.change_jobs($1,$2,'run_job_now',$3::bigint[],$4)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED,
     .audit = {"run_job_now", "group", 1});
 static CONTROL_STATEMENT(find_dead_letter_topic,
                          .base.sql = "SELECT pgcursus_internal.find_dead_letter_topic($1,$2)",
@@ -56,15 +56,15 @@ static CONTROL_STATEMENT(
     redrive_dead_letters,
     .base.sql =
         "SELECT settled AS redriven, skipped, continue_before"
-        " FROM pgcursus_internal.change_dead_letters($1,$2,$3,'redrive',$4::bigint[],$5)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8},
+        " FROM pgcursus_internal.change_dead_letters($1,$2,$3,'redrive',$4::bigint[],$5,$6)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL},
     .isolation = CONTROL_READ_COMMITTED, .audit = {"redrive", "group", 1});
 static CONTROL_STATEMENT(
     discard_dead_letters,
     .base.sql =
         "SELECT settled AS discarded, continue_before"
-        " FROM pgcursus_internal.change_dead_letters($1,$2,$3,'discard',$4::bigint[],$5)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8},
+        " FROM pgcursus_internal.change_dead_letters($1,$2,$3,'discard',$4::bigint[],$5,$6)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL},
     .isolation = CONTROL_READ_COMMITTED, .audit = {"discard", "group", 1});
 
 /* ------------------------------------------------------------------ queues */
@@ -128,6 +128,12 @@ static bool read_ids(struct api_call *call, struct db_value *ids) {
                "ids must be an array of 1 to %d job IDs, which are 64-bit integers.", MAX_IDS);
   }
   return is_valid;
+}
+
+/* Only a writer of the topic releases the idempotency key of a job that it cancels or discards. */
+static struct db_value may_write(const struct api_call *call) {
+  return db_number(call->topic &&
+                   access_may_on_topic(&call->request, OPERATION_PRODUCE, call->topic));
 }
 
 static void respond_jobs(struct request *request, const struct control_result *result) {
@@ -208,7 +214,7 @@ static void settle_dead_letters(struct api_call *call, const struct control_stat
   if (!read_ids(call, &ids)) return;
   request_query(&call->request, statement,
                 DB_VALUES(call->values[PARAMETER_GROUP], call->values[PARAMETER_TOPIC],
-                          dead_letter_topic, ids, call->values[PARAMETER_BEFORE]),
+                          dead_letter_topic, ids, call->values[PARAMETER_BEFORE], may_write(call)),
                 api_respond_row);
 }
 
@@ -281,9 +287,10 @@ static void describe_job(struct api_call *call) {
 static void change_jobs(struct api_call *call) {
   struct db_value ids;
   if (!read_ids(call, &ids)) return;
-  request_query(&call->request, call->route->statement,
-                DB_VALUES(call->values[PARAMETER_GROUP], call->values[PARAMETER_TOPIC], ids),
-                respond_jobs);
+  request_query(
+      &call->request, call->route->statement,
+      DB_VALUES(call->values[PARAMETER_GROUP], call->values[PARAMETER_TOPIC], ids, may_write(call)),
+      respond_jobs);
 }
 
 /* ------------------------------------------------------------------ routes */
@@ -364,8 +371,9 @@ const struct api_route queue_routes[] = {
                  "unless the job has a dead letter that the client may read."},
     {"POST",
      "/queues/{group}/topics/{topic}/cancel",
-     {OPERATION_CONSUME},
-     "Cancels jobs that are scheduled, waiting or retrying. Other groups still receive them.",
+     {OPERATION_CONSUME, OPERATION_PRODUCE},
+     "Cancels jobs that are scheduled, waiting or retrying. Other groups still receive them. With "
+     "write access to the topic, it also releases their idempotency keys.",
      {QUEUE_AND_TOPIC, REQUIRED("ids", JOB_IDS)},
      .reads_records = true,
      .statement = &cancel_jobs,
@@ -410,9 +418,10 @@ const struct api_route queue_routes[] = {
                  "so far; and `continue_before`. Repeat the request until that is `null`."},
     {"POST",
      "/queues/{group}/topics/{topic}/discard",
-     {OPERATION_CONSUME},
+     {OPERATION_CONSUME, OPERATION_PRODUCE},
      "Discards about 1,000 dead letters, which then cannot be redriven. The client must also be "
-     "allowed to read the dead-letter topic.",
+     "allowed to read the dead-letter topic. With write access to the topic, it also releases "
+     "their idempotency keys.",
      {QUEUE_AND_TOPIC, CONTINUATION, OPTIONAL("ids", JOB_IDS),
       OPTIONAL("all", "`true` instead of `ids`: all dead letters", .type = DB_BOOL)},
      .reads_records = true,

@@ -32,6 +32,25 @@ def test_invalid_ids_never_select_all_dead_letters(broker, topic, new_name):
     assert api.post(f"{path}/discard", {"ids": [-1, "-100001"]}) == (200, {"discarded": 2, "continue_before": None})
 
 
+@pytest.mark.parametrize("action", ["cancel", "discard"])
+@pytest.mark.parametrize("policy, state", [("open", "appended"), ("deny_write", "duplicate")])
+def test_only_a_writer_releases_an_idempotency_key(broker, topic, new_name, action, policy, state):
+    def publish():
+        [[job]] = sql(broker.dsn, f"SELECT pgcursus.publish('{topic}', 'k', 'v', idempotency_key => 'once')")
+        status = f"SELECT state FROM pgcursus.publish_status('{topic}', {job}) WHERE state IN ('appended', 'duplicate')"
+        return job, wait_until(lambda: sql(broker.dsn, status), what="the relay")[0][0]
+
+    api, queue = Api(broker), new_name()
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '{topic}')")
+    job, _ = publish()
+    if action == "discard":
+        sql(broker.dsn, f"SELECT pgcursus.reject(receipt) FROM pgcursus.take('{queue}', '{topic}')")
+    assert api.request("PATCH", f"/api/v1/topics/{topic}", {"auth_policy": policy})[0] < 300
+    assert api.post(f"/queues/{queue}/topics/{topic}/{action}", {"ids": [job]})[0] == 200
+    assert api.request("PATCH", f"/api/v1/topics/{topic}", {"auth_policy": "open"})[0] < 300
+    assert publish()[1] == state
+
+
 def test_a_job_shows_its_dead_letter_only_to_a_reader_of_that_topic(broker, topic, new_name):
     api, path = Api(broker), fail_jobs(broker, new_name(), topic, 1)
     with srwv_wire.Client(broker.listen) as client:

@@ -251,6 +251,9 @@ def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster
     before = populated.shown(database, columns | {"topics": expected})
     status, output = migrate(BROKER, database)
     assert status == 0, output
+    if "raw_records" not in columns:  # up to 0.3.0, the view records showed the raw log
+        columns["raw_records"] = columns.pop("records")
+        before["raw_records"] = before.pop("records")
     after = populated.shown(database, columns)
     for view, rows in before.items():
         assert after[view] == rows, f"the rows of {view} changed"
@@ -265,19 +268,26 @@ def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster
     wait_until(lambda: not sql(database, "TABLE public.mails"), what="the connector to use its old gateway")
 
 
-def test_an_upgrade_keeps_the_grants_and_views_on_the_function_records(make_cluster):
-    database = restore(make_cluster(), ROOT / "tests/vectors/schema-0.1.0.sql.xz")
+@pytest.mark.parametrize("dump", RELEASE_DUMPS, ids=lambda dump: dump.name)
+def test_an_upgrade_keeps_the_grants_and_views_on_the_functions_that_read(make_cluster, dump):
+    database = restore(make_cluster(), dump)
     sql(
         database,
-        """SELECT pgcursus.create_topic('own'); SELECT pgcursus.publish_now('own', 'k', 'v');
-           CREATE VIEW public.own_view AS SELECT payload_text FROM pgcursus.records('own');
-           CREATE ROLE analyst; GRANT USAGE ON SCHEMA pgcursus TO analyst;
-           GRANT EXECUTE ON FUNCTION pgcursus.records TO analyst; GRANT SELECT ON public.own_view TO analyst""",
+        """SELECT pgcursus.create_topic('own', 1, '{"event_sourcing": true}');
+           SELECT pgcursus.append_stream('own', 'k'::text, 1, 'e', 'v'::text);
+           CREATE VIEW public.own_view AS
+           SELECT r.payload_text, s.event_type FROM pgcursus.records('own') r, pgcursus.read_stream('own', 'k') s;
+           CREATE ROLE analyst; GRANT USAGE ON SCHEMA pgcursus TO analyst; GRANT SELECT ON public.own_view TO analyst;
+           GRANT EXECUTE ON FUNCTION pgcursus.records, pgcursus.read_stream TO analyst""",
     )
+    if "0.1.0" not in dump.name:  # since then, the functions call these with the rights of their caller
+        helpers = "next_batches_as read_stream_as other_headers fail_unsupported_codec".split()
+        functions = ", ".join(f"pgcursus_internal.{name}" for name in helpers)
+        sql(database, f"GRANT EXECUTE ON FUNCTION {functions}, pgcursus.json_of TO analyst")
     status, output = migrate(BROKER, database)
     assert status == 0, output
-    assert sql(database, "SET ROLE analyst; TABLE public.own_view") == [["v"]]
-    assert len(sql(database, "SET ROLE analyst; SELECT * FROM pgcursus.records('own', last => 1)")) == 1
+    assert sql(database, "SET ROLE analyst; TABLE public.own_view") == [["v", "e"]]
+    assert len(sql(database, "SET ROLE analyst; SELECT * FROM pgcursus.records('own', key => 'k', last => 1)")) == 1
 
 
 def test_an_upgrade_keeps_the_grant_on_an_administrative_function_usable(make_cluster):

@@ -52,9 +52,7 @@ def produce(kafka, topic, records, transactional_id=None, **batch):
 
 
 def log(dsn, topic):
-    query = (
-        f"SELECT left(pgcursus.text_of(payload), 20) FROM pgcursus.records WHERE topic = '{topic}' AND NOT is_control"
-    )
+    query = f"SELECT left(pgcursus.text_of(payload), 20) FROM pgcursus.raw_records WHERE topic = '{topic}' AND NOT is_control"
     return [row[0] for row in sql(dsn, query + ' ORDER BY "offset"')]
 
 
@@ -85,7 +83,7 @@ def test_records_of_every_protocol_arrive_when_due_and_not_before(broker, client
     assert client.consume(topic, wait_ms=25_000).records
     wait_until(lambda: len(client.consume_all(topic)) == 5, what="all records")
     assert sorted(log(broker.dsn, topic)) == ["batch", "crs2", "kafka", "sql", "srwv"]
-    assert sql(broker.dsn, f"SELECT 1 FROM pgcursus.records WHERE topic = '{topic}' AND appended_at < {due}") == []
+    assert sql(broker.dsn, f"SELECT 1 FROM pgcursus.raw_records WHERE topic = '{topic}' AND appended_at < {due}") == []
 
 
 def test_a_mixed_batch_appends_its_immediate_records(broker, client, kafka, topic):

@@ -330,7 +330,7 @@ def test_a_commit_with_a_lost_response_can_be_retried_on_another_broker(database
         os.kill(first.pid, signal.SIGSTOP)
         application.run("ROLLBACK")
         wait_until(
-            lambda: sql(database, "SELECT 1 FROM pgcursus.records WHERE topic = 'u'")
+            lambda: sql(database, "SELECT 1 FROM pgcursus.raw_records WHERE topic = 'u'")
             and sql(database, "SELECT 1 FROM pgcursus.transactions WHERE state = 'committed'"),
             what="both commits",
         )

@@ -95,6 +95,7 @@ def assert_same_rows(session, twins, codecs, columns=COLUMNS):
     for source in (
         "records WHERE topic = '{0}' ORDER BY 1",
         "records('{0}')",
+        "records('{0}', raw => true)",
         "records('{0}', key => 'k', last => 20)",
         "read('{0}', 0)",
         "consume('{0}', '{0}', 1000)",
@@ -159,9 +160,9 @@ def test_the_hinted_config_makes_batches_of_another_codec_readable(session, kafk
     topic = twins[0]
     write(kafka, topic, batch(GZIP))
     with pytest.raises(psycopg.errors.FeatureNotSupported, match="(?s)compressed with gzip.*compression.type=lz4"):
-        session.execute("SELECT count(*) FROM pgcursus.records WHERE topic = %s", [topic])
+        session.execute("SELECT count(*) FROM pgcursus.raw_records WHERE topic = %s", [topic])
     configs = [dict(name="compression.type", value="lz4")]
     kafka.call("incremental_alter_configs", 1, resources=[dict(resource_type=2, resource_name=topic, configs=configs)])
     write(kafka, topic, batch(GZIP))
-    query = 'SELECT count(payload) FROM pgcursus.records WHERE topic = %s AND "offset" >= 65'
+    query = 'SELECT count(payload) FROM pgcursus.raw_records WHERE topic = %s AND "offset" >= 65'
     assert session.execute(query, [topic]).fetchone() == (64,)

@@ -399,7 +399,7 @@ def check_sql(broker, topic, records):
         f"""
         SELECT json_build_array("offset", encode(key, 'hex'), encode(payload, 'hex'), extract(epoch FROM "timestamp") * 1000,
                                 headers, event_type, schema_version, aggregate_version, metadata)
-          FROM pgcursus.records WHERE topic = '{topic}' AND NOT is_control ORDER BY "offset" """,
+          FROM pgcursus.raw_records WHERE topic = '{topic}' AND NOT is_control ORDER BY "offset" """,
     )
     want = []
     for offset, r in sorted(records.items()):
@@ -454,7 +454,7 @@ def offsets_in(broker, topic):
         int(offset)
         for [offset] in sql(
             broker.dsn,
-            f"""SELECT "offset" FROM pgcursus.records WHERE topic = '{topic}' AND NOT is_control ORDER BY 1""",
+            f"""SELECT "offset" FROM pgcursus.raw_records WHERE topic = '{topic}' AND NOT is_control ORDER BY 1""",
         )
     ]
 
@@ -612,7 +612,7 @@ def test_records_round_trip_through_share_fetches_and_dead_letters(broker, secon
     appended = sql(
         broker.dsn,
         f"""SELECT floor(extract(epoch FROM appended_at) * 1000), headers ->> '__dlq.job.id', headers ->> '__dlq.signature'
-              FROM pgcursus.records WHERE topic = '{topic}' ORDER BY "offset" """,
+              FROM pgcursus.raw_records WHERE topic = '{topic}' ORDER BY "offset" """,
     )
     failure = dict(group=group, topic=log.topic, message="rejected by the worker", partition=0, **{"delivery.count": 1})
     letters = [

@@ -459,6 +459,23 @@ def test_the_query_in_the_guide_counts_both_tiers_once(broker, database, bucket,
 
 
 @pytest.mark.slow
+def test_the_query_in_the_guide_counts_only_committed_records(broker, kafka, database, bucket, tmp_path):
+    def click_in_transactions():
+        kafka.transaction("clicks", '{"page": "aborted"}', commits=False)()
+        kafka.transaction("clicks", '{"page": "committed"}', commits=True)()
+
+    create_topic(database, "clicks")
+    click_in_transactions()
+    wait_offloaded(database, "clicks")
+    configs = {"local.retention.ms": FOREVER_MS, "remote.copy.lag.ms": -1, "segment.bytes": 1 << 30}
+    tiering.configure(database, "clicks", configs)
+    click_in_transactions()
+    kafka.transaction("clicks", '{"page": "open"}', commits=True)
+    sql(database, CLICK % ("home", 0))
+    assert query_as_in_the_guide(database, bucket, tmp_path) == {"committed": 2, "home": 1}
+
+
+@pytest.mark.slow
 def test_the_query_in_the_guide_counts_the_largest_record(broker, database, bucket, tmp_path):
     create_topic(database, "clicks")
     sql(database, CLICK % ("home", 0))

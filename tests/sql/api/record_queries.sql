@@ -50,7 +50,7 @@ SELECT is((SELECT count(*) FROM records('t', last => 1000)), (SELECT count(*) FR
 SELECT throws_ok(format($$SELECT * FROM records('t', %s)$$, a), '22023', NULL, a || ' is rejected')
   FROM unnest(ARRAY['last => -1', 'max_records => -1', 'partition => 3']) a;
 UPDATE partition_states SET earliest_offset = 50;
-SELECT is_empty($$SELECT FROM batch_records_as(caller_ticket(), 't', 1, 0, 50, NULL, NULL, NULL, '{0}')
+SELECT is_empty($$SELECT FROM batch_records_as(caller_ticket(), 't', 1, 0, 50, NULL, NULL, NULL, '{0}', true)
                   UNION ALL SELECT FROM next_batches_as(caller_ticket(), 't', 1, 0, 40, NULL, NULL, NULL, 9, false) WHERE next_offset > 0$$,
                 'the_helpers_do_not_reveal_removed_records');
 UPDATE partition_states SET earliest_offset = 0;

@@ -15,9 +15,9 @@ SELECT is(pg_temp.columns_of('records'),
   'timestamp timestamp with time zone, appended_at timestamp with time zone, producer_id text, '
   'producer_epoch bigint, sequence bigint, transaction_state text, is_control boolean, '
   'event_type text, schema_version integer, aggregate_version bigint, metadata text, headers jsonb, '
-  'payload_text text, payload_json jsonb, batch_offset bigint',
+  'payload_text text, payload_json jsonb, batch_offset bigint, key_text text',
   'the_columns_are_as_documented');
-SELECT is(pg_temp.columns_of('log_record') || ', payload_text text, payload_json jsonb, batch_offset bigint',
+SELECT is(pg_temp.columns_of('log_record') || ', payload_text text, payload_json jsonb, batch_offset bigint, key_text text',
           pg_temp.columns_of('records'), 'read_returns_all_but_the_last_ones');
 
 SELECT pg_temp.append('t', '{a,b}', _keys => '{k,NULL}', _timestamps => '{1700000000123,NULL}') \g /dev/null
@@ -49,12 +49,18 @@ SELECT ok((SELECT bool_and(r."offset" IN (0, 3)) FROM records r
             WHERE r.topic = 't' AND r.partition = 0 AND r.payload IN ('a', 'b')),
           'compacted_offsets_keep_their_holes');
 UPDATE record_batches SET kind = 1 WHERE log_id = :log AND partition = 1 AND base_offset = 0;
-SELECT is((SELECT count(*) FROM records r WHERE r.topic = 't' AND r.is_control), 2::bigint,
+SELECT is((SELECT count(*) FROM raw_records r WHERE r.topic = 't' AND r.is_control), 2::bigint,
           'markers_are_shown_as_control_records');
 UPDATE record_batches SET transaction_id = 77 WHERE log_id = :log AND partition = 1 AND base_offset = 0;
-SELECT is((SELECT min(r.transaction_state) FROM records r WHERE r.topic = 't'), 'open',
+SELECT is((SELECT min(r.transaction_state) FROM raw_records r WHERE r.topic = 't'), 'open',
           'an_unknown_transaction_counts_as_open');
 SELECT is((SELECT count(*) FROM records r WHERE r.topic = 'nope'), 0::bigint,
           'an_unknown_topic_has_no_records');
+SELECT is_empty($$SELECT c.table_name, c.column_name || '_text'
+                    FROM information_schema.columns c WHERE c.table_schema = 'pgcursus' AND c.data_type = 'bytea'
+                  EXCEPT
+                  SELECT c.table_name, c.column_name
+                    FROM information_schema.columns c WHERE c.table_schema = 'pgcursus' AND c.data_type = 'text'$$,
+                'every_public_view_has_its_bytes_as_text_too');
 SELECT * FROM finish();
 ROLLBACK;

@@ -27,7 +27,7 @@ $$;
 CREATE FUNCTION pg_temp.shown(_topic text, _partition int DEFAULT 0) RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('%s:%s=%s', r."offset", coalesce(convert_from(r.key, 'UTF8'), '-'),
                            convert_from(r.payload, 'UTF8')), ' ' ORDER BY r."offset")
-    FROM pgcursus.records r WHERE r.topic = _topic AND r.partition = _partition AND octet_length(r.payload) < 1000
+    FROM pgcursus.raw_records r WHERE r.topic = _topic AND r.partition = _partition AND octet_length(r.payload) < 1000
 $$;
 SELECT count(*) FROM pg_temp.create_topic('t', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.keyed('t', '{a=1,b=1,-=1,a=2,-=x,-=y,-=2,b=,c=1}') \g /dev/null
@@ -141,7 +141,7 @@ SELECT is(pg_temp.compacted(0.01, 900), '1 2 38', 'some_records_of_a_wide_batch_
 SELECT is((SELECT array_agg((r."offset", convert_from(r.payload, 'UTF8'), convert_from(r.key, 'UTF8'),
                              (extract(epoch FROM r."timestamp") * 1000)::int, r.producer_id, r.producer_epoch,
                              r.sequence, r.schema_version, r.metadata, r.headers ->> 'h')::text ORDER BY r."offset")
-             FROM records r WHERE r.topic = 'w' AND r."offset" < 4),
+             FROM raw_records r WHERE r.topic = 'w' AND r."offset" < 4),
           ARRAY['(2,3,,30,q,2,7,3,o,3)', '(3,4,a,40,,3,6,4,p,4)'], 'all_of_the_others_stays');
 SELECT is((SELECT (b.event_ids, b.payload_digests, b.byte_count)::text FROM record_batches b
             WHERE b.metadata IS NOT NULL), '("{g,h}","{d,d}",37)', 'every_column_of_a_row_is_compacted');
@@ -157,7 +157,7 @@ SELECT pg_temp.append('n', '{NULL}', _keys => '{a}') \g /dev/null
 SELECT pg_temp.close('n') \g /dev/null
 SELECT is(pg_temp.compacted(0.01, 900), '1 3 5', 'a_record_without_payload_is_the_newest_of_its_key');
 SELECT is((SELECT string_agg(r."offset" || ':' || coalesce(length(r.payload)::text, 'none'), ' ' ORDER BY r."offset")
-             FROM records r WHERE r.topic = 'n'), '3:none 4:none 5:1000', 'a_record_without_payload_stays');
+             FROM raw_records r WHERE r.topic = 'n'), '3:none 4:none 5:1000', 'a_record_without_payload_stays');
 
 -- A tombstone is removed after consumers have had time to read it.
 SELECT count(*) FROM pg_temp.create_topic('g', 1, _cleanup_policy => 'compact') \g /dev/null
@@ -258,21 +258,21 @@ SELECT c.partition, c."offset", c.payload
                count(*) FILTER (WHERE r."offset" < u.active_base)
                  OVER (PARTITION BY r.partition, r.producer_id ORDER BY r."offset" DESC) AS newer_of_producer,
                r.producer_id
-          FROM records r
+          FROM raw_records r
           JOIN topic_definition('any') t ON t.topic = r.topic
           JOIN cleaner_states u ON u.log_id = t.log_id AND u.partition = r.partition) c
  WHERE (c.is_closed AND c.key IS NOT NULL AND c.transaction_state IS NULL AND c.newer_of_key > 1
             AND (c.producer_id IS NULL OR c.newer_of_producer > 1)) IS NOT TRUE;
-SELECT cmp_ok((SELECT count(*) FROM expected), '<', (SELECT count(*) / 2 FROM records WHERE topic = 'any'),
+SELECT cmp_ok((SELECT count(*) FROM expected), '<', (SELECT count(*) / 2 FROM raw_records WHERE topic = 'any'),
               'many_records_are_removable');
 CREATE TEMPORARY TABLE before AS
-SELECT (SELECT count(*) FROM records r WHERE r.topic = 'any') AS records;
+SELECT (SELECT count(*) FROM raw_records r WHERE r.topic = 'any') AS records;
 SELECT is(split_part(pg_temp.compacted(0.3, 200), ' ', 2)::bigint,
           (SELECT b.records FROM before b) - (SELECT count(*) FROM expected), 'many_records_are_removed');
-SELECT is((SELECT count(*) FROM (SELECT partition, "offset", payload FROM records WHERE topic = 'any'
+SELECT is((SELECT count(*) FROM (SELECT partition, "offset", payload FROM raw_records WHERE topic = 'any'
                                  EXCEPT ALL TABLE expected) e), 0::bigint, 'no_removable_record_is_kept');
 SELECT is((SELECT count(*) FROM (TABLE expected
-                                 EXCEPT ALL SELECT partition, "offset", payload FROM records WHERE topic = 'any') e),
+                                 EXCEPT ALL SELECT partition, "offset", payload FROM raw_records WHERE topic = 'any') e),
           0::bigint, 'no_live_record_is_removed');
 
 -- The recorded segments, keys and producers match the stored batches.

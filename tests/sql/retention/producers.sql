@@ -37,7 +37,7 @@ CREATE FUNCTION pg_temp.transact(_sequence bigint, _key text, _commit boolean) R
 $$;
 CREATE FUNCTION pg_temp.stored() RETURNS text LANGUAGE sql AS $$
   SELECT string_agg("offset" || CASE WHEN is_control THEN 'm' ELSE text_of(key) END, ' ' ORDER BY "offset")
-    FROM records WHERE topic = 'changelog'
+    FROM raw_records WHERE topic = 'changelog'
 $$;
 SELECT init_producer_epoch('tx', NULL, NULL, 3600000, 100, 200) \g /dev/null
 SELECT pg_temp.transact(1, 'a', true), pg_temp.transact(2, 'b', true), pg_temp.transact(3, 'a', true),

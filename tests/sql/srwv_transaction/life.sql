@@ -19,7 +19,7 @@ CREATE FUNCTION pg_temp.end(_id text, _rejection text DEFAULT NULL, _min_insync 
 $$;
 CREATE FUNCTION pg_temp.contents() RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('%s/%s:%s=%s', r.topic, r.partition, convert_from(r.key, 'UTF8'), left(convert_from(r.payload, 'UTF8'), 3)), ' '
-                    ORDER BY r.topic, r.partition, r."offset") FROM records r
+                    ORDER BY r.topic, r.partition, r."offset") FROM raw_records r
 $$;
 
 SELECT pg_temp.start() AS id \gset
@@ -51,7 +51,7 @@ SELECT is(ARRAY[pg_temp.add(:'id', 't', 0, 'b'), pg_temp.end(:'id'), pg_temp.end
 SELECT pg_temp.start() AS id \gset
 SELECT count(pg_temp.add(:'id', 't', 0, n || repeat('x', 1000))) FROM generate_series(1, 600) n \g /dev/null
 SELECT is(pg_temp.end(:'id'), 'committed 1 600 {0,0,0} {262,523,601}', 'the_log_gets_rows_of_some_256_KiB');
-SELECT is((SELECT count(*) FROM records r WHERE r.topic = 't' AND r.partition = 0 AND r."offset" > 0
+SELECT is((SELECT count(*) FROM raw_records r WHERE r.topic = 't' AND r.partition = 0 AND r."offset" > 0
                                             AND convert_from(r.payload, 'UTF8') <> r."offset" || repeat('x', 1000)), 0::bigint,
           'later_writes_are_in_order_too');
 

@@ -42,7 +42,7 @@ SELECT is((SELECT (e.state, cardinality(e.log_ids), e.end_offsets)::text
 SELECT is(pg_temp.progress('a'), '7 marked, 0 held', 'the_last_step_releases_the_partitions');
 SELECT is((SELECT count(*) FROM read('t', 6)), 1::bigint, 'now_readers_see_it');
 SELECT is(pg_temp.finish('a', 0, true, _batch => 3), 'committed 7 0', 'a_retry_returns_the_same_result');
-SELECT is((SELECT count(*) FROM records WHERE is_control), 7::bigint, 'there_is_one_marker_a_partition');
+SELECT is((SELECT count(*) FROM raw_records WHERE is_control), 7::bigint, 'there_is_one_marker_a_partition');
 
 SELECT is(pg_temp.opened('b', 5), 'open 5 5 0', 'another_large_transaction_is_open');
 SELECT is(pg_temp.init('b', 2), 'more', 'a_new_epoch_aborts_it_step_by_step');

@@ -46,7 +46,7 @@ SELECT is(pg_temp.add('tx-1', 1, 't', 1, 1, 'b', _requested => -1), 'duplicate o
 SELECT is(pg_temp.add('tx-1', 1, 't', 0, 7, 'c'), 'appended 2-2', 'client_numbers_may_have_gaps');
 SELECT is(pg_temp.add('tx-1', 1, 't', 1, 1, 'd'), 'appended 0-0', 'each_partition_has_its_own_sequence');
 SELECT is((SELECT string_agg(format('%s:%s', r.sequence, r.transaction_state), ' ' ORDER BY r."offset")
-             FROM records r WHERE r.topic = 't' AND r.partition = 0), '1:open 2:open 3:open',
+             FROM raw_records r WHERE r.topic = 't' AND r.partition = 0), '1:open 2:open 3:open',
           'stored_sequences_count_in_the_partition');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{plain}')), 'appended 3-3', 'plain_records_follow');
 SELECT is(pg_temp.stable('t', 0), '0 of 4', 'the_last_stable_offset_is_the_first_open_record');
@@ -74,7 +74,7 @@ SELECT is((SELECT string_agg(convert_from(payload, 'UTF8'), ' ' ORDER BY "offset
 SELECT is(pg_temp.finish('tx-1', 1, true), 'committed 4 0', 'a_repeated_commit_returns_the_same_result');
 SELECT is(pg_temp.finish('tx-1', 1, false), 'transaction_already_committed {"transactional_id": "tx-1"}',
           'abort_after_commit_is_rejected');
-SELECT is((SELECT count(*) FROM records WHERE is_control), 2::bigint, 'a_retry_writes_no_second_marker');
+SELECT is((SELECT count(*) FROM raw_records WHERE is_control), 2::bigint, 'a_retry_writes_no_second_marker');
 SELECT is(pg_temp.status('tx-1'), 'committed 4 2 0', 'the_counts_stay');
 SELECT is(pg_temp.add('tx-1', 1, 't', 0, 9, 'x'), 'not open 3', 'nothing_is_added_after_the_end');
 SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-1', 1)) ->> 'code', 'producer_reinitialization_required',

@@ -115,7 +115,7 @@ SELECT is(pg_temp.stable('t', 0), '3 of 3', 'the_commit_writes_a_marker');
 SELECT pg_temp.next(0) \g /dev/null
 SELECT is(pg_temp.put(0, 3), 'appended 3-4', 'the_next_transaction_continues_the_sequence');
 SELECT is(pg_temp.put(1, 5), 'fenced', 'another_epoch_is_rejected');
-SELECT results_eq($$SELECT DISTINCT r.producer_epoch, r.transaction_state FROM records r WHERE r.topic = 't' ORDER BY 1$$,
+SELECT results_eq($$SELECT DISTINCT r.producer_epoch, r.transaction_state FROM raw_records r WHERE r.topic = 't' ORDER BY 1$$,
                   $$SELECT x.producer_epoch, x.state FROM transactions x WHERE x.partitions <> '{}' ORDER BY 1$$,
                   'records_have_the_number_of_their_transaction');
 UPDATE transaction_states SET deadline = now() - interval '1 s' WHERE state = 'open';

@@ -5,7 +5,7 @@
 --            max_records  the maximum number of records;
 --            isolation    'read_committed' stops at the last stable offset and omits aborted and control records;
 --              'read_uncommitted' returns all records.
--- Returns:   log_record rows (see the view records) in offset order, up to the high watermark.
+-- Returns:   log_record rows (see the view raw_records) in offset order, up to the high watermark.
 -- Example:   SELECT * FROM pgcursus.read('orders', 0, from_offset => 1200, max_records => 50);
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
 --            invalid_parameter_value for an unknown partition, an offset that was removed or is beyond the log

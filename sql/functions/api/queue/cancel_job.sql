@@ -7,7 +7,8 @@
 -- Errors:    as job_status() and take().
 -- Tables:    as cancel_queue_job().
 --
--- The record stays in the topic, and other groups still receive it. Its idempotency key can be used again.
+-- The record stays in the topic, and other groups still receive it. If the role may write to the topic, the job's
+-- idempotency key can be used again.
 --
 -- Keep the transaction short. If the job was waiting in the log, workers stop shortly before it in its partition until the
 -- caller commits. If it was committed but still in the outbox, the call appends it, and producers wait for the partition

@@ -1,11 +1,12 @@
 -- change_dead_letters: does the work of redrive() or discard() for a broker's client, in steps of about 1,000 jobs.
 --
--- Arguments: _letters  the result of find_dead_letter_topic(); _action, _ids, _before  as in settle_dead_letters().
+-- Arguments: _letters  the result of find_dead_letter_topic();
+--            _action, _ids, _before, _may_write  as in settle_dead_letters().
 -- Returns:   as settle_dead_letters().
 -- Errors:    as existing_queue().
 -- Tables:    topic_definitions (read), and as settle_dead_letters().
 CREATE OR REPLACE FUNCTION pgcursus_internal.change_dead_letters(
-  _group text, _topic text, _letters text, _action text, _ids bigint[], _before bigint,
+  _group text, _topic text, _letters text, _action text, _ids bigint[], _before bigint, _may_write boolean,
   OUT settled bigint, OUT skipped bigint, OUT continue_before bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -26,6 +27,6 @@ BEGIN
     RETURN;
   END IF;
   SELECT r.* INTO settled, skipped, continue_before
-    FROM settle_dead_letters(_queue, _source, _letters_log_id, _action, _ids, _before, 1000) r;
+    FROM settle_dead_letters(_queue, _source, _letters_log_id, _action, _ids, _before, 1000, _may_write) r;
 END
 $$;

@@ -1,10 +1,11 @@
 -- change_jobs: does the work of cancel_job() or run_job_now() for a broker's client, and audits it.
 --
--- Arguments: _action  cancel_job or run_job_now.
+-- Arguments: _action  cancel_job or run_job_now; _may_write  as in cancel_queue_job().
 -- Returns:   a row for each distinct ID: is_done  the result of that function; state  the job's state afterwards.
 -- Errors:    as existing_queue().
 -- Tables:    topic_definitions (read), and as cancel_queue_job(), end_job_backoff() and audit().
-CREATE OR REPLACE FUNCTION pgcursus_internal.change_jobs(_group text, _topic text, _action text, _ids bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_jobs(
+  _group text, _topic text, _action text, _ids bigint[], _may_write boolean)
 RETURNS TABLE (id bigint, is_done boolean, state text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -21,7 +22,7 @@ BEGIN
   SELECT t.* INTO _source FROM topic_definitions t WHERE t.name = _topic;
   FOR id IN SELECT DISTINCT unnest(_ids) ORDER BY 1 LOOP  -- one order, so that concurrent calls do not deadlock
     IF _action = 'cancel_job' THEN
-      is_done := cancel_queue_job(_queue, _source, id);
+      is_done := cancel_queue_job(_queue, _source, id, _may_write);
     ELSE
       is_done := end_job_backoff(_queue, _source, id);
     END IF;

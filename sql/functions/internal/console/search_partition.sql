@@ -69,7 +69,7 @@ BEGIN
              WHERE r.log_id = _log_id AND r.partition = _partition AND r.base_offset BETWEEN _low AND _high
                AND r."offset" >= CASE WHEN _is_back THEN _from ELSE reached END
                AND r."offset" < CASE WHEN _is_back THEN reached ELSE _to END
-               AND NOT r.is_control AND coalesce(r.transaction_state, 'committed') = 'committed'
+               AND r.is_committed
              ORDER BY CASE WHEN _is_back THEN -r."offset" ELSE r."offset" END
              LIMIT _max_count - cardinality(offsets)) f;
     base_offsets := base_offsets || _found.bases;

@@ -1,13 +1,13 @@
 -- batch_records_as: returns the records of some batches that records() selects, for the role that _ticket proves.
 --
--- Arguments: as next_batches_as(); _base_offsets  its result.
+-- Arguments: as next_batches_as(); _base_offsets  its result; _raw  as in records().
 -- Returns:   columns of record_rows, in the order of the batches. A record with an unsupported_codec may have any key,
 --            so it is included.
 -- Errors:    as readable_topic().
 -- Tables:    partition_states, record_batches, transaction_states (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.batch_records_as(
   _ticket text, _topic text, _partition int, _start bigint, _end bigint, _key bytea, _timestamp_since timestamptz,
-  _timestamp_until timestamptz, _base_offsets bigint[])
+  _timestamp_until timestamptz, _base_offsets bigint[], _raw boolean)
 RETURNS TABLE (
   "offset" bigint, key bytea, payload bytea, "timestamp" timestamptz, appended_at timestamptz, producer_id text,
   producer_epoch bigint, sequence bigint, transaction_state text, is_control boolean, event_type text, schema_version int,
@@ -37,6 +37,7 @@ BEGIN
         FROM record_rows r
        WHERE r.log_id = _log_id AND r.partition = _partition AND r.base_offset = b.base_offset
          AND r."offset" >= _from AND r."offset" < _end
+         AND (_raw OR r.is_committed)
          AND (_key IS NULL OR r.key = _key OR r.unsupported_codec IS NOT NULL)
          AND (_timestamp_since IS NULL OR r."timestamp" >= _timestamp_since)
          AND (_timestamp_until IS NULL OR r."timestamp" < _timestamp_until)

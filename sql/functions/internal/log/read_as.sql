@@ -72,8 +72,7 @@ BEGIN
            WHERE x.log_id = _log_id AND x.partition = read_as.partition
              AND x.base_offset >= coalesce(_first_base, _from) AND x.base_offset < _stable
              AND x."offset" >= _from AND x."offset" < _stable
-             AND (NOT _committed
-                  OR (NOT x.is_control AND coalesce(x.transaction_state, 'committed') = 'committed'))
+             AND (NOT _committed OR x.is_committed)
            ORDER BY x.base_offset, x."offset"
            LIMIT read_as.max_records) r
    WHERE CASE WHEN r.unsupported_codec IS NULL THEN true

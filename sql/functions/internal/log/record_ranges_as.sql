@@ -6,7 +6,7 @@
 -- Tables:    as partition_tail(), offset_appended_at() and batch_records_as().
 CREATE OR REPLACE FUNCTION pgcursus_internal.record_ranges_as(
   _ticket text, _topic text, _partition int, _from_offset bigint, _since timestamptz, _until timestamptz, _key bytea,
-  _timestamp_since timestamptz, _timestamp_until timestamptz, _last int, _max_records int)
+  _timestamp_since timestamptz, _timestamp_until timestamptz, _last int, _max_records int, _raw boolean)
 RETURNS TABLE (partition int, start_offset bigint, end_offset bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -63,7 +63,7 @@ BEGIN
           INTO _missing, _first
           FROM (SELECT r."offset"
                   FROM batch_records_as(_ticket, _topic, _n, start_offset, _first, _key, _timestamp_since, _timestamp_until,
-                                        _batches) r
+                                        _batches, _raw) r
                  ORDER BY r."offset" DESC
                  LIMIT _missing) l;
       END LOOP;

@@ -26,7 +26,7 @@ BEGIN
            timestamptz 'epoch' + r.created_at / 1000 * interval '1 second' + r.created_at % 1000 * interval '1 millisecond',
            r.event_type, r.metadata,
            other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata),
-           r.idempotency_key, r.deliver_at, text_of(r.payload), json_of(r.payload)
+           r.idempotency_key, r.deliver_at, text_of(r.payload), json_of(r.payload), text_of(r.key)
       FROM (SELECT o.id, o.log_id, o.partition, o.key, o.payload, o.created_at, o.event_type, o.metadata, o.headers,
                    o.schema_version, o.aggregate_version, o.idempotency_key, NULL::timestamptz AS deliver_at
               FROM outbox_records o

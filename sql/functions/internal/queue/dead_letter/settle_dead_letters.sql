@@ -3,13 +3,15 @@
 -- Arguments: _group, _topic  the queue, which the caller has locked in shared mode, and the source topic;
 --            _action  redrive or discard; _ids  as in selected_dead_letters();
 --            _before  an offset of the dead-letter topic; NULL: its end;
---            _enough  stop after about this many jobs; NULL: no limit.
+--            _enough  stop after about this many jobs; NULL: no limit;
+--            _may_write  as in cancel_queue_job().
 -- Returns:   settled, skipped  counts, as in redrive_records();
 --            continue_before  NULL if all were examined; else the _before with which to continue.
 -- Tables:    redrive_progress, job_outcomes (written), and as flush_outbox() and redrive_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.settle_dead_letters(
   _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _letters_log_id bigint,
-  _action text, _ids bigint[], _before bigint, _enough bigint, OUT settled bigint, OUT skipped bigint, OUT continue_before bigint)
+  _action text, _ids bigint[], _before bigint, _enough bigint, _may_write boolean,
+  OUT settled bigint, OUT skipped bigint, OUT continue_before bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
@@ -65,7 +67,7 @@ BEGIN
                array_agg(l.job_id) FILTER (WHERE l.is_genuine) AS job_ids, int8multirange() AS skipped
           INTO _step
           FROM selected_dead_letters(_group.name, _topic.name, _letters_log_id, _seen.offsets, _ids) l;
-        UPDATE job_outcomes o SET outcome = 'discarded'
+        UPDATE job_outcomes o SET outcome = 'discarded', releases_key = _may_write
          WHERE o.log_id = _topic.log_id AND o.job_id = ANY (_step.job_ids) AND o.group_id = _group.group_id
            AND o.outcome = 'dead';
       END IF;

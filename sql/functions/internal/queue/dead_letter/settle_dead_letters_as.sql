@@ -39,7 +39,7 @@ BEGIN
     RETURN 0::bigint;
   END IF;
   PERFORM readable_topic(_caller, 'fetch', _letters.name, NULL);
-  _result := settle_dead_letters(_group, _topic, _letters.log_id, _action, _ids, NULL, NULL);
+  _result := settle_dead_letters(_group, _topic, _letters.log_id, _action, _ids, NULL, NULL, may_publish(_caller, _topic));
   IF _result.skipped > 0 THEN
     RAISE WARNING '% dead letters of group "%" remain in topic "%"', _result.skipped, _group.name, _letters.name
       USING DETAIL = 'The queue has not settled their offsets since it was rewound or its topic was re-created, '

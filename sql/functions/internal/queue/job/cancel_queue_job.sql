@@ -1,6 +1,7 @@
 -- cancel_queue_job: cancels a job that is not running or settled; see cancel_job().
 --
--- Arguments: _group, _topic  the queue, which the caller has locked in shared mode, and one of its topics.
+-- Arguments: _group, _topic  the queue, which the caller has locked in shared mode, and one of its topics;
+--            _may_write  whether the client may write to the topic, and so releases the job's idempotency key.
 -- Returns:   whether the job is cancelled, now or since earlier.
 -- Tables:    job_outcomes, queue_deliveries, redriven_records (written), delayed_records (locked), and as find_job() and
 --            flush_outbox().
@@ -8,7 +9,7 @@
 -- A job moves from delayed_records through the outbox and the log to queue_deliveries. Each round tries to hold it where
 -- it was found, until the caller commits, and the next round follows it if it has moved on.
 CREATE OR REPLACE FUNCTION pgcursus_internal.cancel_queue_job(
-  _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _id bigint)
+  _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _id bigint, _may_write boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET enable_seqscan = off
@@ -24,6 +25,9 @@ BEGIN
   LOOP
     _job := find_job(_group.group_id, _topic.log_id, _id);
     IF _job.state NOT IN ('scheduled', 'waiting', 'retrying') THEN
+      UPDATE job_outcomes o SET releases_key = true  -- a reader may have cancelled it first
+       WHERE o.log_id = _topic.log_id AND o.job_id = _id AND o.group_id = _group.group_id
+         AND _job.state = 'cancelled' AND _may_write AND NOT o.releases_key;
       PERFORM force_synchronous_commit();
       RETURN _job.state = 'cancelled';
     ELSIF _job.state = 'scheduled' AND _job."offset" IS NULL THEN
@@ -55,11 +59,12 @@ BEGIN
   IF _row.is_redriven THEN
     PERFORM forget_redriven_records(_row, _row.offsets);
   END IF;
-  INSERT INTO job_outcomes
+  INSERT INTO job_outcomes AS o (log_id, job_id, group_id, partition, record_offset, outcome, attempts, error, releases_key)
   VALUES (_topic.log_id, _id, _group.group_id, _job.partition, _job."offset", 'cancelled', _job.attempts,
-          CASE WHEN _job.attempts > 0 THEN _job.error END)
+          CASE WHEN _job.attempts > 0 THEN _job.error END, _may_write)
       ON CONFLICT (log_id, job_id, group_id)
-      DO UPDATE SET (outcome, attempts, error) = (excluded.outcome, excluded.attempts, excluded.error);
+      DO UPDATE SET (outcome, attempts, error) = (excluded.outcome, excluded.attempts, excluded.error),
+                    releases_key = _may_write OR (o.outcome = 'cancelled' AND o.releases_key);
   RETURN true;
 END
 $$;

@@ -16,7 +16,7 @@ BEGIN
   PERFORM lock_queue(_group, ARRAY[_found.name], _caller);
   _queue := existing_queue(_group, _found.name);
   IF _cancels THEN
-    RETURN cancel_queue_job(_queue, _found, _id);
+    RETURN cancel_queue_job(_queue, _found, _id, may_publish(_caller, _found));
   END IF;
   RETURN end_job_backoff(_queue, _found, _id);
 END

@@ -1,0 +1,39 @@
+-- records: the committed records of all topics in PostgreSQL.
+--
+-- It omits transaction markers and the records of aborted and open transactions, which raw_records shows. Unlike read(),
+-- it does not stop at the first open transaction.
+--
+-- The history of a tiered topic, below partitions.local_start_offset, is in the files that remote_files lists instead.
+-- Use it to scan topics. A condition on offset still unpacks every batch; the function records() returns the same rows
+-- and seeks by index. The first 17 columns match the type log_record. Topics that the role may not read are omitted,
+-- behind a security barrier. A packed batch that is compressed with gzip, snappy or zstd raises an error,
+-- unless a comparison on topic, partition, offset, timestamp or appended_at excludes its records.
+--
+-- Columns:
+--   topic              topic name
+--   partition          partition number, from 0
+--   offset             offset in the partition
+--   key                record key; NULL if it has none
+--   payload            record value; NULL is a tombstone, which deletes the key in a compacted topic
+--   timestamp          record timestamp; the append time if it is missing (-1) or outside the years 1 to 9999
+--   appended_at        time when the record was appended
+--   producer_id        producer ID, if known
+--   producer_epoch     producer epoch
+--   sequence           producer sequence number
+--   transaction_state  committed; NULL for a non-transactional record
+--   is_control         always false; see raw_records
+--   event_type         event type, set by the producer
+--   schema_version     schema version of the payload
+--   aggregate_version  version of the event in its stream
+--   metadata           metadata set by the producer
+--   headers            record headers as an object, except the cursus-* headers that are shown as columns
+--   payload_text       the payload as text; NULL if it is not UTF-8 text
+--   payload_json       the payload as jsonb; NULL if it is not valid JSON
+--   batch_offset       base offset of the record's batch; the record's own offset once batches have been merged
+--   key_text           the key as text; NULL if it is not UTF-8 text
+CREATE OR REPLACE VIEW pgcursus.records AS
+SELECT r.topic, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at, r.producer_id, r.producer_epoch,
+       r.sequence, r.transaction_state, r.is_control, r.event_type, r.schema_version, r.aggregate_version, r.metadata,
+       r.headers, r.payload_text, r.payload_json, r.batch_offset, r.key_text
+  FROM pgcursus.raw_records r  -- in record_rows_raw.sql, because views are created in the order of their file names
+ WHERE r.is_committed;
