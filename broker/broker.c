@@ -1,6 +1,7 @@
 /* Wires the components together. They know each other only through the pointers passed here. */
 #include "broker.h"
 
+#include <assert.h>
 #include <ev.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,6 +24,7 @@
 #include "base/memory.h"
 #include "base/password_hash.h"
 #include "base/report.h"
+#include "base/reservation.h"
 #include "base/worker.h"
 #include "cluster/broker_registry.h"
 #include "cluster/connector_runner.h"
@@ -718,6 +720,9 @@ void broker_close(struct broker_process *broker) {
   remote_storage_free(broker->parts.remote);
   if (broker->parts.schema_workers) worker_pool_stop(broker->parts.schema_workers);
   if (broker->parts.workers) worker_pool_stop(broker->parts.workers);
+  reservations_assert_returned();
+  assert(broker->memory.used == 0);
+  assert(broker->memory.accounts == 0); /* one for each client connection */
   endpoints_free(&broker->endpoints);
   config_free(broker->parts.config);
   free(broker->conninfo);

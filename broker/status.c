@@ -12,6 +12,7 @@
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
+#include "base/reservation.h"
 #include "base/service.h"
 #include "cluster/broker_registry.h"
 #include "cluster/housekeeping.h"
@@ -95,10 +96,11 @@ static void status_write_metrics(void *context, struct buffer *out) {
                endpoint->connection_count);
   }
   metric_set(status->database_ready, db_health_is_ready(status->options.health));
-  metric_set(status->memory_used, (double)parts->budget->used);
+  metric_set(status->memory_used, (double)memory_budget_held(parts->budget));
   metric_set(status->cache_used, (double)tail_cache_memory(parts->cache));
   metric_set(status->appends_pending, append_pending(parts->append));
   metric_set(status->standby_missing, append_waits_for_standby(parts->append));
+  reservations_update_metrics();
   metrics_render(out);
   /* Only the housekeeping leader exports cluster-wide metrics, so that sums across brokers are
    * correct and PostgreSQL is queried once. */

@@ -8,6 +8,7 @@
 #include "base/compress.h"
 #include "base/hash.h"
 #include "base/memory.h"
+#include "base/reservation.h"
 #include "registry/format/protobuf/proto_wire.h"
 #include "server/front_end.h"
 #include "server/save_topic.h"
@@ -102,6 +103,7 @@ static bool instance_admit(const struct telemetry_push *push) {
       break;
     }
   }
+  if (slot == NULL) limit_report("telemetry_instances", "a push of client metrics was rejected");
   if (slot == NULL || !pace_admit(&slot->pace, push, now_us)) return false;
   slot->id = push->instance_id;
   if (sender->idle_us < slot->pace.next_us) sender->idle_us = slot->pace.next_us;

@@ -1,7 +1,8 @@
 #include "auth/broker_limits.h"
 
-#include "base/metrics.h"
+#include <string.h>
 #include "base/report.h"
+#include "base/reservation.h"
 #include "base/text.h"
 #include "config/config.h"
 #include "db/error_code.h"
@@ -59,26 +60,9 @@ void broker_limits_release(struct broker_limits *limits) {
   buffer_release(&limits->json);
 }
 
-void broker_limits_count(const char *limit) {
-  static struct metric *total;
-  if (total == NULL) {
-    total = metric_counter("pgcursus_limit_exceeded_total",
-                           "Requests that were rejected or throttled by a limit per principal, by "
-                           "the name of the quota.",
-                           "limit", NULL);
-  }
-  metric_add(metric_with(total, limit, NULL), 1);
-}
-
 void broker_limits_report(const struct control_result *result, struct arena *arena) {
-  if (result->status != CONTROL_REJECTED) return;
-  enum db_error_code code = db_error_code_of(slice_text(result->code));
-  if (code != DB_ERROR_LIMIT_EXCEEDED && code != DB_ERROR_GROUP_FULL) return;
+  if (result->status != CONTROL_REJECTED || !strstr(result->detail, "\"limit\"")) return;
   const struct db_error error = db_error_parse(result->code, result->detail, arena);
   const char *limit = (const char *)db_error_field(&error, "limit").data;
-  if (limit == NULL) return;
-  broker_limits_count(limit);
-  /* Repeats are suppressed by `reason`, so that has no name that a client chooses. */
-  report_event(REPORT_WARN, "limit exceeded", "reason", limit, "detail",
-               (const char *)db_error_field(&error, "reason").data, NULL);
+  if (limit) limit_report(limit, (const char *)db_error_field(&error, "reason").data);
 }

@@ -30,11 +30,8 @@ void broker_limits_stop(struct broker_limits *limits);
 /* Call it after closing `control`. */
 void broker_limits_release(struct broker_limits *limits);
 
-/* Counts and logs the result of a call if a limit rejected it. Some protocols have no field for the
- * message. */
+/* Counts and logs the result of a call if its error has the field `limit`. Some protocols have no
+ * field for the message. */
 void broker_limits_report(const struct control_result *result, struct arena *arena);
-
-/* Counts a request that was rejected or throttled by the named limit. */
-void broker_limits_count(const char *limit);
 
 #endif

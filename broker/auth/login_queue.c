@@ -6,6 +6,7 @@
 #include <utlist.h>
 
 #include "base/memory.h"
+#include "base/reservation.h"
 #include "base/subnet.h"
 
 /* Bounds the memory used by a flood from many addresses. The counts are reset at this size, and
@@ -83,10 +84,12 @@ static void charge(struct login_queue *queue, const struct cost_key *key) {
 void login_queue_add(struct login_queue *queue, struct login_ticket *ticket) {
   ticket->source = subnet_of_host(ticket->address, ticket->network);
   DL_APPEND(queue->waiting, ticket);
+  reservation_take(RESERVED_LOGINS, 1);
 }
 
 void login_queue_remove(struct login_queue *queue, struct login_ticket *ticket) {
   DL_DELETE(queue->waiting, ticket);
+  reservation_return(RESERVED_LOGINS, 1);
 }
 
 /* The queue is bounded by the number of connections, so a linear scan is cheap compared with a
@@ -107,7 +110,7 @@ struct login_ticket *login_queue_take(struct login_queue *queue) {
     forget_costs(queue);
     return NULL;
   }
-  DL_DELETE(queue->waiting, best);
+  login_queue_remove(queue, best);
   if (HASH_COUNT(queue->costs) >= MAX_COSTS) forget_costs(queue);
   const struct cost_key address = key_of(best, false), principal = key_of(best, true);
   charge(queue, &address);

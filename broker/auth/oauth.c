@@ -12,6 +12,7 @@
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
+#include "base/reservation.h"
 
 /* Logins that may wait for the key set. Forged key IDs and a slow issuer must not be able to fill
  * the HTTP listener's limit of concurrent requests. */
@@ -56,27 +57,31 @@ static void enqueue(struct oauth_login *login) {
  * client gets an error that it can retry. */
 static void handle_unknown_key(struct oauth_login *login, bool keys_have_changed) {
   struct oauth *oauth = login->oauth;
-  const struct oauth_login *other;
-  unsigned awaiting;
-  DL_COUNT(oauth->awaiting_keys, other, awaiting);
   if (keys_have_changed) {
     enqueue(login);
   } else if (login->has_awaited_keys || !jwks_cache_refresh(oauth->cache)) {
     finish(login, jwks_cache_is_current(oauth->cache) ? OAUTH_REJECTED : OAUTH_NO_KEYS);
-  } else if (awaiting >= MAX_AWAITING_KEYS) {
+  } else if (reservation_total(RESERVED_OAUTH_KEY_WAITS) >= MAX_AWAITING_KEYS) {
+    limit_report("oauth_key_waits", "a login was rejected");
     finish(login, OAUTH_NO_KEYS);
   } else {
     login->state = OAUTH_AWAITS_KEYS;
     login->has_awaited_keys = true;
     DL_APPEND(oauth->awaiting_keys, login);
+    reservation_take(RESERVED_OAUTH_KEY_WAITS, 1);
   }
+}
+
+static void end_wait_for_keys(struct oauth_login *login) {
+  DL_DELETE(login->oauth->awaiting_keys, login);
+  reservation_return(RESERVED_OAUTH_KEY_WAITS, 1);
 }
 
 static void on_fetched(void *owner) {
   struct oauth *oauth = owner;
   while (oauth->awaiting_keys) {
     struct oauth_login *login = oauth->awaiting_keys;
-    DL_DELETE(oauth->awaiting_keys, login);
+    end_wait_for_keys(login);
     enqueue(login);
   }
   choose_next(oauth);
@@ -129,6 +134,7 @@ static void choose_next(struct oauth *oauth) {
   struct oauth_login *login;
   while (!oauth->is_verifying && (login = take_next(oauth)) != NULL) {
     if (oauth->cache == NULL || clock_monotonic_us() > login->deadline_us) {
+      if (oauth->cache) limit_report("logins", "a login timed out in the queue");
       finish(login, OAUTH_TIMED_OUT);
       continue;
     }
@@ -151,7 +157,7 @@ void oauth_cancel(struct oauth_login *login) {
   if (login->state == OAUTH_QUEUED) {
     login_queue_remove(login->oauth->queue, &login->ticket);
   } else if (login->state == OAUTH_AWAITS_KEYS) {
-    DL_DELETE(login->oauth->awaiting_keys, login);
+    end_wait_for_keys(login);
   } else {
     return;
   }

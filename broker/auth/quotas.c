@@ -1,6 +1,7 @@
 #include "auth/quotas.h"
 
 #include <ev.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <uthash.h>
@@ -9,6 +10,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/reservation.h"
 
 static CONTROL_STATEMENT(
     client_quotas,
@@ -299,4 +301,13 @@ void quotas_close(struct quotas *quotas) {
   }
   buffer_release(&quotas->key);
   free(quotas);
+}
+
+void quotas_report(enum quota_direction direction, struct slice principal) {
+  static const char *const names[QUOTA_DIRECTIONS] = {[QUOTA_SENT] = "producer_byte_rate",
+                                                      [QUOTA_FETCHED] = "consumer_byte_rate",
+                                                      [QUOTA_REQUESTS] = "request_rate"};
+  char detail[320];
+  snprintf(detail, sizeof detail, "client \"%.*s\" must wait", SLICE_PRINT(principal));
+  limit_report(names[direction], detail);
 }

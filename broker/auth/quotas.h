@@ -63,4 +63,7 @@ void quotas_close(struct quotas *quotas);
 void quotas_set(struct quotas *quotas, struct slice principal, struct slice client_id,
                 enum quota_direction direction, double bytes_per_second);
 
+/* Counts and logs that a quota has throttled or rejected a request of a principal or address. */
+void quotas_report(enum quota_direction direction, struct slice principal);
+
 #endif

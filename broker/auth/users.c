@@ -16,6 +16,7 @@
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
+#include "base/reservation.h"
 
 /* Always returns a row; its principal is NULL if there are no users. */
 static CONTROL_STATEMENT(
@@ -522,6 +523,7 @@ static void choose_next(struct users *users) {
     struct user_login *login = container_of(ticket, struct user_login, ticket);
     login->is_waiting = false;
     if (users->table.is_stopped || clock_monotonic_us() > login->deadline_us) {
+      if (!users->table.is_stopped) limit_report("logins", "a login timed out in the queue");
       finish(login, LOGIN_TIMED_OUT);
     } else if (!finish_at_once(login)) {
       prepare_hash(users, login, find(users, login->principal));

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/deferred.h"
 #include "base/memory.h"
+#include "base/reservation.h"
 #include "db/database.h"
 
 #define SWEEP_US 50000 /* interval of deadline checks while items are queued */
@@ -94,6 +95,7 @@ static void db_queue_link(struct db_queue *queue, struct db_queue_item *item) {
     DL_APPEND(queue->lanes, lane);
   }
   item->lane = lane;
+  reservation_take(RESERVED_DATABASE_CALLS, 1);
   if (lane->items == NULL || lane->items->prev->arrival < item->arrival) {
     DL_APPEND(lane->items, item);
     return;
@@ -108,6 +110,7 @@ static void db_queue_unlink(struct db_queue *queue, struct db_queue_item *item) 
   assert(lane && lane->queue == queue);
   DL_DELETE(lane->items, item);
   item->lane = NULL;
+  reservation_return(RESERVED_DATABASE_CALLS, 1);
   if (lane->items) return;
   DL_DELETE(queue->lanes, lane);
   free(lane);
@@ -145,6 +148,9 @@ static void db_queue_end_items(struct db_queue *queue, int64_t until_us, enum db
     }
   }
   DL_FOREACH_SAFE(ended, item, next) {
+    if (end == DB_QUEUE_TIMED_OUT) {
+      limit_report("database_calls", "a call timed out while it waited for its turn");
+    }
     queue->options.end(queue->options.owner, item, end, reason);
   }
 }

@@ -9,6 +9,7 @@
 
 #include "base/hash.h"
 #include "base/memory.h"
+#include "base/reservation.h"
 #include "http/credentials.h"
 #include "http/slots.h"
 #include "net/budget.h"
@@ -128,6 +129,7 @@ bool exchange_may_query(const struct exchange *exchange) {
     own += slot->login == exchange->slot->login;
   }
   exchange->slot->is_pinned = all < SLOTS_PER_ACTIVITY && own < SLOTS_PER_ACTIVITY / 2;
+  if (!exchange->slot->is_pinned) limit_report("http_requests", "a login was rejected");
   return exchange->slot->is_pinned;
 }
 
@@ -145,7 +147,10 @@ bool exchange_admit(struct exchange *exchange, struct slice user) {
   exchange->slot->is_trusted = true;
   if (exchange->slot->activity == SLOT_WORKING) return true;
   unsigned limit = count_working(exchange, login) < FEW_REQUESTS ? WORKING_MAX : SLOTS_PER_ACTIVITY;
-  if (count_slots(exchange, SLOT_WORKING) >= limit) return false;
+  if (count_slots(exchange, SLOT_WORKING) >= limit) {
+    limit_report("http_requests", "a request was rejected");
+    return false;
+  }
   set_activity(exchange, SLOT_WORKING);
   exchange->slot->login = login;
   return true;
@@ -163,6 +168,7 @@ static void take_login_slot(struct exchange *exchange) {
     struct slot *slot = slots_choose_request(exchange->port->slots, SLOT_LOGIN);
     if (slot == NULL) return;
     slot->is_pinned = true; /* until it responds */
+    limit_report("http_requests", "a login was displaced");
     slot->exchange->on_displace(slot->exchange->owner);
   }
 }
@@ -202,6 +208,7 @@ void exchange_read_body(struct exchange *exchange, size_t limit,
   }
   bool is_admitted = exchange->slot->activity == SLOT_WORKING;
   if (is_admitted && count_slots(exchange, SLOT_UPLOAD) >= SLOTS_PER_ACTIVITY) {
+    limit_report("http_requests", "an upload was displaced");
     end_body(slots_choose_request(exchange->port->slots, SLOT_UPLOAD)->exchange,
              EXCHANGE_BODY_ABORTED);
   }
@@ -281,6 +288,7 @@ struct exchange *exchange_create(struct MHD_Connection *connection, const char *
   exchange->port = port;
   exchange->slot = slot;
   slot->exchange = exchange;
+  reservation_take(RESERVED_HTTP_REQUESTS, 1);
   return exchange;
 }
 
@@ -295,6 +303,7 @@ static void dispatch(struct exchange *exchange,
   if (exchange->has_nul) {
     exchange_reject(exchange, MHD_HTTP_BAD_REQUEST, "the URL must not contain %00");
   } else if (count_slots(exchange, SLOT_LOGIN) >= LOGINS_MAX) {
+    limit_report("http_requests", "a login was rejected");
     exchange_reject(exchange, MHD_HTTP_SERVICE_UNAVAILABLE,
                     "too many concurrent logins; try again");
   } else {
@@ -366,6 +375,7 @@ void exchange_free(struct exchange *exchange) {
   memory_budget_release(exchange->port->budget, exchange->slot->unsent);
   exchange->slot->unsent = 0;
   exchange->slot->exchange = NULL;
+  reservation_return(RESERVED_HTTP_REQUESTS, 1);
   free(exchange->path);
   free(exchange);
 }

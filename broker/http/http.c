@@ -20,6 +20,7 @@
 #include "base/buffer.h"
 #include "base/container_of.h"
 #include "base/memory.h"
+#include "base/reservation.h"
 #include "http/exchange.h"
 #include "http/slots.h"
 #include "http/tunnel.h"
@@ -229,6 +230,7 @@ static void evict_slow_readers(struct http_server *server, const struct http_cli
   size_t limit = server->port.budget->limit / UNTRUSTED_BUDGET_DIVISOR;
   struct slot *slot;
   while ((slot = slots_choose_slow_reader(server->port.slots, limit, &spared->slot))) {
+    limit_report("request_memory_bytes", "an HTTP connection with an unread response was closed");
     evict(container_of(slot, struct http_client, slot));
   }
 }
@@ -319,6 +321,7 @@ static void run_daemon_soon(void *owner) {
 static void unlist(struct http_client *client) {
   DL_DELETE(client->server->port.slots, &client->slot);
   client->server->client_count--;
+  reservation_return(RESERVED_HTTP_CONNECTIONS, 1);
 }
 
 static void free_if_closed(struct http_client *client) {
@@ -372,6 +375,8 @@ static void on_accept(void *owner, int fd, const struct sockaddr_storage *addres
   if (server->client_count >=
       HTTP_CONNECTIONS_MAX + slots_count(server->port.slots, SLOT_POLLING)) {
     struct slot *idle = slots_choose_connection(server->port.slots);
+    limit_report("http_connections",
+                 idle ? "an idle connection was closed" : "a connection was rejected");
     if (idle == NULL) { /* requests that cannot be displaced have exceeded their slots */
       close(fd);
       return;
@@ -394,6 +399,7 @@ static void on_accept(void *owner, int fd, const struct sockaddr_storage *addres
   client->slot.network = slot_network(address);
   DL_APPEND(server->port.slots, &client->slot);
   server->client_count++;
+  reservation_take(RESERVED_HTTP_CONNECTIONS, 1);
   /* Closes the socket on failure, and may have reported that to on_connection(). */
   if (MHD_add_connection(server->daemon, fd, (const struct sockaddr *)address, length) != MHD_YES) {
     client = find_new_client(server, fd);

@@ -14,6 +14,7 @@
 #include <utlist.h>
 
 #include "base/clock.h"
+#include "base/reservation.h"
 #include "net/connection_private.h"
 
 /* True if the connection holds the grant and has not used it yet. */
@@ -156,6 +157,7 @@ void admission_on_stall(struct ev_loop *loop, ev_timer *timer, int revents) {
     watch_head(context);
     return;
   }
+  limit_report("request_memory_bytes", "a connection with a stalled frame was closed");
   connection_close(context->queue, "request memory exhausted by a stalled frame");
 }
 
@@ -190,6 +192,7 @@ void admission_on_full_check(struct ev_loop *loop, ev_timer *timer, int revents)
   struct net_context *context = timer->data;
   struct connection *connection;
   while ((connection = find_stalled_output(context)) != NULL) {
+    limit_report("request_memory_bytes", "a connection with unread output was closed");
     connection_close(connection, "request memory exhausted by unread output");
   }
   if (!context->full) ev_timer_stop(loop, timer);

@@ -10,18 +10,18 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "base/reservation.h"
+
 struct memory_account;
 
 /* Set `limit` and `overdraft`, and zero the rest. The listener uses `on_relief` and `owner` while
- * it is open. Worker threads may only change `building` and call memory_budget_excess(). */
+ * it is open. Worker threads may only call memory_budget_excess(). */
 struct memory_budget {
   size_t limit;     /* bytes */
   size_t overdraft; /* bytes by which running requests may exceed the limit */
   atomic_size_t used;
-  atomic_size_t building; /* reserved by workers, until the event loop charges their results */
   size_t peak;
-  size_t promised; /* reserved for reads in flight; reduces memory_budget_free() only */
-  bool is_short;   /* over the limit; cleared once an eighth is free */
+  bool is_short; /* over the limit; cleared once an eighth is free */
   unsigned accounts;
   struct memory_account *grant; /* the account that may exceed its share, or NULL */
   /* Called when the shortage ends or the grant is released. */
@@ -32,9 +32,9 @@ struct memory_budget {
 void memory_budget_charge(struct memory_budget *budget, size_t bytes);
 void memory_budget_release(struct memory_budget *budget, size_t bytes);
 
-/* Bytes that are neither used nor promised. */
+/* Bytes that are neither used nor reserved for reads in flight. */
 static inline size_t memory_budget_free(const struct memory_budget *budget) {
-  size_t taken = budget->used + budget->promised;
+  size_t taken = budget->used + reservation_total(RESERVED_READ_BYTES);
   return taken < budget->limit ? budget->limit - taken : 0;
 }
 
@@ -42,9 +42,14 @@ static inline bool memory_budget_is_over(const struct memory_budget *budget) {
   return budget->used > budget->limit;
 }
 
+/* The bytes in use, including the rows that workers are building. */
+static inline size_t memory_budget_held(const struct memory_budget *budget) {
+  return budget->used + reservation_total(RESERVED_PRODUCE_BYTES);
+}
+
 /* The bytes by which the limit and the overdraft are exceeded. */
 static inline size_t memory_budget_excess(const struct memory_budget *budget) {
-  size_t taken = budget->used + budget->building, allowed = budget->limit + budget->overdraft;
+  size_t taken = memory_budget_held(budget), allowed = budget->limit + budget->overdraft;
   return taken > allowed ? taken - allowed : 0;
 }
 

@@ -367,6 +367,7 @@ int32_t client_charge_quota(struct client *client, enum quota_direction directio
                           : identity->address);
   int64_t wait_ms =
       quotas_charge(front_end->services.quotas, direction, principal, client_id, bytes);
+  if (wait_ms > 0) quotas_report(direction, principal);
   bool is_detached = client->peer != NULL;
   if (wait_ms > 0 && !is_detached) client_throttle(client, (double)wait_ms / 1e3);
   return (int32_t)wait_ms;

@@ -10,6 +10,7 @@
 #include "base/deferred.h"
 #include "base/memory.h"
 #include "base/metrics.h"
+#include "base/reservation.h"
 #include "db/control.h"
 #include "log/transactions.h"
 #include "net/budget.h"
@@ -40,6 +41,7 @@ struct request *request_begin_detached(struct client *client, struct memory_acco
       request->started_us + front_end->services.config->client_request_timeout_ms * 1000;
   request->cancellation.deadline_us = request->deadline_us;
   front_end->unfinished++;
+  reservation_take(RESERVED_REQUESTS, 1);
   return request;
 }
 
@@ -269,6 +271,7 @@ void request_free(struct request *request) {
   config_free(request->config);
   free(request);
   front_end->unfinished--;
+  reservation_return(RESERVED_REQUESTS, 1);
 }
 
 void request_count(const struct request *request, struct request_kind *kind) {
@@ -310,17 +313,15 @@ int32_t request_charge_rate(struct request *request) {
                     users_must_log_in(request->front_end->services.users));
   request->is_rate_charged = true;
   if (is_exempt) return 0;
-  int32_t wait_ms = client_charge_quota(request->client, QUOTA_REQUESTS, request->client_id, 1);
-  if (wait_ms > 0) broker_limits_count("request_rate");
-  return wait_ms;
+  return client_charge_quota(request->client, QUOTA_REQUESTS, request->client_id, 1);
 }
 
 int32_t request_admit(struct request *request) {
   const char *principal = access_user(request);
   if (principal == NULL && users_must_log_in(request->front_end->services.users)) return 0;
-  int64_t wait_ms = quotas_admit(request->front_end->services.quotas,
-                                 slice_text(principal ? principal : request->identity->address));
-  if (wait_ms > 0) broker_limits_count("request_rate");
+  struct slice client = slice_text(principal ? principal : request->identity->address);
+  int64_t wait_ms = quotas_admit(request->front_end->services.quotas, client);
+  if (wait_ms > 0) quotas_report(QUOTA_REQUESTS, client);
   return (int32_t)wait_ms;
 }
 

@@ -372,6 +372,10 @@ class Broker:
                 continue
         return [event for event in out if isinstance(event, dict)]
 
+    def exceeded_limits(self):
+        """The names of the limits that the log reports."""
+        return {event["reason"] for event in self.events() if "limit exceeded" in event.values()}
+
     def wait_ready(self, within=30.0):
         def ready():
             if self.process.poll() is not None:

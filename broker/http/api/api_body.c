@@ -1,4 +1,5 @@
 /* Receives the body of a call, charges it to the memory budget and parses it. */
+#include "base/reservation.h"
 #include "http/api/api.h"
 #include "http/json_body.h"
 #include "net/budget.h"
@@ -58,6 +59,7 @@ static void begin_parse(struct api_call *call) {
     return;
   }
   if (!is_small && request->account->budget->is_short) {
+    limit_report("request_memory_bytes", "an HTTP request with a large body was rejected");
     reject_busy(call);
     return;
   }

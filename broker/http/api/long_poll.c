@@ -5,9 +5,9 @@
 #include <sys/socket.h>
 #include <utlist.h>
 
-#include "auth/broker_limits.h"
 #include "base/clock.h"
 #include "base/metrics.h"
+#include "base/reservation.h"
 #include "http/api/api.h"
 #include "server/access.h"
 
@@ -68,6 +68,7 @@ int64_t long_poll_begin(struct long_poll *poll, struct api_call *call) {
   poll->call = call;
   DL_APPEND(call->server->long_polls, poll);
   metric_add(waiting, 1);
+  reservation_take(RESERVED_LONG_POLLS, 1);
   exchange_begin_long_poll(call->exchange);
   ev_io_init(&poll->watcher, on_readable, exchange_socket(call->exchange), EV_READ);
   poll->watcher.data = poll;
@@ -82,7 +83,7 @@ bool long_poll_reject_empty(const struct long_poll *poll, struct api_call *call)
     api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "The broker is stopping.");
     return true;
   }
-  broker_limits_count("rest_max_waiting_requests");
+  limit_report("rest_max_waiting_requests", "a request could not wait for records");
   api_reject(call, MHD_HTTP_TOO_MANY_REQUESTS, "too_many_waiting_requests",
              "There are no records, and too many requests are waiting: rest_max_waiting_requests "
              "is %u, and one principal may use half.",
@@ -95,6 +96,7 @@ void long_poll_end(struct long_poll *poll) {
   ev_io_stop(poll->call->request.front_end->services.loop, &poll->watcher);
   DL_DELETE(poll->call->server->long_polls, poll);
   metric_add(waiting, -1);
+  reservation_return(RESERVED_LONG_POLLS, 1);
 }
 
 void long_polls_stop(struct long_poll *polls) {

@@ -1,4 +1,5 @@
 /* Endpoints of tiered storage: a topic's files, and the comparison of the store with the table. */
+#include "base/reservation.h"
 #include "db/array.h"
 #include "http/console/console_private.h"
 #include "http/console/routes.h"
@@ -116,7 +117,7 @@ static void on_prefix(struct request *request, const struct control_result *resu
 
 static void end_verification(struct api_call *call) {
   struct verification *verification = call->request.state;
-  console_of(call)->verifications--;
+  reservation_return(RESERVED_REMOTE_VERIFICATIONS, 1);
   db_array_release(&verification->keys);
   db_array_release(&verification->sizes);
 }
@@ -127,14 +128,15 @@ static void verify_page(struct api_call *call) {
                "This broker has no remote_storage_url.");
     return;
   }
-  if (console_of(call)->verifications == MAX_VERIFICATIONS) {
+  if (reservation_total(RESERVED_REMOTE_VERIFICATIONS) == MAX_VERIFICATIONS) {
+    limit_report("remote_verifications", "a verification was rejected");
     api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy",
                "Too many concurrent verifications. Try again.");
     return;
   }
   struct verification *verification = arena_allocate(&call->request.arena, sizeof *verification);
   *verification = (struct verification){.call = call, .suspects = DB_NULL, .until = DB_NULL};
-  console_of(call)->verifications++;
+  reservation_take(RESERVED_REMOTE_VERIFICATIONS, 1);
   call->request.state = verification;
   call->on_free = end_verification;
   request_query(&call->request, &remote_key_prefix, NULL, on_prefix);

@@ -25,7 +25,6 @@ struct console {
   struct buffer server;
   int64_t server_us; /* time of that query */
   bool is_querying_server;
-  unsigned verifications; /* of remote storage, in progress */
 };
 
 static inline struct console *console_of(const struct api_call *call) {

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metrics.h"
+#include "base/reservation.h"
 #include "db/database.h"
 #include "log/append/append_private.h"
 
@@ -67,7 +68,12 @@ void append_complete(struct append *append, struct append_item *item,
   /* These statuses always lead to a retry. */
   assert(result->status != APPEND_PARTITION_LOCKED && result->status != APPEND_STANDBY_MISSING &&
          result->status != APPEND_OTHER_PARTITION);
-  if (result->status == APPEND_STORAGE_LIMIT) metric_add(append->out_of_space_total, 1);
+  if (result->status == APPEND_STORAGE_LIMIT) {
+    metric_add(append->out_of_space_total, 1);
+    limit_report("max_storage_bytes", "an append was rejected");
+  } else if (result->status == APPEND_TOO_MANY_DELAYED) {
+    limit_report("max_delayed_records_per_topic", "an append was rejected");
+  }
   struct append_result known = *result;
   if (item->maybe_appended && !append_is_certain(known.status)) {
     known.status = APPEND_UNKNOWN;
@@ -545,6 +551,7 @@ void append_close(struct append *append) {
 
 void append_free(struct append *append) {
   fail_queues(append);
+  assert(append->pending == 0);
   for (unsigned i = 0; i < append->connection_count; i++)
     append_batch_release(&append->connections[i].batch);
   free(append->connections);

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metrics.h"
+#include "base/reservation.h"
 #include "net/budget.h"
 
 /* Minimum read size under memory pressure, so that every consumer makes progress. */
@@ -55,9 +56,7 @@ static void fetcher_finish(struct fetcher *fetcher);
 /* Reserves memory for the fetched data and the read in flight until delivery. Otherwise concurrent
  * fetchers would all count the same free memory. */
 static void fetcher_reserve(struct fetcher *fetcher, size_t bytes) {
-  assert(fetcher->services->budget->promised >= fetcher->promised);
-  fetcher->services->budget->promised += bytes - fetcher->promised;
-  fetcher->promised = bytes;
+  reservation_resize(RESERVED_READ_BYTES, &fetcher->promised, bytes);
 }
 
 /* A read returns a row of any size. The excess is charged for as long as the fetcher holds it. */

@@ -11,6 +11,7 @@
 #include "base/deferred.h"
 #include "base/memory.h"
 #include "base/metrics.h"
+#include "base/reservation.h"
 #include "db/array.h"
 #include "db/database.h"
 #include "db/queue.h"
@@ -120,6 +121,7 @@ static void deliver_result(struct read_request *request, const struct read_resul
   size_t bytes = 0;
   for (unsigned i = 0; i < result->batch_count; i++) bytes += result->batches[i]->memory;
   bool fits = bytes <= LARGE_RESULT_BYTES || !memory_budget_excess(request->pool->options.budget);
+  if (!fits) limit_report("request_memory_bytes", rejected.reason);
   request->on_done(request, fits ? result : &rejected);
 }
 

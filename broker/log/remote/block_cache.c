@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
+#include "base/reservation.h"
 #include "base/worker.h"
 #include "s3/s3.h"
 
@@ -56,7 +57,6 @@ struct block_cache {
   struct entry *entries; /* by location */
   struct entry *stages[STAGES];
   size_t bytes, finished_bytes;
-  unsigned load_count;
   struct block_read *reads;
   bool is_stopped;
   ev_timer timer;
@@ -150,7 +150,7 @@ static void start_loads(struct block_cache *cache);
 
 static void end_load(struct entry *entry) {
   struct block_cache *cache = entry->cache;
-  cache->load_count--;
+  reservation_return(RESERVED_REMOTE_LOADS, 1);
   wake_waiters(entry);
   start_loads(cache);
 }
@@ -214,12 +214,13 @@ static bool make_room(struct block_cache *cache, size_t bytes) {
 }
 
 static void start_loads(struct block_cache *cache) {
-  while (cache->stages[STAGE_QUEUED] && cache->load_count < MAX_LOADS && !cache->is_stopped) {
+  while (cache->stages[STAGE_QUEUED] && reservation_total(RESERVED_REMOTE_LOADS) < MAX_LOADS &&
+         !cache->is_stopped) {
     struct entry *entry = cache->stages[STAGE_QUEUED];
     if (!make_room(cache, load_bytes(entry))) return;
     move_entry(entry, STAGE_LOADING);
     charge_entry(entry, load_bytes(entry));
-    cache->load_count++;
+    reservation_take(RESERVED_REMOTE_LOADS, 1);
     entry->get = (struct s3_request){.method = S3_GET,
                                      .key = entry->get.key,
                                      .position = entry->extent.position,
@@ -230,7 +231,8 @@ static void start_loads(struct block_cache *cache) {
 }
 
 static bool has_room_to_prefetch(const struct block_cache *cache, const struct entry *entry) {
-  return cache->stages[STAGE_QUEUED] == NULL && cache->load_count < MAX_LOADS / 2 &&
+  return cache->stages[STAGE_QUEUED] == NULL &&
+         reservation_total(RESERVED_REMOTE_LOADS) < MAX_LOADS / 2 &&
          cache->bytes - cache->finished_bytes + load_bytes(entry) <= cache->options.limit / 2;
 }
 
@@ -378,5 +380,6 @@ void block_cache_stop(struct block_cache *cache) {
 void block_cache_free(struct block_cache *cache) {
   if (cache == NULL) return;
   while (cache->entries) remove_entry(cache->entries);
+  assert(cache->bytes == 0);
   free(cache);
 }

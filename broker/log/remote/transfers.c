@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
+#include "base/reservation.h"
 #include "db/array.h"
 #include "net/budget.h"
 
@@ -48,6 +49,7 @@ void *transfer_create(struct remote_storage *remote, size_t size, PGresult *task
   struct transfer *transfer = memory_allocate_zeroed(1, size);
   *transfer = (struct transfer){.remote = remote, .task = task, .release = release};
   DL_APPEND(remote->transfers->running, transfer);
+  reservation_take(RESERVED_REMOTE_TRANSFERS, 1);
   return transfer;
 }
 
@@ -93,6 +95,7 @@ static void free_transfer(struct transfer *transfer) {
   transfer->release(transfer);
   transfer_charge(transfer, 0);
   DL_DELETE(transfer->remote->transfers->running, transfer);
+  reservation_return(RESERVED_REMOTE_TRANSFERS, 1);
   PQclear(transfer->task);
   free(transfer);
 }

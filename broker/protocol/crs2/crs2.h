@@ -7,9 +7,8 @@
 struct push;
 
 struct crs2 {
-  struct front_end base;    /* first; provides crs2->topics and so on */
-  struct push *pushes;      /* active STREAM pushes */
-  unsigned open_push_count; /* length of that list */
+  struct front_end base; /* first; provides crs2->topics and so on */
+  struct push *pushes;   /* active STREAM pushes */
 };
 
 extern const struct protocol crs2_protocol;

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "base/reservation.h"
 #include "base/text.h"
 #include "base/worker.h"
 #include "cluster/broker_registry.h"
@@ -97,7 +98,7 @@ static void push_detach(struct push *push) {
   fetcher_stop_waiting(&push->fetcher);
   ev_timer_stop(push->crs2->base.services.loop, &push->timer);
   DL_DELETE(push->crs2->pushes, push);
-  push->crs2->open_push_count--;
+  reservation_return(RESERVED_STREAMS, 1);
 }
 
 static const char *push_encode(const struct push *push, enum frame_status status,
@@ -392,7 +393,7 @@ static void push_begin(struct reading *reading) {
   ev_timer_init(&push->timer, push_on_timer, 0., 0.);
   push->timer.data = push;
   DL_APPEND(crs2->pushes, push);
-  crs2->open_push_count++;
+  reservation_take(RESERVED_STREAMS, 1);
   crs2->base.unfinished++;
   push_claim(push);
   push_arm_timer(push, false);
@@ -406,8 +407,9 @@ static void push_on_found(struct reading *reading) {
   struct call *call = reading->call;
   const struct arguments *given = &call->arguments;
   struct fetcher_source *source = &reading->fetcher.sources[0];
-  if (call_crs2(call)->open_push_count >=
+  if (reservation_total(RESERVED_STREAMS) >=
       call->request.front_end->services.config->max_stream_connections) {
+    limit_report("max_stream_connections", "a stream was rejected");
     call_fail(call, "command_failed", FIELD_TEXT("reason", "max_stream_connections is reached"));
   } else if (call_session(call) == NULL) {
     call_fail_plain(call, "request_cancelled"); /* the client has disconnected */

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/reservation.h"
 #include "log/append/produce.h"
 #include "log/packed_row.h"
 #include "net/budget.h"
@@ -64,7 +65,8 @@ struct produced {
   struct arena arena;                    /* used by one thread at a time */
   struct buffer plain;                   /* decompressed records; likewise */
   size_t debited;                        /* from of->row_room */
-  size_t reserved;                       /* in the budget's `building` */
+  size_t reserved;                       /* of RESERVED_PRODUCE_BYTES */
+  bool lacks_memory;                     /* that reservation has failed */
   bool is_packed;                        /* the topic is packed */
   bool is_ready;                         /* to be submitted */
   int32_t max_record_errors;             /* capacity of row->record_errors */
@@ -364,8 +366,7 @@ static bool produce_debit(struct produced *part, size_t bytes) {
 
 static void produce_set_reserved(struct produced *part, size_t bytes) {
   part->of->memory += bytes - part->reserved;
-  part->of->call->request.account->budget->building += bytes - part->reserved;
-  part->reserved = bytes;
+  reservation_resize(RESERVED_PRODUCE_BYTES, &part->reserved, bytes);
 }
 
 /* Reserves the debited bytes in the shared budget. False if other requests have overdrawn it. */
@@ -418,6 +419,7 @@ static bool produce_read_records(struct produced *part, bool as_sent, struct are
       reader.is_too_large = !produce_debit(part, due);
       if (reader.is_too_large) break;
       if (!as_sent && !part->build_error && !produce_reserve(part)) {
+        part->lacks_memory = true;
         part->build_error = produce_error(part->of->call, APPEND_UNAVAILABLE);
         part->reason =
             "the decompressed batch needs more memory than is left of request_memory_bytes";
@@ -473,6 +475,7 @@ static void produce_build(struct produce *produce) {
 
 static bool produce_on_built(struct produce *produce) {
   struct produced *part = container_of(produce, struct produced, base);
+  if (part->lacks_memory) limit_report("request_memory_bytes", part->reason);
   if (part->build_error) {
     produce_reject(part, part->build_error, part->reason);
     return false;
@@ -639,6 +642,7 @@ static void produce_on_topics(struct request *base) {
 static void produce_free(struct kafka_call *call) {
   struct produce_call *produce = call->request.state;
   for (unsigned i = 0; i < produce->part_count; i++) {
+    reservation_return(RESERVED_PRODUCE_BYTES, produce->parts[i].reserved);
     columns_free_list(produce->parts[i].base.item.rows);
     arena_release(&produce->parts[i].arena);
     buffer_release(&produce->parts[i].plain);

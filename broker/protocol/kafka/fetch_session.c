@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "base/reservation.h"
 
 /* The epochs of full requests. Both close the session that the request names. */
 #define EPOCH_OPENS 0
@@ -33,8 +34,6 @@ struct fetch_session {
   struct session_partition *by_key, *in_order;
   size_t bytes;
 };
-
-static size_t total_bytes;
 
 /* ------------------------------------------------------------------ partitions */
 
@@ -66,11 +65,13 @@ static bool partition_put(struct fetch_session *session, struct slice topic,
   struct session_partition *partition = partition_find(session, topic, wanted->partition, key);
   if (partition == NULL) {
     size_t size = partition_size(topic);
-    if (session->bytes + size > MAX_SESSION_BYTES || total_bytes + size > MAX_TOTAL_BYTES) {
+    if (session->bytes + size > MAX_SESSION_BYTES ||
+        reservation_total(RESERVED_FETCH_SESSION_BYTES) + size > MAX_TOTAL_BYTES) {
+      limit_report("fetch_session_bytes", "a consumer must fetch without a session");
       return false;
     }
     session->bytes += size;
-    total_bytes += size;
+    reservation_take(RESERVED_FETCH_SESSION_BYTES, size);
     partition = memory_allocate_zeroed(1, size);
     memcpy(partition->key, key->data, key->length);
     partition->topic = slice_of(partition->key + sizeof(int32_t), topic.length);
@@ -83,7 +84,7 @@ static bool partition_put(struct fetch_session *session, struct slice topic,
 
 static void partition_remove(struct fetch_session *session, struct session_partition *partition) {
   session->bytes -= partition_size(partition->topic);
-  total_bytes -= partition_size(partition->topic);
+  reservation_return(RESERVED_FETCH_SESSION_BYTES, partition_size(partition->topic));
   HASH_DEL(session->by_key, partition);
   DL_DELETE(session->in_order, partition);
   free(partition);

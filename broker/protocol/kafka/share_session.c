@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/reservation.h"
 
 int share_session_partition_compare(const void *a, const void *b) {
   const struct share_session_partition *first = a, *second = b;
@@ -14,6 +15,7 @@ int share_session_partition_compare(const void *a, const void *b) {
 
 void share_session_free(struct share_session *session) {
   if (session == NULL) return;
+  reservation_return(RESERVED_SHARE_SESSION_PARTITIONS, session->partition_count);
   free(session->group);
   free(session->member);
   free(session->partitions);
@@ -67,11 +69,14 @@ enum kafka_error share_session_change(struct share_session *session,
     if (!is_gone && !is_there) partitions[count++] = *next;
   }
   if (count > SHARE_SESSION_MAX_PARTITIONS) {
+    limit_report("share_session_partitions", "a share fetch was rejected");
     free(partitions);
     return KAFKA_SHARE_SESSION_LIMIT_REACHED;
   }
   free(session->partitions);
   session->partitions = partitions;
+  reservation_return(RESERVED_SHARE_SESSION_PARTITIONS, session->partition_count);
+  reservation_take(RESERVED_SHARE_SESSION_PARTITIONS, count);
   session->partition_count = count;
   return KAFKA_NONE;
 }

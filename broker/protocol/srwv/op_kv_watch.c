@@ -9,6 +9,7 @@
 #include <utlist.h>
 
 #include "base/memory.h"
+#include "base/reservation.h"
 #include "db/control.h"
 #include "kv/buckets.h"
 #include "kv/watch.h"
@@ -56,6 +57,7 @@ struct srwv_watch {
 static void watch_free_when_idle(struct srwv_watch *watch) {
   if (watch->client || watch->step == WATCH_READING || watch->step == WATCH_BUILDING) return;
   watch->front_end->unfinished--;
+  reservation_return(RESERVED_WATCHES, 1);
   bucket_rows_release(watch->rows);
   buffer_release(&watch->frames);
   free(watch->bucket);
@@ -247,6 +249,7 @@ static void watch_begin(struct srwv_call *call, int64_t bucket_id, int64_t revis
   ev_timer_init(&watch->timer, watch_on_timer, 0., 0.);
   watch->timer.data = watch;
   watch->front_end->unfinished++;
+  reservation_take(RESERVED_WATCHES, 1);
   DL_APPEND2(watch->client->watches, watch, client_prev, client_next);
   client_add_push(call->request.client, &watch->base);
   watch_sleep(watch, FIRST_PUSH_SECONDS);
@@ -265,6 +268,7 @@ static void watch_on_start(struct request *request, const struct control_result 
   }
   DL_FOREACH2(srwv_client_of(call)->watches, each, client_next) count++;
   if (count >= call->request.config->srwv_max_subscriptions) {
+    limit_report("srwv_max_subscriptions", "a watch was rejected");
     srwv_fail(call, SRWV_MAX_SUBSCRIPTIONS_EXCEEDED,
               "too many watches: this connection already has %lld", (long long)count);
   } else if (getrandom(&response->watch_id, sizeof response->watch_id, 0) !=

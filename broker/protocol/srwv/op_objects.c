@@ -4,6 +4,7 @@
 #include <ev.h>
 
 #include "base/clock.h"
+#include "base/reservation.h"
 #include "db/control.h"
 #include "kv/objects.h"
 #include "net/budget.h"
@@ -171,7 +172,7 @@ static void object_get_begin(struct srwv_call *call);
 /* Releases the memory reservation. */
 static void object_get_free(struct srwv_call *call) {
   const struct object_get *get = call->request.state;
-  call->request.front_end->services.budget->promised -= get->promised;
+  reservation_return(RESERVED_READ_BYTES, get->promised);
 }
 
 static void object_get_add(struct srwv_call *call, struct slice piece) {
@@ -189,8 +190,7 @@ static void object_get_add(struct srwv_call *call, struct slice piece) {
    * their part of the reservation. */
   request_set_charge(&call->request, call->request.charged + piece.length);
   size_t used = 2 * piece.length < get->promised ? 2 * piece.length : get->promised;
-  call->request.front_end->services.budget->promised -= used;
-  get->promised -= used;
+  reservation_resize(RESERVED_READ_BYTES, &get->promised, get->promised - used);
 }
 
 static void object_get_read(struct srwv_call *call);
@@ -225,13 +225,12 @@ static void object_get_take_memory(struct srwv_call *call) {
   struct object_get *get = call->request.state;
   const struct srwv_obj_get_object_response *response = call->response;
   size_t needed = 2 * (size_t)response->size;
-  budget->promised -= get->promised;
-  get->promised = 0;
-  if (needed <= memory_budget_free(budget) || budget->promised == 0) {
-    budget->promised += needed;
-    get->promised = needed;
+  reservation_resize(RESERVED_READ_BYTES, &get->promised, 0);
+  if (needed <= memory_budget_free(budget) || reservation_total(RESERVED_READ_BYTES) == 0) {
+    reservation_resize(RESERVED_READ_BYTES, &get->promised, needed);
     object_get_read(call);
   } else if (clock_monotonic_us() > call->request.deadline_us) {
+    limit_report("request_memory_bytes", "the read of an object timed out");
     srwv_fail(call, SRWV_TIMEOUT, "timed out waiting for memory to read the object");
   } else {
     ev_timer_set(&get->timer, MEMORY_PAUSE_SECONDS, 0.);

@@ -10,6 +10,7 @@
 #include "admin/partition_logs.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/reservation.h"
 #include "protocol/srwv/fetch_result.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
@@ -83,6 +84,7 @@ static void subscription_free_when_idle(struct srwv_subscription *subscription) 
     return;
   }
   subscription->front_end->unfinished--;
+  reservation_return(RESERVED_SUBSCRIPTIONS, 1);
   fetcher_end(&subscription->fetcher);
   buffer_release(&subscription->frames);
   free(subscription->sources);
@@ -92,13 +94,17 @@ static void subscription_free_when_idle(struct srwv_subscription *subscription) 
   free(subscription);
 }
 
+static void redelivery_free(struct srwv_redelivery *redelivery) {
+  redelivery->front_end->unfinished--;
+  reservation_return(RESERVED_REDELIVERIES, 1);
+  free(redelivery);
+}
+
 static void redelivery_end(struct srwv_redelivery *redelivery) {
   DL_DELETE(redelivery->subscription->redelivery, redelivery);
   ev_timer_stop(redelivery->front_end->services.loop, &redelivery->timer);
   redelivery->subscription = NULL;
-  if (redelivery->is_reading) return;
-  redelivery->front_end->unfinished--;
-  free(redelivery);
+  if (!redelivery->is_reading) redelivery_free(redelivery);
 }
 
 /* The client is not notified, since the protocol has no message for it. */
@@ -254,8 +260,7 @@ static void redelivery_on_read(struct read_request *read, const struct read_resu
     redelivery_end(redelivery);
     return;
   }
-  redelivery->front_end->unfinished--;
-  free(redelivery);
+  redelivery_free(redelivery);
 }
 
 static void redelivery_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
@@ -304,13 +309,17 @@ void srwv_redeliver(struct srwv_client *client, int64_t log_id, int32_t partitio
     const struct srwv_redelivery *each;
     if (index == subscription->fetcher.source_count) continue;
     DL_COUNT(subscription->redelivery, each, count);
-    if (count == MAX_REDELIVERIES) return;
+    if (count == MAX_REDELIVERIES) {
+      limit_report("redeliveries", "a record is not redelivered after its Nack");
+      return;
+    }
     struct srwv_redelivery *redelivery = memory_allocate_zeroed(1, sizeof *redelivery);
     redelivery->subscription = subscription;
     redelivery->front_end = subscription->front_end;
     redelivery->index = index;
     redelivery->offset = offset;
     redelivery->front_end->unfinished++;
+    reservation_take(RESERVED_REDELIVERIES, 1);
     DL_APPEND(subscription->redelivery, redelivery);
     ev_timer_init(&redelivery->timer, redelivery_on_timer, seconds, 0.);
     redelivery->timer.data = redelivery;
@@ -371,6 +380,7 @@ static void subscription_begin(struct srwv_call *call, const struct fetcher_sour
   subscription->timer.data = subscription;
   ev_timer_start(call->request.front_end->services.loop, &subscription->timer);
   call->request.front_end->unfinished++;
+  reservation_take(RESERVED_SUBSCRIPTIONS, 1);
   DL_APPEND2(subscription->client->subscriptions, subscription, client_prev, client_next);
   client_add_push(call->request.client, &subscription->base);
 }
@@ -392,6 +402,7 @@ static bool subscribe_is_rejected(struct srwv_call *call) {
     srwv_fail(call, SRWV_SUBSCRIPTION_ALREADY_EXISTS, "subscription \"%.*s\" already exists",
               SLICE_PRINT(request->subscription_id));
   } else if (count >= call->request.config->srwv_max_subscriptions) {
+    limit_report("srwv_max_subscriptions", "a subscription was rejected");
     srwv_fail(call, SRWV_MAX_SUBSCRIPTIONS_EXCEEDED,
               "too many subscriptions: this connection already has %lld", (long long)count);
   } else {

@@ -239,6 +239,7 @@ def test_max_stream_connections_is_enforced(start_broker, database):
         with Stream(broker, topic, group="a") as a, Stream(broker, topic, group="b") as b:
             a.payloads(1), b.payloads(1)
             stream_rejected(client, dict(topic=topic, partition=0, group="c"), "command_failed", reason=Text())
+            assert broker.exceeded_limits() == {"max_stream_connections"}
         wait_until(lambda: broker.metric("pgcursus_connections") == 1, what="the end of the streams")
         with Stream(broker, topic, group="c") as c:
             assert c.payloads(1) == [b"x"]

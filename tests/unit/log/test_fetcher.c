@@ -54,7 +54,7 @@ static int open_all(void **state) {
 static int close_all(void **state) {
   (void)state;
   fetcher_end(&fetcher);
-  assert_int_equal(budget.promised, 0);
+  assert_int_equal(reservation_total(RESERVED_READ_BYTES), 0);
   assert_int_equal(wake_partition_count(services.wake), 0);
   control_close(control);
   read_pool_close(services.reads);
@@ -446,16 +446,18 @@ static void reads_shrink_under_memory_pressure(void **state) {
     prepare(1, 0, 0);
     fetcher.max_bytes = 8 * MIB;
     budget.used = cases[i].used;
-    budget.promised = cases[i].promised;
+    reservation_take(RESERVED_READ_BYTES, cases[i].promised);
     begin();
     assert_int_equal(db_fixture_number(&reader_connection->sent[0], 0, 4), cases[i].room);
-    assert_int_equal(budget.promised, cases[i].promised + (size_t)cases[i].room);
+    assert_int_equal(reservation_total(RESERVED_READ_BYTES),
+                     cases[i].promised + (size_t)cases[i].room);
     respond_with(empty_fetch(0, 0));
-    assert_int_equal(budget.promised, cases[i].promised);
+    assert_int_equal(reservation_total(RESERVED_READ_BYTES), cases[i].promised);
     fetcher_end(&fetcher);
+    reservation_return(RESERVED_READ_BYTES, cases[i].promised);
     completions = 0;
   }
-  budget.used = budget.promised = 0;
+  budget.used = 0;
 }
 
 /* ---- probes ---- */

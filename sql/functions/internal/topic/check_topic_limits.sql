@@ -4,7 +4,7 @@
 --            _partitions  its new partition count; _added  how many of those partitions are new;
 --            _max_topics, _max_partitions_per_topic, _max_partitions  the broker's limits.
 -- Returns:   nothing.
--- Errors:    PC001 topic_rejected {topic, reason}.
+-- Errors:    PC001 topic_rejected {topic, limit, reason}.
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_topic_limits(
   _topic text, _new_topic boolean, _partitions int, _added int,
@@ -19,6 +19,7 @@ DECLARE
   _per_topic  bigint := least(_max_partitions_per_topic, 65536);
   _topics     bigint;
   _partitions_total bigint;
+  _limit      text;
   _reason     text;
 BEGIN
   SELECT count(*), coalesce(sum(t.partition_count), 0)
@@ -26,15 +27,18 @@ BEGIN
     FROM topic_definitions t;
 
   IF _partitions > _per_topic THEN
+    _limit := 'max_partitions_per_topic';
     _reason := format('%s partitions exceed max_partitions_per_topic %s', _partitions, _per_topic);
   ELSIF _partitions_total + _added > _max_partitions THEN
+    _limit := 'max_partitions';
     _reason := format('%s more partitions exceed max_partitions %s (in use: %s)', _added,
                       _max_partitions, _partitions_total);
   ELSIF _new_topic AND _topics >= _max_topics THEN
+    _limit := 'max_topics';
     _reason := format('one more topic exceeds max_topics %s', _max_topics);
   END IF;
   IF _reason IS NOT NULL THEN
-    PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'reason', _reason));
+    PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'limit', _limit, 'reason', _reason));
   END IF;
 END
 $$;
