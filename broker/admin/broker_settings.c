@@ -64,7 +64,7 @@ unsigned broker_settings_list(struct request *request, struct broker_setting **s
       {"advertised.listeners", format_listeners(request, true), TOPIC_CONFIG_STRING, false,
        "The addresses that the broker advertises to clients."},
       {"log.retention.ms",
-       arena_format(&request->arena, "%lld", (long long)config->log_retention_hours * 3600000),
+       arena_format(&request->arena, "%lld", (long long)config_retention_ms(config)),
        TOPIC_CONFIG_LONG, false, "The setting log_retention_hours, in milliseconds."},
       {"message.max.bytes",
        broker_settings_topic_default(request, topic_config_find(slice_text("max.message.bytes"))),
@@ -96,7 +96,7 @@ const char *broker_settings_topic_default(struct request *request,
   const struct {
     const char *name;
     int64_t value;
-  } inherited[] = {{"retention.ms", broker->log_retention_hours * 3600000},
+  } inherited[] = {{"retention.ms", config_retention_ms(broker)},
                    {"retention.bytes", broker->log_retention_bytes},
                    {"segment.ms", broker->log_segment_roll_ms},
                    {"segment.bytes", broker->log_segment_bytes},

@@ -190,7 +190,7 @@ struct config {
   /* Connections, requests, streams */
   unsigned max_client_connections;
   unsigned max_connections_per_address; /* 0 = no limit */
-  int64_t client_idle_timeout_ms;       /* 0 = never */
+  int64_t client_idle_timeout_ms;       /* 0 or -1 = never */
   int64_t client_request_timeout_ms;
   int64_t handshake_timeout_ms;
   int64_t write_timeout_ms;
@@ -283,8 +283,8 @@ struct config {
   struct config_groups static_consumer_groups;
 
   /* Retention and compaction */
-  char *log_cleanup_policy; /* canonical: "delete", "compact" or "delete,compact" */
-  int64_t log_retention_hours;
+  char *log_cleanup_policy;    /* canonical: "delete", "compact" or "delete,compact" */
+  int64_t log_retention_hours; /* -1 = unlimited; see config_retention_ms() */
   int64_t log_retention_bytes; /* -1 = unlimited */
   int64_t log_retention_check_interval_ms;
   int64_t log_compaction_check_interval_ms;
@@ -296,7 +296,7 @@ struct config {
   int64_t removal_check_interval_ms;
   int64_t kv_expiry_interval_ms;
 
-  /* Non-fatal problems (values replaced by their default, ignored settings), to be logged once
+  /* Non-fatal problems (such as ignored settings), to be logged once
    * logging is set up. */
   char **warnings;
   unsigned warning_count;
@@ -350,6 +350,12 @@ struct config_view {
 /* Iterates over the settings, starting with `*row` = 0. Returns false after the last one. */
 bool config_next(const struct config *config, unsigned *row, struct config_view *view)
     __attribute__((warn_unused_result));
+
+/* log_retention_hours as a value of retention.ms, where -1 also means unlimited. */
+int64_t config_retention_ms(const struct config *config);
+
+/* Parses true, yes, on, 1 or their opposites, in any case. Returns false for other text. */
+bool config_parse_boolean(const char *text, bool *value) __attribute__((warn_unused_result));
 
 /* Prints the text of --help. */
 void config_print_help(FILE *out);

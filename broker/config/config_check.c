@@ -9,21 +9,49 @@
 #include "config/config_private.h"
 #include "s3/s3.h"
 
+static enum config_source source_of(const struct config *config, const char *name) {
+  return config->values[config_setting_find(name)].source;
+}
+
+int64_t config_retention_ms(const struct config *config) {
+  return config->log_retention_hours < 0 ? -1 : config->log_retention_hours * 3600000;
+}
+
 void config_derive(struct config *config) {
-  int64_t half = config->consumer_session_timeout_ms / 2;
-  if (config->consumer_heartbeat_check_ms < config->consumer_session_timeout_ms) return;
   unsigned row = (unsigned)config_setting_find("consumer_heartbeat_check_ms");
+  if (config->values[row].source != CONFIG_FROM_DEFAULT) return;
+  if (config->consumer_heartbeat_check_ms < config->consumer_session_timeout_ms) return;
+  int64_t half = config->consumer_session_timeout_ms / 2;
   config->consumer_heartbeat_check_ms = half ? half : 1;
-  if (config->values[row].source != CONFIG_FROM_DEFAULT) {
-    config_warn(
-        config,
-        "consumer_heartbeat_check_ms must be below consumer_session_timeout_ms; using %" PRId64,
-        config->consumer_heartbeat_check_ms);
-  }
   char *text = memory_format("%" PRId64, config->consumer_heartbeat_check_ms);
-  config_set_value(config, row, config->values[row].source,
+  config_set_value(config, row, CONFIG_FROM_DEFAULT,
                    "half of consumer_session_timeout_ms, which it must be below", text);
   free(text);
+}
+
+static bool check_heartbeat(const struct config *config, char **error) {
+  static const char name[] = "consumer_heartbeat_check_ms";
+  if (source_of(config, name) == CONFIG_FROM_DEFAULT) return true;
+  if (config->consumer_heartbeat_check_ms < config->consumer_session_timeout_ms) return true;
+  *error = memory_format("%s: %s: %" PRId64
+                         " must be below consumer_session_timeout_ms, which is %" PRId64,
+                         config_origin_of(config, name), name, config->consumer_heartbeat_check_ms,
+                         config->consumer_session_timeout_ms);
+  return false;
+}
+
+/* An empty flag usually comes from an unset shell variable, and would select another database. */
+static bool check_target(const struct config *config, char **error) {
+  bool has_database_flag = source_of(config, "database") == CONFIG_FROM_FLAG;
+  if (source_of(config, "config") == CONFIG_FROM_FLAG && !*config->config) {
+    *error = memory_copy_text("flag --config must not be empty");
+  } else if (has_database_flag && !*config->database) {
+    *error = memory_copy_text("flag --database must not be empty");
+  } else if (has_database_flag && config->print) {
+    *error =
+        memory_copy_text("flag --database cannot be combined with --print, which uses no database");
+  }
+  return !*error;
 }
 
 /* In a URI, libpq takes part of a password with an unescaped "@" for the host, and with "/" for the
@@ -223,7 +251,8 @@ static bool check_remote_storage(struct config *config, char **error) {
 }
 
 bool config_check(struct config *config, char **error) {
-  return check_database(config, "database", config->database, error) &&
+  return check_target(config, error) && check_heartbeat(config, error) &&
+         check_database(config, "database", config->database, error) &&
          check_database(config, "standby_database", config->standby_database, error) &&
          check_tls(config, error) && check_crl(config, error) && check_users(config, error) &&
          check_oauth(config, error) && check_console(config, error) && check_http(config, error) &&

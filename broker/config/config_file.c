@@ -12,6 +12,27 @@
 
 #define MAX_DEPTH 8 /* YAML aliases can form cycles */
 
+static bool parse_next_document(yaml_parser_t *parser, const char *source,
+                                yaml_document_t *document, char **error) {
+  if (yaml_parser_load(parser, document)) return true;
+  *error = memory_format("%s:%zu: %s", source, parser->problem_mark.line + 1,
+                         parser->problem ? parser->problem : "not YAML");
+  return false;
+}
+
+/* Rejects a further document, whose settings would have no effect. */
+static bool parse_end(yaml_parser_t *parser, const char *source, char **error) {
+  yaml_document_t next;
+  if (!parse_next_document(parser, source, &next, error)) return false;
+  bool is_end = yaml_document_get_root_node(&next) == NULL;
+  if (!is_end) {
+    *error = memory_format("%s:%zu: only one YAML document is allowed", source,
+                           next.start_mark.line + 1);
+  }
+  yaml_document_delete(&next);
+  return is_end;
+}
+
 /* Parses `file` or, if that is NULL, `text`. `source` names the input in errors. The caller deletes
  * the document when this returns true. */
 static bool parse_document(FILE *file, const char *text, const char *source,
@@ -26,10 +47,10 @@ static bool parse_document(FILE *file, const char *text, const char *source,
   } else {
     yaml_parser_set_input_string(&parser, (const unsigned char *)text, strlen(text));
   }
-  bool is_loaded = yaml_parser_load(&parser, document);
-  if (!is_loaded) {
-    *error = memory_format("%s:%zu: %s", source, parser.problem_mark.line + 1,
-                           parser.problem ? parser.problem : "not YAML");
+  bool is_loaded = parse_next_document(&parser, source, document, error);
+  if (is_loaded && !parse_end(&parser, source, error)) {
+    yaml_document_delete(document);
+    is_loaded = false;
   }
   yaml_parser_delete(&parser);
   return is_loaded;

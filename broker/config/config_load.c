@@ -77,8 +77,9 @@ static bool is_service_link(const char *name, const char *value) {
   size_t length = strlen(name);
   const char *host = "SERVICE_HOST";
   bool ends_in_host = length >= strlen(host) && strcmp(name + length - strlen(host), host) == 0;
-  return strncmp(value, "tcp://", 6) == 0 || strncmp(value, "udp://", 6) == 0 || ends_in_host ||
-         strstr(name, "SERVICE_PORT") || strstr(name, "_TCP_") || strstr(name, "_UDP_");
+  bool is_url = strncmp(value, "tcp://", 6) == 0 || strncmp(value, "udp://", 6) == 0;
+  return (is_url && strstr(name, "PORT")) || ends_in_host || strstr(name, "SERVICE_PORT") ||
+         strstr(name, "_TCP_") || strstr(name, "_UDP_");
 }
 
 /* The CLI and the test suite use the same prefix and often run from the same shell. */
@@ -177,18 +178,8 @@ static bool take_command_line(struct config *config, char **error) {
 static bool read_value(struct config *config, unsigned row, char **error) {
   const struct config_setting *setting = &config_settings[row];
   const struct config_value *value = &config->values[row];
-  char *problem = NULL;
-  enum config_parsed parsed = config_value_parse(config, setting, value->text, &problem);
-  if (parsed == CONFIG_PARSE_OUT_OF_RANGE) {
-    config_warn(config, "%s: %s: %s; using the default, %s", value->origin, setting->name, problem,
-                setting->default_text);
-    free(problem);
-    char *origin = memory_format("default, as %s is out of range", value->origin);
-    config_set_value(config, row, value->source, origin, setting->default_text);
-    free(origin);
-    parsed = config_value_parse(config, setting, setting->default_text, &problem);
-  }
-  if (parsed == CONFIG_PARSE_OK) return true;
+  char *problem = config_value_parse(config, setting, value->text);
+  if (!problem) return true;
   *error = memory_format("%s: %s: %s", value->origin, setting->name, problem);
   free(problem);
   return false;

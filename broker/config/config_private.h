@@ -38,6 +38,7 @@ enum {
   CONFIG_MAY_BE_OFF = 1u << 2, /* an address that "" or "off" switches off */
   CONFIG_PART = 1u << 3,       /* Cursus alias for part of the preceding address; undocumented */
   CONFIG_UNSTABLE = 1u << 4,   /* for tuning; any release may change or remove it */
+  CONFIG_MAY_BE_UNLIMITED = 1u << 5, /* a number that may also be -1, for no limit */
 };
 
 struct config_setting {
@@ -46,9 +47,7 @@ struct config_setting {
   unsigned flags;
   size_t offset, size; /* in struct config */
   const char *default_text;
-  /* Range of a number. A value below `minimum` selects the default, with a warning. A value above
-   * `maximum` is an error, since it cannot be meant as a request for the default. */
-  int64_t minimum, maximum;
+  int64_t minimum, maximum;   /* range of a number */
   const char *const *choices; /* ended by NULL */
   const char *heading;        /* starts a section of --help when not NULL */
   const char *help;           /* one line; the name carries the unit */
@@ -95,15 +94,12 @@ bool config_take(struct config *config, const char *name, const char *text,
 
 /* config_value.c */
 
-enum config_parsed { CONFIG_PARSE_OK, CONFIG_PARSE_FAILED, CONFIG_PARSE_OUT_OF_RANGE };
-
-bool config_parse_boolean(const char *text, bool *value) __attribute__((warn_unused_result));
 /* Parses HOST:PORT. On failure returns false and keeps `*address`. */
 bool config_parse_address(const char *text, struct config_address *address)
     __attribute__((warn_unused_result));
-/* Parses `text` into the setting's field. On failure sets `*problem` and keeps the field. */
-enum config_parsed config_value_parse(struct config *config, const struct config_setting *setting,
-                                      const char *text, char **problem);
+/* Parses `text` into the setting's field. Returns NULL or an allocated error message. */
+char *config_value_parse(struct config *config, const struct config_setting *setting,
+                         const char *text) __attribute__((warn_unused_result));
 void config_value_free(struct config *config, const struct config_setting *setting);
 
 /* config_list.c */

@@ -29,6 +29,8 @@
 #define BOOLEAN(title, field, text, line) ROW(title, field, CONFIG_BOOLEAN, 0, text, line)
 #define NUMBER(title, field, text, min, max, line) \
   ROW_OF(#field, field, CONFIG_NUMBER, 0, text, min, max, NULL, title, line)
+#define LIMIT(field, text, min, max, line) \
+  ROW_OF(#field, field, CONFIG_NUMBER, CONFIG_MAY_BE_UNLIMITED, text, min, max, NULL, NULL, line)
 #define TUNING(field, text, min, max, line) \
   ROW_OF(#field, field, CONFIG_NUMBER, CONFIG_UNSTABLE, text, min, max, NULL, NULL, line)
 #define CHOICE(field, text, names, line) \
@@ -176,8 +178,8 @@ const struct config_setting config_settings[] = {
            "one or is closed."),
     NUMBER(NULL, max_connections_per_address, "0", 0, 1000000,
            "Maximum number of connections from one IPv4 address or IPv6 /64. 0 means no limit."),
-    NUMBER(NULL, client_idle_timeout_ms, "0", 0, MAX_MS,
-           "Close a connection that sends no request for this long. 0 disables the timeout."),
+    LIMIT(client_idle_timeout_ms, "0", 0, MAX_MS,
+          "Close a connection that sends no request for this long. 0 or -1 disables the timeout."),
     NUMBER(NULL, client_request_timeout_ms, "30000", 1, MAX_MS,
            "Maximum time to process a request, and to receive the rest of a partial frame."),
     NUMBER(NULL, handshake_timeout_ms, "10000", 1, MAX_MS,
@@ -364,7 +366,8 @@ const struct config_setting config_settings[] = {
     NUMBER("Consumer groups", consumer_session_timeout_ms, "30000", 1, MAX_MS,
            "Remove a group member that sends no heartbeat for this long."),
     NUMBER(NULL, consumer_heartbeat_check_ms, "5000", 1, MAX_MS,
-           "Interval between checks for members whose session has timed out."),
+           "Interval between checks for members whose session has timed out. It must be below "
+           "--consumer-session-timeout-ms. If the default is not, half of that timeout is used."),
     NUMBER(NULL, group_initial_rebalance_delay_ms, "100", 0, 3600000,
            "Time for which an empty Kafka consumer group waits for more members before its first "
            "rebalance."),
@@ -378,10 +381,11 @@ const struct config_setting config_settings[] = {
 
     ROW("Retention", log_cleanup_policy, CONFIG_POLICY, 0, "delete",
         "Default cleanup policy of new topics: delete, compact or delete,compact."),
-    NUMBER(NULL, log_retention_hours, "168", 1, MAX_MS / 3600000,
-           "Default time for which a closed segment is kept."),
-    NUMBER(NULL, log_retention_bytes, "-1", -1, INT64_MAX,
-           "Default maximum size of a partition. -1 means no limit."),
+    /* Both reject 0, which selects the default in Cursus but deletes all records in Kafka. */
+    LIMIT(log_retention_hours, "168", 1, MAX_MS / 3600000,
+          "Default time for which a closed segment is kept. -1 means no limit."),
+    LIMIT(log_retention_bytes, "-1", 1, INT64_MAX,
+          "Default maximum size of a partition. -1 means no limit."),
     NUMBER(NULL, log_retention_check_interval_ms, "300000", 1, MAX_MS,
            "Interval between retention passes."),
     NUMBER(NULL, log_compaction_check_interval_ms, "300000", 1, MAX_MS,

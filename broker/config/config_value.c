@@ -1,4 +1,5 @@
-/* Parses and frees setting values according to their kind. */
+/* Parses and frees setting values according to their kind. The functions that return `char *`
+ * return NULL or an allocated error message. */
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -10,11 +11,10 @@
 #include "base/text.h"
 #include "config/config_private.h"
 
-static enum config_parsed replace_text(char **field, const char *text) {
+static void replace_text(char **field, const char *text) {
   char *copy = text ? memory_copy_text(text) : NULL;
   free(*field);
   *field = copy;
-  return CONFIG_PARSE_OK;
 }
 
 /* ------------------------------------------------------------------ numbers */
@@ -49,90 +49,73 @@ static bool parse_duration(const char *text, int64_t *milliseconds) {
   return true;
 }
 
-static enum config_parsed parse_number(void *field, const struct config_setting *setting,
-                                       const char *text, char **problem) {
+static char *parse_number(void *field, const struct config_setting *setting, const char *text) {
   int64_t value;
   bool is_duration = setting->kind == CONFIG_DURATION;
   if (!(is_duration ? parse_duration : parse_whole_number)(text, &value)) {
-    *problem =
-        memory_format("\"%s\" is not a %s", text,
-                      is_duration ? "duration such as 30m, 1h30m, 45s or 500ms" : "whole number");
-    return CONFIG_PARSE_FAILED;
+    return memory_format(
+        "\"%s\" is not a %s", text,
+        is_duration ? "duration such as 30m, 1h30m, 45s or 500ms" : "whole number");
   }
-  if (value < setting->minimum) {
-    *problem = memory_format("%" PRId64 " is below %" PRId64, value, setting->minimum);
-    return CONFIG_PARSE_OUT_OF_RANGE;
+  bool may_be_unlimited = setting->flags & CONFIG_MAY_BE_UNLIMITED;
+  bool is_in_range = value >= setting->minimum && value <= setting->maximum;
+  if (!is_in_range && !(may_be_unlimited && value == -1)) {
+    return memory_format("%s is out of range: expected %" PRId64 " to %" PRId64 "%s%s", text,
+                         setting->minimum, setting->maximum, is_duration ? " ms" : "",
+                         may_be_unlimited ? ", or -1 for no limit" : "");
   }
-  if (value > setting->maximum) {
-    *problem = memory_format("%" PRId64 " is above the largest allowed value, %" PRId64, value,
-                             setting->maximum);
-    return CONFIG_PARSE_FAILED;
-  }
-  if (setting->kind == CONFIG_PORT) return replace_text(field, value ? text : NULL);
-  if (setting->size == sizeof(unsigned)) {
+  if (setting->kind == CONFIG_PORT) {
+    replace_text(field, value ? text : NULL);
+  } else if (setting->size == sizeof(unsigned)) {
     *(unsigned *)field = (unsigned)value;
   } else {
     *(int64_t *)field = value;
   }
-  return CONFIG_PARSE_OK;
+  return NULL;
 }
 
 /* The range is exclusive at both ends. */
-static enum config_parsed parse_real(double *field, const struct config_setting *setting,
-                                     const char *text, char **problem) {
+static char *parse_real(double *field, const struct config_setting *setting, const char *text) {
   char *end;
   double value = strtod(text, &end);
   if (end == text || *end) {
-    *problem = memory_format("\"%s\" is not a number", text);
-    return CONFIG_PARSE_FAILED;
+    return memory_format("\"%s\" is not a number", text);
   }
   if (!(value > (double)setting->minimum && value < (double)setting->maximum)) {
-    *problem = memory_format("%s is not between %" PRId64 " and %" PRId64, text, setting->minimum,
-                             setting->maximum);
-    return CONFIG_PARSE_OUT_OF_RANGE;
+    return memory_format("%s is out of range: expected more than %" PRId64
+                         " and less than %" PRId64,
+                         text, setting->minimum, setting->maximum);
   }
   *field = value;
-  return CONFIG_PARSE_OK;
+  return NULL;
 }
 
 /* ------------------------------------------------------------------ words */
 
-bool config_parse_boolean(const char *text, bool *value) {
-  static const char *const words[] = {"false", "true", "no", "yes", "off", "on", "0", "1"};
-  for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
-    if (strcasecmp(text, words[i]) != 0) continue;
-    *value = i % 2;
-    return true;
-  }
-  return false;
-}
-
-static enum config_parsed parse_choice(unsigned *field, const struct config_setting *setting,
-                                       const char *text, char **problem) {
+static char *parse_choice(unsigned *field, const struct config_setting *setting, const char *text) {
   for (unsigned i = 0; setting->choices[i]; i++) {
     if (strcasecmp(text, setting->choices[i]) != 0) continue;
     *field = i;
-    return CONFIG_PARSE_OK;
+    return NULL;
   }
-  *problem = memory_format("invalid value \"%s\". %s", text, setting->help);
-  return CONFIG_PARSE_FAILED;
+  return memory_format("invalid value \"%s\". %s", text, setting->help);
 }
 
 /* Normalizes the policy: "Compact , DELETE" becomes "delete,compact". */
-static enum config_parsed parse_policy(char **field, const char *text, char **problem) {
+static char *parse_policy(char **field, const char *text) {
   bool deletes = false, compacts = false;
   for (const char *rest = text; rest; rest = strchr(rest, ',') ? strchr(rest, ',') + 1 : NULL) {
     struct slice word = text_trim(slice_of(rest, strcspn(rest, ",")));
     bool is_delete = slice_equals_ignoring_case(word, slice_text("delete"));
     bool is_compact = slice_equals_ignoring_case(word, slice_text("compact"));
     if (!is_delete && !is_compact) {
-      *problem = memory_format("\"%s\" is not delete, compact or both", text);
-      return CONFIG_PARSE_OUT_OF_RANGE;
+      return memory_format("\"%s\" is not delete, compact or both", text);
     }
     deletes = deletes || is_delete;
     compacts = compacts || is_compact;
   }
-  return replace_text(field, !compacts ? "delete" : deletes ? "delete,compact" : "compact");
+  replace_text(field, !compacts ? "delete" : deletes ? "delete,compact" : "compact");
+  return NULL;
 }
 
 /* ------------------------------------------------------------------ addresses */
@@ -169,52 +152,49 @@ bool config_parse_address(const char *text, struct config_address *address) {
   return is_valid;
 }
 
-static enum config_parsed parse_address(struct config_address *field,
-                                        const struct config_setting *setting, const char *text,
-                                        char **problem) {
+static char *parse_address(struct config_address *field, const struct config_setting *setting,
+                           const char *text) {
   if ((setting->flags & CONFIG_MAY_BE_OFF) && (!*text || strcasecmp(text, "off") == 0)) {
     replace_text(&field->host, NULL);
-    return replace_text(&field->port, NULL);
+    replace_text(&field->port, NULL);
+    return NULL;
   }
-  if (config_parse_address(text, field)) return CONFIG_PARSE_OK;
-  *problem = memory_format("\"%s\" is not HOST:PORT", text);
-  return CONFIG_PARSE_FAILED;
+  if (config_parse_address(text, field)) return NULL;
+  return memory_format("\"%s\" is not HOST:PORT", text);
 }
 
 /* ------------------------------------------------------------------ all kinds */
 
-enum config_parsed config_value_parse(struct config *config, const struct config_setting *setting,
-                                      const char *text, char **problem) {
+char *config_value_parse(struct config *config, const struct config_setting *setting,
+                         const char *text) {
   void *field = (char *)config + setting->offset;
   switch (setting->kind) {
     case CONFIG_TEXT:
     case CONFIG_DATABASE:
-      return replace_text(field, text);
+      replace_text(field, text);
+      return NULL;
     case CONFIG_POLICY:
-      return parse_policy(field, text, problem);
+      return parse_policy(field, text);
     case CONFIG_BOOLEAN:
-      if (config_parse_boolean(text, field)) return CONFIG_PARSE_OK;
-      *problem = memory_format("\"%s\" is neither true nor false", text);
-      return CONFIG_PARSE_FAILED;
+      if (config_parse_boolean(text, field)) return NULL;
+      return memory_format("\"%s\" is neither true nor false", text);
     case CONFIG_PORT:
     case CONFIG_NUMBER:
     case CONFIG_DURATION:
-      return parse_number(field, setting, text, problem);
+      return parse_number(field, setting, text);
     case CONFIG_REAL:
-      return parse_real(field, setting, text, problem);
+      return parse_real(field, setting, text);
     case CONFIG_CHOICE:
-      return parse_choice(field, setting, text, problem);
+      return parse_choice(field, setting, text);
     case CONFIG_ADDRESS:
-      return parse_address(field, setting, text, problem);
+      return parse_address(field, setting, text);
     case CONFIG_USERS:
     case CONFIG_GROUPS:
-      *problem = config_list_parse(config, setting, text);
-      break;
+      return config_list_parse(config, setting, text);
     case CONFIG_LISTENERS:
-      *problem = config_listeners_parse(config, text);
-      break;
+      return config_listeners_parse(config, text);
   }
-  return *problem ? CONFIG_PARSE_FAILED : CONFIG_PARSE_OK;
+  abort();
 }
 
 void config_value_free(struct config *config, const struct config_setting *setting) {

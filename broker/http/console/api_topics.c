@@ -133,7 +133,7 @@ static void append_time(struct buffer *out, const char *name, const PGresult *ag
 static struct json_object *describe_defaults(const struct config *config) {
   struct json_object *defaults = json_object_new_object();
   json_object_object_add(defaults, "retention_ms",
-                         json_object_new_int64(config->log_retention_hours * 3600000));
+                         json_object_new_int64(config_retention_ms(config)));
   json_object_object_add(defaults, "retention_bytes",
                          json_object_new_int64(config->log_retention_bytes));
   return defaults;

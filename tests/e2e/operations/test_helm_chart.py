@@ -428,7 +428,8 @@ def test_values_that_cannot_work_are_rejected(values, message):
         "podAnnotations.pgcursus/config=a",
         "config.max_storage_byte=5",
         "config.max_storage_bytes=5GB",
-        "config.max_database_connections=7",  # the broker would use the default
+        "config.max_database_connections=7",
+        "config.log_retention_hours=0",
         "config.max_database_connections=1001",
         "config.log_level=verbose",
         "config.log_cleanup_policy=keep",

@@ -12,7 +12,9 @@ import psycopg
 import psycopg.rows
 import pytest
 
+import kafka_wire
 import populated
+from cli_command import run
 from deployment import PgBouncer
 from harness import BROKER, ROOT, SLOWNESS, migrate, sql, wait_until
 
@@ -506,6 +508,32 @@ def test_the_settings_of_a_stopped_broker_apply(dsn, start_broker):
     publish_old_records(dsn)
     Caller(dsn).run_all_tasks()
     assert kept(dsn) == (1, 1)
+
+
+@pytest.mark.slow
+def test_unlimited_default_retention_keeps_old_records_with_and_without_a_broker(dsn, start_broker):
+    def publish_old_records_with_a_control(control):
+        """Returns a condition: retention has emptied the newer topic `control`, which has a limit."""
+        sql(dsn, f"""SELECT pgcursus.create_topic('{control}', 1, '{{"retention.ms": 604800000}}')""")
+        sql(dsn, f"SELECT pgcursus.publish('{control}', 'k', 'old', created_at => now() - interval '10 days')")
+        sql(dsn, f"DELETE FROM {INTERNAL}.published_keys")
+        publish_old_records(dsn)
+        return lambda: value(dsn, f"SELECT count(*) FROM pgcursus.records WHERE topic = '{control}'") == "0"
+
+    has_expired = publish_old_records_with_a_control("u")
+    assert not has_expired()
+    broker = start_broker(dsn, log_retention_hours=-1, log_retention_check_interval_ms=50)
+    wait_until(has_expired, what="a retention pass")
+    assert payloads(dsn) == ["old"]
+
+    with contextlib.closing(kafka_wire.Client(broker.listen)) as client:
+        response = client.call("describe_configs", 4, resources=[{"resource_type": 2, "resource_name": "t"}])
+    assert {row["name"]: row["value"] for row in response["results"][0]["configs"]}["retention.ms"] == "-1"
+    assert re.search(r"retention.ms +-1\n", run(broker, "topic", "describe", "t")[1])
+
+    broker.stop()
+    Caller(dsn).run_until(publish_old_records_with_a_control("v"))
+    assert payloads(dsn) == ["old", "old"]
 
 
 @pytest.mark.slow

@@ -151,7 +151,7 @@ def test_pipelined_records_of_a_key_keep_their_order_when_partitions_are_added(b
 
 def test_a_quota_throttles_a_producer_before_its_next_request_starts(start_broker, database):
     sql(database, """SELECT pgcursus.set_client_quota('*', '*', '{"producer_byte_rate": 10}')""")
-    broker = start_broker(database, drain_timeout_ms=0)
+    broker = start_broker(database, drain_timeout_ms=1)
     with contextlib.closing(Kafka(broker.listen)) as kafka:
         kafka.create_topics("t")
         with stalled_appends(broker, 1):

@@ -1,9 +1,11 @@
 /* Configuration: precedence of sources, validation errors and masking of secrets. */
+#include <ctype.h>
+#include <inttypes.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/memory.h"
-#include "config/config.h"
+#include "config/config_private.h"
 #include "unit.h"
 
 static char directory[] = "/tmp/pgcursus-config-XXXXXX";
@@ -268,19 +270,134 @@ static void unrelated_environment_variables_are_ignored(void **state) {
 
 /* Values */
 
-static void numbers_out_of_range_fall_back_with_a_warning(void **state) {
+/* Loads a configuration with one setting from `source`. */
+static struct config *load_one(const char *name, const char *text, enum config_source source,
+                               char **error) {
+  char program[] = "pgcursusd", argument[200], line[200], variable[100];
+  char *argv[] = {program, argument, NULL};
+  if (source == CONFIG_FROM_FLAG) {
+    snprintf(argument, sizeof argument, "--%s=%s", name, text);
+    return config_load(2, argv, error);
+  }
+  if (source == CONFIG_FROM_FILE) {
+    snprintf(line, sizeof line, "%s: %s\n", name, text);
+    const char *path = file("one.yaml", line);
+    snprintf(argument, sizeof argument, "--config=%s", path);
+    struct config *config = config_load(2, argv, error);
+    unlink(path);
+    return config;
+  }
+  snprintf(variable, sizeof variable, CONFIG_ENVIRONMENT_PREFIX "%s", name);
+  for (char *c = variable; *c; c++) *c = (char)toupper((unsigned char)*c);
+  setenv(variable, text, 1);
+  struct config *config = config_load(1, argv, error);
+  unsetenv(variable);
+  return config;
+}
+
+/* Formats the field that the broker reads, as a user would write it. The caller frees it. */
+static char *format_field(const struct config *config, const struct config_setting *setting) {
+  const void *field = (const char *)config + setting->offset;
+  switch (setting->kind) {
+    case CONFIG_NUMBER:
+      if (setting->size == sizeof(unsigned)) return memory_format("%u", *(const unsigned *)field);
+      return memory_format("%" PRId64, *(const int64_t *)field);
+    case CONFIG_DURATION:
+      return memory_format("%" PRId64 "ms", *(const int64_t *)field);
+    case CONFIG_REAL:
+      return memory_format("%g", *(const double *)field);
+    case CONFIG_BOOLEAN:
+      return memory_copy_text(*(const bool *)field ? "1" : "0");
+    case CONFIG_CHOICE:
+      return memory_copy_text(setting->choices[*(const unsigned *)field]);
+    case CONFIG_ADDRESS: {
+      const struct config_address *address = field;
+      return memory_format("%s:%s", address->host, address->port);
+    }
+    case CONFIG_PORT:
+      return memory_copy_text(*(char *const *)field ? *(char *const *)field : "0");
+    case CONFIG_TEXT:
+    case CONFIG_DATABASE:
+    case CONFIG_POLICY:
+      return memory_copy_text(*(char *const *)field);
+    case CONFIG_USERS:
+    case CONFIG_GROUPS:
+    case CONFIG_LISTENERS:
+      break;
+  }
+  return memory_copy_text("a list");
+}
+
+/* Checks that `text` becomes the setting's value or is an error, from every source alike. Returns
+ * the error for the flag, which the caller frees, or NULL. */
+static char *try_value(const struct config_setting *setting, const char *text) {
+  char *error = NULL;
+  unsigned accepted = 0;
+  for (enum config_source source = CONFIG_FROM_FILE; source <= CONFIG_FROM_FLAG; source++) {
+    free(error);
+    struct config *config = load_one(setting->name, text, source, &error);
+    if (!config) continue;
+    char *value = format_field(config, setting);
+    if (strcmp(value, text) != 0) fail_msg("%s: %s became %s", setting->name, text, value);
+    free(value);
+    config_free(config);
+    accepted++;
+  }
+  CHECK(setting->name, accepted == 0 || accepted == 3);
+  return error;
+}
+
+static void try_number(const struct config_setting *setting, int64_t number) {
+  char text[32], expected[200];
+  snprintf(text, sizeof text, "%" PRId64 "%s", number,
+           setting->kind == CONFIG_DURATION ? "ms" : "");
+  snprintf(expected, sizeof expected, "%s: %s is out of range: expected %" PRId64 " to %" PRId64,
+           setting->name, text, setting->minimum, setting->maximum);
+  bool is_unlimited = number == -1 && (setting->flags & CONFIG_MAY_BE_UNLIMITED);
+  char *error = try_value(setting, text);
+  if (is_unlimited || (number >= setting->minimum && number <= setting->maximum)) {
+    CHECK(error, !error || strstr(error, "must be below consumer_session_timeout_ms"));
+  } else {
+    CHECK(expected, error && strstr(error, expected));
+  }
+  free(error);
+}
+
+static void every_value_of_every_setting_takes_effect_or_is_an_error(void **state) {
   (void)state;
-  struct config *config =
-      load("", "--max-topics", "0", "--log-retention-bytes", "-2", "--stream-timeout", "0s",
-           "--log-min-cleanable-dirty-ratio", "1", "--log-cleanup-policy", "shred", NULL);
-  assert_int_equal(config->max_topics, 10000);
-  assert_int_equal(config->log_retention_bytes, -1);
-  assert_int_equal(config->stream_timeout, 1800000);
-  assert_true(config->log_min_cleanable_dirty_ratio == 0.5);
-  assert_string_equal(config->log_cleanup_policy, "delete");
-  assert_int_equal(config->warning_count, 5);
-  assert_warned(config, "flag --max-topics: max_topics: 0 is below 1; using the default, 10000");
+  static const char *const texts[] = {"-1", "0", "1", "0.25", "shred", "compact", "host:1"};
+  for (unsigned row = 0; row < config_setting_count; row++) {
+    const struct config_setting *setting = &config_settings[row];
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) free(try_value(setting, texts[i]));
+    for (const char *const *choice = setting->choices; choice && *choice; choice++) {
+      assert_null(try_value(setting, *choice));
+    }
+    if (setting->minimum == setting->maximum || setting->kind == CONFIG_REAL) continue;
+    const int64_t numbers[] = {-2, -1, setting->minimum - 1, setting->minimum, setting->maximum};
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) try_number(setting, numbers[i]);
+    if (setting->maximum < INT64_MAX) try_number(setting, setting->maximum + 1);
+  }
+}
+
+static void retention_may_be_unlimited_but_not_zero(void **state) {
+  (void)state;
+  struct config *config = load("", "--log-retention-hours", "-1", NULL);
+  assert_int_equal(config_retention_ms(config), -1);
   config_free(config);
+  assert_rejected("or -1 for no limit", "--log-retention-hours", "0", NULL);
+  assert_rejected("or -1 for no limit", "--log-retention-bytes", "0", NULL);
+}
+
+static void an_input_that_would_be_ignored_is_an_error(void **state) {
+  (void)state;
+  assert_rejected("must not be empty", "migrate", "--database", "", NULL);
+  assert_rejected("must not be empty", "migrate", "--config=", NULL);
+  assert_rejected("uses no database", "migrate", "--print", "--database", "dbname=x", NULL);
+  assert_file_rejected("max_topics: 1\n---\nlog_retention_hours: -1\n",
+                       ":2: only one YAML document");
+  setenv("PGCURSUS_DATABASE", "tcp://db:5432", 1);
+  assert_rejected("not a libpq", NULL);
+  unsetenv("PGCURSUS_DATABASE");
 }
 
 static void an_unparsable_value_is_an_error(void **state) {
@@ -604,7 +721,9 @@ int main(void) {
       cmocka_unit_test(an_unknown_setting_is_an_error_with_a_suggestion),
       cmocka_unit_test(inapplicable_cursus_settings_are_ignored_with_a_warning),
       cmocka_unit_test(unrelated_environment_variables_are_ignored),
-      cmocka_unit_test(numbers_out_of_range_fall_back_with_a_warning),
+      cmocka_unit_test(every_value_of_every_setting_takes_effect_or_is_an_error),
+      cmocka_unit_test(retention_may_be_unlimited_but_not_zero),
+      cmocka_unit_test(an_input_that_would_be_ignored_is_an_error),
       cmocka_unit_test(an_unparsable_value_is_an_error),
       cmocka_unit_test(a_malformed_connection_string_is_rejected),
       cmocka_unit_test(durations_and_addresses_are_parsed),

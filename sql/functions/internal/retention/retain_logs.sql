@@ -1,6 +1,6 @@
 -- retain_logs: a housekeeping step that applies time and size retention to all topics.
 --
--- Arguments: _hours, _bytes  the retention time and partition size (negative: unlimited);
+-- Arguments: _hours, _bytes  the retention time and partition size (-1: unlimited);
 --            _segment_bytes, _roll_ms  when a segment rolls. Topic configs override all four.
 -- Returns:   done  the number of rows deleted; more  whether the pass continues;
 --            records, bytes  the amounts that the deleted rows held.
