@@ -45,13 +45,13 @@ static struct db_value defaults_of(struct request *request, const struct topic_c
 
 static const struct control_statement *statement_of(const struct topic_change *change) {
   if (change->mode == TOPIC_CREATE) return &topic_create;
-  if (change->mode == TOPIC_UPSERT) return &topic_upsert;
+  if (change->mode == TOPIC_UPSERT || change->mode == TOPIC_ENSURE) return &topic_upsert;
   return change->settings.data ? &topic_alter : &topic_alter_configs;
 }
 
 void save_topic(struct request *request, const struct topic_change *change,
                 request_callback on_done) {
-  static const char *const modes[] = {"create", "alter", "replace", "upsert"};
+  static const char *const modes[] = {"create", "alter", "replace", "upsert", "ensure"};
   request_query(request, statement_of(change),
                 DB_VALUES(db_text(change->name), db_text(slice_text(modes[change->mode])),
                           db_number_if(change->partitions > 0, change->partitions),

@@ -14,6 +14,7 @@ enum topic_mode {
   TOPIC_ALTER,   /* it must exist */
   TOPIC_REPLACE, /* likewise, and omitted configs are removed */
   TOPIC_UPSERT,
+  TOPIC_ENSURE, /* it must not exist, or already have the given settings */
 };
 
 struct topic_change {

@@ -152,6 +152,7 @@ static const char *find_hint(const char *code) {
       {"version_not_found", "List the versions with: pgcursus schema describe"},
       {"invalid_compatibility",
        "Use backward, forward, full, one of these with _transitive, or none"},
+      {"topic_exists", "To change its settings, use: pgcursus topic alter"},
       {"group_in_use", "Stop its consumers first"},
       {"user_exists", "Use --replace to give it a new password, or --keep-password"},
       {"user_not_found", "To see the users, run: pgcursus user list"},

@@ -8,7 +8,7 @@
 const struct cli_command cli_commands[] = {
     {NULL, "produce", "publish lines of stdin or of files", cmd_produce},
     {NULL, "consume", "print the records of a topic, or run a command for each", cmd_consume},
-    {"topic", "create", "create a topic, or update an existing one", cmd_topic_create},
+    {"topic", "create", "create a topic", cmd_topic_create},
     {"topic", "alter", "change the configuration of a topic", cmd_topic_alter},
     {"topic", "describe", "show a topic's configuration and partitions", cmd_topic_describe},
     {"topic", "configs", "list a topic's effective configs", cmd_topic_configs},

@@ -313,13 +313,12 @@ static bool authorize_settings(struct api_call *call, bool is_new) {
 }
 
 /* Passes the body, without the topic name, to save_topic() as its settings. */
-static void save(struct api_call *call, bool is_new) {
-  if (!authorize_settings(call, is_new)) return;
+static void save(struct api_call *call, enum topic_mode mode) {
+  if (!authorize_settings(call, mode != TOPIC_ALTER)) return;
   if (call->body) json_object_object_del(call->body, "topic");
   struct slice settings = slice_text(call->body ? json_object_to_json_string(call->body) : "{}");
-  const struct topic_change change = {.name = api_text(call, "topic"),
-                                      .mode = is_new ? TOPIC_CREATE : TOPIC_ALTER,
-                                      .settings = settings};
+  const struct topic_change change = {
+      .name = api_text(call, "topic"), .mode = mode, .settings = settings};
   save_topic(&call->request, &change, on_topic_changed);
 }
 
@@ -327,11 +326,14 @@ void api_create_topic(struct api_call *call) {
   /* Copy the name, because save() deletes the JSON member that owns it. */
   struct slice *name = &call->values[0].bytes;
   *name = slice_text(arena_copy_text(&call->request.arena, *name));
-  save(call, true);
+  /* The result of a comparison reveals the topic's configs. */
+  bool may_exist = api_number(call, "may_exist") && access_shows_configs(&call->request, *name);
+  if (call->body) json_object_object_del(call->body, "may_exist");
+  save(call, may_exist ? TOPIC_ENSURE : TOPIC_CREATE);
 }
 
 void api_change_topic(struct api_call *call) {
-  save(call, false);
+  save(call, TOPIC_ALTER);
 }
 
 void api_delete_topic(struct api_call *call) {

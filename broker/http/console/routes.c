@@ -69,7 +69,11 @@ static const struct api_route api_routes[] = {
      "/topics",
      {OPERATION_CREATE_TOPIC, OPERATION_SET_TOPIC_POLICY},
      "Creates a topic. " TOPIC_SETTINGS,
-     {REQUIRED("topic", "Topic name")},
+     {REQUIRED("topic", "Topic name"),
+      OPTIONAL("may_exist",
+               "Succeed if the topic exists with the given settings. A restricted principal needs "
+               "DescribeConfigs",
+               .type = DB_BOOL, .has_default = true)},
      .has_open_body = true,
      .handle = api_create_topic},
     {"GET",

@@ -15,10 +15,11 @@ struct topic_fields {
   const char *partitions, *replication_factor;
   const char *idempotent, *event_sourcing, *aggregate_replay;
   const char *min_in_sync_replicas, *cleanup_policy, *partitioner;
-  int64_t retention_hours, retention_bytes; /* -1: not given */
+  int64_t retention_hours, retention_bytes; /* or NOT_GIVEN */
   const char *auth_policy, *read_acl, *write_acl;
 };
 
+#define NOT_GIVEN INT64_MIN
 #define MS_PER_HOUR 3600000
 #define TOPIC_OPTIONS 13
 
@@ -40,12 +41,13 @@ static void list_topic_options(struct topic_fields *fields, struct option_spec *
        "Keep replay proofs; requires --idempotent and --event-sourcing; cannot be changed later."},
       {0, "cleanup-policy", "POLICY", OPTION_TEXT, &fields->cleanup_policy, 0, 0,
        "Sets cleanup.policy: delete, compact or delete,compact."},
-      {0, "retention-hours", "N", OPTION_INTEGER, &fields->retention_hours, 0,
+      {0, "retention-hours", "N", OPTION_INTEGER, &fields->retention_hours, -1,
        INT64_MAX / MS_PER_HOUR,
-       "Sets retention.ms: delete records older than this; 0 = the broker's default."},
-      {0, "retention-bytes", "N", OPTION_INTEGER, &fields->retention_bytes, 0, 0,
+       "Sets retention.ms: delete records older than this; -1 = no limit; 0 = the broker's "
+       "default."},
+      {0, "retention-bytes", "N", OPTION_INTEGER, &fields->retention_bytes, -1, INT64_MAX,
        "Sets retention.bytes: delete the oldest records of a partition above this size; "
-       "0 = the broker's default."},
+       "-1 = no limit; 0 = the broker's default."},
       {0, "partitioner", "NAME", OPTION_TEXT, &fields->partitioner, 0, 0,
        "murmur2 (default; as Kafka's Java producer), hash_key (FNV-1a) or round_robin."},
       {0, "auth-policy", "POLICY", OPTION_TEXT, &fields->auth_policy, 0, 0,
@@ -57,7 +59,7 @@ static void list_topic_options(struct topic_fields *fields, struct option_spec *
        "Like --read-acl, for writing."},
   };
   memcpy(options, list, sizeof list);
-  *fields = (struct topic_fields){.retention_hours = -1, .retention_bytes = -1};
+  *fields = (struct topic_fields){.retention_hours = NOT_GIVEN, .retention_bytes = NOT_GIVEN};
 }
 
 static void add_names(struct json_object *settings, const char *setting, const char *list) {
@@ -83,11 +85,12 @@ static void add_flag(struct json_object *settings, const char *setting, const ch
       is_valid ? json_object_new_boolean(is_true) : json_object_new_string(text));
 }
 
-/* 0 becomes null, which restores the default. */
+/* 0 becomes null, which restores the default. -1 means no limit in any unit. */
 static void add_limit(struct json_object *settings, const char *config, int64_t value,
                       int64_t unit) {
-  if (value < 0) return;
-  json_object_object_add(settings, config, value ? json_object_new_int64(value * unit) : NULL);
+  if (value == NOT_GIVEN) return;
+  if (value > 0) value *= unit;
+  json_object_object_add(settings, config, value ? json_object_new_int64(value) : NULL);
 }
 
 static struct json_object *convert_options(const char *topic, const struct topic_fields *values) {
@@ -138,26 +141,43 @@ static int try_create(struct cli *cli, struct json_object *settings, bool *is_cr
   return status;
 }
 
-/* Applies the options and the configs atomically. `words` are the topic and its configs. */
-static int save_topic(struct cli *cli, bool may_create, const struct topic_fields *values,
-                      int count, char **words) {
-  struct json_object *settings = convert_options(words[0], values);
-  bool is_created = false;
-  int status = add_configs(settings, count - 1, words + 1);
-  if (status == EXIT_DONE && may_create) {
-    status = try_create(cli, settings, &is_created);
-  } else if (status == EXIT_DONE && json_object_object_length(settings) == 1) {
-    status = cli_error("topic alter: nothing to change (see: pgcursus topic alter --help)");
-  }
+static int print_saved(const struct cli *cli, const char *topic, bool is_created,
+                       const char *text) {
+  struct json_object *outcome = API_FIELDS({"topic", topic});
+  json_object_object_add(outcome, "created", json_object_new_boolean(is_created));
+  return api_print_outcome(cli, outcome, "Topic %s %s.", topic, text);
+}
+
+/* Neither request changes an existing topic. The first one tells whether the topic is new. */
+static int create_topic(struct cli *cli, const char *topic, struct json_object *settings) {
+  bool is_created;
+  int status = try_create(cli, settings, &is_created);
   if (status == EXIT_DONE && !is_created) {
-    status = api_request(cli, "PATCH /topics/{topic}", json_object_get(settings), NULL);
+    json_object_object_add(settings, "may_exist", json_object_new_boolean(true));
+    status = api_request(cli, "POST /topics", json_object_get(settings), NULL);
+  }
+  if (status != EXIT_DONE) return status;
+  return print_saved(cli, topic, is_created, is_created ? "created" : "already exists");
+}
+
+static int alter_topic(struct cli *cli, const char *topic, struct json_object *settings) {
+  if (json_object_object_length(settings) == 1) {
+    return cli_error("topic alter: nothing to change (see: pgcursus topic alter --help)");
+  }
+  int status = api_request(cli, "PATCH /topics/{topic}", json_object_get(settings), NULL);
+  return status == EXIT_DONE ? print_saved(cli, topic, false, "updated") : status;
+}
+
+/* Applies the options and the configs atomically. `words` are the topic and its configs. */
+static int save_topic(struct cli *cli, bool is_new, const struct topic_fields *values, int count,
+                      char **words) {
+  struct json_object *settings = convert_options(words[0], values);
+  int status = add_configs(settings, count - 1, words + 1);
+  if (status == EXIT_DONE) {
+    status = is_new ? create_topic(cli, words[0], settings) : alter_topic(cli, words[0], settings);
   }
   json_object_put(settings);
-  if (status != EXIT_DONE) return status;
-  struct json_object *outcome = API_FIELDS({"topic", words[0]});
-  json_object_object_add(outcome, "created", json_object_new_boolean(is_created));
-  return api_print_outcome(cli, outcome, "Topic %s %s.", words[0],
-                           is_created ? "created" : "updated");
+  return status;
 }
 
 int cmd_topic_create(struct cli *cli, int argc, char **argv) {
@@ -168,9 +188,9 @@ int cmd_topic_create(struct cli *cli, int argc, char **argv) {
       .command = "topic create",
       .synopsis = "TOPIC [CONFIG=VALUE ...] [options]",
       .description =
-          "Creates TOPIC. If it already exists, the given options are changed and the others are "
-          "kept, so the command is safe to repeat. CONFIG is the name of one of Kafka's topic "
-          "configs.",
+          "Creates TOPIC. An existing topic is never changed: the command succeeds if it already "
+          "has the given options and configs, and fails otherwise. CONFIG is the name of one of "
+          "Kafka's topic configs.",
       .examples =
           "  pgcursus topic create orders -p 8 --retention-hours 72\n"
           "  pgcursus topic create prices -p 4 cleanup.policy=compact segment.ms=600000\n"

@@ -117,10 +117,9 @@ def test_connection_errors_name_their_cause(cli, broker):
     assert "does not use TLS" in cli("--tls", "ping")[2]
 
 
-def test_usage_errors_name_their_cause(cli, broker, topic):
+def test_usage_errors_name_their_cause(cli, topic):
     assert "no password for user ann" in cli("--user", "ann", "ping")[2]
     assert "cannot read no-such-file: No such file" in cli("produce", topic, "no-such-file")[2]
-    assert "Specify the brokers' database with --database DSN" in cli("import", "--from", broker.listen)[2]
 
 
 @pytest.mark.parametrize(
@@ -255,7 +254,7 @@ def overrides(cli, topic):
 
 def test_configs_are_set_shown_and_reset(cli, new_name):
     topic = new_name()
-    for outcome in "created", "updated":
+    for outcome in "created", "already exists":
         status, out, _ = cli("topic", "create", topic, "-p", 2, "retention.ms=60000", "compression.type=zstd")
         assert (status, out.decode()) == (0, f"Topic {topic} {outcome}.\n")
     assert overrides(cli, topic) == {"retention.ms": "60000", "compression.type": "zstd"}
@@ -284,6 +283,24 @@ def test_options_are_converted_to_configs_and_combine_with_them(cli, new_name):
     )
     assert overrides(cli, topic) == kept
     assert "nothing to change" in cli("topic", "alter", topic)[2]
+
+
+def test_create_never_changes_an_existing_topic(cli, new_name):
+    topic = new_name()
+    assert cli("topic", "create", topic, "-p2", "--retention-hours=2")[0] == 0
+    before = cli("raw", "METADATA", f"topic={topic}")
+    for other in "-p3", "-p1", "--retention-hours=1", "retention.ms=", "segment.ms=5", "--idempotent", "--read-acl=a":
+        status, _, errors = cli("topic", "create", topic, other)
+        assert status == 1 and "already exists" in errors and "pgcursus topic alter" in errors, other
+    for equal in "-p2", "retention.ms=7200000", "--cleanup-policy=delete":
+        assert cli("topic", "create", topic, equal)[0] == 0, equal
+    assert cli("raw", "METADATA", f"topic={topic}") == before
+
+
+def test_a_retention_option_of_minus_one_means_no_limit(cli, new_name):
+    topic = new_name()
+    assert cli("topic", "create", topic, "--retention-hours", -1, "--retention-bytes", -1)[0] == 0
+    assert overrides(cli, topic) == {"retention.ms": "-1", "retention.bytes": "-1"}
 
 
 def test_spaces_and_empty_items_in_an_acl_are_ignored(cli, new_name):

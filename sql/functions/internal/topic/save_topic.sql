@@ -1,7 +1,7 @@
 -- save_topic: creates or changes a topic, for every protocol and the SQL API.
 --
 -- Arguments: _mode      create: the topic must not exist; alter: it must; replace: likewise, and omitted configs are
---                       removed; upsert: either;
+--                       removed; upsert: either; ensure: as create, but the topic may exist if the request would not change it;
 --            _settings  as in create_topic(), and partitions. Omitted keys are unchanged, and null restores a default;
 --            _configs   further configs. Its keys never name a setting of another kind;
 --            _defaults  a broker's partitions, replication_factor, cleanup_policy and partitioner for a new topic, and
@@ -32,8 +32,8 @@ DECLARE
 BEGIN
   PERFORM check_initial_rows();
   _defaults := coalesce(_defaults, (SELECT to_jsonb(d) FROM topic_defaults d));
-  _change := parse_topic_settings(_topic, _settings, _configs, _mode = 'create', _keeps_unknown);
-  IF _mode IN ('create', 'upsert')
+  _change := parse_topic_settings(_topic, _settings, _configs, _mode IN ('create', 'ensure'), _keeps_unknown);
+  IF _mode IN ('create', 'ensure', 'upsert')
      AND (_topic ~ '^[A-Za-z0-9._=-]{1,249}$' AND _topic NOT IN ('.', '..', '__consumer_offsets')) IS NOT TRUE THEN
     PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'reason', CASE
       WHEN _topic IS NULL THEN 'the topic name must not be null'
@@ -41,7 +41,7 @@ BEGIN
       ELSE 'a topic name must have 1 to 249 characters from A-Z a-z 0-9 . _ - =' END));
   END IF;
 
-  IF _mode IN ('create', 'upsert') OR _change.fields ? 'partition_count' THEN
+  IF _mode IN ('create', 'ensure', 'upsert') OR _change.fields ? 'partition_count' THEN
     PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));
   END IF;
   IF _mode = 'create' AND EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic) THEN
@@ -57,7 +57,7 @@ BEGIN
       'idempotent', false, 'event_sourcing', false, 'aggregate_replay', false, 'auth_policy', 'open', 'read_acl', '{}',
       'write_acl', '{}', 'partitioner', coalesce(_defaults ->> 'partitioner', 'murmur2'), 'configs', jsonb '{}')
       || _change.fields;
-  ELSIF _mode = 'upsert' AND _change.configs ->> 'cleanup.policy' = _current.cleanup_policy THEN
+  ELSIF _mode IN ('ensure', 'upsert') AND _change.configs ->> 'cleanup.policy' = _current.cleanup_policy THEN
     _change.configs := _change.configs - 'cleanup.policy';  -- restating an inherited policy changes nothing
   END IF;
 
@@ -75,6 +75,9 @@ BEGIN
       WHEN NOT _wanted.configs ? 'cleanup.policy' THEN _defaults ->> 'cleanup_policy'
       ELSE coalesce(nullif(concat_ws(',', substring(_wanted.configs ->> 'cleanup.policy' FROM 'delete'),
                                      substring(_wanted.configs ->> 'cleanup.policy' FROM 'compact')), ''), 'none') END;
+  END IF;
+  IF _mode = 'ensure' AND NOT _is_new AND _wanted IS DISTINCT FROM _current THEN
+    PERFORM raise_error('topic_exists', jsonb_build_object('topic', _topic));
   END IF;
   PERFORM check_topic_definition(_current, _wanted);
   IF _wanted.partition_count IS DISTINCT FROM _current.partition_count THEN
