@@ -48,6 +48,8 @@ def connector_of(arguments: Mapping[str, Any], name: str, default: Connector | N
     """Call it after the import of the application, which may have set DATABASE_URL."""
     source = arguments[name]
     try:
+        if source == "":  # usually an unset shell variable, which would select libpq's default database
+            raise ValueError("the value must not be empty")
         return connector(source) if source is not None else default or connector(os.environ.get("DATABASE_URL", ""))
     except (ValueError, ImportError, AttributeError) as error:
         sys.exit(f"{'DATABASE_URL' if source is None else '--' + name.replace('_', '-')}: {error}")
@@ -56,7 +58,7 @@ def connector_of(arguments: Mapping[str, Any], name: str, default: Connector | N
 def run_worker(load: Callable[[], list[Queue]], arguments: Mapping[str, Any], connect: Connector | None) -> NoReturn:
     """`connect` replaces DATABASE_URL. The worker's processes come here too; see slot.py."""
     declared = {queue.name: queue for queue in load()}
-    names = dict.fromkeys(arguments["queues"].split(",") if arguments["queues"] else declared)
+    names = dict.fromkeys(arguments["queues"].split(",") if arguments["queues"] is not None else declared)
     for name in names:
         if name not in declared:
             sys.exit(f'unknown queue "{name}": the declared queues are {", ".join(declared)}')
@@ -70,7 +72,7 @@ def run_worker(load: Callable[[], list[Queue]], arguments: Mapping[str, Any], co
     if multiprocessing.parent_process():
         sys.exit("the worker must be the main process of its command, because its processes repeat that command")
     database = connector_of(arguments, "database", connect)
-    listen = connector_of(arguments, "listen_database") if arguments["listen_database"] else None
+    listen = connector_of(arguments, "listen_database") if arguments["listen_database"] is not None else None
 
     async def work() -> int:
         return await Worker(queues, argparse.Namespace(**arguments), database, listen).run()

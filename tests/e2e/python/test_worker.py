@@ -79,6 +79,12 @@ def test_a_missing_topic_does_not_hold_up_other_queues(app):
     assert f'could not take jobs from queue "{app.queue}.urgent"' in app.log()
 
 
+@pytest.mark.parametrize("option, message", [("--database=", "must not be empty"), ("--queues=", 'unknown queue ""')])
+def test_an_empty_option_does_not_select_the_default(app, option, message):
+    assert app.start(option).wait(10 * SLOWNESS) == 1
+    assert message in app.log()
+
+
 def test_an_unknown_queue_is_rejected(app):
     assert app.start("--queues=mials").wait(10 * SLOWNESS) == 1
     assert 'unknown queue "mials"' in app.log()
