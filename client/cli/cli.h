@@ -31,10 +31,12 @@ struct cli {
   bool use_tls;
   struct pgcursus_tls tls;
   const char *database;
-  int64_t timeout_ms;
-  int64_t retry_ms; /* -1: not given */
+  int64_t timeout_ms; /* -1 until an option or settings_complete() sets it */
+  int64_t retry_ms;   /* -1: not given */
   bool json, quiet;
-  bool is_complete; /* settings_complete() has run */
+  bool is_complete;            /* settings_complete() has run */
+  bool is_target_from_context; /* a context has supplied `broker`, `database` or both */
+  enum command_target target;  /* set by cli_parse(); never TARGET_BROKER_OR_DATABASE */
   struct option_spec common[CLI_COMMON_OPTIONS];
 
   struct pgcursus *client; /* shared connection; NULL: not connected yet */
@@ -73,9 +75,9 @@ int cli_main(int argc, char **argv);
  * name. */
 const struct cli_command *cli_find_command(int count, char **words, int *used);
 
-/* Like options_parse(), with the global options added. Requires `minimum` to `maximum` positional
- * arguments (maximum < 0: unlimited). Returns false if the command should exit with `*status`,
- * which is otherwise EXIT_DONE. */
+/* Like options_parse(), with the global options added, followed by target_choose(). Requires
+ * `minimum` to `maximum` positional arguments (maximum < 0: unlimited). Returns false if the
+ * command should exit with `*status`, which is otherwise EXIT_DONE. */
 bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv, int minimum,
                int maximum, int *word_count, int *status) __attribute__((warn_unused_result));
 
@@ -86,6 +88,9 @@ void cli_hide_password(struct cli *cli);
 
 /* Connects and authenticates. On failure, reports the error, sets `*status` and returns NULL. */
 struct pgcursus *cli_connect(struct cli *cli, int *status) __attribute__((warn_unused_result));
+
+/* Returns an allocated copy of the user's password, or reports an error and returns NULL. */
+char *cli_load_password(const struct cli *cli) __attribute__((warn_unused_result));
 
 /* A request field. Fields with a NULL value are omitted. */
 struct cli_field {

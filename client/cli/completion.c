@@ -116,6 +116,7 @@ static void offer_for(struct cli *cli, struct slice placeholder) {
 static void offer_options(const struct completion *completion, const struct option_spec *specs,
                           size_t count) {
   for (size_t i = 0; i < count; i++) {
+    if (!specs[i].help) continue;
     char name[64];
     int length = snprintf(name, sizeof name, "--%s", specs[i].name);
     offer(completion, slice_of(name, (size_t)length));
@@ -236,6 +237,7 @@ int cmd_completion(struct cli *cli, int argc, char **argv) {
   } scripts[] = {{"bash", bash_script}, {"zsh", zsh_script}, {"fish", fish_script}};
   struct option_usage usage = {
       .command = "completion",
+      .target = TARGET_NONE,
       .synopsis = "bash|zsh|fish",
       .description =
           "Prints a shell script that completes commands, options, and the names of topics, groups "

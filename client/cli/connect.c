@@ -1,4 +1,5 @@
 /* Connects and authenticates, and diagnoses connection failures. */
+#include <assert.h>
 #include <errno.h>
 #include <netdb.h>
 #include <poll.h>
@@ -137,8 +138,7 @@ static struct pgcursus *open_client(struct cli *cli, struct pgcursus_options *op
 
 /* ---- authentication -------------------------------------------------------------------------- */
 
-/* Returns an allocated copy of the user's password, or reports an error and returns NULL. */
-static char *load_password(const struct cli *cli) {
+char *cli_load_password(const struct cli *cli) {
   if (!cli->password_file && cli->password) return strdup(cli->password);
   if (!cli->password_file) {
     (void)cli_error("no password for user %s: use --password-file FILE, or set $PGCURSUS_PASSWORD",
@@ -162,7 +162,7 @@ static char *load_password(const struct cli *cli) {
 }
 
 static int authenticate(struct cli *cli, struct pgcursus *client) {
-  char *password = load_password(cli);
+  char *password = cli_load_password(cli);
   if (!password) return EXIT_UNUSABLE;
   const struct cli_field fields[] = {{"principal", cli->user}, {"token", password}};
   struct pgcursus_reply reply;
@@ -181,9 +181,15 @@ static int authenticate(struct cli *cli, struct pgcursus *client) {
 /* ---- connecting ------------------------------------------------------------------------------ */
 
 struct pgcursus *cli_connect(struct cli *cli, int *status) {
+  assert(cli->target == TARGET_BROKER);
   cli->connect_is_transient = false;
   *status = settings_complete(cli);
   if (*status != EXIT_DONE) return NULL;
+  if (!cli->broker) {
+    *status =
+        fail_to_connect(cli, "the context has a database but no broker", ". Add -b HOST:PORT");
+    return NULL;
+  }
   enum pgcursus_compression compressions[4];
   int count = parse_compressions(cli->compression, compressions);
   if (count < 0) {

@@ -1,6 +1,7 @@
 /* See database.h. */
 #include "database.h"
 
+#include <assert.h>
 #include <json-c/json.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +10,6 @@
 #include "db/server.h"
 #include "db/session_settings.h"
 #include "db/sqlstate.h"
-#include "settings.h"
 
 /* libpq notice receiver. Sets the bool at `was_cancelled`, if not NULL, when the notice reports a
  * cancelled wait for a synchronous standby. */
@@ -43,8 +43,11 @@ static int set_up_session(PGconn *database) {
 }
 
 PGconn *database_connect(struct cli *cli, int *status) {
-  *status = settings_complete(cli);
-  if (*status != EXIT_DONE) return NULL;
+  assert(cli->is_complete && cli->target != TARGET_BROKER);
+  if (!cli->database && cli->is_target_from_context) {
+    *status = cli_error("the context has a broker but no database. Add --database DSN");
+    return NULL;
+  }
   PGconn *database = PQconnectdb(cli->database ? cli->database : "");
   if (PQstatus(database) == CONNECTION_OK) {
     PQsetNoticeReceiver(database, take_notice, NULL);

@@ -5,7 +5,7 @@
 #include "cli.h"
 
 static void set_up(struct cli *cli) {
-  *cli = (struct cli){.timeout_ms = 40000, .retry_ms = -1};
+  *cli = (struct cli){.timeout_ms = -1, .retry_ms = -1};
   const struct option_spec common[CLI_COMMON_OPTIONS] = {
       {'b', "broker", "HOST:PORT", OPTION_TEXT, &cli->broker, 0, 0,
        "Broker address. Default: $PGCURSUS_BROKER, or 127.0.0.1:9000."},
@@ -49,10 +49,8 @@ static void set_up(struct cli *cli) {
        "HOST."},
       {0, "tls-insecure", NULL, OPTION_FLAG, &cli->tls.insecure, 0, 0,
        "Skip certificate verification. For testing only: this allows man-in-the-middle attacks."},
-      {0, "database", "DSN", OPTION_TEXT, &cli->database, 0, 0,
-       "libpq connection string or URI of the brokers' database, for import and for creating the "
-       "first user. Keep the password in ~/.pgpass. Default: "
-       "$PGCURSUS_DATABASE, or the PG* variables."},
+      /* An option of a few commands, which may also precede the command's name. */
+      {0, "database", "DSN", OPTION_TEXT, &cli->database, 0, 0, NULL},
   };
   memcpy(cli->common, common, sizeof common);
 }

@@ -221,6 +221,7 @@ static void print_options(const char *title, const struct option_spec *specs, si
   printf("\n%s\n", title);
   for (size_t i = 0; i < count; i++) {
     const struct option_spec *spec = &specs[i];
+    if (!spec->help) continue;
     int column = spec->letter ? printf("  -%c, ", spec->letter) : printf("      ");
     column += printf("--%s", spec->name);
     if (spec->argument && spec->kind == OPTION_SWITCH) column += printf("[=%s]", spec->argument);

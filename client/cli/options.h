@@ -31,7 +31,18 @@ struct option_spec {
   enum option_kind kind;
   void *target;
   int64_t minimum, maximum; /* for integers; both 0: any non-negative value */
-  const char *help;
+  const char *help;         /* NULL: omitted from the help and from completions */
+};
+
+/* The target of a command, which determines the global options that it accepts (target.c). */
+enum command_target {
+  TARGET_BROKER,
+  TARGET_DATABASE,
+  TARGET_IMPORT,               /* a database */
+  TARGET_IMPORT_WITH_REGISTRY, /* a database and --target-registry */
+  TARGET_NEW_CONTEXT,
+  TARGET_NONE,
+  TARGET_BROKER_OR_DATABASE,
 };
 
 /* A command's options and help text. */
@@ -44,6 +55,7 @@ struct option_usage {
   size_t option_count;
   const struct option_spec *common; /* global options */
   size_t common_count;
+  enum command_target target;
   bool stop_at_word;           /* stop at the first positional argument */
   bool takes_negative_numbers; /* a word such as -7 is a positional argument */
 };

@@ -6,14 +6,14 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/memory.h"
 #include "base/text.h"
+#include "config/config.h"
 
-enum setting_kind { SETTING_TEXT, SETTING_FILE, SETTING_FLAG };
+enum setting_kind { SETTING_TEXT, SETTING_TARGET, SETTING_FILE, SETTING_FLAG };
 
 static const struct setting {
   const char *name; /* key in the context file */
@@ -21,7 +21,7 @@ static const struct setting {
   enum setting_kind kind;
   size_t offset; /* in struct cli */
 } settings[] = {
-    {"broker", "PGCURSUS_BROKER", SETTING_TEXT, offsetof(struct cli, broker)},
+    {"broker", "PGCURSUS_BROKER", SETTING_TARGET, offsetof(struct cli, broker)},
     {"compression", "PGCURSUS_COMPRESSION", SETTING_TEXT, offsetof(struct cli, compression)},
     {"user", "PGCURSUS_USER", SETTING_TEXT, offsetof(struct cli, user)},
     {"password", "PGCURSUS_PASSWORD", SETTING_TEXT, offsetof(struct cli, password)},
@@ -33,7 +33,7 @@ static const struct setting {
     {"tls_server_name", "PGCURSUS_TLS_SERVER_NAME", SETTING_TEXT,
      offsetof(struct cli, tls.server_name)},
     {"tls_insecure", "PGCURSUS_TLS_INSECURE", SETTING_FLAG, offsetof(struct cli, tls.insecure)},
-    {"database", "PGCURSUS_DATABASE", SETTING_TEXT, offsetof(struct cli, database)},
+    {"database", "PGCURSUS_DATABASE", SETTING_TARGET, offsetof(struct cli, database)},
 };
 #define SETTING_COUNT (sizeof settings / sizeof *settings)
 
@@ -45,36 +45,40 @@ static bool *flag_at(const struct cli *cli, const struct setting *setting) {
   return (bool *)((uintptr_t)cli + setting->offset);
 }
 
-static bool is_true(const char *value) {
-  static const char *const others[] = {"false", "off", "no", "0"};
-  for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
-    if (strcasecmp(value, others[i]) == 0) return false;
-  }
-  return true;
-}
-
 /* Returns NULL if the variable is unset or empty. */
 static const char *variable(const char *name) {
   const char *value = getenv(name);
   return value && *value ? value : NULL;
 }
 
-/* Fills in unset values from one source. The password and the password file count as one
- * setting. */
-static void take_settings(struct cli *cli,
-                          const char *(*look_up)(const void *, const struct setting *),
-                          const void *source) {
-  bool has_password = cli->password || cli->password_file;
+static bool has_target(const struct cli *cli) {
+  return cli->broker || cli->database;
+}
+
+/* Fills in unset values from one source. The password and the password file count as one setting,
+ * and so do the broker and the database. Returns the exit status. */
+static int take_settings(struct cli *cli,
+                         const char *(*look_up)(const void *, const struct setting *),
+                         const void *source) {
+  bool had_password = cli->password || cli->password_file;
+  bool had_target = has_target(cli);
   for (size_t i = 0; i < SETTING_COUNT; i++) {
     const struct setting *setting = &settings[i];
     const char *value = look_up(source, setting);
-    if (!value || (has_password && strncmp(setting->name, "password", 8) == 0)) continue;
+    if (!value || (had_password && strncmp(setting->name, "password", 8) == 0)) continue;
+    if (had_target && setting->kind == SETTING_TARGET) continue;
     if (setting->kind == SETTING_FLAG) {
-      *flag_at(cli, setting) |= is_true(value);
+      bool is_on;
+      if (!config_parse_boolean(value, &is_on)) {
+        return cli_error("invalid value \"%s\" for %s: expected true or false", value,
+                         source ? setting->name : setting->variable);
+      }
+      *flag_at(cli, setting) |= is_on;
     } else if (!*text_at(cli, setting)) {
       *text_at(cli, setting) = memory_copy_text(value);
     }
   }
+  return EXIT_DONE;
 }
 
 static const char *look_up_variable(const void *source, const struct setting *setting) {
@@ -222,7 +226,7 @@ static bool check_context(const char *name, struct json_object *context) {
 /* Applies the selected context. A named context must exist. */
 static int take_context(struct cli *cli) {
   const char *name = cli->context ? cli->context : variable("PGCURSUS_CONTEXT");
-  if (!name && (cli->broker || variable("PGCURSUS_BROKER"))) return EXIT_DONE;
+  if (!name && (has_target(cli) || variable("PGCURSUS_BROKER"))) return EXIT_DONE;
   struct json_object *file = settings_load_file();
   if (!file) return EXIT_UNUSABLE;
   struct json_object *current;
@@ -231,8 +235,12 @@ static int take_context(struct cli *cli) {
   }
   struct json_object *context = name ? settings_find(file, name) : NULL;
   if (context && !check_context(name, context)) context = NULL;
-  if (context) take_settings(cli, look_up_member, context);
   int status = name && !context ? EXIT_UNUSABLE : EXIT_DONE;
+  if (context) {
+    bool had_target = has_target(cli);
+    status = take_settings(cli, look_up_member, context);
+    cli->is_target_from_context = !had_target && has_target(cli);
+  }
   json_object_put(file);
   return status;
 }
@@ -240,9 +248,10 @@ static int take_context(struct cli *cli) {
 int settings_complete(struct cli *cli) {
   if (cli->is_complete) return EXIT_DONE;
   int status = take_context(cli);
+  if (status == EXIT_DONE) status = take_settings(cli, look_up_variable, NULL);
   if (status != EXIT_DONE) return status;
-  take_settings(cli, look_up_variable, NULL);
-  if (!cli->broker) cli->broker = "127.0.0.1:9000";
+  if (!cli->broker && !cli->is_target_from_context) cli->broker = "127.0.0.1:9000";
+  if (cli->timeout_ms < 0) cli->timeout_ms = 40000;
   if (!cli->compression) cli->compression = "none";
   cli->is_complete = true;
   return EXIT_DONE;

@@ -2,8 +2,11 @@
  *
  * Options take precedence over the context, and the context over the environment. The context is
  * the one named by --context or $PGCURSUS_CONTEXT, or else the current one. The current context is
- * ignored if -b or $PGCURSUS_BROKER is set, so that its password is not sent to a different
- * broker. */
+ * ignored if -b, --database or $PGCURSUS_BROKER is set, so that its password is not sent to a
+ * different broker.
+ *
+ * The broker and the database come from one source, because two sources may describe different
+ * installations. */
 #ifndef PGCURSUS_CLI_SETTINGS_H
 #define PGCURSUS_CLI_SETTINGS_H
 

@@ -11,6 +11,7 @@
 #include "cli.h"
 #include "completion.h"
 #include "table.h"
+#include "target.h"
 
 /* ---- signals and output ---------------------------------------------------------------------- */
 
@@ -148,8 +149,10 @@ bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv
       break;
   }
   cli_hide_password(cli);
-  *status = EXIT_DONE;
-  if (*word_count >= minimum && (maximum < 0 || *word_count <= maximum)) return true;
-  *status = cli_error("usage: %s %s %s", options_program, usage.command, usage.synopsis);
-  return false;
+  if (*word_count < minimum || (maximum >= 0 && *word_count > maximum)) {
+    *status = cli_error("usage: %s %s %s", options_program, usage.command, usage.synopsis);
+    return false;
+  }
+  *status = target_choose(cli, &usage);
+  return *status == EXIT_DONE;
 }

@@ -13,7 +13,9 @@ EXIT_TIMEOUT = 20 * SLOWNESS  # seconds; ends a command that hangs
 
 
 def command_line(address, *arguments, program=CLI):
-    return [program, "-b", address, *GENEROUS_TIMEOUT, *map(str, arguments)]
+    """`address` is None for a command that connects to no broker."""
+    broker = ("-b", address) if address else ()
+    return [program, *broker, *GENEROUS_TIMEOUT, *map(str, arguments)]
 
 
 def run(broker, *arguments, data=b""):

@@ -7,6 +7,7 @@
 #include "groups.h"
 #include "settings.h"
 #include "table.h"
+#include "target.h"
 
 static int store_and_release(struct json_object *file) {
   int status = settings_store_file(file);
@@ -19,8 +20,10 @@ static void set_current(struct json_object *file, const char *name) {
 }
 
 int cmd_context_add(struct cli *cli, int argc, char **argv) {
+  const struct option_spec options[] = {target_database_option(cli)};
   struct option_usage usage = {
       .command = "context add",
+      .target = TARGET_NEW_CONTEXT,
       .synopsis = "NAME [options]",
       .description =
           "Saves the connection options (-b, --user, --password-file, --tls..., --compression, "
@@ -33,6 +36,8 @@ int cmd_context_add(struct cli *cli, int argc, char **argv) {
           "~/.ops\n"
           "  pgcursus context use prod\n"
           "  pgcursus --context local topic list\n",
+      .options = options,
+      .option_count = sizeof options / sizeof *options,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
@@ -50,9 +55,11 @@ int cmd_context_add(struct cli *cli, int argc, char **argv) {
 int cmd_context_use(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
       .command = "context use",
+      .target = TARGET_NONE,
       .synopsis = "CONTEXT",
       .description =
-          "Sets the current context. It is overridden by --context, -b, $PGCURSUS_CONTEXT and "
+          "Sets the current context. It is overridden by --context, -b, --database, "
+          "$PGCURSUS_CONTEXT and "
           "$PGCURSUS_BROKER.",
       .examples = "  pgcursus context use prod\n",
   };
@@ -75,6 +82,7 @@ int cmd_context_list(struct cli *cli, int argc, char **argv) {
   };
   struct option_usage usage = {
       .command = "context list",
+      .target = TARGET_NONE,
       .synopsis = "",
       .description = "Lists the saved contexts, without their passwords.",
       .examples = "  pgcursus context list\n",
@@ -101,6 +109,7 @@ int cmd_context_list(struct cli *cli, int argc, char **argv) {
 int cmd_context_remove(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
       .command = "context remove",
+      .target = TARGET_NONE,
       .synopsis = "CONTEXT ...",
       .description = "Deletes saved contexts.",
       .examples = "  pgcursus context remove prod\n",

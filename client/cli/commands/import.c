@@ -13,6 +13,7 @@
 #include "base/memory.h"
 #include "database.h"
 #include "table.h"
+#include "target.h"
 
 /* With --follow: the pause between two rounds, and how often a round copies more than records. */
 #define ROUND_PAUSE_US 500000
@@ -106,6 +107,12 @@ static int check_options(const struct import_options *options) {
   if (!options->from && !options->force) {
     return cli_error("specify the source with --from HOST:PORT");
   }
+  /* A default address could belong to another installation than the database. */
+  if (options->registry && !options->target_registry) {
+    return cli_error("--registry needs --target-registry URL, the HTTP address of a broker");
+  }
+  if (options->target_registry && !options->registry)
+    return cli_error("--target-registry needs --registry");
   if (options->follow + options->dry_run + (options->cut_over || options->verify) > 1) {
     return cli_error(
         "of --follow, --dry-run, --verify and --cut-over, only the last two can be combined");
@@ -250,6 +257,10 @@ static int connect_and_run(struct import *import) {
   if (options->source_config) {
     status = read_properties(options->source_config, properties, import->registry_properties);
   }
+  if (status == EXIT_DONE && options->registry && import->cli->user) {
+    import->registry_password = cli_load_password(import->cli);
+    if (!import->registry_password) status = EXIT_UNUSABLE;
+  }
   if (status == EXIT_DONE) import->database = database_connect(import->cli, &status);
   if (status == EXIT_DONE && !options->force) {
     status = source_open(&import->source, options->from, properties, (int)import->cli->timeout_ms);
@@ -264,6 +275,7 @@ static int connect_and_run(struct import *import) {
   json_object_put(properties);
   json_object_put(import->registry_properties);
   json_object_put(import->reported);
+  free(import->registry_password);
   return status;
 }
 
@@ -282,11 +294,12 @@ static int select_and_run(struct import *import) {
 }
 
 int cmd_import(struct cli *cli, int argc, char **argv) {
-  struct import import = {.cli = cli, .options.target_registry = "http://127.0.0.1:9080"};
+  struct import import = {.cli = cli};
   struct import_options *to = &import.options;
   const struct option_spec options[] = {
       {0, "from", "HOST:PORT", OPTION_TEXT, &to->from, 0, 0,
        "Bootstrap brokers of the source, separated by commas."},
+      target_database_option(cli),
       {0, "source-config", "FILE", OPTION_TEXT, &to->source_config, 0, 0,
        "librdkafka properties for the source, such as security.protocol and sasl.password, as "
        "NAME=VALUE lines; - is standard input."},
@@ -304,8 +317,7 @@ int cmd_import(struct cli *cli, int argc, char **argv) {
       {0, "registry", "URL", OPTION_TEXT, &to->registry, 0, 0,
        "Also copy this schema registry, with its schema IDs."},
       {0, "target-registry", "URL", OPTION_TEXT, &to->target_registry, 0, 0,
-       "HTTP address of a broker that receives the schemas, as --user. Default: "
-       "http://127.0.0.1:9080."},
+       "HTTP address of a broker that receives the schemas, as --user. Required with --registry."},
       {0, "packed", NULL, OPTION_FLAG, &to->packed, 0, 0,
        "Create topics with pgcursus.storage.format=packed, except compacted and dead-letter "
        "topics."},
@@ -323,10 +335,12 @@ int cmd_import(struct cli *cli, int argc, char **argv) {
   };
   struct option_usage usage = {
       .command = "import",
+      .target = TARGET_IMPORT,
       .synopsis = "--from HOST:PORT [options]",
       .description =
           "Copies the topics, configs, committed records, group offsets and ACLs of a Kafka "
-          "cluster into the database given by --database. Records keep their offsets and "
+          "cluster into the database given by --database, the context, $PGCURSUS_DATABASE or the "
+          "PG* variables. Records keep their offsets and "
           "timestamps.\n\n"
           "The topics are read-only until --cut-over. Run the command again to continue an import "
           "that was interrupted, or to copy new records. It never writes to a topic that it did "

@@ -11,18 +11,9 @@
 #include "base/json_scan.h"
 #include "cli.h"
 #include "database.h"
-#include "settings.h"
+#include "target.h"
 
 enum { GENERATED_LENGTH = 43, MAX_PASSWORD_LENGTH = 4096, SHORT_PASSWORD = 20 };
-
-/* Chooses the database if it is on the command line, or if there is no user to log in as. Returns
- * the exit status. */
-static int choose_connection(struct cli *cli, bool *uses_database) {
-  bool is_explicit = cli->database != NULL;
-  int status = settings_complete(cli);
-  *uses_database = is_explicit || (cli->database && !cli->user);
-  return status;
-}
 
 /* ---- password input -------------------------------------------------------------------------- */
 
@@ -82,7 +73,7 @@ static void generate_password(char password[GENERATED_LENGTH + 1]) {
 
 struct user_add {
   const char *permissions, *password_file;
-  bool ask, keep_password, replace, uses_database;
+  bool ask, keep_password, replace;
 };
 
 static int choose_password(const struct cli *cli, const struct user_add *add, bool *is_generated,
@@ -153,7 +144,9 @@ static int store_through_broker(struct cli *cli, const struct user_record *user,
   *is_new = api_flag(response, "is_new");
   json_object_put(response);
   if (status == EXIT_REJECTED && lacks_login(cli->client)) {
-    cli_notice(cli, "to create the first user, add --database DSN for a member of pgcursus_owner");
+    cli_notice(
+        cli,
+        "to create the first user, add --database DSN for a member of pgcursus_owner, and omit -b");
   }
   return status;
 }
@@ -173,8 +166,8 @@ static int store_user(struct cli *cli, const char *principal, const struct user_
     buffer_append_u8(&texts[algorithm], '\0');
     user.credentials[algorithm] = (const char *)texts[algorithm].data;
   }
-  int status = add->uses_database ? store_in_database(cli, &user, is_new)
-                                  : store_through_broker(cli, &user, is_new);
+  int status = cli->target == TARGET_DATABASE ? store_in_database(cli, &user, is_new)
+                                              : store_through_broker(cli, &user, is_new);
   for (int i = 0; i < PASSWORD_ALGORITHMS; i++) buffer_release(&texts[i]);
   return status;
 }
@@ -227,9 +220,11 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
       {0, "keep-password", NULL, OPTION_FLAG, &add.keep_password, 0, 0,
        "Change the permissions only."},
       {0, "ask", NULL, OPTION_FLAG, &add.ask, 0, 0, "Prompt for the password on the terminal."},
+      target_database_option(cli),
   };
   struct option_usage usage = {
       .command = "user add",
+      .target = TARGET_BROKER_OR_DATABASE,
       .synopsis = "PRINCIPAL [options]",
       .description =
           "Creates a user, effective immediately on all brokers. The password is "
@@ -249,8 +244,10 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
   if (add.keep_password && !add.permissions) {
     return cli_error("user add: --keep-password requires --permissions");
   }
-  status = choose_connection(cli, &add.uses_database);
-  return status == EXIT_DONE ? add_user(cli, &add, argv[0]) : status;
+  if (add.keep_password + add.ask + (add.password_file != NULL) > 1) {
+    return cli_error("user add: give only one of --password-file, --ask and --keep-password");
+  }
+  return add_user(cli, &add, argv[0]);
 }
 
 /* ---- user remove, user list ------------------------------------------------------------------ */
@@ -273,20 +270,21 @@ static int remove_from_database(struct cli *cli, const char *principal) {
 }
 
 int cmd_user_remove(struct cli *cli, int argc, char **argv) {
+  const struct option_spec options[] = {target_database_option(cli)};
   struct option_usage usage = {
       .command = "user remove",
+      .target = TARGET_BROKER_OR_DATABASE,
       .synopsis = "PRINCIPAL [options]",
       .description =
           "Deletes a user. The next request on each of its open connections is rejected. Its ACLs "
           "and quotas remain.",
       .examples = "  pgcursus user remove billing\n",
+      .options = options,
+      .option_count = sizeof options / sizeof *options,
   };
   int words, status;
-  bool uses_database;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
-  status = choose_connection(cli, &uses_database);
-  if (status != EXIT_DONE) return status;
-  if (uses_database) return remove_from_database(cli, argv[0]);
+  if (cli->target == TARGET_DATABASE) return remove_from_database(cli, argv[0]);
   return api_request(cli, "DELETE /users/{principal}", API_FIELDS({"principal", argv[0]}), NULL);
 }
 
@@ -315,22 +313,24 @@ int cmd_user_list(struct cli *cli, int argc, char **argv) {
                                               {"PERMISSIONS", "permissions", TABLE_LIST},
                                               {"SOURCE", "source", TABLE_TEXT},
                                               {"CHANGED AT", "changed_at", TABLE_TEXT}};
+  const struct option_spec options[] = {target_database_option(cli)};
   struct option_usage usage = {
       .command = "user list",
+      .target = TARGET_BROKER_OR_DATABASE,
       .synopsis = "",
       .description =
           "Lists the users in the database and, except with --database, those in the broker's "
           "setting sasl_users.",
       .examples = "  pgcursus user list\n",
+      .options = options,
+      .option_count = sizeof options / sizeof *options,
   };
   int words, status;
-  bool uses_database;
   if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
-  status = choose_connection(cli, &uses_database);
-  if (status != EXIT_DONE) return status;
   struct json_object *response = NULL;
-  status = uses_database ? list_from_database(cli, &response)
-                         : api_request_all(cli, "GET /users", NULL, "users", &response);
+  status = cli->target == TARGET_DATABASE
+               ? list_from_database(cli, &response)
+               : api_request_all(cli, "GET /users", NULL, "users", &response);
   if (status == EXIT_DONE) {
     status = api_print_list(cli, api_member(response, "users"), API_COLUMNS(columns));
   }

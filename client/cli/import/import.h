@@ -52,6 +52,7 @@ struct import {
   struct import_options options;
   struct import_selection topic_selection, group_selection;
   struct json_object *registry_properties; /* the schema.registry.* lines of --source-config */
+  char *registry_password;                 /* of --user, for the target registry; may be NULL */
   struct json_object *reported;            /* the set of messages of import_report_once() */
   struct source source;
   PGconn *database;

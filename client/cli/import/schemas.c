@@ -313,8 +313,10 @@ static void open_source(const struct import *import, struct registry_client *cli
 static void open_target(const struct import *import, struct registry_client *client) {
   const struct cli *cli = import->cli;
   registry_client_open(client, "target", import->options.target_registry, cli->timeout_ms);
-  if (cli->user) curl_easy_setopt(client->curl, CURLOPT_USERNAME, cli->user);
-  if (cli->password) curl_easy_setopt(client->curl, CURLOPT_PASSWORD, cli->password);
+  if (cli->user) {
+    curl_easy_setopt(client->curl, CURLOPT_USERNAME, cli->user);
+    curl_easy_setopt(client->curl, CURLOPT_PASSWORD, import->registry_password);
+  }
   if (cli->tls.ca_file) curl_easy_setopt(client->curl, CURLOPT_CAINFO, cli->tls.ca_file);
 }
 

@@ -45,6 +45,7 @@ def test_every_listing_prints_json_lines_without_the_database(commands, broker, 
         (command, output_of(*command, "--help").split("\n")[0]) for command in commands if command[-1] == "list"
     ]
     without_arguments = [command for command, usage in listings if not re.search("list [A-Z]", usage)]
+    without_arguments.remove(("context", "list"))  # takes no broker
     for command in [*without_arguments, ("ping",), ("audit",), ("topic", "describe", topic)]:
         status, out, errors = run(broker, *command, "--json")
         assert status == 0, errors

@@ -2,13 +2,14 @@
 
 import contextlib
 import json
+import subprocess
 
 import pytest
 
 from cli_command import run
 from credentials import log_in
 from fleet import Fleet
-from harness import sql
+from harness import CLI, sql
 
 ROOT = {"principal": "root", "password": "secret", "permissions": ["*"]}
 
@@ -71,7 +72,7 @@ def test_a_user_is_created_changed_and_removed(secure, root):
 def test_the_first_user_needs_the_database(secure):
     status, out, errors = run(secure, "user", "add", "first")
     assert (status, out) == (1, "") and "to create the first user, add --database" in errors
-    assert run(secure, "user", "add", "first", "--database", secure.dsn)[0] == 0
+    subprocess.run([CLI, "user", "add", "first", "--database", secure.dsn], check=True, capture_output=True)
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,8 @@ def shell(broker, tmp_path):
     kept = {k: v for k, v in os.environ.items() if not k.startswith(("PGCURSUS_", "XDG_"))} | {"HOME": str(tmp_path)}
 
     def run(*arguments, **environment):
-        command = [CLI, *GENEROUS_TIMEOUT, *arguments]
+        timeout = () if arguments[0] in ("context", "completion") else GENEROUS_TIMEOUT
+        command = [CLI, *timeout, *arguments]
         done = subprocess.run(command, capture_output=True, text=True, timeout=EXIT_TIMEOUT, env=kept | environment)
         return done.returncode, done.stdout, done.stderr
 

@@ -241,7 +241,7 @@ def test_verification_continues_when_the_source_deletes_records(source, target, 
     with SqlSession(target.dsn) as session:
         session.run("BEGIN; LOCK TABLE pgcursus_internal.transaction_partitions")
         command = start(
-            target.listen, "import", "--json", "--verify", "--from", source.address, "--database", target.dsn, *options
+            None, "import", "--json", "--verify", "--from", source.address, "--database", target.dsn, *options
         )
         wait_for_lock(target, "fetch_batches")
         source.trim(name, 2, last - 1)
@@ -294,7 +294,7 @@ def test_an_open_transaction_prevents_the_cut_over_unless_it_is_forced(source, t
 @pytest.mark.slow
 def test_two_followers_copy_each_record_once_and_stop_at_the_cut_over(source, target, name, run, start):  # noqa: F811
     options = ("import", "--from", source.address, "--database", target.dsn, "--topics", name, "--follow")
-    followers = [start(target.listen, *options) for _ in range(2)]
+    followers = [start(None, *options) for _ in range(2)]
     for follower in followers:
         wait_until(lambda: "caught up" in follower.errors.read_text(), WAIT, what="the first round")
     with srwv_wire.Client(target.listen) as client:
@@ -385,7 +385,7 @@ def test_a_follower_does_not_undo_the_cut_over_of_the_registry(source, target, n
     with http.server.HTTPServer(("127.0.0.1", 0), SlowEmptyRegistry) as registry:
         threading.Thread(target=registry.serve_forever, daemon=True).start()
         follower = start(
-            target.listen,
+            None,
             *("import", "--from", source.address, "--database", target.dsn, "--topics", name, "--follow"),
             *("--registry", f"http://127.0.0.1:{registry.server_port}", "--target-registry", f"http://{target.http}"),
         )

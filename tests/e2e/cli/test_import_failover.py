@@ -37,7 +37,7 @@ def test_a_follower_repairs_a_lost_tail(make_cluster, start_broker, database, sc
         target = start_broker(dsn_of_both(primary, standby, name), **HOUSEKEEPING)
         here = Side(target.listen)
         options = ("--from", source.address, "--database", target.dsn, "--no-acls", "--packed", "--retry-ms", 600000)
-        follower = start(target.listen, "import", "--follow", *options)
+        follower = start(None, "import", "--follow", *options)
 
         def wait_for_end(cluster, end):
             query = f"SELECT count(*) FROM pgcursus.partitions WHERE end_offset = {end}"

@@ -95,7 +95,7 @@ def kill_in_a_transaction(start, source, target):  # noqa: F811
             "BEGIN; SELECT pg_advisory_xact_lock(pgcursus_internal.partition_lock_key(log_id, 1))"
             " FROM pgcursus_internal.topic_definition('bulk');"
         )
-        command = start(target.listen, "import", "--from", source.address, "--database", target.dsn)
+        command = start(None, "import", "--from", source.address, "--database", target.dsn)
         waiting = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'advisory' AND datname = current_database()"
         wait_until(lambda: sql(target.dsn, waiting), WAIT, what="the import's transaction")
         command.process.kill()
