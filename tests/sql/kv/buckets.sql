@@ -139,6 +139,8 @@ SELECT is(pg_temp.history('history', 'k'), '1:put 1, 2:delete', 'without_a_time_
 SELECT create_bucket('eternal', max_value_bytes => 2000000000, ttl => '10000 years'), kv_put('eternal', 'k', 'v') \g /dev/null
 SELECT is(text_of(kv_get('eternal', 'k')), 'v', 'no_time_is_too_long');
 SELECT is((SELECT b.max_value_bytes FROM kv_buckets b WHERE b.name = 'eternal'), 104791600, 'every_protocol_can_carry_a_value');
+SELECT throws_ok($$SELECT create_bucket('mixed', ttl => '10000 years -3599999 days')$$, 'PC001', NULL,
+                 'a_ttl_that_readers_cannot_subtract_is_rejected');
 
 SELECT is_empty($$SELECT FROM kv_changes('eternal', 1)$$, 'no_change_follows_the_last_revision');
 SELECT throws_ok($$SELECT FROM kv_changes('eternal', 2)$$, '22023', 'revision 2 is beyond the last revision of bucket "eternal" (1)',

@@ -19,6 +19,11 @@ BEGIN
   ELSIF create_bucket_as.max_history < 1 OR create_bucket_as.max_value_bytes < 0 OR create_bucket_as.ttl <= interval '0' THEN
     PERFORM raise_error('bucket_rejected', jsonb_build_object(
       'reason', 'max_history and ttl must be positive, and max_value_bytes must not be negative'));
+  -- Fields with opposite signs cancel out in a comparison, but readers subtract them from a time one after another.
+  ELSIF create_bucket_as.ttl < interval '100 years'
+        AND (abs(extract(year FROM create_bucket_as.ttl)) > 100 OR abs(extract(day FROM create_bucket_as.ttl)) > 36000) THEN
+    PERFORM raise_error('bucket_rejected', jsonb_build_object(
+      'reason', format('invalid ttl "%s": its years or days exceed a century, but their sum does not', create_bucket_as.ttl)));
   END IF;
   INSERT INTO kv_buckets (name, bucket_id, max_history, max_value_bytes, ttl)
   VALUES (create_bucket_as.bucket, nextval('log_ids'), create_bucket_as.max_history,
