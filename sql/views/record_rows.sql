@@ -28,7 +28,7 @@ SELECT b.log_id,
          AS producer_epoch,
        CASE WHEN b.sequences IS NOT NULL THEN r.sequence
             WHEN b.last_sequence - b.first_sequence = b.record_count - 1
-            THEN b.first_sequence + r.n - 1
+            THEN b.first_sequence + (r.n - 1)  -- the last may be the largest bigint
             ELSE b.first_sequence
        END AS sequence,
        CASE WHEN b.transaction_id IS NULL THEN NULL

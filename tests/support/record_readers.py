@@ -33,10 +33,14 @@ QUEUE_PATH = "/api/v1/queues/jobs/topics/t"
 
 
 class Readers:
-    """Each public method is a reader. Later ones depend on the effects of earlier ones."""
+    """Each public method is a reader. Later ones depend on the effects of earlier ones.
 
-    def __init__(self, broker, session):
-        self.broker, self.session = broker, session
+    `limit` is the number of records for the readers without a limit in bytes.
+    """
+
+    def __init__(self, broker, session, limit=1):
+        self.broker, self.session, self.limit = broker, session, limit
+        self.take = f"pgcursus.take('jobs', 't', {max(limit, 10)}, '1 hour')"
 
     def _query(self, text):
         lines = self.session.run(text)
@@ -87,10 +91,10 @@ class Readers:
         wait_until(lambda: b'topic="t"' in self._request("/metrics"), every=0.1, what="the topic's metrics")
 
     def sql_read(self):
-        assert self._count("pgcursus.read('t', 0, 0, 1)")
+        assert self._count(f"pgcursus.read('t', 0, 0, {self.limit})")
 
     def sql_records(self):
-        assert self._count("(SELECT * FROM pgcursus.records WHERE topic = 't' LIMIT 1) r")
+        assert self._count(f"(SELECT * FROM pgcursus.records WHERE topic = 't' LIMIT {self.limit}) r")
 
     def sql_consume(self):
         assert self._count("pgcursus.consume('consumers', 't')")
@@ -124,10 +128,10 @@ class Readers:
 
     def sql_take(self):
         """A job whose headers cannot be decoded is rejected instead of returned."""
-        self._query("CREATE TEMP TABLE taken AS SELECT id, receipt FROM pgcursus.take('jobs', 't', 10, '1 hour')")
+        self._query(f"CREATE TEMP TABLE taken AS SELECT id, receipt FROM {self.take}")
 
     def console_jobs(self):
-        self._request(f"{QUEUE_PATH}/jobs?limit=1")
+        self._request(f"{QUEUE_PATH}/jobs?limit={self.limit}")
 
     def console_job(self):
         self._request(f"{QUEUE_PATH}/jobs/-1")
@@ -146,7 +150,7 @@ class Readers:
         assert self._query("SELECT pgcursus.redrive('jobs', 't') > 0") == ["t"]
 
     def sql_take_redriven(self):
-        self._query("SELECT pgcursus.acknowledge(receipt) FROM pgcursus.take('jobs', 't', 10, '1 hour')")
+        self._query(f"SELECT pgcursus.acknowledge(receipt) FROM {self.take}")
 
     def upload(self):
         with contextlib.closing(Kafka(self.broker.listen)) as client:  # their jobs would stay in PostgreSQL
@@ -164,6 +168,10 @@ class Readers:
 NAMES = [name for name in vars(Readers) if not name.startswith("_")]
 # A packed topic has no queues, and is not compacted.
 ARRAYS_ONLY = NAMES[NAMES.index("compaction") : NAMES.index("upload")]
+
+
+def reader_names(is_packed):
+    return [name for name in NAMES if not (is_packed and name in ARRAYS_ONLY)]
 
 
 # The bytes that a reader may load after its first record. The others are asked for, or fixed at, at most 4 MiB.
@@ -191,7 +199,7 @@ def read_everything(start_broker, database, cluster, bucket):
         with SqlSession(database) as session:
             session.run(f"SET statement_timeout = '{5 * SLOWNESS}s'")
             readers = Readers(broker, session)
-            for name in (name for name in NAMES if not (is_packed and name in ARRAYS_ONLY)):
+            for name in reader_names(is_packed):
                 with measured(broker, cluster) as usage:
                     getattr(readers, name)()
                 print(name, usage)

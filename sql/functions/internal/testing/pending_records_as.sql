@@ -23,7 +23,7 @@ BEGIN
   -- the relay, not of its publisher.
   FOR _record IN
     SELECT t.name, r.id, r.partition, r.key, r.payload,
-           timestamptz 'epoch' + r.created_at / 1000 * interval '1 second' + r.created_at % 1000 * interval '1 millisecond',
+           record_timestamp(r.created_at),
            r.event_type, r.metadata,
            other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata),
            r.idempotency_key, r.deliver_at, text_of(r.payload), json_of(r.payload), text_of(r.key)
