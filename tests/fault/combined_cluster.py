@@ -153,8 +153,9 @@ class Cluster:
         return self.primary.dsn
 
     def connect(self):
-        """A session with the current primary, in autocommit mode."""
-        return psycopg.connect(self.admin_dsn(), autocommit=True, application_name="checker", options="-c jit=off")
+        """A session with the current primary, in autocommit mode. Its commits are durable whatever the default is."""
+        options = "-c jit=off -c synchronous_commit=on"
+        return psycopg.connect(self.admin_dsn(), autocommit=True, application_name="checker", options=options)
 
     def query(self, text, parameters=None):
         with self.connect() as session:

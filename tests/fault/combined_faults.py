@@ -8,11 +8,13 @@ import time
 
 from combined_cluster import REQUEST_TIMEOUT, TIMEOUT
 
+import crs2client
 import deployment
 import harness
+import power
 import srwv_wire
 from combined_rules import OUTPUT
-from combined_workloads import SOCKET_TIMEOUT, TOPICS, SrwvProducer, partitions_of
+from combined_workloads import SOCKET_TIMEOUT, TOPICS, Crs2Producer, SrwvProducer, partitions_of
 from history import Operation
 
 # A broker abandons a commit that waits for the standby 5 s after the request's timeout. A long outage leaves time for
@@ -151,6 +153,23 @@ def crash(round, random):
     round.cluster.primary.start()
 
 
+def power_loss(round, random):
+    """The primary's disk stalls, and then it loses its unflushed WAL.
+
+    Commits that wait for the disk soon hold the busy partitions, so the fault itself writes to quiet ones, with acks=1.
+    """
+    producer = Crs2Producer(round, f"power-loss-{len(round.history.operations)}")
+    with power.lost_afterwards(round.cluster.primary, stalls_disk=True):
+        for topic in "lasting", "trimmed", "state":
+            write, payload = producer.new_write((topic, 0), b"probe", key="power-loss", acks="1")
+            try:
+                with crs2client.Client(random.choice(round.cluster.addresses), timeout=1) as producer.connection:
+                    producer.perform(write, lambda: dict(offset=producer.send(write, payload)))
+            except Exception as error:
+                if not producer.is_expected(error):
+                    raise
+
+
 @contextlib.contextmanager
 def standby_outage(round, random, seconds):
     """The standby is paused or cut off; the block runs at the end of that time.
@@ -193,4 +212,7 @@ def failover(round, random):
     round.coverage["failovers"] += 1
 
 
-FAULTS = {fault.__name__: fault for fault in (kill, pause, freeze, disconnect, slow_commits, crash, outage, failover)}
+FAULTS = {
+    fault.__name__: fault
+    for fault in (kill, pause, freeze, disconnect, slow_commits, crash, power_loss, outage, failover)
+}

@@ -33,6 +33,7 @@ def create(cluster, has_acls):
     with cluster.connect() as session, session.transaction():
         session.execute(
             f"""CREATE ROLE {ROLE} LOGIN IN ROLE pgcursus_reader, pgcursus_writer;
+                ALTER ROLE {ROLE} SET synchronous_commit = on;
                 GRANT EXECUTE ON FUNCTION pgcursus.maintain TO {ROLE};
                 CREATE TABLE public.python_results (value text);
                 GRANT INSERT ON public.python_results TO {ROLE}"""

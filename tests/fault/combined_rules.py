@@ -692,7 +692,8 @@ DAMAGE_REMEMBERED = 10  # seconds; a broker remembers it for one, after it has d
 
 def rollbacks(history):
     """The operations that may take back a step of retention, which commits asynchronously."""
-    return history.of("FAILOVER", "RESTORE") + [fault for fault in history.of("FAULT") if fault.name == "crash"]
+    crashes = [fault for fault in history.of("FAULT") if fault.name in ("crash", "power_loss")]
+    return history.of("FAILOVER", "RESTORE") + crashes
 
 
 def log_start_finder(history):

@@ -51,7 +51,7 @@ SELECT (SELECT count(*) FROM pg_namespace), (SELECT count(*) FROM pg_class), (SE
 
 
 class Cluster(harness.Cluster):
-    """A cluster without fsync, which no test needs: the page cache survives a crash of PostgreSQL.
+    """A cluster without fsync, because the page cache survives a crash of PostgreSQL. power.py turns it on.
 
     It is a copy of the template, unless `directory` has data. With `is_new` it comes from initdb instead, and so has
     its own system identifier, no roles of pgcursus, and only empty databases. Other arguments are PostgreSQL settings.
