@@ -892,6 +892,8 @@ CREATE TABLE job_outcomes (
   error text,
   -- The dead letter is at or after this offset of the dead-letter topic.
   letter_from bigint,
+  -- For a cancelled or discarded job, whether the caller could write to the topic; see job_cancellations().
+  releases_key boolean NOT NULL DEFAULT false,
   CONSTRAINT job_outcomes_pkey PRIMARY KEY (log_id, job_id, group_id),
   CONSTRAINT job_outcomes_outcome_check CHECK (outcome = ANY (ARRAY['cancelled'::text, 'dead'::text, 'redriven'::text, 'rewound'::text, 'discarded'::text]))
 );
@@ -2964,7 +2966,9 @@ CREATE TYPE pgcursus.pending_record AS (
   -- The payload as text; NULL if it is not UTF-8 text.
   payload_text text,
   -- The payload as jsonb; NULL if it is not valid JSON.
-  payload_json jsonb
+  payload_json jsonb,
+  -- The key as text; NULL if it is not UTF-8 text.
+  key_text text
 );
 
 -- The deduplication state of a row of record_batches; see store_producer_states().
