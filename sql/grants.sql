@@ -426,7 +426,23 @@ WITH administrative (names) AS (VALUES ('
            OR h.grantee IN (SELECT r.oid FROM known_roles r WHERE r.prefix NOT IN (SELECT c.prefix FROM choice c)) AS is_wrong
     FROM held h
    WHERE (h.kind, h.name, h.grantee, h.privilege) NOT IN (TABLE needed)
-), helpers AS (
+), granted_sources AS MATERIALIZED (
+  -- The source code of the public objects that an administrator has granted.
+  SELECT e.grantee,
+         CASE WHEN e.kind = 'TABLE' THEN
+                (WITH RECURSIVE views (oid) AS (  -- the view, and those that it reads
+                   SELECT e.identity::regclass::oid
+                    UNION
+                   SELECT d.refobjid
+                     FROM views v
+                     JOIN pg_rewrite w ON w.ev_class = v.oid
+                     JOIN pg_depend d ON (d.classid, d.objid) = ('pg_rewrite'::regclass, w.oid)
+                    WHERE d.refclassid = 'pg_class'::regclass)
+                 SELECT string_agg(pg_get_viewdef(v.oid), ' ') FROM views v)
+              ELSE (SELECT p.prosrc FROM pg_proc p WHERE p.oid = e.identity::regprocedure AND NOT p.prosecdef) END AS body
+    FROM extra e
+   WHERE e.kind IN ('TABLE', 'FUNCTION') AND e.name LIKE 'pgcursus.%' AND NOT e.is_wrong
+), helpers AS MATERIALIZED (
   -- The functions that a public object may have begun to call in this upgrade. The conversions give access to nothing.
   SELECT o.kind, o.name
     FROM objects o
@@ -434,21 +450,8 @@ WITH administrative (names) AS (VALUES ('
       OR o.name IN ('pgcursus.text_of', 'pgcursus_internal.bytes_of') AND EXISTS (SELECT FROM objects n WHERE n.is_new)
 ), carried AS (
   -- An upgrade keeps an administrator's grant on a public object usable, by granting the new helpers that it needs.
-  SELECT DISTINCT o.kind, o.name, e.grantee, CASE o.kind WHEN 'TABLE' THEN 'SELECT' WHEN 'SCHEMA' THEN 'USAGE' ELSE 'EXECUTE' END
-    FROM extra e
-   CROSS JOIN LATERAL (
-      SELECT CASE WHEN e.kind = 'TABLE' THEN
-                    (WITH RECURSIVE views (oid) AS (  -- the view, and those that it reads
-                       SELECT e.identity::regclass::oid
-                        UNION
-                       SELECT d.refobjid
-                         FROM views v
-                         JOIN pg_rewrite w ON w.ev_class = v.oid
-                         JOIN pg_depend d ON (d.classid, d.objid) = ('pg_rewrite'::regclass, w.oid)
-                        WHERE d.refclassid = 'pg_class'::regclass)
-                     SELECT string_agg(pg_get_viewdef(v.oid), ' ') FROM views v)
-                  ELSE (SELECT p.prosrc FROM pg_proc p WHERE p.oid = e.identity::regprocedure AND NOT p.prosecdef) END
-       WHERE e.kind IN ('TABLE', 'FUNCTION') AND e.name LIKE 'pgcursus.%' AND NOT e.is_wrong) s (body)
+  SELECT DISTINCT o.kind, o.name, s.grantee, CASE o.kind WHEN 'TABLE' THEN 'SELECT' WHEN 'SCHEMA' THEN 'USAGE' ELSE 'EXECUTE' END
+    FROM granted_sources s
     JOIN helpers n ON strpos(s.body, split_part(n.name, '.', 2) || '(') > 0
     JOIN objects o ON (o.kind, o.name) = (n.kind, n.name)
                    OR s.body LIKE '%caller_ticket%'
