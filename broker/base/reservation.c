@@ -63,17 +63,17 @@ void reservations_update_metrics(void) {
   }
 }
 
-void reservations_assert_returned(void) {
+bool reservations_check_returned(void) {
+  bool are_returned = true;
   for (enum reservation_kind kind = 0; kind < RESERVATION_KINDS; kind++) {
     if (reservation_total(kind) == 0) continue;
+    are_returned = false;
     char amount[24];
     snprintf(amount, sizeof amount, "%zu", reservation_total(kind));
     report_event(REPORT_ERROR, "a reservation was not returned", "reason", names[kind], "amount",
                  amount, NULL);
   }
-  for (enum reservation_kind kind = 0; kind < RESERVATION_KINDS; kind++) {
-    assert(reservation_total(kind) == 0);
-  }
+  return are_returned;
 }
 
 void limit_report(const char *limit, const char *detail) {

@@ -6,6 +6,7 @@
 #ifndef PGCURSUS_BASE_RESERVATION_H
 #define PGCURSUS_BASE_RESERVATION_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 /* A name that ends in BYTES counts memory, and the others count objects. */
@@ -40,9 +41,9 @@ size_t reservation_total(enum reservation_kind kind);
 
 void reservations_update_metrics(void);
 
-/* Logs every resource that is still reserved, and then asserts that there was none. Call it after
- * all owners have been freed. */
-void reservations_assert_returned(void);
+/* Logs every resource that is still reserved, and returns whether there is none. Call it after all
+ * owners have been freed. */
+bool reservations_check_returned(void) __attribute__((warn_unused_result));
 
 /* Counts and logs that a limit has rejected or throttled a client. `limit` is the name of a setting
  * or another fixed name, because it is a metric's label. `detail` says what happened, and may be

@@ -40,6 +40,7 @@ SLOWNESS = 25 if SANITIZED or line_coverage.IS_ACTIVE else 8
 COST = 5 if SANITIZED or line_coverage.IS_ACTIVE else 1
 SANITIZER_REPORT = re.compile(
     r"ERROR: AddressSanitizer|runtime error:|LeakSanitizer|ERROR: ThreadSanitizer|Assertion .* failed"
+    r"|a reservation was not returned"
 )
 
 

@@ -1,24 +1,5 @@
-#include <signal.h>
-#include <sys/prctl.h>
-#include <sys/wait.h>
-#include <unistd.h>
-
 #include "base/reservation.h"
 #include "unit.h"
-
-static bool shutdown_aborts(void) {
-  pid_t child = fork();
-  if (child == 0) {
-    prctl(PR_SET_DUMPABLE, 0);
-    close(STDERR_FILENO);
-    signal(SIGABRT, SIG_DFL);
-    reservations_assert_returned();
-    _exit(0);
-  }
-  int status;
-  assert_int_equal(waitpid(child, &status, 0), child);
-  return WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT;
-}
 
 static void a_shutdown_notices_every_kind_that_was_not_returned(void **state) {
   (void)state;
@@ -27,10 +8,10 @@ static void a_shutdown_notices_every_kind_that_was_not_returned(void **state) {
     reservation_resize(kind, &held, 5);
     reservation_resize(kind, &held, 1);
     assert_int_equal(reservation_total(kind), 1);
-    assert_true(shutdown_aborts());
+    assert_false(reservations_check_returned());
     reservation_return(kind, held);
   }
-  assert_false(shutdown_aborts());
+  assert_true(reservations_check_returned());
 }
 
 int main(void) {
