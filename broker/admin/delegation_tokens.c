@@ -5,6 +5,7 @@
 #include "admin/scram_credentials.h"
 #include "auth/users.h"
 #include "base/base64.h"
+#include "base/reservation.h"
 #include "group/classic_group.h"
 #include "server/access.h"
 #include "server/front_end.h"
@@ -150,7 +151,10 @@ enum delegation_token_outcome delegation_tokens_created(const struct control_res
                                                         struct delegation_token *token) {
   struct slice outcome = db_get_bytes(result->rows, 0, CREATED_OUTCOME);
   if (slice_equals_text(outcome, "password_changed")) return DELEGATION_TOKEN_PASSWORD_CHANGED;
-  if (slice_equals_text(outcome, "too_many")) return DELEGATION_TOKEN_TOO_MANY;
+  if (slice_equals_text(outcome, "too_many")) {
+    limit_report("delegation_tokens", "the owner has too many tokens");
+    return DELEGATION_TOKEN_TOO_MANY;
+  }
   token->issued_ms = db_get_int8(result->rows, 0, CREATED_ISSUED_MS);
   token->expires_ms = db_get_int8(result->rows, 0, CREATED_EXPIRES_MS);
   token->max_ms = db_get_int8(result->rows, 0, CREATED_MAX_MS);

@@ -1,5 +1,5 @@
 -- The public readers omit markers and uncommitted records, and accept keys of any type. Only a writer of a topic releases
--- its idempotency keys.
+-- its idempotency keys, and each principal has its own count of Nacks.
 
 ALTER TYPE pgcursus.pending_record ADD ATTRIBUTE key_text text;
 COMMENT ON COLUMN pgcursus.pending_record.key_text IS 'The key as text; NULL if it is not UTF-8 text.';
@@ -9,6 +9,9 @@ ALTER TABLE pgcursus_internal.job_outcomes ADD COLUMN releases_key boolean NOT N
 ALTER TABLE pgcursus_internal.job_outcomes ALTER COLUMN releases_key SET DEFAULT false;
 COMMENT ON COLUMN pgcursus_internal.job_outcomes.releases_key IS
   'For a cancelled or discarded job, whether the caller could write to the topic; see job_cancellations().';
+
+ALTER TABLE pgcursus_internal.nack_retries DROP COLUMN count, ADD COLUMN counts jsonb NOT NULL DEFAULT '{}';
+COMMENT ON COLUMN pgcursus_internal.nack_retries.counts IS 'The number of failures, by principal.';
 
 -- PostgreSQL cannot change an argument's type. As in 0022, each function is replaced by an empty one with the old grants.
 DO $$
@@ -84,4 +87,5 @@ $$;
 -- These get further arguments.
 DROP FUNCTION IF EXISTS
   pgcursus_internal.record_ranges_as, pgcursus_internal.batch_records_as, pgcursus_internal.cancel_queue_job,
-  pgcursus_internal.settle_dead_letters, pgcursus_internal.change_jobs, pgcursus_internal.change_dead_letters;
+  pgcursus_internal.settle_dead_letters, pgcursus_internal.change_jobs, pgcursus_internal.change_dead_letters,
+  pgcursus_internal.nack_record;

@@ -4,7 +4,8 @@
 --   group              queue name
 --   topic              topic name
 --   partition          partition number, from 0
---   waiting            number of available records: new, released, redriven, or with an expired lease
+--   waiting            number of available records: new, released, redriven, or with an expired lease. Like consumer lag,
+--                      it counts new ones by their offsets, so it is an upper bound with transactions or compaction
 --   taken              number of leased records
 --   next_lease_expiry  earliest expiry of those leases
 --   delayed            number of records that are waiting for their next attempt

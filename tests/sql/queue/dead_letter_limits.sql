@@ -56,5 +56,11 @@ SELECT count(compact_logs(0.01, 1, 604800000)) FROM generate_series(1, 20) \g /d
 UPDATE nack_retries SET expires_at = now() - interval '1 hour';
 SELECT expire_nack_retries() \g /dev/null
 SELECT is(ARRAY(SELECT record_offset FROM nack_retries), '{1}', 'it_is_forgotten_when_compaction_removes_the_record');
+
+SELECT pgcursus.create_topic('nacked', 1), publish_now('nacked', 'k', 'v') \g /dev/null
+SELECT is(ARRAY(SELECT n.retry_count
+                  FROM topic_definition('nacked') t, unnest('{ann,ann,ann,bob}'::text[]) AS principal,
+                       nack_record(t.log_id, 0, 0, 3, '.DLQ', header_block('{}'), true, principal) n),
+          '{1,2,3,1}', 'a_reader_does_not_use_up_the_retries_of_another');
 SELECT * FROM finish();
 ROLLBACK;

@@ -24,7 +24,8 @@ BEGIN
       PERFORM raise_error('connector_exists', jsonb_build_object(
         'connector', _name, 'reason', format('connector "%s" already exists', _name)));
     ELSIF (SELECT count(*) FROM connector_definitions) > _max_connectors THEN
-      PERFORM reject_connector('cannot create connector "%s": the limit is %s connectors', _name, _max_connectors::text);
+      PERFORM raise_error('connector_rejected', jsonb_build_object('limit', 'connectors', 'reason', format(
+        'cannot create connector "%s": the limit is %s connectors', _name, _max_connectors)));
     END IF;
   ELSIF _action = 'delete' THEN
     DELETE FROM connector_definitions c WHERE c.name = _name;

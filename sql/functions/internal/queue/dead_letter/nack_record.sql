@@ -1,8 +1,9 @@
--- nack_record: counts a processing failure of a record, across all groups, and dead-letters it after _max_count
--- retries.
+-- nack_record: counts a processing failure of a record, and dead-letters it after _max_count retries.
 --
 -- Arguments: _suffix, _headers  as in copy_dead_letters();
---            _may_write   whether the broker has authorized the client to write to the dead-letter topic.
+--            _may_write   whether the broker has authorized the client to write to the dead-letter topic;
+--            _principal   the client's user; empty if it is anonymous. Each has its own count, so that a reader cannot use
+--              up the retries of others.
 -- Returns:   is_routed    whether the record has been dead-lettered, now or earlier;
 --            retry_count  the number of failures so far; 0 once routed;
 --            needs_topic  the dead-letter topic, if the record is due but _may_write is false. Nothing has changed.
@@ -10,11 +11,11 @@
 --            in remote storage, or is due but is itself a dead letter; as check_queue_topics() and copy_dead_letters().
 -- Tables:    nack_retries (written), partition_states, topic_definitions (read), and as copy_dead_letters().
 --
--- The count resets after five minutes without a failure. A routed record is remembered for as long as it exists, so
+-- The counts reset after five minutes without a failure. A routed record is remembered for as long as it exists, so
 -- it is copied only once.
 CREATE OR REPLACE FUNCTION pgcursus_internal.nack_record(
   _log_id bigint, _partition int, _offset bigint, _max_count int, _suffix text, _headers bytea, _may_write boolean,
-  OUT is_routed boolean, OUT retry_count int, OUT needs_topic text)
+  _principal text DEFAULT '', OUT is_routed boolean, OUT retry_count int, OUT needs_topic text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -38,12 +39,12 @@ BEGIN
     PERFORM raise_error('offset_out_of_range', jsonb_build_object('offset', _offset));
   END IF;
 
-  INSERT INTO nack_retries AS n (log_id, partition, record_offset, count, expires_at)
-  VALUES (_log_id, _partition, _offset, 0, _now + interval '5 minutes')
+  INSERT INTO nack_retries AS n (log_id, partition, record_offset, expires_at)
+  VALUES (_log_id, _partition, _offset, _now + interval '5 minutes')
       ON CONFLICT (log_id, partition, record_offset)
-      DO UPDATE SET count = CASE WHEN n.expires_at < _now THEN 0 ELSE n.count END,
+      DO UPDATE SET counts = CASE WHEN n.expires_at < _now THEN '{}' ELSE n.counts END,
                     expires_at = CASE WHEN n.expires_at < _now OR n.is_routed THEN excluded.expires_at ELSE n.expires_at END
-  RETURNING n.is_routed, n.count + 1 INTO is_routed, retry_count;
+  RETURNING n.is_routed, coalesce((n.counts ->> _principal)::int, 0) + 1 INTO is_routed, retry_count;
   PERFORM expire_nack_retries();
   IF is_routed THEN
     retry_count := 0;
@@ -65,7 +66,8 @@ BEGIN
     retry_count := 0;
   END IF;
   UPDATE nack_retries n
-     SET count = retry_count, is_routed = nack_record.is_routed, expires_at = _now + interval '5 minutes'
+     SET counts = n.counts || jsonb_build_object(_principal, retry_count), is_routed = nack_record.is_routed,
+         expires_at = _now + interval '5 minutes'
    WHERE n.log_id = _log_id AND n.partition = _partition AND n.record_offset = _offset;
 END
 $$;
