@@ -36,6 +36,9 @@ WITHOUT_CASE = {
     ("kafka", "CreateDelegationToken", "create_user_tokens"),
     ("kafka", "DescribeDelegationToken", "describe_user_tokens"),
     ("kafka", "DescribeDelegationToken", "describe_token"),
+    # These succeed without it: see test_only_a_writer_releases_an_idempotency_key.
+    ("console", "POST /api/v1/queues/{group}/topics/{topic}/cancel", "produce"),
+    ("console", "POST /api/v1/queues/{group}/topics/{topic}/discard", "produce"),
     # A reference concerns a second subject: see test_a_reference_needs_describe_on_its_subject.
     ("registry", "POST /subjects/{subject}/versions", "describe_subject"),
     ("console", "POST /api/v1/subjects/{subject}/versions", "describe_subject"),  # the registry's handler

@@ -76,7 +76,7 @@ def test_records_published_over_the_wire_are_seen_in_sql(shared, filled, source)
 
 @pytest.mark.parametrize(
     "source, more",
-    [("pgcursus.records", ",payload_text,payload_json,batch_offset"), ("pgcursus.read('{}', 0, 0, 10)", "")],
+    [("pgcursus.records", ",payload_text,payload_json,batch_offset,key_text"), ("pgcursus.read('{}', 0, 0, 10)", "")],
 )
 def test_view_and_function_have_the_documented_columns(shared, filled, source, more):
     rows = sql(
