@@ -9,7 +9,7 @@ struct bench_options {
   const char *topic, *acks;
   int64_t partitions, connections, batch, size, records, seconds, pipeline, rate;
   bool uses_murmur2; /* the topic's partitioner */
-  bool keyed, idempotent, verify, end_to_end, event_sourcing, stream;
+  bool keyed, pinned, idempotent, verify, end_to_end, event_sourcing, stream;
   const char *consume_from; /* broker for the consumers; NULL: the same */
 };
 

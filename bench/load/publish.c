@@ -18,12 +18,12 @@ static bool is_unacked(const struct bench *bench) {
   return strcmp(bench->options.acks, "0") == 0;
 }
 
-/* Each connection cycles through the partitions, starting at a different one. */
+/* Each connection starts at a different partition, and cycles through all unless it is pinned. */
 static int send_one(struct bench *bench, struct bench_connection *connection) {
   struct publish_run *run = bench->own;
   struct bench_options *options = &bench->options;
-  int32_t partition =
-      (int32_t)((connection->index + connection->round_robin++) % (uint64_t)options->partitions);
+  uint64_t step = options->pinned ? 0 : connection->round_robin++;
+  int32_t partition = (int32_t)((connection->index + step) % (uint64_t)options->partitions);
   const char *problem;
   struct buffer *frame = load_next(&run->load, connection->index, partition, 0, &problem);
   if (!frame) return cli_error("bench: cannot build the request: %s", problem);
@@ -137,6 +137,8 @@ int cmd_bench_publish(struct cli *cli, int argc, char **argv) {
        "Requests in flight on each connection. Default: 1."},
       {'k', "keyed", NULL, OPTION_FLAG, &values.keyed, 0, 0,
        "Give every record a 9-byte key that hashes to its partition."},
+      {0, "pinned", NULL, OPTION_FLAG, &values.pinned, 0, 0,
+       "Keep each connection on one partition."},
       {'i', "idempotent", NULL, OPTION_FLAG, &values.idempotent, 0, 0,
        "Use an idempotent producer for each connection."},
       {0, "verify", NULL, OPTION_FLAG, &values.verify, 0, 0,

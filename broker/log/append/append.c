@@ -20,9 +20,12 @@
  * of its cost, and several connections are faster. */
 #define SHARED_PARTITIONS 128u
 #define SHARED_BYTES (1u << 20)
-/* Below this many pending items no connection waits for another: under light load, latency matters
- * more than throughput. */
+/* The number of pending items from which a connection waits for another (see may_wait_for_peer()),
+ * while transactions take less than QUICK_TRANSACTION_US and otherwise. Both exceed the five
+ * requests that one Kafka producer has in flight. */
+#define SHARED_ITEMS_IF_QUICK 6u
 #define SHARED_ITEMS 16u
+#define QUICK_TRANSACTION_US 4000
 /* Requests up to this size do not wait for larger ones of other partitions (see
  * divert_small_queues()). */
 #define SMALL_REQUEST_BYTES (8u << 10)
@@ -240,6 +243,24 @@ static void move_queues(struct append_connection *from, struct append_connection
   while (from->queues.head) order_move(from->queues.head, &to->queues);
 }
 
+/* The estimate falls at once and rises slowly. It thus follows the disk, the network and the
+ * standbys, and not a shortage of CPU time, which sharing relieves. */
+void append_note_commit(struct append_connection *conn) {
+  int64_t *estimate_us = &conn->append->transaction_us[conn->waits_for_replicas];
+  int64_t duration_us = clock_monotonic_us() - conn->sent_at_us;
+  int64_t ceiling_us = *estimate_us + QUICK_TRANSACTION_US / 16;
+  *estimate_us = duration_us < ceiling_us ? duration_us : ceiling_us;
+}
+
+/* Waiting for another connection saves a commit, and delays the items by up to one transaction.
+ * Under light load, latency matters more. A slow round trip to the standbys is never added. */
+static bool may_wait_for_peer(const struct append_connection *conn) {
+  const struct append *append = conn->append;
+  bool is_quick = append->transaction_us[conn->waits_for_replicas] < QUICK_TRANSACTION_US;
+  if (is_quick && !conn->is_bulk) return append->pending >= SHARED_ITEMS_IF_QUICK;
+  return append->pending >= SHARED_ITEMS && !conn->waits_for_replicas;
+}
+
 /* With many small appends, one transaction at a time carries the items of all connections of one
  * durability level, because a commit costs more than a record. The sending connection owns the
  * borrowed queues until its transaction ends, so a partition is never in two transactions at once.
@@ -251,8 +272,7 @@ static bool share_transaction(struct append_connection *conn) {
   if (!conn->is_shared) return false;
   unsigned count = append->options.connections;
   struct append_connection *peers = &append->connections[conn->waits_for_replicas ? count : 0];
-  /* Waiting for another connection would add a round trip to the standbys. */
-  bool may_wait = append->pending >= SHARED_ITEMS && !conn->waits_for_replicas;
+  bool may_wait = may_wait_for_peer(conn);
   for (unsigned i = 0; may_wait && i < count; i++) {
     struct append_connection *other = &peers[i];
     struct room left = room;
@@ -343,6 +363,7 @@ static void append_send_batch(struct append_connection *conn) {
   append_batch_encode(batch, NULL, conn->waits_for_replicas,
                       conn->append->options.min_insync_replicas);
   conn->in_flight = true;
+  conn->sent_at_us = clock_monotonic_us();
   conn->queues.keeps_empty = true; /* later items of these partitions queue here */
   db_connection_send(conn->connection, &conn->transaction, batch->calls, batch->call_count);
 }
@@ -507,6 +528,8 @@ void append_open_connection(struct append *append, struct append_connection *con
 struct append *append_open(const struct append_options *options) {
   struct append *append = memory_allocate_zeroed(1, sizeof *append);
   append->options = *options;
+  append->transaction_us[false] = QUICK_TRANSACTION_US;
+  append->transaction_us[true] = QUICK_TRANSACTION_US;
   prepare_setup(append);
   register_metrics(append);
   deferred_init(&append->deferred, options->database->loop, append_on_iteration_end, append);

@@ -344,6 +344,7 @@ void append_on_batch_done(struct db_batch *transaction, enum db_outcome outcome,
   assert(conn->in_flight);
   switch (outcome) {
     case DB_COMMITTED:
+      if (conn->is_shared) append_note_commit(conn);
       batch_committed(conn);
       break;
     case DB_ROLLED_BACK:

@@ -31,6 +31,7 @@ struct append_connection {
   bool is_bulk;            /* had large items queued when it was last free */
   bool waits_for_replicas; /* acks=all; the others are durable on the primary only */
   int64_t not_before_us;   /* retry time for the whole connection; 0: none */
+  int64_t sent_at_us;      /* of a shared transaction in flight */
   struct order_list queues;
   struct append_batch batch;
   uint64_t batch_number; /* unique among all connections */
@@ -47,6 +48,7 @@ struct append {
   struct append_busy *busy;
   struct renewal *renewals; /* utlist: topics being reloaded */
   unsigned pending;
+  int64_t transaction_us[2]; /* how long a shared transaction takes, by `waits_for_replicas` */
   uint64_t arrivals;
   uint64_t batch_count;
   struct deferred deferred; /* batches the items of one loop iteration */
@@ -76,6 +78,9 @@ void append_requeue(struct append *append, struct append_item *item);
 
 /* Moves the items that can be sent together from the connection's queues to its batch. */
 void append_fill_batch(struct append_connection *conn);
+
+/* Updates `transaction_us` after a shared transaction has committed. */
+void append_note_commit(struct append_connection *conn);
 
 void append_complete(struct append *append, struct append_item *item,
                      const struct append_result *result);

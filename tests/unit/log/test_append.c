@@ -4,6 +4,7 @@
 #include "append_fixture.h"
 #include "base/clock.h"
 #include "base/report.h"
+#include "simulated_clock.h"
 #include "unit.h"
 
 static int open_one(void **state) {
@@ -290,6 +291,44 @@ static void light_load_does_not_block_other_connections(void **state) {
   submit(plain(1));
   run_iteration();
   assert_int_equal(count_batches(), 2);
+}
+
+static void submit_with_acks_all(int32_t partition) {
+  struct publish *publish = idempotent(partition);
+  publish->item.wait_for_replicas = true;
+  submit(publish);
+}
+
+static void commit_all_after(int64_t duration_us) {
+  while (count_batches() > 0) {
+    simulated_clock_advance(duration_us);
+    commit();
+    run_iteration();
+  }
+}
+
+/* Returns the number of transactions in flight when one producer follows `count` others. */
+static unsigned count_batches_beside(int32_t count, int64_t transaction_us) {
+  for (unsigned i = 0; i < 20; i++) {
+    submit_with_acks_all(0);
+    run_iteration();
+    commit_all_after(transaction_us);
+  }
+  for (int32_t i = 0; i < count; i++) submit_with_acks_all(4 * i); /* all on one connection */
+  run_iteration();
+  submit_with_acks_all(1);
+  run_iteration();
+  unsigned batches = count_batches();
+  commit_all_after(transaction_us);
+  return batches;
+}
+
+static void a_few_producers_wait_for_each_other_only_while_commits_are_quick(void **state) {
+  (void)state;
+  assert_int_equal(count_batches_beside(5, 500), 1);
+  assert_int_equal(count_batches_beside(1, 500), 2);
+  assert_int_equal(count_batches_beside(5, 5000), 2);
+  assert_int_equal(count_batches_beside(5, 500), 1);
 }
 
 static void a_borrowed_partition_stays_on_its_connection_until_the_commit(void **state) {
@@ -794,6 +833,9 @@ int main(void) {
           append_fixture_close),
       cmocka_unit_test_setup_teardown(small_batches_of_all_connections_share_a_transaction,
                                       open_four, append_fixture_close),
+      cmocka_unit_test_setup_teardown(
+          a_few_producers_wait_for_each_other_only_while_commits_are_quick, open_four,
+          append_fixture_close),
       cmocka_unit_test_setup_teardown(light_load_does_not_block_other_connections, open_four,
                                       append_fixture_close),
       cmocka_unit_test_setup_teardown(a_borrowed_partition_stays_on_its_connection_until_the_commit,
