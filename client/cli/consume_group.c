@@ -17,26 +17,33 @@ static const char *only_topic(const struct group_member *member) {
   return member->topic_count == 1 ? member->topics[0] : NULL;
 }
 
-/* Parses "assignments=[0,1]" or, for several topics, "topic_assignments=a:P0,b:P1". */
-static void take_partitions(struct group_member *member, const struct pgcursus_reply *reply) {
-  bool has_topics = member->topic_count > 1;
-  struct pgcursus_bytes list =
-      pgcursus_ok_field(reply->payload, has_topics ? "topic_assignments" : "assignments");
-  char *text = memory_copy_slice(slice_of(list.data, list.length));
-  size_t room = 1;
-  for (const char *each = text; *each; each++) room += *each == ',';
-  member->partitions = memory_resize(member->partitions, room * sizeof *member->partitions);
-  member->partition_count = 0;
-  char *rest = text + (*text == '[');
-  for (char *item; (item = strsep(&rest, ",]")) != NULL;) {
-    const char *topic = has_topics ? strsep(&item, ":") : NULL;
-    for (size_t i = 0; item && *item && i < member->topic_count; i++) {
-      if (has_topics && strcmp(topic, member->topics[i]) != 0) continue;
-      member->partitions[member->partition_count++] = (struct assigned_partition){
-          member->topics[i], (int32_t)strtol(item + (*item == 'P'), NULL, 10)};
-    }
+/* The member's own copy of an assigned topic's name, or NULL if it does not consume that topic. */
+static const char *find_topic(const struct group_member *member, struct pgcursus_bytes name) {
+  if (name.length == 0) return only_topic(member);
+  for (size_t i = 0; i < member->topic_count; i++) {
+    if (slice_equals_text(slice_of(name.data, name.length), member->topics[i]))
+      return member->topics[i];
   }
-  free(text);
+  return NULL;
+}
+
+/* Returns the exit status. */
+static int take_partitions(struct group_member *member, const struct pgcursus_reply *reply) {
+  size_t capacity = reply->payload.length / 2 + 1; /* a partition takes at least two bytes */
+  struct pgcursus_assigned *items = memory_allocate_zeroed(capacity, sizeof *items);
+  size_t count;
+  bool is_valid = pgcursus_parse_assignment(reply->payload, items, capacity, &count);
+  member->partitions = memory_resize(member->partitions, (count + 1) * sizeof *member->partitions);
+  for (size_t i = 0; is_valid && i < count; i++) {
+    const char *topic = find_topic(member, items[i].topic);
+    member->partitions[i] = (struct assigned_partition){topic, items[i].partition};
+    is_valid = topic != NULL;
+  }
+  free(items);
+  member->partition_count = is_valid ? count : 0;
+  if (is_valid) return EXIT_DONE;
+  return cli_error("invalid assignment for group \"%s\" in the response \"%.*s\"", member->group,
+                   (int)reply->payload.length, (const char *)reply->payload.data);
 }
 
 static void report_assignment(const struct group_member *member, const char *what) {
@@ -83,11 +90,11 @@ static int join(struct group_member *member) {
   if (status != EXIT_DONE) return status;
   cli_copy_field(&reply, "member", member->id, sizeof member->id);
   cli_copy_field(&reply, "generation", member->generation, sizeof member->generation);
-  take_partitions(member, &reply);
   member->has_joined = member->is_new = true;
   member->heartbeat_at = clock_monotonic_us() + HEARTBEAT_US;
-  report_assignment(member, "joined");
-  return EXIT_DONE;
+  status = take_partitions(member, &reply);
+  if (status == EXIT_DONE) report_assignment(member, "joined");
+  return status;
 }
 
 int group_member_join(struct group_member *member, struct cli *cli, const char *group,
@@ -132,9 +139,9 @@ static int synchronize(struct group_member *member) {
     int status = request_as_member(member, "SYNC_GROUP", &reply, &error);
     if (status != EXIT_DONE) return status;
     if (!error) {
-      take_partitions(member, &reply);
-      report_assignment(member, "rebalanced");
-      return EXIT_DONE;
+      status = take_partitions(member, &reply);
+      if (status == EXIT_DONE) report_assignment(member, "rebalanced");
+      return status;
     }
     if (must_rejoin(error)) return join(member);
     if (!is_code(error, "GEN_MISMATCH")) return cli_report(member->cli->client, PGCURSUS_REJECTED);

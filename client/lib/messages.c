@@ -313,6 +313,16 @@ enum pgcursus_result pgcursus_read_batch(struct pgcursus *client,
   return PGCURSUS_OK;
 }
 
+/* Extends a value that opens a bracket to the closing one, unless another field comes first. */
+static struct pgcursus_bytes include_list(struct pgcursus_bytes value, const char *end) {
+  const char *start = value.data;
+  if (value.length == 0 || *start != '[' || memchr(start, ']', value.length)) return value;
+  const char *next = start + value.length;
+  while (next < end && *next != ']' && *next != '=') next++;
+  if (next < end && *next == ']') value.length = (size_t)(next + 1 - start);
+  return value;
+}
+
 struct pgcursus_bytes pgcursus_ok_field(struct pgcursus_bytes text, const char *name) {
   const char *position = text.length ? text.data : "";
   const char *end = position + text.length;
@@ -323,7 +333,8 @@ struct pgcursus_bytes pgcursus_ok_field(struct pgcursus_bytes text, const char *
     size_t length = (size_t)(word_end - position);
     if (length > name_length && position[name_length] == '=' &&
         memcmp(position, name, name_length) == 0) {
-      return (struct pgcursus_bytes){position + name_length + 1, length - name_length - 1};
+      struct pgcursus_bytes value = {position + name_length + 1, length - name_length - 1};
+      return include_list(value, end);
     }
     position = blank ? blank + 1 : end;
   }

@@ -310,8 +310,21 @@ int32_t pgcursus_murmur2_partition(struct pgcursus_bytes key, int32_t partition_
 /* The same for partitioner=hash_key: FNV-1a 64 of the key modulo the partition count. */
 int32_t pgcursus_partition_of_key(struct pgcursus_bytes key, int32_t partition_count);
 
-/* The value of `name` in a response of the form "OK name=value ...", or empty if it is absent. */
+/* The value of `name` in a response of the form "OK name=value ...", or empty if it is absent. A
+ * value ends at a space, except within a list such as "[0 1]". */
 struct pgcursus_bytes pgcursus_ok_field(struct pgcursus_bytes text, const char *name);
+
+/* A partition that is assigned to a member of a group. */
+struct pgcursus_assigned {
+  struct pgcursus_bytes topic; /* points into the response; empty if the request named the topic */
+  int32_t partition;
+};
+
+/* Parses the response to JOIN_GROUP or SYNC_GROUP, with either crs2_assignment_separator. Sets
+ * `*count` to the number of partitions, and stores up to `capacity` of them. Returns false if the
+ * assignment is missing or malformed. */
+bool pgcursus_parse_assignment(struct pgcursus_bytes text, struct pgcursus_assigned *items,
+                               size_t capacity, size_t *count);
 
 #ifdef __cplusplus
 }
