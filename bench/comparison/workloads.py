@@ -12,6 +12,7 @@ DEFAULT_BATCHES = {"batch.size": 16384, "linger.ms": 5}
 ZSTD = {"compression.type": "zstd"}
 BULK_RECORDS = 600_000
 FIXED_RATE = 20_000  # records per second
+BULK_RATE = 50_000  # likewise; a rate that every system sustains
 
 
 class Workloads:
@@ -88,9 +89,10 @@ class Workloads:
         return self._probe(system, 500, lambda: time.sleep(max(4 * self.scale, 1)))
 
     def beside_bulk(self, system):
-        """200 single records per second, while an uncompressed producer writes to another topic at full speed."""
+        """200 single records per second, while an uncompressed producer writes to another topic at BULK_RATE."""
         topic, settings = system.create_topic(PARTITIONS), PRODUCER | {"compression.type": "none"}
-        return self._probe(system, 200, lambda: self._produce(system, topic, self._scaled(1_500_000), settings))
+        records = self._scaled(10 * BULK_RATE)
+        return self._probe(system, 200, lambda: self._produce(system, topic, records, settings, rate=BULK_RATE))
 
     def _start_pgbench(self, seconds):
         command = [
