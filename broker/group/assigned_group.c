@@ -25,6 +25,10 @@ static CONTROL_STATEMENT(leave_group,
 static CONTROL_STATEMENT(check_group_topic,
                          .base.sql = "SELECT pgcursus_internal.check_group_topic($1,$2)",
                          .base.types = {DB_TEXT, DB_TEXT}, .is_read_only = true);
+static CONTROL_STATEMENT(check_push_owner,
+                         .base.sql = "SELECT pgcursus_internal.check_push_owner($1,$2,$3,$4,$5)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT4},
+                         .isolation = CONTROL_READ_COMMITTED, .is_read_only = true);
 
 /* One row per partition. A member without partitions has one row with a NULL topic and
  * partition. */
@@ -101,6 +105,15 @@ struct member_assignment assigned_group_assignment(struct request *request,
       .is_subscription = db_get_bool(rows, 0, ASSIGNMENT_IS_SUBSCRIPTION),
       .partitions = partitions,
       .count = (size_t)count};
+}
+
+void assigned_group_check_push(struct request *request, struct assigned_member member,
+                               int32_t partition, request_callback on_done) {
+  request_query(
+      request, &check_push_owner,
+      DB_VALUES(db_text(member.group), db_text(member.id), db_text(member.topic),
+                db_number_if(member.generation >= 0, member.generation), db_number(partition)),
+      on_done);
 }
 
 void assigned_group_leave(struct request *request, struct assigned_member member,

@@ -55,6 +55,10 @@ struct member_assignment assigned_group_assignment(struct request *request,
 void assigned_group_leave(struct request *request, struct assigned_member member,
                           request_callback on_done);
 
+/* Fails if the member is fenced, and so must not take over the push of the partition's owner. */
+void assigned_group_check_push(struct request *request, struct assigned_member member,
+                               int32_t partition, request_callback on_done);
+
 /* ---- describing and listing ---- */
 
 /* Times are in microseconds since 1970. */

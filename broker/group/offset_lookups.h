@@ -15,8 +15,9 @@ struct offset_lookup {
   struct slice group;
   int64_t log_id;
   int32_t partition;
-  uint64_t principal;  /* see db/queue.h */
-  int64_t deadline_us; /* monotonic */
+  uint64_t principal;       /* see db/queue.h */
+  int64_t deadline_us;      /* monotonic */
+  int64_t log_start_offset; /* a result, set before `on_done`; -1 if unknown */
   /* `status` is CONTROL_OK, CONTROL_UNAVAILABLE, CONTROL_TIMED_OUT or CONTROL_FAILED. `next_offset`
    * is -1 if the group is not registered or has no committed offset. `reason` is human-readable. */
   void (*on_done)(struct offset_lookup *request, enum control_status status, int64_t next_offset,

@@ -12,8 +12,7 @@ struct notifier;
 /* Maximum markers written per database transaction (the functions' _batch argument). */
 #define TRANSACTION_MARKER_BATCH 200
 
-/* Maximum number of transactional ids, and of offsets in one transaction. */
-#define TRANSACTION_MAX_IDS 100000
+/* Maximum number of offsets in one transaction. */
 #define TRANSACTION_MAX_OFFSETS 10000
 
 extern const struct control_statement transaction_init_producer, transaction_begin,

@@ -20,10 +20,14 @@ static void respond_http(struct buffer *out) {
   buffer_append_text(out, "HTTP/1.1 400 Wrong port\r\n\r\n");
 }
 
+#define WIRE_V1_ADVICE "see the guide \"CRS2 clients\" (docs/guides/crs2-clients.md)"
+#define WIRE_V1_REASON \
+  "it looks like a Cursus client that speaks Wire v1, which needs an adapter; " WIRE_V1_ADVICE
+
 /* Cursus clients from before CRS2 expect a length-prefixed line of text. */
 static void respond_text(struct buffer *out) {
   static const char text[] =
-      "ERROR: UNSUPPORTED_PROTOCOL_VERSION this broker speaks CRS2; upgrade the client library";
+      "ERROR: UNSUPPORTED_PROTOCOL_VERSION this broker speaks CRS2, not Wire v1; " WIRE_V1_ADVICE;
   buffer_append_u32(out, (uint32_t)(sizeof text - 1));
   buffer_append_text(out, text);
 }
@@ -47,9 +51,9 @@ static const struct sniff_foreign {
     {"\r\n\r\n", 4,
      "it looks like the PROXY protocol, but the address is not in proxy_protocol_from", NULL},
     {"PROX", 4, "it looks like PROXY protocol version 1, which is not supported", NULL},
-    {{0xBA, 0x7C}, 2, "it looks like an old Cursus client, from before CRS2", respond_text},
+    {{0xBA, 0x7C}, 2, WIRE_V1_REASON, respond_text},
     /* A length prefix below 16 MiB. */
-    {{0x00}, 1, "it looks like an old Cursus client, from before CRS2", respond_text},
+    {{0x00}, 1, WIRE_V1_REASON, respond_text},
 };
 
 static const struct sniff_foreign *sniff_find_foreign(const uint8_t *first) {

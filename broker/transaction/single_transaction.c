@@ -7,10 +7,11 @@
 
 void single_txn_init_producer(struct request *request, struct slice transactional_id,
                               request_callback on_done) {
-  request_query(request, &transaction_init_producer,
-                DB_VALUES(db_text(transactional_id), db_number(TRANSACTION_MAX_IDS),
-                          db_number(TRANSACTION_MARKER_BATCH)),
-                on_done);
+  request_query(
+      request, &transaction_init_producer,
+      DB_VALUES(db_text(transactional_id), db_number(request->config->max_transactional_ids),
+                db_number(TRANSACTION_MARKER_BATCH)),
+      on_done);
 }
 
 void single_txn_begin(struct request *request, struct single_txn_producer producer,

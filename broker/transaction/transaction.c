@@ -14,7 +14,8 @@ void txn_producer_init(struct request *request, const struct txn_producer *last,
       request, &transaction_init_epoch,
       DB_VALUES(db_text(last->transactional_id), db_number_if(last->producer != -1, last->producer),
                 db_number_if(last->producer != -1, last->epoch), db_number(timeout_ms),
-                db_number(TRANSACTION_MAX_IDS), db_number(TRANSACTION_MARKER_BATCH)),
+                db_number(request->config->max_transactional_ids),
+                db_number(TRANSACTION_MARKER_BATCH)),
       on_done);
 }
 

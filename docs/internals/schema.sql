@@ -1139,14 +1139,13 @@ CREATE TABLE nack_retries (
   partition integer NOT NULL,
   -- Offset of the record.
   record_offset bigint NOT NULL,
-  -- Failed attempts.
-  count integer NOT NULL,
   -- It has been dead-lettered.
   is_routed boolean NOT NULL DEFAULT false,
   -- See expire_nack_retries().
   expires_at timestamp with time zone NOT NULL,
-  CONSTRAINT nack_retries_pkey PRIMARY KEY (log_id, partition, record_offset),
-  CONSTRAINT nack_retries_count_check CHECK (count >= 0)
+  -- The number of failures, by principal.
+  counts jsonb NOT NULL DEFAULT '{}'::jsonb,
+  CONSTRAINT nack_retries_pkey PRIMARY KEY (log_id, partition, record_offset)
 );
 CREATE INDEX nack_retries_expires_at ON nack_retries (expires_at);
 
@@ -2677,6 +2676,18 @@ CREATE TABLE transaction_states (
   CONSTRAINT transaction_states_transactional_id_producer_epoch_key UNIQUE (transactional_id, producer_epoch)
 );
 CREATE INDEX transaction_states_unfinished ON transaction_states (transaction_id) WHERE state = ANY (ARRAY['open'::text, 'prepare_commit'::text, 'prepare_abort'::text]);
+
+-- The number of unexpired rows of producers; see transactional_id_count(). A change replaces the row with one of
+-- a higher version, so a backward scan does not meet the dead rows that an old snapshot keeps.
+CREATE TABLE transactional_id_counts (
+  -- See producers.created_by. Empty: the whole cluster.
+  principal text COLLATE "C" NOT NULL,
+  -- Increases with each change.
+  version bigint NOT NULL,
+  -- Number of transactional IDs.
+  id_count bigint NOT NULL,
+  CONSTRAINT transactional_id_counts_pkey PRIMARY KEY (principal, version)
+);
 
 -- Users, in addition to those in the brokers' configuration; see list_users().
 CREATE TABLE users (

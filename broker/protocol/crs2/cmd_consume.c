@@ -24,28 +24,37 @@ static struct position_key position_key(const struct reading *reading, unsigned 
   const struct arguments *given = &reading->call->arguments;
   return (struct position_key){.group = reading->group,
                                .member = given->member,
-                               .topic = slice_text(reading->fetcher.sources[source].topic->name),
+                               .log_id = reading->fetcher.sources[source].topic->log_id,
                                .generation = given->generation,
                                .partition = (int32_t)given->partition};
+}
+
+/* One offset cannot describe a consumer's progress in several logs. For a pattern, the request's
+ * offset therefore applies only to the topics in which the connection has no position yet. */
+static bool follows_pattern(const struct reading *reading) {
+  return reading->is_pattern && reading->group.length > 0;
 }
 
 /* Skips records that this connection has already delivered beyond the committed offset. */
 static void resume_from_positions(struct reading *reading) {
   if (call_session(reading->call) == NULL) return;
-  const struct positions *positions = session_positions(call_session(reading->call));
+  struct positions *positions = session_positions(call_session(reading->call));
   for (unsigned i = 0; i < reading->fetcher.source_count; i++) {
-    struct reading_start *start = &reading->starts[i];
+    const struct reading_start *start = &reading->starts[i];
     struct fetcher_source *source = &reading->fetcher.sources[i];
     source->epoch_rule = EPOCH_VALIDATE;
     source->leader_epoch = topic_leader_epoch(source->topic, source->partition);
-    if (start->committed < 0) continue;
+    if (start->committed < 0 && !follows_pattern(reading)) continue;
     const struct position_key key = position_key(reading, i);
     int32_t leader_epoch;
     int64_t position = positions_find(positions, &key, &leader_epoch);
-    if (position <= start->committed) continue;
-    source->offset = position;
-    source->leader_epoch = leader_epoch;
-    start->requested = (uint64_t)position;
+    if (position > start->committed) {
+      reading_resume_at(reading, i, position);
+      if (source->offset == position) source->leader_epoch = leader_epoch;
+    } else if (start->committed < 0) {
+      /* The topic keeps this start even if others fill the response, or fail the request. */
+      positions_put(positions, &key, source->offset, source->leader_epoch);
+    }
   }
 }
 
@@ -60,15 +69,18 @@ static void remember_positions(struct reading *reading) {
   }
 }
 
-/* After a failover has lost records, rewinds the position to the first lost offset. The current
- * request still fails. */
+/* After a failover has lost records, rewinds the position to the first lost offset. Any other
+ * position beyond the end is forgotten. The current request still fails. */
 static void rewind_lost_positions(struct reading *reading) {
   for (unsigned i = 0; i < reading->fetcher.source_count && call_session(reading->call); i++) {
     const struct fetcher_source *source = &reading->fetcher.sources[i];
-    if (source->status != FETCHER_TRUNCATED) continue;
+    struct positions *positions = session_positions(call_session(reading->call));
     const struct position_key key = position_key(reading, i);
-    positions_put(session_positions(call_session(reading->call)), &key, source->end_offset,
-                  source->leader_epoch);
+    if (source->status == FETCHER_TRUNCATED) {
+      positions_put(positions, &key, source->end_offset, source->leader_epoch);
+    } else if (source->status == FETCHER_OUT_OF_RANGE && source->offset > source->end_offset) {
+      positions_put(positions, &key, -1, source->leader_epoch);
+    }
   }
 }
 

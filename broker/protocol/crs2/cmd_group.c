@@ -92,13 +92,15 @@ void handle_register_group(struct call *call) {
 /* ------------------------------------------------------------------ assignments */
 
 /* Appends `assignments=[0,1]`, or `topic_assignments=a:P0,b:P1` for a subscription group if the
- * request has no topic. */
+ * request has no topic. The setting crs2_assignment_separator applies only to the first form. */
 static void append_assignment(struct buffer *out, const struct call *call,
                               const struct member_assignment *assignment) {
   bool with_topics = call->arguments.topic.length == 0 && assignment->is_subscription;
+  bool uses_spaces =
+      !with_topics && call->request.config->crs2_assignment_separator == CONFIG_SEPARATOR_SPACE;
   buffer_append_text(out, with_topics ? "topic_assignments=" : "assignments=[");
   for (size_t i = 0; i < assignment->count; i++) {
-    if (i) buffer_append_u8(out, ',');
+    if (i) buffer_append_u8(out, uses_spaces ? ' ' : ',');
     if (with_topics) {
       buffer_append_slice(out, assignment->partitions[i].topic);
       buffer_append_text(out, ":P");
@@ -126,11 +128,22 @@ static void respond_join(struct call *call, const struct control_result *result)
   buffer_release(&out);
 }
 
+/* Whether a name may be the ID from an earlier join; see new_member_id.sql. */
+static bool has_id_suffix(struct slice name) {
+  if (name.length < ID_SUFFIX_LENGTH) return false;
+  const uint8_t *suffix = name.data + name.length - ID_SUFFIX_LENGTH;
+  for (unsigned i = 1; i < ID_SUFFIX_LENGTH; i++) {
+    if (suffix[i] < '0' || suffix[i] > '9') return false;
+  }
+  return suffix[0] == '-';
+}
+
 void handle_join_group(struct call *call) {
   const struct arguments *given = &call->arguments;
   if (given->generation >= 0) {
     assigned_group_sync(&call->request, member_of(call), call_then(call, respond_join));
-  } else if (given->member.length > MAX_ID_LENGTH - ID_SUFFIX_LENGTH) {
+  } else if (given->member.length > MAX_ID_LENGTH - ID_SUFFIX_LENGTH &&
+             !has_id_suffix(given->member)) {
     call_fail_command(call, "invalid_member");
   } else {
     assigned_group_join(&call->request, member_of(call), call_then(call, respond_join));

@@ -25,7 +25,7 @@ static void encode_key(struct buffer *out, const struct position_key *key) {
   buffer_append_slice(out, key->group);
   buffer_append_u16(out, (uint16_t)key->member.length);
   buffer_append_slice(out, key->member);
-  buffer_append_slice(out, key->topic);
+  buffer_append_u64(out, (uint64_t)key->log_id);
 }
 
 static struct position *find(const struct positions *positions, struct slice key) {

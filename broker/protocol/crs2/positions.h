@@ -18,7 +18,8 @@ struct positions {
 
 /* `generation` is -1 if the client sends none. */
 struct position_key {
-  struct slice group, member, topic;
+  struct slice group, member;
+  int64_t log_id; /* a topic that is truncated or created again has a new one */
   int64_t generation;
   int32_t partition;
 };
@@ -27,8 +28,8 @@ struct position_key {
 int64_t positions_find(const struct positions *positions, const struct position_key *key,
                        int32_t *leader_epoch);
 
-/* Stores a position. A full table evicts the least recently updated entry, whose consumer then
- * restarts at its committed offset. */
+/* Stores a position, or -1 for an unknown one. A full table evicts the least recently updated
+ * entry, whose consumer then restarts at its committed offset. */
 void positions_put(struct positions *positions, const struct position_key *key, int64_t next_offset,
                    int32_t leader_epoch);
 

@@ -16,6 +16,7 @@
 #include "base/text.h"
 #include "base/worker.h"
 #include "cluster/broker_registry.h"
+#include "group/assigned_group.h"
 #include "group/push_claim.h"
 #include "log/read/fetcher.h"
 #include "net/budget.h"
@@ -403,7 +404,7 @@ static void push_begin(struct reading *reading) {
 }
 
 /* The connection limit is checked last, so that other errors take precedence. */
-static void push_on_found(struct reading *reading) {
+static void push_admit(struct reading *reading) {
   struct call *call = reading->call;
   const struct arguments *given = &call->arguments;
   struct fetcher_source *source = &reading->fetcher.sources[0];
@@ -418,6 +419,27 @@ static void push_on_found(struct reading *reading) {
     if (!has_start && given->offset_reset.length) source->offset = FETCHER_FROM_LATEST;
     push_begin(reading);
   }
+}
+
+static void push_on_owner_checked(struct call *call, const struct control_result *result) {
+  (void)result;
+  push_admit(call->request.state);
+}
+
+static void push_on_found(struct reading *reading) {
+  struct call *call = reading->call;
+  const struct arguments *given = &call->arguments;
+  if (reading->group.length == 0 || (given->member.length == 0 && given->generation < 0)) {
+    push_admit(reading);
+    return;
+  }
+  const struct assigned_member member = {
+      .group = reading->group,
+      .id = given->member.length ? given->member : slice_text(""),
+      .topic = given->topic,
+      .generation = given->generation};
+  assigned_group_check_push(&call->request, member, (int32_t)given->partition,
+                            call_then(call, push_on_owner_checked));
 }
 
 void handle_stream(struct call *call) {

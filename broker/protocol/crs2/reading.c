@@ -101,7 +101,24 @@ bool reading_is_done(struct reading *reading) {
 
 /* ------------------------------------------------------------------ start offsets */
 
-/* A committed offset overrides the offset in the request. */
+/* Offsets fit in a bigint, so a clamped offset is still out of range. */
+static int64_t reading_given_offset(const struct reading *reading) {
+  uint64_t offset = (uint64_t)reading->call->arguments.offset;
+  return offset < INT64_MAX ? (int64_t)offset : INT64_MAX - 1;
+}
+
+void reading_resume_at(struct reading *reading, unsigned source, int64_t offset) {
+  struct reading_start *start = &reading->starts[source];
+  int64_t log_start = start->request.log_start_offset;
+  int64_t given = reading_given_offset(reading);
+  if (offset < log_start && given >= log_start) {
+    /* With several topics, the given offset may be meant for another one. */
+    offset = reading->fetcher.source_count == 1 ? given : log_start;
+  }
+  reading->fetcher.sources[source].offset = offset;
+  start->requested = (uint64_t)offset;
+}
+
 static void reading_on_committed(struct offset_lookup *request, enum control_status status,
                                  int64_t next_offset, const char *reason) {
   struct reading_start *start = container_of(request, struct reading_start, request);
@@ -113,8 +130,7 @@ static void reading_on_committed(struct offset_lookup *request, enum control_sta
   }
   start->committed = next_offset < INT64_MAX ? next_offset : INT64_MAX - 1;
   if (next_offset >= 0) {
-    reading->fetcher.sources[start - reading->starts].offset = start->committed;
-    start->requested = (uint64_t)start->committed;
+    reading_resume_at(reading, (unsigned)(start - reading->starts), start->committed);
   }
   if (--reading->starts_pending > 0) return;
   if (reading->start_status != CONTROL_OK) {
@@ -169,16 +185,13 @@ static void reading_take_topics(struct reading *reading, struct topic **topics, 
   struct call *call = reading->call;
   struct fetcher *fetcher = &reading->fetcher;
   int64_t partition = call->arguments.partition;
-  /* Offsets fit in a bigint, so a clamped offset is still out of range. */
-  uint64_t offset = (uint64_t)call->arguments.offset;
-  if (offset >= INT64_MAX) offset = INT64_MAX - 1;
   fetcher->sources =
       arena_try_allocate_zeroed(&call->request.arena, count * sizeof *fetcher->sources);
   if (call_fail_if_marked(call)) return;
   for (unsigned i = 0; i < count; i++) {
     fetcher->sources[i] = (struct fetcher_source){.topic = topic_retain(topics[i]),
                                                   .partition = (int32_t)partition,
-                                                  .offset = (int64_t)offset};
+                                                  .offset = reading_given_offset(reading)};
     fetcher->source_count++;
     if (!has_partition(reading, topics[i])) {
       call_fail(call, "partition_not_found", FIELD_NUMBER(call, "partition", partition));

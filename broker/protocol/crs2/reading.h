@@ -51,6 +51,11 @@ void *reading_create(struct call *call, size_t size, void (*on_found)(struct rea
 /* Calls `on_found`, or fails the call. */
 void reading_find(struct reading *reading);
 
+/* Starts a source at a saved offset of its group, which overrides the request's. If the record
+ * there has been removed, the read fails with OFFSET_OUT_OF_RANGE, until the client resets its
+ * position by requesting a retained offset (docs/guides/groups.md#committing-offsets). */
+void reading_resume_at(struct reading *reading, unsigned source, int64_t offset);
+
 static inline struct reading *reading_of(struct fetcher *fetcher) {
   return container_of(fetcher, struct reading, fetcher);
 }

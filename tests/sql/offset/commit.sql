@@ -75,7 +75,7 @@ SELECT is(pg_temp.error_of($$SELECT fetch_offset('nope', 't', 0)$$), '{"code": "
           'fetching_needs_a_group');
 SELECT is(pg_temp.error_of($$SELECT fetch_offset('g', 'u', 0)$$),
           '{"code": "topic_not_assigned_to_group", "expected": "t", "actual": "u"}', 'fetching_needs_the_topic_of_the_group');
-SELECT is((SELECT array_agg(c) FROM committed_offsets(
+SELECT is((SELECT array_agg(c.next_offset) FROM committed_offsets(
              '{g,nope,g,s}', ARRAY[l.log_id, l.log_id, 999, l.log_id], '{2,2,2,3}') c), '{8,NULL,NULL,1}',
           'many_offsets_are_returned_in_order')
   FROM topic_definition('t') l;

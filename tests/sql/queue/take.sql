@@ -34,7 +34,7 @@ SELECT is((SELECT (committed, lag)::text FROM group_lag), '(0,8)', 'nothing_is_a
 SELECT is((SELECT (waiting, taken, next_lease_expiry > now())::text FROM queues), '(3,5,t)', 'the_queues_view_shows_acquired_records');
 SELECT lives_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 0, 1))$$, 'done');
 SELECT is((SELECT (committed, lag)::text FROM group_lag), '(2,6)', 'acknowledged_records_are_counted');
-SELECT is(ARRAY[(fetch_offset('g', 't', 0)).next_offset, c], '{2,2}', 'also_over_the_network')
+SELECT is(ARRAY[(fetch_offset('g', 't', 0)).next_offset, c.next_offset], '{2,2}', 'also_over_the_network')
   FROM committed_offsets('{g}', ARRAY[:log], '{0}') c;
 SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 0))$$, '55000', 'the lease on the record is no longer held',
                  'a_record_cannot_be_acknowledged_twice');

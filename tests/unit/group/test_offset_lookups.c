@@ -55,7 +55,7 @@ static void respond_to_all(unsigned count) {
   struct cursor partitions;
   assert_int_equal(db_array_open(&partitions, db_fixture_bytes(&first_connection->sent[0], 0, 2)),
                    count);
-  PGresult *result = db_fixture_result(1);
+  PGresult *result = db_fixture_result(2);
   for (unsigned i = 0; i < count; i++) {
     int32_t partition = db_array_next_int4(&partitions);
     db_fixture_set_int8(result, (int)i, 0, partition * 10);

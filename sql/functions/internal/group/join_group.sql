@@ -1,9 +1,9 @@
 -- join_group: adds a member to a group with broker-side assignment, registering the group if necessary.
 --
--- Arguments: _member  the client's chosen name, without the numeric suffix;
+-- Arguments: _member  the client's chosen name, or its member ID if it rejoins;
 --            _topic   the topic to consume; may be NULL if the group is registered with a topic list or pattern;
 --            _session_timeout_ms  the default session timeout. Expired members are removed before the new one joins.
--- Returns:   the new member's assignment, as assignment_of().
+-- Returns:   the member's assignment, as assignment_of().
 -- Errors:    PC001 topic_needed, topic_not_assigned_to_group, topic_not_found {topic}, no_member_id {reason}, also as
 --            adopt_group(), store_group() and check_group_size(); serialization_failure.
 -- Tables:    group_definitions, group_members (written), topic_definitions (locked).
@@ -35,6 +35,11 @@ BEGIN
   END IF;
   IF remove_expired_members(_current.group_id, _session_timeout_ms) > 0 THEN
     _current.generation := rebalance_group(_group);
+  END IF;
+  -- A member that rejoins after a rebalance must not cause the next one, or two members would fence each other for ever.
+  IF EXISTS (SELECT FROM group_members m WHERE m.group_id = _current.group_id AND m.member_id = _member) THEN
+    RETURN QUERY SELECT a.* FROM sync_group(_group, _member, _topic, NULL) a;
+    RETURN;
   END IF;
   PERFORM check_group_size(_current);
   _member_id := new_member_id(_current.group_id, _current.generation, _member);

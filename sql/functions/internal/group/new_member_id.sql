@@ -12,6 +12,10 @@ AS $$
 DECLARE
   _id text;
 BEGIN
+  -- A client that rejoins with its expired ID gets a longer one each time. At the limit of 249 bytes, the suffix is replaced.
+  IF octet_length(_base) > 244 THEN
+    _base := regexp_replace(_base, '-[0-9]{4}$', '');
+  END IF;
   FOR _attempt IN 1..64 LOOP
     -- 3877 is coprime to 10000, so the sequence covers every number.
     _id := _base || '-' || lpad((((_generation + _attempt) % 10000 * 3877 + _group_id % 10000 * 6151) % 10000)::text,

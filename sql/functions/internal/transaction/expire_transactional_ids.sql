@@ -3,7 +3,7 @@
 -- Arguments: _expiration_ms  how long an ID is kept after the last change to it or to its transaction.
 -- Returns:   done  ids expired; more  whether there may be others.
 -- Errors:    lock_not_available if one of them is in use.
--- Tables:    producers (read, written), transaction_states (read).
+-- Tables:    producers (read, written), transaction_states (read), and as change_transactional_id_count().
 --
 -- The producer id and epoch are kept, so that a returning producer gets a higher epoch. An id with an unfinished
 -- transaction does not expire.
@@ -15,10 +15,11 @@ SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 #print_strict_params off
 DECLARE
-  _limit CONSTANT int := 50;
-  _before pg_catalog.timestamptz := clock_timestamp()
+  _limit    CONSTANT int := 50;
+  _before   pg_catalog.timestamptz := clock_timestamp()
                          - least(_expiration_ms, 3153600000000) * interval '1 millisecond';
-  _ids    pg_catalog.text[];
+  _ids      pg_catalog.text[];
+  _creators pg_catalog.text[];
 BEGIN
   SELECT array_agg(i.transactional_id) INTO _ids
     FROM (SELECT p.transactional_id
@@ -29,16 +30,23 @@ BEGIN
            LIMIT _limit) i;
   PERFORM pg_advisory_xact_lock(k.key)
      FROM (SELECT DISTINCT transaction_lock_key(i.id) AS key FROM unnest(_ids) AS i (id) ORDER BY key) k;
+  more := coalesce(cardinality(_ids), 0) = _limit;
   -- Recheck under the locks.
-  UPDATE producers p
-     SET expired = true
+  SELECT array_agg(p.transactional_id), array_agg(p.created_by), count(*) INTO _ids, _creators, done
+    FROM producers p
    WHERE p.transactional_id = ANY (_ids) AND NOT p.expired AND p.changed_at < _before
      AND NOT EXISTS (SELECT
                        FROM transaction_states t
                       WHERE t.transactional_id = p.transactional_id
                         AND t.producer_epoch = p.producer_epoch
                         AND (t.state NOT IN ('committed', 'aborted') OR t.changed_at >= _before));
-  GET DIAGNOSTICS done = ROW_COUNT;
-  more := coalesce(cardinality(_ids), 0) = _limit;
+  IF done > 0 THEN
+    PERFORM change_transactional_id_count('', -done);
+    PERFORM change_transactional_id_count(c.principal, -count(*))
+       FROM unnest(_creators) AS c (principal)
+      WHERE c.principal IS NOT NULL
+      GROUP BY c.principal;
+    UPDATE producers p SET expired = true WHERE p.transactional_id = ANY (_ids);
+  END IF;
 END
 $$;

@@ -1,12 +1,13 @@
 -- init_producer_id: starts the next producer epoch of a transactional id, and fences the previous producer.
 --
--- Arguments: _transactional_id; _max_ids  the limit on unexpired transactional ids; _batch  as decide_transaction();
+-- Arguments: _transactional_id; _max_ids  the limit on unexpired transactional ids; 0: none;
+--            _batch  as decide_transaction();
 --            _max_epoch  the greatest producer_epoch that the client's protocol can carry; NULL: any.
 -- Returns:   the new producer_id and producer_epoch, or `more` while the previous transaction is being aborted. If it
 --            aborts a transaction, also the partitions that received markers.
 -- Errors:    PC001: producer_rejected {reason}; transaction_committing {transactional_id}: the commit must be retried;
 --            as charge_principal().
--- Tables:    producers (read, written), and as force_abort().
+-- Tables:    producers (read, written), and as force_abort() and change_transactional_id_count().
 --
 -- If the abort takes several commits, the first fences the previous producer, even if this call is never repeated, and
 -- the last bumps the epoch. An expired id continues from its old epoch.
@@ -56,11 +57,15 @@ BEGIN
   END IF;
 
   IF _producer_row.expired IS DISTINCT FROM false THEN
-    IF (SELECT count(*) FROM unexpired_producers()) >= _max_ids THEN
-      PERFORM raise_error('producer_rejected', jsonb_build_object('reason',
-        format('too many transactional ids: the maximum is %s', _max_ids)));
+    IF change_transactional_id_count('', 1) > nullif(_max_ids, 0) THEN
+      PERFORM raise_error('producer_rejected', jsonb_build_object('limit', 'max_transactional_ids', 'reason', format(
+        'cannot create transactional id "%s": the cluster has reached max_transactional_ids (%s); raise that broker setting, '
+        'or lower transactional_id_expiration_ms', _transactional_id, _max_ids)));
     END IF;
     _producer_row.created_by := charge_principal('max_transactional_ids', format('transactional id "%s"', _transactional_id));
+    IF _producer_row.created_by IS NOT NULL THEN
+      PERFORM change_transactional_id_count(_producer_row.created_by, 1);
+    END IF;
   END IF;
   IF _producer_row.producer_epoch = 0 THEN
     INSERT INTO producers (transactional_id, producer_id, producer_epoch, session_epoch, created_by)

@@ -5,10 +5,10 @@
 --            _object  the new object, for the message.
 -- Returns:   the value for the object's column created_by: the user of current_client().
 -- Errors:    PC001 limit_exceeded {limit, maximum, reason}; serialization_failure.
--- Tables:    limit_locks (written), group_definitions, producers, srwv_transactions, subject_settings,
---            topic_definitions, kv_buckets, object_stores (read), and as principal_limit().
+-- Tables:    limit_locks (written), group_definitions, srwv_transactions, subject_settings,
+--            topic_definitions, kv_buckets, object_stores (read), and as principal_limit() and transactional_id_count().
 --
--- The objects themselves are counted, so deleting or expiring one releases it.
+-- Deleting or expiring an object releases it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.charge_principal(_limit text, _object text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE
@@ -30,7 +30,7 @@ BEGIN
     WHEN 'max_groups' THEN
       _used := (SELECT count(*) FROM group_definitions g WHERE g.created_by = _principal AND g.registered);
     WHEN 'max_transactional_ids' THEN
-      _used := (SELECT count(*) FROM producers p WHERE p.created_by = _principal AND NOT p.expired)
+      _used := transactional_id_count(_principal)
                + (SELECT count(*)
                     FROM srwv_transactions t
                    WHERE t.created_by = _principal AND t.state = 'open' AND t.deadline > clock_timestamp());
@@ -44,7 +44,8 @@ BEGIN
   IF _used >= _maximum THEN
     PERFORM raise_error('limit_exceeded', jsonb_build_object(
       'limit', _limit, 'maximum', _maximum,
-      'reason', format('cannot create %s: principal "%s" has reached its quota %s (%s)', _object, _principal, _limit, _maximum)));
+      'reason', format('cannot create %s: principal "%s" has reached its quota %s (%s); raise that quota, or its default, the '
+                       'broker setting %s_per_principal', _object, _principal, _limit, _maximum, _limit)));
   END IF;
   RETURN _principal;
 END
