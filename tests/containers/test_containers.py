@@ -190,10 +190,12 @@ def shell(tmp_path):
     return lambda command: run("env", *settings, "sh", "-c", command)
 
 
-def test_the_readme_s_commands_produce_scale_query_and_back_up(shell, tmp_path):
+def test_the_readme_s_commands_produce_stream_scale_query_and_back_up(shell, tmp_path):
     _up, *commands = commands_of("README.md", "docker compose|kcat")
     with project("compose.yaml") as compose:
-        assert "hello" in "".join(map(shell, commands))
+        _kcat, _publish, streamed, _scale, queried, _dump = map(shell, commands)
+        assert sorted(streamed.split()) == ["hello", "world"]
+        assert "hello" in queried and "world" in queried
         assert len(compose("ps", "--quiet", "broker").split()) == 4
     assert "record_batches" in run("pg_restore", "--list", tmp_path / "pgcursus.dump")
 

@@ -135,6 +135,19 @@ def test_the_quickstart_shows_the_same_records_in_every_client(checkout):
     assert "carol  cherries" in afterwards
 
 
+def test_the_clients_in_the_readme_s_compose_block_publish_and_stream(start_broker, database):
+    broker = start_broker(database)
+    lines = [line for line in indented("README.md", "Run and test") if re.search("kcat|broker pgcursus", line)]
+    script = re.sub("docker compose exec (-T )?broker ", f"{BUILD}/", "\n".join(lines))
+    output = subprocess.check_output(
+        ["sh", "-ec", script.replace("localhost:9000", broker.listen)],
+        env=os.environ | {"PGCURSUS_BROKER": broker.listen},
+        text=True,
+        timeout=60 * SLOWNESS,
+    )
+    assert "--stream" in script and sorted(output.split()) == ["hello", "world"]
+
+
 def test_the_event_stream_examples_work(checkout):
     run_lines(checkout, ["build/" + line for line in indented("docs/guides/event-streams.md", "Event streams")])
     sql(checkout.dsn, "\n".join(indented("docs/guides/event-streams.md", "In SQL")))
