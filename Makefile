@@ -333,6 +333,7 @@ deps-java:
 deps-examples: deps deps-test
 	@tools/install-packages $(EXAMPLE_PACKAGES)
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import python_frameworks; python_frameworks.download()'
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import cursus_sdk; cursus_sdk.download()'
 
 # Debian has neither pyarrow nor DuckDB.
 .PHONY: deps-query-engines
