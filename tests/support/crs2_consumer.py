@@ -1,4 +1,21 @@
-"""A member of a CRS2 consumer group that commits offsets."""
+"""A member of a CRS2 consumer group that commits offsets, and the records for it to consume."""
+
+from harness import sql
+
+
+def fill(client, topic, count):
+    """Publishes records whose payload is the topic's last character and a number from 0."""
+    for number in range(count):
+        client.publish(topic, f"{topic[-1]}{number}")
+
+
+def remove_records(broker, topic, log_start):
+    """Advances the log start offset of partition 0, as retention does."""
+    sql(
+        broker.dsn,
+        f"""SELECT pgcursus_internal.trim_partitions(ARRAY[log_id], '{{0}}', '{{{log_start}}}')
+              FROM pgcursus_internal.topic_definitions WHERE name = '{topic}'""",
+    )
 
 
 def member_of(client, group, topic, name="m"):
