@@ -92,6 +92,12 @@ def wait_for(what, find_blocker):
         time.sleep(0.2)
 
 
+TRANSACTIONAL_ID_COUNTS = """
+    SELECT c.principal, c.id_count,
+           (SELECT count(*) FROM pgcursus_internal.producers p WHERE NOT p.expired AND c.principal IN ('', p.created_by))
+      FROM pgcursus_internal.transactional_id_counts c"""
+
+
 def take_audit(cluster):
     """An AUDIT operation: the state of the database in one snapshot, and the offloaded records from a broker."""
     with cluster.connect() as session:
@@ -118,6 +124,7 @@ def take_audit(cluster):
         registers.update(session.execute("SELECT key, value_text FROM pgcursus.kv").fetchall())
         append_times = combined_delay.append_times(session)
         sink_rows = combined_connect.sink_rows(session)
+        id_counts = session.execute(TRANSACTIONAL_ID_COUNTS).fetchall()
         session.execute("COMMIT")
         if cluster.store:
             tiering.add_offloaded_records(session, cluster.addresses[-1], logs)
@@ -125,6 +132,7 @@ def take_audit(cluster):
         "AUDIT",
         append_times=append_times,
         sink_rows=sink_rows,
+        id_counts=id_counts,
         logs=logs,
         registers=registers,
         dead_letters=dead_letters,

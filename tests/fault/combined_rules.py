@@ -1,4 +1,4 @@
-"""The invariants of combined.py (C1 to C45). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C46). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
@@ -53,6 +53,7 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     BASELINE, AUDIT   the state before and after the round: logs {partition: Log}, registers {register: value},
                 dead_letters {value}, append_times {value: Unix ms} of delayed records,
                 sink_rows [(offset, value)] that the sink connector has stored,
+                id_counts [(principal, stored number, real number)] of unexpired transactional ids,
                 groups {group: topic}, and the time by which the groups had `drained` their topics
 
 A WRITE or SET that `may_repeat` may have been resent by the client library, so it may take effect twice, or late.
@@ -832,6 +833,13 @@ def check_last_copy_is_kept(history):
         assert not losses, f"{losses[0]} (and {len(losses) - 1} more)"
 
 
+def check_transactional_id_counts(history):
+    """C46: the stored numbers of transactional ids, of the cluster and of each principal, are the real ones"""
+    for found in history.of("AUDIT"):
+        for principal, stored, real in found.id_counts:
+            assert stored == real, f"{principal or 'the cluster'} has {real} transactional ids, but a count of {stored}"
+
+
 ALWAYS = [
     check_last_copy_is_kept,
     check_intruders_are_denied,
@@ -853,6 +861,7 @@ AFTER_DRAIN = [
     check_order,
     check_every_group_gets_everything,
     check_transactions,
+    check_transactional_id_counts,
     check_queue,
     check_retries,
     check_delays,

@@ -200,6 +200,7 @@ def faultless_story():
         "audit",
         dead_letters={"poison"},
         append_times={"published": 1000},
+        id_counts=[("", 2, 2), ("ann", 0, 0)],
         sink_rows=[(0, "row")],
         groups=groups,
         drained=story.now,
@@ -487,6 +488,7 @@ DOCTORED = {
         "offloaded in part after the mistake": change("losses", local_starts={(7, 0): 1}),
         "offloaded to another store": change("losses", local_starts={}),
     },
+    rules.check_transactional_id_counts: {"an expiry was not counted": change("audit", id_counts=[("", 2, 1)])},
     rules.check_tiering_happened: {"nothing was deleted": change("totals", counts=dict(uploaded=3, deleted=0))},
 }
 
