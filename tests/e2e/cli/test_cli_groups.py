@@ -3,11 +3,16 @@
 import json
 import resource
 import signal
+import socketserver
 import subprocess
+import threading
+import types
 
 import pytest
 
+import crs2client as crs2
 from cli_command import ENVIRONMENT, EXIT_TIMEOUT, command_line, run
+from crs2_consumer import Consumer, fill, remove_records
 from harness import SLOWNESS, sql, wait_until
 
 
@@ -275,3 +280,55 @@ def test_a_worker_blocked_on_its_output_keeps_its_membership(broker, client, top
     process.stdout.close()
     assert process.stderr.read().count(b"joined") == 1 and process.wait(EXIT_TIMEOUT) == 0
     process.stderr.close()
+
+
+@pytest.mark.parametrize("separator, assigned", [("comma", "[0,1,2]"), ("space", "[0 1 2]")])
+def test_a_member_reads_all_partitions_with_either_separator(
+    broker, start_broker, make_topic, new_name, separator, assigned
+):
+    topic = make_topic(partitions=3)
+    if separator != "comma":
+        broker = start_broker(broker.dsn, crs2_assignment_separator=separator)
+    with broker.client() as client:
+        joined = client.call("JOIN_GROUP", topic=topic, group=topic, member="m").text
+        assert joined.endswith(f" assignments={assigned}")
+        fields = dict(word.split("=") for word in joined.split()[1:3])
+        assert client.call("SYNC_GROUP", topic=topic, group=topic, **fields).text == f"OK assignments={assigned}"
+        for partition in range(3):
+            client.publish(topic, str(partition), partition)
+    status, out, errors = run(broker, "consume", topic, "-g", new_name(), "-e")
+    assert (status, sorted(out.split())) == (0, ["0", "1", "2"]), errors
+
+
+@pytest.mark.parametrize("assigned", ["[0;1]", "[0,1", "[0,]", "[0 x]", ""])
+def test_an_assignment_that_cannot_be_parsed_is_an_error(broker, topic, assigned):
+    class Relay(socketserver.StreamRequestHandler):
+        def handle(self):
+            with broker.client(handshake=False) as upstream:
+                while header := self.rfile.read(crs2.HEADER.size):
+                    *_, length, _, _ = crs2.HEADER.unpack(header)
+                    upstream.send_raw(header + self.rfile.read(length))
+                    frame = upstream.recv()
+                    payload = frame.payload.replace(b"assignments=[0]", f"assignments={assigned}".encode())
+                    self.wfile.write(
+                        crs2.encode_frame(frame.kind, frame.command, frame.status, frame.request_id, payload)
+                    )
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        relay = types.SimpleNamespace(listen="%s:%d" % server.server_address)
+        status, _, errors = run(relay, "consume", topic, "-g", topic, "-e")
+        server.shutdown()
+    assert status == 2 and "invalid assignment" in errors
+
+
+def test_a_member_that_retention_has_passed_reports_the_gap_and_resumes(broker, client, topic):
+    fill(client, topic, 5)
+    earlier = Consumer(client, topic, topic)
+    earlier.commit(0, 1)
+    client.call("LEAVE_GROUP", **earlier.fields())
+    remove_records(broker, topic, 3)
+    status, out, errors = run(broker, "consume", topic, "-g", topic, "-e")
+    assert (status, len(out.split())) == (0, 2), errors
+    assert "records 1 to 2 were deleted" in errors
+    assert client.call("FETCH_OFFSET", topic=topic, partition=0, group=topic).text == "OK offset=5"

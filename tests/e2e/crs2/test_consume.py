@@ -7,8 +7,9 @@ import time
 import pytest
 
 import reading
+from crs2_consumer import Consumer, fill, remove_records
 from crs2_timeouts import is_pending
-from crs2client import Batch, Record
+from crs2client import Batch, BrokerError, Record
 from fleet import Fleet
 from harness import SLOWNESS, sql, wait_until
 from rejection import Text, rejected, rejected_in_order, same
@@ -166,6 +167,30 @@ def test_a_connection_can_seek_backwards(client, topic):
     assert len(client.consume(topic, group="g").records) == 3
 
 
+@pytest.mark.parametrize("reset, expected", [(4, [4, 5, 6]), (6, [6])], ids=["earliest", "latest"])
+def test_a_connection_whose_position_was_removed_can_reset_it(broker, client, topic, reset, expected):
+    fill(client, topic, 6)
+    consumer = Consumer(client, topic, topic)
+    consumer.commit(0, 1)
+    assert consumer.consume(batch=1) == [1]
+    remove_records(broker, topic, 4)
+    request = consumer.fields(partition=0, offset=2)
+    rejected(client, "CONSUME", request, "OFFSET_OUT_OF_RANGE", requested="2", earliest="4", latest="6")
+    client.publish(topic, "x")
+    assert consumer.consume(offset=reset) == expected
+    assert consumer.consume(offset=reset) == []
+
+
+def test_only_a_removed_committed_offset_is_overridden(broker, client, topic):
+    fill(client, topic, 4)
+    consumer = Consumer(client, topic, topic)
+    consumer.commit(0, 1)
+    remove_records(broker, topic, 1)
+    assert consumer.consume(offset=3, batch=2) == [1, 2]
+    remove_records(broker, topic, 2)
+    assert consumer.consume(offset=4) == [3], "the connection's position is still retained"
+
+
 # ---- long polls ----------------------------------------------------------------------------------
 
 
@@ -302,7 +327,7 @@ def test_patterns_read_matching_topics_in_order_of_name(client, new_name):
         client.publish(stem + name, message)
 
     def read(pattern, **more):
-        batch = client.consume(pattern, **more)
+        batch = client.consume(pattern, member=new_name(), **more)  # a new member has no positions
         assert batch.topic == pattern and all(r.topic == pattern for r in batch.records)
         return [r.payload for r in batch.records]
 
@@ -335,6 +360,97 @@ def test_a_long_poll_on_a_pattern_is_woken_by_any_matching_topic(broker, client,
     with broker.client() as other:
         other.publish(stem + "-b", "x")
     assert [r.payload for r in client.response(request_id).batch.records] == [b"x"]
+
+
+class PatternConsumer:
+    """Polls a pattern like an SDK, which keeps one offset and resets it to `earliest` if it is out of range."""
+
+    def __init__(self, client, stem, advances):
+        self.client, self.stem, self.advances = client, stem, advances
+        self.offset, self.resets = 0, 0
+
+    def add_topic(self, suffix, count):
+        self.client.call("CREATE", topic=self.stem + suffix, partitions=1)
+        fill(self.client, self.stem + suffix, count)
+        return self.stem + suffix
+
+    def poll(self, client):
+        try:
+            records = client.consume(self.stem + "*", offset=self.offset, group=self.stem, batch=2).records
+        except BrokerError as error:
+            assert error.code == "OFFSET_OUT_OF_RANGE"
+            self.offset, self.resets = int(error.fields["earliest"]), self.resets + 1
+            return []
+        if records and self.advances:
+            self.offset = records[-1].offset + 1
+        return [record.payload.decode() for record in records]
+
+    def drain(self, client=None):
+        return [payload for _ in range(8) for payload in self.poll(client or self.client)]
+
+
+@pytest.fixture(params=["fixed_offset", "advancing_offset"])
+def poller(request, client, new_name):
+    return PatternConsumer(client, new_name(), advances=request.param == "advancing_offset")
+
+
+def test_polling_a_pattern_delivers_every_record_once(poller):
+    poller.add_topic("a", 5)
+    poller.add_topic("b", 2)
+    assert (poller.drain(), poller.resets) == (["a0", "a1", "a2", "a3", "a4", "b0", "b1"], 0)
+
+
+def test_a_pattern_reads_a_new_topic_from_its_start(poller):
+    poller.add_topic("a", 2)
+    assert poller.drain() == ["a0", "a1"]
+    poller.add_topic("b", 3)
+    assert poller.drain() == ["b0", "b1", "b2"]
+
+
+@pytest.mark.parametrize("count", [1, 3])
+def test_a_pattern_reads_a_truncated_topic_from_its_start(client, poller, count):
+    topic = poller.add_topic("a", 2)
+    poller.add_topic("b", 2)
+    assert len(poller.drain()) == 4
+    client.call("TRUNCATE", topic=topic, expected_revision=1)
+    fill(client, topic, count)
+    assert poller.drain() == [f"a{number}" for number in range(count)]
+
+
+def test_a_pattern_skips_no_records_after_a_reconnect(client, second_client, poller):
+    poller.add_topic("a", 2)
+    poller.add_topic("b", 3)
+    assert set(poller.poll(client) + poller.drain(second_client)) == {"a0", "a1", "b0", "b1", "b2"}
+
+
+def test_a_pattern_does_not_continue_from_a_read_of_one_topic(client, poller):
+    topic = poller.add_topic("a", 3)
+    client.consume(topic, offset=2, group=poller.stem)
+    assert poller.drain() == ["a0", "a1", "a2"]
+
+
+@pytest.mark.parametrize("reconnects", [False, True])
+@pytest.mark.parametrize("has_commits", [False, True])
+def test_a_reset_for_one_topic_of_a_pattern_skips_nothing_in_another(
+    broker, client, second_client, poller, has_commits, reconnects
+):
+    topics = poller.add_topic("a", 3), poller.add_topic("b", 3)
+    if has_commits:
+        client.call("REGISTER_GROUP", group=poller.stem, pattern=poller.stem + "*")
+        member = Consumer(client, poller.stem, topics[0])
+        for topic in topics:
+            member.commit(0, 0, topic=topic)
+    remove_records(broker, topics[0], 2)
+    assert (poller.poll(client), poller.resets) == ([], 1)
+    assert poller.drain(second_client if reconnects else client) == ["a2", "b0", "b1", "b2"]
+
+
+def test_a_pattern_reports_records_that_were_removed_before_they_were_read(broker, client, poller):
+    poller.add_topic("a", 2)
+    topic = poller.add_topic("b", 3)
+    assert poller.poll(client) == ["a0", "a1"]
+    remove_records(broker, topic, 1)
+    assert (poller.drain(), poller.resets) == (["b1", "b2"], 1)
 
 
 # ---- several brokers -----------------------------------------------------------------------------

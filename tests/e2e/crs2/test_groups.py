@@ -478,3 +478,35 @@ def test_a_configured_group_is_registered_once_its_topics_exist(start_broker, da
         wait_until(
             lambda: client.call("LIST_GROUPS").text == "OK count=1 groups=g", within=10 * SLOWNESS, what="registration"
         )
+
+
+# ---- rejoining with a member id ------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("selector", ["topic", "topics", "pattern"])
+def test_members_that_rejoin_with_their_ids_start_no_rebalance(client, second_client, group, wide, selector):
+    client.call("REGISTER_GROUP", group=group, **{selector: wide + "*" if selector == "pattern" else wide})
+    fields = {"topic": wide} if selector == "topic" else {}
+    first, _, _ = join(client, group, "a", **fields)
+    second, generation, _ = join(second_client, group, "b", **fields)
+    for connection, member, (low, high) in [(second_client, first, (0, 1)), (client, second, (2, 3))] * 2:
+        assigned = f"assignments=[{low},{high}]" if fields else f"topic_assignments={wide}:P{low},{wide}:P{high}"
+        response = connection.call("JOIN_GROUP", group=group, member=member, **fields)
+        assert response.text == f"OK generation={generation} member={member} {assigned}"
+
+
+@pytest.mark.parametrize("length", [239, 240, 244])
+def test_an_expired_id_at_the_length_limit_can_rejoin(broker, client, group, topic, length):
+    member, _, _ = join(client, group, "m" * length, topic=topic)
+    for _ in range(2):
+        sql(
+            broker.dsn,
+            f"""SET search_path = pgcursus_internal;
+                DELETE FROM member_heartbeats WHERE member_id = '{member}';
+                UPDATE group_members SET last_heartbeat = now() - interval '1 day' WHERE member_id = '{member}';
+                SELECT remove_expired_members(group_id, 3600000) FROM group_definitions WHERE name = '{group}'""",
+        )
+        joined = client.call("JOIN_GROUP", group=group, member=member, topic=topic).ok_fields
+        assert joined["member"] != member and len(joined["member"]) <= 249 and joined["assignments"] == "[0]"
+        member = joined["member"]
+        assert client.call("JOIN_GROUP", group=group, member=member, topic=topic).ok_fields == joined

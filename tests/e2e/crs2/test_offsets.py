@@ -422,8 +422,8 @@ def test_every_topic_of_a_pattern_has_its_own_offset(client, new_name):
         return [record.payload.decode() for record in response.records]
 
     assert poll(batch=2) == ["a3", "b1"]
-    assert poll(batch=3) == ["b2", "b3", "c2"]
-    assert poll() == ["c2", "c3"], "without a committed offset the requested offset applies"
+    assert poll(batch=3) == ["b2", "b3", "c2"], "without a committed offset the requested offset applies"
+    assert poll() == ["c3"]
 
 
 def test_a_committed_offset_below_the_log_start_is_out_of_range(consumer, broker):
@@ -440,7 +440,7 @@ def test_a_committed_offset_below_the_log_start_is_out_of_range(consumer, broker
         f" (SELECT log_id FROM pgcursus_internal.topic_definitions WHERE name = '{consumer.topic}')",
     )
     with pytest.raises(crs2.BrokerError) as caught:
-        consumer.consume(offset=5)
+        consumer.consume(offset=3)
     check(caught.value, "OFFSET_OUT_OF_RANGE", requested="2", earliest="4", latest="6")
     lag = sql(
         broker.dsn,

@@ -6,6 +6,7 @@ import pytest
 
 import crs2client as crs2
 import reading
+from crs2_consumer import Consumer
 from crs2_stream import Stream
 from crs2_timeouts import is_pending
 from crs2client import Batch, Closed, Record
@@ -169,6 +170,35 @@ def test_a_new_stream_replaces_the_older_stream_of_its_group(broker, client, top
             assert older.end() == {"reason": "removed", "offset": "1"}
             client.publish(topic, "b")
             assert newer.payloads(1) == other.payloads(1) == [b"b"]
+
+
+@pytest.mark.parametrize("where", ["first", "second"])
+@pytest.mark.parametrize(
+    "name, generation, code",
+    [
+        ("owner", "stale", "GEN_MISMATCH"),
+        ("other", "stale", "GEN_MISMATCH"),
+        ("other", "current", "NOT_OWNER"),
+        ("other", "none", "NOT_OWNER"),
+        ("departed", "stale", "member_not_found"),
+        ("departed", "none", "member_not_found"),
+    ],
+)
+def test_a_fenced_member_does_not_replace_the_stream_of_the_owner(
+    shared, broker, client, topic, where, name, generation, code
+):
+    members = {"departed": Consumer(client, topic, topic)}
+    client.call("LEAVE_GROUP", **members["departed"].fields())
+    members |= {"owner": Consumer(client, topic, topic, "a"), "other": Consumer(client, topic, topic, "b")}
+    current = members["other"].generation
+    fields = {"stale": {"generation": current - 1}, "current": {"generation": current}, "none": {}}[generation]
+    client.publish(topic, "a")
+    with Stream(broker, **members["owner"].fields(generation=current)) as stream:
+        assert stream.payloads(1) == [b"a"]
+        with shared.broker(where).client() as fenced, pytest.raises(crs2.BrokerError, match=code):
+            fenced.call("STREAM", topic=topic, partition=0, group=topic, member=members[name].member, **fields)
+        client.publish(topic, "b")
+        assert stream.payloads(1) == [b"b"]
 
 
 def test_a_draining_broker_closes_its_streams_as_stopped(start_broker, database):

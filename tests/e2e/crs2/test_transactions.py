@@ -1,5 +1,6 @@
 """CRS2 transactions: validation, states, isolation, fencing, timeouts, offsets, events and pipelining."""
 
+import contextlib
 import copy
 import re
 import socket
@@ -14,6 +15,8 @@ import harness
 from crs2_producer import Txn
 from crs2_timeouts import EXPIRING_REQUESTS, expire_request
 from crs2client import BrokerError
+from kafka_requests import Error, Kafka
+from parallel import on_connections
 from proxy import Proxy
 from rejection import Text, check, rejected, rejected_in_order
 
@@ -988,3 +991,59 @@ def test_a_commit_whose_result_is_lost_is_reported_as_unknown(start_broker, data
             proxy.cut()
             harness.wait_until(lambda: broker.metric("pgcursus_database_ready") == 1, what="PostgreSQL")
             assert txn.end() == ("committed", 1, 0)
+
+
+# ---- max_transactional_ids -----------------------------------------------------------------------
+
+
+def is_admitted(client, name):
+    try:
+        Txn(client, name)
+    except BrokerError as error:
+        check(
+            error, "init_producer_failed", reason=Text(name, "max_transactional_ids", "transactional_id_expiration_ms")
+        )
+        return False
+    return True
+
+
+@pytest.mark.slow
+def test_max_transactional_ids_is_exact_on_two_brokers_and_expiry_releases_ids(start_broker, database):
+    brokers = [start_broker(database, max_transactional_ids=10, transaction_cleanup_interval_ms=50) for _ in range(2)]
+    unexpired = "SELECT transactional_id FROM pgcursus_internal.producers WHERE NOT expired"
+    for _ in range(3):  # later rounds have both new and returning ids
+        assert sum(on_connections(brokers, 24, lambda client, index: is_admitted(client, f"id{index}"))) == 10
+        with brokers[0].client() as client:
+            assert [is_admitted(client, name) for [name] in harness.sql(database, unexpired)] == [True] * 10
+        harness.sql(database, "UPDATE pgcursus_internal.producers SET changed_at = now() - interval '8 days'")
+        harness.wait_until(lambda: not harness.sql(database, unexpired), what="the expiry of the ids")
+    assert [broker.exceeded_limits() for broker in brokers] == [{"max_transactional_ids"}] * 2
+
+
+@pytest.mark.slow
+def test_max_transactional_ids_is_shared_with_kafka_producers(start_broker, database):
+    broker = start_broker(database, max_transactional_ids=2)
+    with broker.client() as client, contextlib.closing(Kafka(broker.listen)) as kafka:
+        assert is_admitted(client, "first")
+        kafka.init_producer("second")
+        response = kafka.call("init_producer_id", 4, transactional_id="third", transaction_timeout_ms=60000)
+        assert response["error_code"] == Error.POLICY_VIOLATION
+        assert broker.exceeded_limits() == {"max_transactional_ids"}
+        assert not is_admitted(client, "third")
+        assert kafka.init_producer("second")["producer_epoch"] == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("limit, expected", [(None, [True, False]), (200000, [True, True]), (0, [True, True])])
+def test_max_transactional_ids_can_exceed_its_default(start_broker, database, limit, expected):
+    harness.sql(database, "INSERT INTO pgcursus_internal.transactional_id_counts VALUES ('', 1, 99999)")
+    with start_broker(database, max_transactional_ids=limit).client() as client:
+        assert [is_admitted(client, name) for name in ("first", "second")] == expected
+
+
+def test_a_new_id_far_below_the_limit_does_not_wait_for_the_commit_of_another(broker, client, new_name):
+    Txn(client, new_name())
+    init = "SELECT producer_epoch FROM pgcursus_internal.init_producer_id('%s', 100000, 200)"
+    with harness.SqlSession(broker.dsn) as first, harness.SqlSession(broker.dsn) as second:
+        assert first.run("BEGIN; " + init % new_name()) == ["0"]
+        assert second.run("SET lock_timeout = '1s'; " + init % new_name()) == ["0"]

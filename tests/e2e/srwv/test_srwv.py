@@ -8,6 +8,7 @@ import pytest
 
 import kafka_wire
 from certificates import CertificateAuthority
+from crs2_consumer import Consumer, fill, remove_records
 from harness import sql, wait_until
 from srwv_wire import QUIET, Client, Rejected
 
@@ -486,3 +487,12 @@ def test_an_error_message_is_valid_utf8(first):
 def test_the_broker_shows_the_size_limit_of_this_protocol(first):
     [config] = first.call("describe_broker_config", broker_id=-1, keys=["message.max.bytes"])["configs"]
     assert config["value"] == str(100 << 20)
+
+
+def test_fetch_offset_returns_a_committed_offset_that_retention_has_passed(broker, second, client, topic):
+    fill(client, topic, 3)
+    consumer = Consumer(client, topic, topic)
+    consumer.commit(0, 1)
+    remove_records(broker, topic, 2)
+    assert consumer.consume(offset=2) == [2]
+    assert second.call("fetch_offset", group_id=topic, topic=topic)["offset"] == 1
