@@ -24,37 +24,65 @@ static struct position_key position_key(const struct reading *reading, unsigned 
   const struct arguments *given = &reading->call->arguments;
   return (struct position_key){.group = reading->group,
                                .member = given->member,
+                               .pattern = reading->is_pattern ? given->topic : slice_text(""),
                                .log_id = reading->fetcher.sources[source].topic->log_id,
                                .generation = given->generation,
                                .partition = (int32_t)given->partition};
 }
 
-/* One offset cannot describe a consumer's progress in several logs. For a pattern, the request's
- * offset therefore applies only to the topics in which the connection has no position yet. */
-static bool follows_pattern(const struct reading *reading) {
-  return reading->is_pattern && reading->group.length > 0;
+/* Skips records that this connection has already delivered beyond the committed offset. */
+static void resume_topic(struct reading *reading, const struct positions *positions) {
+  struct fetcher_source *source = &reading->fetcher.sources[0];
+  int64_t committed = reading->starts[0].committed;
+  const struct position_key key = position_key(reading, 0);
+  int32_t leader_epoch;
+  int64_t position = positions_find(positions, &key, &leader_epoch);
+  if (committed < 0 || position <= committed) return;
+  reading_resume_at(reading, 0, position);
+  if (source->offset == position) source->leader_epoch = leader_epoch;
 }
 
-/* Skips records that this connection has already delivered beyond the committed offset. */
+/* One offset cannot describe a consumer's progress in several logs. The request's offset therefore
+ * applies only to the first request for a pattern, and to a topic that was reported as out of
+ * range. */
+static void resume_pattern(struct reading *reading, struct positions *positions) {
+  struct position_key pattern_key = position_key(reading, 0);
+  pattern_key.log_id = 0; /* no topic has it */
+  int32_t leader_epoch;
+  bool is_first = positions_find(positions, &pattern_key, &leader_epoch) == POSITION_UNKNOWN;
+  for (unsigned i = 0; i < reading->fetcher.source_count; i++) {
+    struct reading_start *start = &reading->starts[i];
+    struct fetcher_source *source = &reading->fetcher.sources[i];
+    const struct position_key key = position_key(reading, i);
+    int64_t position = positions_find(positions, &key, &leader_epoch);
+    if (position == POSITION_AWAITS_RESET && start->committed < start->request.log_start_offset) {
+      source->offset = reading_given_offset(reading);
+    } else if (position > start->committed) {
+      source->offset = position;
+      source->leader_epoch = leader_epoch;
+    } else if (!is_first) {
+      source->offset = start->committed < 0 ? 0 : start->committed;
+    }
+    start->requested = (uint64_t)source->offset;
+    /* The topic keeps this start even if others fill the response, or fail the request. */
+    positions_put(positions, &key, source->offset, source->leader_epoch);
+  }
+  positions_put(positions, &pattern_key, 0, 0);
+}
+
 static void resume_from_positions(struct reading *reading) {
   if (call_session(reading->call) == NULL) return;
-  struct positions *positions = session_positions(call_session(reading->call));
   for (unsigned i = 0; i < reading->fetcher.source_count; i++) {
-    const struct reading_start *start = &reading->starts[i];
     struct fetcher_source *source = &reading->fetcher.sources[i];
     source->epoch_rule = EPOCH_VALIDATE;
     source->leader_epoch = topic_leader_epoch(source->topic, source->partition);
-    if (start->committed < 0 && !follows_pattern(reading)) continue;
-    const struct position_key key = position_key(reading, i);
-    int32_t leader_epoch;
-    int64_t position = positions_find(positions, &key, &leader_epoch);
-    if (position > start->committed) {
-      reading_resume_at(reading, i, position);
-      if (source->offset == position) source->leader_epoch = leader_epoch;
-    } else if (start->committed < 0) {
-      /* The topic keeps this start even if others fill the response, or fail the request. */
-      positions_put(positions, &key, source->offset, source->leader_epoch);
-    }
+  }
+  if (reading->group.length == 0) return;
+  struct positions *positions = session_positions(call_session(reading->call));
+  if (reading->is_pattern) {
+    resume_pattern(reading, positions);
+  } else {
+    resume_topic(reading, positions);
   }
 }
 
@@ -69,19 +97,27 @@ static void remember_positions(struct reading *reading) {
   }
 }
 
-/* After a failover has lost records, rewinds the position to the first lost offset. Any other
- * position beyond the end is forgotten. The current request still fails. */
+/* After a failover has lost records, rewinds the position to the first lost offset. The current
+ * request still fails. */
 static void rewind_lost_positions(struct reading *reading) {
   for (unsigned i = 0; i < reading->fetcher.source_count && call_session(reading->call); i++) {
     const struct fetcher_source *source = &reading->fetcher.sources[i];
-    struct positions *positions = session_positions(call_session(reading->call));
+    if (source->status != FETCHER_TRUNCATED) continue;
     const struct position_key key = position_key(reading, i);
-    if (source->status == FETCHER_TRUNCATED) {
-      positions_put(positions, &key, source->end_offset, source->leader_epoch);
-    } else if (source->status == FETCHER_OUT_OF_RANGE && source->offset > source->end_offset) {
-      positions_put(positions, &key, -1, source->leader_epoch);
-    }
+    positions_put(session_positions(call_session(reading->call)), &key, source->end_offset,
+                  source->leader_epoch);
   }
+}
+
+/* The error does not name its topic, so this notes to which one the client's next offset applies.
+ */
+static void await_reset(struct reading *reading) {
+  if (!reading->is_pattern || call_session(reading->call) == NULL) return;
+  unsigned failed = reading_find_failure(reading);
+  if (failed == reading->fetcher.source_count) return;
+  if (reading->fetcher.sources[failed].status != FETCHER_OUT_OF_RANGE) return;
+  const struct position_key key = position_key(reading, failed);
+  positions_put(session_positions(call_session(reading->call)), &key, POSITION_AWAITS_RESET, 0);
 }
 
 /* ------------------------------------------------------------------ response */
@@ -104,6 +140,7 @@ static void consume_on_built(struct call *call) {
 static void consume_on_ready(struct fetcher *fetcher) {
   struct reading *reading = reading_of(fetcher);
   rewind_lost_positions(reading);
+  await_reset(reading);
   if (!reading_is_done(reading)) return;
   reading_charge(reading, 1);
   call_reply_built(reading->call, fetcher->bytes, consume_build_response, consume_on_built);

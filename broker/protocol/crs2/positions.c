@@ -26,6 +26,7 @@ static void encode_key(struct buffer *out, const struct position_key *key) {
   buffer_append_u16(out, (uint16_t)key->member.length);
   buffer_append_slice(out, key->member);
   buffer_append_u64(out, (uint64_t)key->log_id);
+  buffer_append_slice(out, key->pattern);
 }
 
 static struct position *find(const struct positions *positions, struct slice key) {
@@ -36,12 +37,12 @@ static struct position *find(const struct positions *positions, struct slice key
 
 int64_t positions_find(const struct positions *positions, const struct position_key *key,
                        int32_t *leader_epoch) {
-  if (positions->entries == NULL) return -1;
+  if (positions->entries == NULL) return POSITION_UNKNOWN;
   struct buffer bytes = {0};
   encode_key(&bytes, key);
   struct position *found = find(positions, buffer_slice(&bytes));
   buffer_release(&bytes);
-  if (found == NULL) return -1;
+  if (found == NULL) return POSITION_UNKNOWN;
   *leader_epoch = found->leader_epoch;
   return found->next_offset;
 }

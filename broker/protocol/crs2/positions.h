@@ -11,6 +11,10 @@
 
 struct position;
 
+/* Values of a position that are not offsets. */
+#define POSITION_UNKNOWN (-1)
+#define POSITION_AWAITS_RESET (-2) /* the client has been told that it is out of range */
+
 /* A zeroed struct is empty. */
 struct positions {
   struct position *entries; /* oldest first */
@@ -19,16 +23,17 @@ struct positions {
 /* `generation` is -1 if the client sends none. */
 struct position_key {
   struct slice group, member;
-  int64_t log_id; /* a topic that is truncated or created again has a new one */
+  struct slice pattern; /* empty for a request that names one topic */
+  int64_t log_id;       /* a topic that is truncated or created again has a new one */
   int64_t generation;
   int32_t partition;
 };
 
-/* Returns the next offset to deliver and sets its leader epoch, or returns -1 if unknown. */
+/* Returns the next offset to deliver and sets its leader epoch, or returns POSITION_UNKNOWN. */
 int64_t positions_find(const struct positions *positions, const struct position_key *key,
                        int32_t *leader_epoch);
 
-/* Stores a position, or -1 for an unknown one. A full table evicts the least recently updated
+/* Stores a position. A full table evicts the least recently updated
  * entry, whose consumer then restarts at its committed offset. */
 void positions_put(struct positions *positions, const struct position_key *key, int64_t next_offset,
                    int32_t leader_epoch);

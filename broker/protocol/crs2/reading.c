@@ -72,12 +72,18 @@ static void reading_restart(struct reading *reading) {
   }
 }
 
+unsigned reading_find_failure(const struct reading *reading) {
+  const struct fetcher *fetcher = &reading->fetcher;
+  unsigned i = 0;
+  while (i < fetcher->source_count && fetcher->sources[i].status == FETCHER_OK) i++;
+  return i;
+}
+
 bool reading_is_done(struct reading *reading) {
   struct fetcher *fetcher = &reading->fetcher;
   struct call *call = reading->call;
-  unsigned i = 0;
   call->request.waited_us += fetcher->waited_us;
-  while (i < fetcher->source_count && fetcher->sources[i].status == FETCHER_OK) i++;
+  unsigned i = reading_find_failure(reading);
   if (i == fetcher->source_count) return true;
   const struct fetcher_source *source = &fetcher->sources[i];
   if (source->status == FETCHER_TOPIC_GONE) {
@@ -101,8 +107,7 @@ bool reading_is_done(struct reading *reading) {
 
 /* ------------------------------------------------------------------ start offsets */
 
-/* Offsets fit in a bigint, so a clamped offset is still out of range. */
-static int64_t reading_given_offset(const struct reading *reading) {
+int64_t reading_given_offset(const struct reading *reading) {
   uint64_t offset = (uint64_t)reading->call->arguments.offset;
   return offset < INT64_MAX ? (int64_t)offset : INT64_MAX - 1;
 }

@@ -51,6 +51,9 @@ void *reading_create(struct call *call, size_t size, void (*on_found)(struct rea
 /* Calls `on_found`, or fails the call. */
 void reading_find(struct reading *reading);
 
+/* The request's offset. One that exceeds a bigint is clamped, and still out of range. */
+int64_t reading_given_offset(const struct reading *reading);
+
 /* Starts a source at a saved offset of its group, which overrides the request's. If the record
  * there has been removed, the read fails with OFFSET_OUT_OF_RANGE, until the client resets its
  * position by requesting a retained offset (docs/guides/groups.md#committing-offsets). */
@@ -59,6 +62,9 @@ void reading_resume_at(struct reading *reading, unsigned source, int64_t offset)
 static inline struct reading *reading_of(struct fetcher *fetcher) {
   return container_of(fetcher, struct reading, fetcher);
 }
+
+/* The source whose failure reading_is_done() reports, or the number of sources if none failed. */
+unsigned reading_find_failure(const struct reading *reading);
 
 /* Call from the fetcher's on_ready(). Returns true on success. Otherwise it has failed the call, or
  * restarted the lookup because a topic changed. */
