@@ -84,16 +84,17 @@ static bool sniff_matches(const struct sniff_protocol *protocol, const uint8_t *
                                     : memcmp(first, protocol->magic, SNIFF_LENGTH) == 0;
 }
 
-/* Clients from before CRS2 also start with a length. It is followed by text, or by a 16-bit length
- * and text, whereas a Kafka header has small numbers there. Returns how many bytes of input decide
- * this; `*is_text` is valid if there are that many. */
+/* Clients from before CRS2 also start with a length. It is followed by text, by gzip data, or by a
+ * 16-bit length and text, whereas a Kafka header has small numbers there. Returns how many bytes of
+ * input decide this; `*is_text` is valid if there are that many. */
 static size_t sniff_find_text(struct slice input, bool *is_text) {
-  enum { TEXT_AT = SNIFF_LENGTH + 2, TEXT_END = TEXT_AT + 4 };
+  enum { TEXT_AT = SNIFF_LENGTH + 2, TEXT_END = TEXT_AT + 4, GZIP_FIRST_BYTE = 0x1F };
   struct cursor cursor = cursor_over(input);
   uint32_t length = cursor_u32(&cursor);
   *is_text = false;
   if (length == 0) return SNIFF_LENGTH;
-  *is_text = cursor_u8(&cursor) >= 'A';
+  uint8_t first = cursor_u8(&cursor);
+  *is_text = first >= 'A' || first == GZIP_FIRST_BYTE;
   if (cursor.failed || *is_text || length < TEXT_END - SNIFF_LENGTH) return SNIFF_LENGTH + 1;
   for (size_t i = TEXT_AT; i < TEXT_END; i++) {
     if (i >= input.length || input.data[i] < ' ' || input.data[i] > '~') return i + 1;

@@ -2682,11 +2682,13 @@ CREATE INDEX transaction_states_unfinished ON transaction_states (transaction_id
 CREATE TABLE transactional_id_counts (
   -- See producers.created_by. Empty: the whole cluster.
   principal text COLLATE "C" NOT NULL,
+  -- From 0 to 7. Concurrent transactions change different slots.
+  slot integer NOT NULL,
   -- Increases with each change.
   version bigint NOT NULL,
-  -- Number of transactional IDs.
+  -- This slot's part of the sum, which may be negative.
   id_count bigint NOT NULL,
-  CONSTRAINT transactional_id_counts_pkey PRIMARY KEY (principal, version)
+  CONSTRAINT transactional_id_counts_pkey PRIMARY KEY (principal, slot, version)
 );
 
 -- Users, in addition to those in the brokers' configuration; see list_users().

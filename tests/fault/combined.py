@@ -93,9 +93,10 @@ def wait_for(what, find_blocker):
 
 
 TRANSACTIONAL_ID_COUNTS = """
-    SELECT c.principal, c.id_count,
+    SELECT c.principal, sum(c.id_count)::bigint,
            (SELECT count(*) FROM pgcursus_internal.producers p WHERE NOT p.expired AND c.principal IN ('', p.created_by))
-      FROM pgcursus_internal.transactional_id_counts c"""
+      FROM pgcursus_internal.transactional_id_counts c
+     GROUP BY c.principal"""
 
 
 def take_audit(cluster):

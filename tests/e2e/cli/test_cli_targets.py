@@ -102,6 +102,7 @@ def run_without_rejected_options(run, line, options):
             del options[name]
 
 
+@pytest.mark.slow
 def test_every_command_uses_or_rejects_every_global_option(run, contexts):
     main_help = run("--help")[1]
     commands, options = list_commands(main_help), list_global_options(main_help)

@@ -127,7 +127,7 @@ def test_a_group_that_retention_has_overtaken_resumes(cursus, start_broker, data
 # ---- without the adapter -------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("sender", ["producer", "batch", "consumer"])
+@pytest.mark.parametrize("sender", ["producer", "batch", "gzip_batch", "consumer"])
 def test_the_log_names_wire_v1_and_the_guide(cursus, start_broker, database, sender):
     broker = start_broker(database)
     if sender == "producer":
@@ -138,6 +138,8 @@ def test_the_log_names_wire_v1_and_the_guide(cursus, start_broker, database, sen
                 next(iter(consumer))
     else:
         batch = cursus.protocol.encoder.encode_batch("t", 0, "1", False, [cursus.Message(0, 1, "x")])
+        if sender == "gzip_batch":
+            batch = gzip.compress(batch)
         with connect(cursus, broker.listen) as connection:
             assert "Wire v1" in call(connection, batch)
     wait_until(lambda: "Wire v1" in broker.log_text() and "docs/guides/crs2-clients.md" in broker.log_text())

@@ -1036,7 +1036,7 @@ def test_max_transactional_ids_is_shared_with_kafka_producers(start_broker, data
 @pytest.mark.slow
 @pytest.mark.parametrize("limit, expected", [(None, [True, False]), (200000, [True, True]), (0, [True, True])])
 def test_max_transactional_ids_can_exceed_its_default(start_broker, database, limit, expected):
-    harness.sql(database, "INSERT INTO pgcursus_internal.transactional_id_counts VALUES ('', 1, 99999)")
+    harness.sql(database, "INSERT INTO pgcursus_internal.transactional_id_counts VALUES ('', 0, 1, 99999)")
     with start_broker(database, max_transactional_ids=limit).client() as client:
         assert [is_admitted(client, name) for name in ("first", "second")] == expected
 

@@ -257,6 +257,9 @@ def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster
     after = populated.shown(database, columns)
     for view, rows in before.items():
         assert after[view] == rows, f"the rows of {view} changed"
+    counts = "SELECT transactional_id_count(''), count(*) FROM unexpired_producers()"
+    [[stored, real]] = sql(database, f"SET search_path = pgcursus_internal; {counts}")
+    assert stored == real != "0"
     assert sql(database, "SELECT topic FROM public.own_view WHERE retention_hours = 5") == [[topic]]
     sql(database, f"""SELECT pgcursus.alter_topic('{topic}', settings => '{{"min.insync.replicas": null}}')""")
     functions = (

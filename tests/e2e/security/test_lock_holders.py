@@ -31,7 +31,7 @@ KEYS = {
     'bucket "b"': "partition_lock_key((SELECT bucket_id FROM kv_buckets), 0)",
     "the creation and alteration of topics": "partition_lock_key(0, 0)",
     'transactional id "x"': "transaction_lock_key('x')",
-    "the number of transactional ids": "transaction_lock_key('')",
+    "the number of transactional ids": "1885823843, 15",
     'transaction "s"': "transaction_lock_key('s')",
     'group "q"': "group_lock_key('q')",
     'the configs of group "q"': "group_lock_key('configs of q')",

@@ -5,7 +5,7 @@
 -- Tables:    as check_commit_fence().
 --
 -- A client may also stream without joining. So any stream passes if the broker has assigned the partition to no member, and
--- so does one that names neither a member nor a generation of the group.
+-- so does one with neither a generation nor a name that new_member_id() could have generated.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_push_owner(
   _group text, _member text, _topic text, _generation bigint, _partition int)
 RETURNS void
@@ -14,7 +14,8 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 AS $$
 DECLARE
-  _fence pgcursus_internal.commit_fence;
+  _has_joined CONSTANT boolean := _generation IS NOT NULL OR _member ~ '-[0-9]{4}$';
+  _fence      pgcursus_internal.commit_fence;
 BEGIN
   IF NOT EXISTS (SELECT
                    FROM group_definitions g
@@ -27,7 +28,7 @@ BEGIN
     _fence.fields := _fence.fields || (SELECT jsonb_build_object('generation', g.generation)
                                          FROM group_definitions g WHERE g.name = _group);
   END IF;
-  IF _fence.code IN ('wrong_generation', 'not_owner') OR (_fence.code = 'member_not_found' AND _generation IS NOT NULL) THEN
+  IF _fence.code IN ('wrong_generation', 'not_owner') OR (_fence.code = 'member_not_found' AND _has_joined) THEN
     PERFORM raise_error(_fence.code, _fence.fields);
   END IF;
 END

@@ -30,23 +30,19 @@ BEGIN
            LIMIT _limit) i;
   PERFORM pg_advisory_xact_lock(k.key)
      FROM (SELECT DISTINCT transaction_lock_key(i.id) AS key FROM unnest(_ids) AS i (id) ORDER BY key) k;
-  more := coalesce(cardinality(_ids), 0) = _limit;
   -- Recheck under the locks.
-  SELECT array_agg(p.transactional_id), array_agg(p.created_by), count(*) INTO _ids, _creators, done
-    FROM producers p
-   WHERE p.transactional_id = ANY (_ids) AND NOT p.expired AND p.changed_at < _before
-     AND NOT EXISTS (SELECT
-                       FROM transaction_states t
-                      WHERE t.transactional_id = p.transactional_id
-                        AND t.producer_epoch = p.producer_epoch
-                        AND (t.state NOT IN ('committed', 'aborted') OR t.changed_at >= _before));
-  IF done > 0 THEN
-    PERFORM change_transactional_id_count('', -done);
-    PERFORM change_transactional_id_count(c.principal, -count(*))
-       FROM unnest(_creators) AS c (principal)
-      WHERE c.principal IS NOT NULL
-      GROUP BY c.principal;
-    UPDATE producers p SET expired = true WHERE p.transactional_id = ANY (_ids);
-  END IF;
+  WITH expired AS (
+    UPDATE producers p
+       SET expired = true
+     WHERE p.transactional_id = ANY (_ids) AND NOT p.expired AND p.changed_at < _before
+       AND NOT EXISTS (SELECT
+                         FROM transaction_states t
+                        WHERE t.transactional_id = p.transactional_id
+                          AND t.producer_epoch = p.producer_epoch
+                          AND (t.state NOT IN ('committed', 'aborted') OR t.changed_at >= _before))
+    RETURNING p.created_by)
+  SELECT array_agg(e.created_by), count(*) INTO _creators, done FROM expired e;
+  PERFORM change_transactional_id_count(c.creator, -count(*)) FROM unnest(_creators) AS c (creator) GROUP BY c.creator;
+  more := coalesce(cardinality(_ids), 0) = _limit;
 END
 $$;

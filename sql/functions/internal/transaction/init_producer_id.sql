@@ -6,7 +6,7 @@
 -- Returns:   the new producer_id and producer_epoch, or `more` while the previous transaction is being aborted. If it
 --            aborts a transaction, also the partitions that received markers.
 -- Errors:    PC001: producer_rejected {reason}; transaction_committing {transactional_id}: the commit must be retried;
---            as charge_principal().
+--            as check_transactional_id_limit() and charge_principal().
 -- Tables:    producers (read, written), and as force_abort() and change_transactional_id_count().
 --
 -- If the abort takes several commits, the first fences the previous producer, even if this call is never repeated, and
@@ -57,15 +57,9 @@ BEGIN
   END IF;
 
   IF _producer_row.expired IS DISTINCT FROM false THEN
-    IF change_transactional_id_count('', 1) > nullif(_max_ids, 0) THEN
-      PERFORM raise_error('producer_rejected', jsonb_build_object('limit', 'max_transactional_ids', 'reason', format(
-        'cannot create transactional id "%s": the cluster has reached max_transactional_ids (%s); raise that broker setting, '
-        'or lower transactional_id_expiration_ms', _transactional_id, _max_ids)));
-    END IF;
+    PERFORM check_transactional_id_limit(_transactional_id, _max_ids);
     _producer_row.created_by := charge_principal('max_transactional_ids', format('transactional id "%s"', _transactional_id));
-    IF _producer_row.created_by IS NOT NULL THEN
-      PERFORM change_transactional_id_count(_producer_row.created_by, 1);
-    END IF;
+    PERFORM change_transactional_id_count(_producer_row.created_by, 1);
   END IF;
   IF _producer_row.producer_epoch = 0 THEN
     INSERT INTO producers (transactional_id, producer_id, producer_epoch, session_epoch, created_by)
