@@ -38,6 +38,7 @@ struct cli {
   bool is_target_from_context; /* a context has supplied `broker`, `database` or both */
   enum command_target target;  /* set by cli_parse(); never TARGET_BROKER_OR_DATABASE */
   struct option_spec common[CLI_COMMON_OPTIONS];
+  struct options_given given;
 
   struct pgcursus *client; /* shared connection; NULL: not connected yet */
   /* If set, cli_connect() writes its error here (CLI_PROBLEM bytes) instead of to stderr. */

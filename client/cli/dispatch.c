@@ -161,6 +161,7 @@ int cli_main(int argc, char **argv) {
     return cli_finish_output();
   }
   struct option_usage usage = main_usage(&cli);
+  usage.given = &cli.given;
   int count = 0;
   switch (options_parse(&usage, argc, argv, &count)) {
     case OPTIONS_HELP_SHOWN:

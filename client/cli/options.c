@@ -1,6 +1,7 @@
 /* Table-driven option parsing and help output. */
 #include "options.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
@@ -85,14 +86,38 @@ static bool store_item(const struct option_spec *spec, const char *value, char *
   return true;
 }
 
-static bool store(const struct option_spec *spec, const char *value, char *problem, size_t size) {
+const char *options_given_value(const struct options_given *given, const void *target) {
+  for (size_t i = 0; i < given->count; i++) {
+    if (given->items[i].target == target) return given->items[i].value;
+  }
+  return NULL;
+}
+
+/* Returns false if the option already has another value, which this one would replace. */
+static bool note_given(struct options_given *given, const struct option_spec *spec,
+                       const char *value) {
+  if (given == NULL || spec->kind == OPTION_FLAG || spec->kind == OPTION_LIST) return true;
+  const char *earlier = options_given_value(given, spec->target);
+  if (earlier) return strcmp(earlier, value) == 0;
+  assert(given->count < OPTIONS_GIVEN_MAX);
+  given->items[given->count].target = spec->target;
+  given->items[given->count].value = value;
+  given->count++;
+  return true;
+}
+
+static bool store(const struct option_usage *usage, const struct option_spec *spec,
+                  const char *value, char *problem, size_t size) {
+  if (value == NULL) value = "true";
+  if (!note_given(usage->given, spec, value)) {
+    snprintf(problem, size, "is given twice, but takes only one value");
+    return false;
+  }
   switch (spec->kind) {
     case OPTION_FLAG:
       *(bool *)spec->target = true;
       return true;
     case OPTION_SWITCH:
-      *(const char **)spec->target = value ? value : "true";
-      return true;
     case OPTION_TEXT:
       *(const char **)spec->target = value;
       return true;
@@ -128,7 +153,8 @@ static enum option_outcome parse_long(const struct option_usage *usage, const ch
     value = words->values[words->next++];
   }
   char problem[96];
-  if (!store(spec, value, problem, sizeof problem)) return wrong(usage, word, length + 2, problem);
+  if (!store(usage, spec, value, problem, sizeof problem))
+    return wrong(usage, word, length + 2, problem);
   return OPTIONS_PARSED;
 }
 
@@ -150,7 +176,7 @@ static enum option_outcome parse_letters(const struct option_usage *usage, const
       if (!*value) value = words->values[words->next++];
     }
     char problem[96];
-    if (!store(spec, value, problem, sizeof problem)) return wrong(usage, shown, 2, problem);
+    if (!store(usage, spec, value, problem, sizeof problem)) return wrong(usage, shown, 2, problem);
     if (value) break;
   }
   return OPTIONS_PARSED;

@@ -34,6 +34,20 @@ struct option_spec {
   const char *help;         /* NULL: omitted from the help and from completions */
 };
 
+#define OPTIONS_GIVEN_MAX 64 /* more than any command has */
+
+/* The options with a single value that have been parsed so far. */
+struct options_given {
+  struct {
+    const void *target;
+    const char *value;
+  } items[OPTIONS_GIVEN_MAX];
+  size_t count;
+};
+
+/* The value that the command line has for the option with this target, or NULL. */
+const char *options_given_value(const struct options_given *given, const void *target);
+
 /* The target of a command, which determines the global options that it accepts (target.c). */
 enum command_target {
   TARGET_BROKER,
@@ -55,6 +69,7 @@ struct option_usage {
   size_t option_count;
   const struct option_spec *common; /* global options */
   size_t common_count;
+  struct options_given *given; /* if set, a second, different value for an option is an error */
   enum command_target target;
   bool stop_at_word;           /* stop at the first positional argument */
   bool takes_negative_numbers; /* a word such as -7 is a positional argument */

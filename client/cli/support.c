@@ -133,6 +133,7 @@ bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv
                int maximum, int *word_count, int *status) {
   usage.common = cli->common;
   usage.common_count = CLI_COMMON_OPTIONS;
+  usage.given = &cli->given;
   *word_count = 0;
   if (cli->completion) {
     *status = completion_print(cli, &usage);

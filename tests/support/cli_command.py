@@ -7,15 +7,16 @@ from harness import CLI, SLOWNESS, wait_until
 
 BENCH = CLI.with_name("pgcursus-bench")
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
-# No response arrives too late for the CLI. A test that needs a shorter timeout passes the option again.
+# No response arrives too late for the CLI.
 GENEROUS_TIMEOUT = ("--timeout-ms", "600000")
 EXIT_TIMEOUT = 20 * SLOWNESS  # seconds; ends a command that hangs
 
 
 def command_line(address, *arguments, program=CLI):
-    """`address` is None for a command that connects to no broker."""
-    broker = ("-b", address) if address else ()
-    return [program, *broker, *GENEROUS_TIMEOUT, *map(str, arguments)]
+    """`address` is None for a command that connects to no broker. `arguments` may replace it, and the timeout."""
+    broker = ("-b", address) if address and "-b" not in arguments else ()
+    timeout = () if "--timeout-ms" in arguments else GENEROUS_TIMEOUT
+    return [program, *broker, *timeout, *map(str, arguments)]
 
 
 def run(broker, *arguments, data=b""):

@@ -520,6 +520,12 @@ int cmd_consume(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
+  if (options_given_value(&cli->given, &values.attempts) && !values.command) {
+    return cli_error("consume: --attempts requires --exec");
+  }
+  if (options_given_value(&cli->given, &values.format) && cli->json) {
+    return cli_error("consume: -f cannot be used with --json");
+  }
   if (values.until) values.stop_at_end = true;
   if (cli->json) values.format = "json";
   status = check_options(&values);

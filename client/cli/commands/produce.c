@@ -394,6 +394,11 @@ static int check_options(struct produce_options *options) {
     return cli_error(
         "produce: --transactional-id cannot be used with --idempotent, --batch or --producer-id");
   }
+  bool has_weak_acks = strcmp(options->acks, "0") == 0 || strcmp(options->acks, "1") == 0;
+  if (options->transactional_id && (options->epoch > 0 || has_weak_acks)) {
+    return cli_error(
+        "produce: --transactional-id cannot be used with --epoch, --acks 0 or --acks 1");
+  }
   if (options->batch == 0) options->batch = DEFAULT_BATCH;
   return record_maker_check(&options->records);
 }

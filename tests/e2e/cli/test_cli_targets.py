@@ -162,3 +162,21 @@ def test_an_import_without_a_database_says_how_to_name_one(run):
 
 def test_an_invalid_boolean_does_not_disable_certificate_verification(run):
     assert 'invalid value "n" for PGCURSUS_TLS_INSECURE' in run("ping", PGCURSUS_TLS_INSECURE="n")[1]
+
+
+@pytest.mark.parametrize(
+    "line, error",
+    [
+        ("topic delete t -b 127.0.0.1:2", "-b: is given twice"),
+        ("acl create --topic a --topic b --principal eve --operation read --deny", "--topic: is given twice"),
+        ("topic trim t -p 0 --partition=1 --before 2", "--partition: is given twice"),
+        ("consume t --attempts 5", "requires --exec"),
+        ("consume t --json -f %o", "cannot be used with --json"),
+        ("produce t --transactional-id x --epoch 7", "cannot be used with --epoch"),
+        ("produce t --transactional-id x --acks 0", "--acks 0"),
+    ],
+)
+def test_a_value_that_would_have_no_effect_is_a_usage_error(line, error):
+    command = [CLI, "-b", "127.0.0.1:1", *line.split()]
+    done = subprocess.run(command, capture_output=True, text=True, input="", timeout=EXIT_TIMEOUT, env=ENVIRONMENT)
+    assert done.returncode == 2 and error in done.stderr
