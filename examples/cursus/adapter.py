@@ -91,7 +91,7 @@ log = logging.getLogger("adapter")
 
 
 class Failure(Exception):
-    """An error that the adapter logs and sends to the client, before it closes the connection."""
+    """An error that the adapter logs and sends to the client."""
 
     def __init__(self, code, reason, retryable=False):
         super().__init__(error_line(code, {"reason": reason}, retryable))
@@ -425,13 +425,18 @@ class Session:
     def run(self):
         self._client.settimeout(TIMEOUT_SECONDS)
         self._client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        request = self._read_request()
         with contextlib.ExitStack() as cleanup:
-            self._connect(cleanup)
-            self._relay(request)
             # The broker sends nothing between requests, so its socket becomes readable only when it closes.
-            while self._broker.connection not in self._wait_for_input():
-                self._relay(self._read_request())
+            while self._broker is None or self._broker.connection not in self._wait_for_input():
+                frame = self._read_frame()
+                try:
+                    request = translate_request(frame)
+                except Failure as failure:
+                    reject(self._client, failure)
+                    continue
+                if self._broker is None:
+                    self._connect(cleanup)
+                self._relay(request)
 
     def _connect(self, cleanup):
         host, port = self._options.broker
@@ -448,11 +453,11 @@ class Session:
         readable, _, _ = select.select([self._client, self._broker.connection], [], [], timeout)
         return readable
 
-    def _read_request(self):
+    def _read_frame(self):
         select.select([self._client], [], [])  # the timeout starts with the frame's first byte
         size = int.from_bytes(receive(self._client, 4), "big")
         check_size(size)
-        return translate_request(receive(self._client, size))
+        return receive(self._client, size)
 
     def _relay(self, request):
         self._broker.send(request)

@@ -249,6 +249,13 @@ def test_either_the_client_or_the_adapter_logs_in(cursus, start_broker, database
                 assert call(connection, "LIST").startswith(response)
 
 
+def test_a_connection_stays_usable_after_a_malformed_command(cursus, adapter):
+    with connect(cursus, adapter.address) as connection:
+        for _ in range(2):
+            assert "malformed_command" in call(connection, "READ_STREAM topic=t key=two words")
+            assert call(connection, "LIST").startswith("OK")
+
+
 def test_the_adapter_explains_its_own_errors(cursus, tmp_path):
     cases = {
         b"LIST": "broker_unavailable",
