@@ -47,7 +47,8 @@ static void resume_topic(struct reading *reading, const struct positions *positi
  * range. */
 static void resume_pattern(struct reading *reading, struct positions *positions) {
   struct position_key pattern_key = position_key(reading, 0);
-  pattern_key.log_id = 0; /* no topic has it */
+  pattern_key.log_id = 0;      /* no topic has it */
+  pattern_key.generation = -1; /* a client may keep its offset across a rebalance */
   int32_t leader_epoch;
   bool is_first = positions_find(positions, &pattern_key, &leader_epoch) == POSITION_UNKNOWN;
   for (unsigned i = 0; i < reading->fetcher.source_count; i++) {

@@ -446,6 +446,13 @@ def test_a_reset_for_one_topic_of_a_pattern_skips_nothing_in_another(
     assert poller.drain(second_client if reconnects else client) == ["a2", "b0", "b1", "b2"]
 
 
+def test_a_pattern_skips_nothing_after_a_rebalance(client, poller):
+    poller.add_topic("a", 3)
+    client.consume(poller.stem + "*", group=poller.stem, generation=1, batch=1)
+    poller.offset = 2
+    assert poller.drain() == ["a0", "a1", "a2"]
+
+
 def test_a_pattern_reports_records_that_were_removed_before_they_were_read(broker, client, poller):
     poller.add_topic("a", 2)
     topic = poller.add_topic("b", 3)
