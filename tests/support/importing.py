@@ -7,17 +7,15 @@ import subprocess
 import harness
 import kafka_clients
 import kafka_wire
-from cli_command import ENVIRONMENT, GENEROUS_TIMEOUT
+from cli_command import ENVIRONMENT, command_line
 
 WAIT = 60 * harness.SLOWNESS
 
 
 def run_import(source, target, *options):
     """Returns the exit status, the rows of the printed table by topic, and stderr."""
-    command = [harness.CLI, *GENEROUS_TIMEOUT, "import", "--json", "--from", source, "--database", target.dsn]
-    done = subprocess.run(
-        [*command, *map(str, options)], capture_output=True, text=True, timeout=3 * WAIT, env=ENVIRONMENT
-    )
+    command = command_line(None, "import", "--json", "--from", source, "--database", target.dsn, *options)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=3 * WAIT, env=ENVIRONMENT)
     assert not harness.SANITIZER_REPORT.search(done.stderr), done.stderr
     return done.returncode, {row["topic"]: row for row in map(json.loads, done.stdout.splitlines())}, done.stderr
 
