@@ -276,7 +276,8 @@ def test_an_upgrade_keeps_the_grants_and_views_on_the_functions_that_read(make_c
     database = restore(make_cluster(), dump)
     sql(
         database,
-        """SELECT pgcursus.create_topic('own', 1, '{"event_sourcing": true}');
+        """SELECT pgcursus.create_topic('own', 1);
+           UPDATE pgcursus_internal.topic_definitions SET event_sourcing = true WHERE name = 'own';
            SELECT pgcursus.append_stream('own', 'k'::text, 1, 'e', 'v'::text);
            CREATE VIEW public.own_view AS
            SELECT r.payload_text, s.event_type FROM pgcursus.records('own') r, pgcursus.read_stream('own', 'k') s;
