@@ -271,7 +271,7 @@ srwv("Subscribe", dict(subscription_id="s", topic=TOPIC, partitions=[{}], max_by
 # A subscription belongs to a connection, so these find none.
 srwv("Unsubscribe", dict(subscription_id="s"))
 srwv("StreamAck", dict(subscription_id="s", credit_bytes=1), ends_with=111)
-srwv("Nack", dict(topic=TOPIC))
+srwv("Nack", dict(topic="{routed_topic}"))
 srwv("Nack", dict(topic="{exhausted_topic}"), operation="produce", also=["fetch"], shows="routed_to_dlq True")
 srwv("CreateTopic", dict(name=NEW_TOPIC, partitions=1))
 srwv("DeleteTopic", dict(name=TOPIC))

@@ -18,7 +18,7 @@ NAME = re.compile(r"w\d+x-[a-z]+")  # the name of an object in any world
 PLACEHOLDER = re.compile(r"\{(\w+)\}")
 # The kinds of resource that a placeholder names. The other placeholders are state, such as a member ID.
 RESOURCES = {
-    "topic": "topic new_topic topic_id event_topic aggregate_topic compacted_topic exhausted_topic",
+    "topic": "topic new_topic topic_id event_topic aggregate_topic compacted_topic exhausted_topic routed_topic",
     "group": "group new_group crs2_group streams_group share_group",
     "transactional_id": "transactional_id crs2_transactional_id",
     "bucket": "bucket new_bucket",
@@ -114,12 +114,25 @@ class World:
     def compacted_topic(self):
         return self._create_topic(cleanup_policy="compact")
 
+    def _nacked_topic(self, is_routed):
+        sql(
+            self.root.dsn,
+            f"""INSERT INTO pgcursus_internal.nack_retries (log_id, partition, record_offset, is_routed, counts, expires_at)
+                SELECT log_id, 0, 0, {is_routed}, '{{"root": 3}}', now() + interval '1 day'
+                  FROM pgcursus_internal.topic_definition('{self.topic}')
+                    ON CONFLICT DO NOTHING""",
+        )
+        return self.topic
+
     @functools.cached_property
     def exhausted_topic(self):
-        """A topic whose record the next Nack moves to the dead-letter topic."""
-        for _ in range(3):
-            self.root.srwv("nack", topic=self.topic)
-        return self.topic
+        """A topic whose record the next Nack dead-letters: that of root, or of any user if nack_max_retries is 0."""
+        return self._nacked_topic(is_routed=False)
+
+    @functools.cached_property
+    def routed_topic(self):
+        """A topic whose record is already dead-lettered, so that a Nack needs no write access."""
+        return self._nacked_topic(is_routed=True)
 
     @functools.cached_property
     def topic_id(self):

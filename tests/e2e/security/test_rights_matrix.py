@@ -25,6 +25,7 @@ BATCH_SIZE = 24
 SETTINGS = dict(
     enable_sasl=True,
     require_metrics_auth=True,
+    nack_max_retries=0,
     group_initial_rebalance_delay_ms=0,
     consumer_heartbeat_check_ms=600000,  # other types of groups have their own session timeouts
 )
