@@ -42,7 +42,7 @@ bool pgcursus_parse_assignment(struct pgcursus_bytes text, struct pgcursus_assig
   if (list.length == 0) return true;
 
   char separator = memchr(list.data, ',', list.length) ? ',' : ' ';
-  if (list.data[list.length - 1] == separator) return false;
+  if (list.data[list.length - 1] == (uint8_t)separator) return false;
   struct slice word;
   while (text_take_item(&list, separator, &word)) {
     struct pgcursus_assigned item = {0};
