@@ -1,12 +1,27 @@
 """A member of a CRS2 consumer group that commits offsets, and the records for it to consume."""
 
-from harness import sql
+from crs2client import BrokerError
+from harness import sql, wait_until
 
 
 def fill(client, topic, count):
     """Publishes records whose payload is the topic's last character and a number from 0."""
     for number in range(count):
         client.publish(topic, f"{topic[-1]}{number}")
+
+
+def wait_for_log_start(broker, topic, log_start):
+    """A broker serves removed records from its cache until it is notified."""
+
+    def is_removed():
+        try:
+            client.consume(topic, offset=log_start - 1, standalone="true")
+        except BrokerError as error:
+            return error.code == "OFFSET_OUT_OF_RANGE"
+        return False
+
+    with broker.client() as client:
+        wait_until(is_removed, what=f"the log start offset {log_start}")
 
 
 def remove_records(broker, topic, log_start):
@@ -16,6 +31,7 @@ def remove_records(broker, topic, log_start):
         f"""SELECT pgcursus_internal.trim_partitions(ARRAY[log_id], '{{0}}', '{{{log_start}}}')
               FROM pgcursus_internal.topic_definitions WHERE name = '{topic}'""",
     )
+    wait_for_log_start(broker, topic, log_start)
 
 
 def member_of(client, group, topic, name="m"):

@@ -13,6 +13,7 @@ import pytest
 
 import cursus_sdk
 from balanced_brokers import port_of
+from crs2_consumer import wait_for_log_start
 from cursus_sdk import Adapter
 from harness import SLOWNESS, free_port, sql, wait_until
 
@@ -119,6 +120,7 @@ def test_a_group_that_retention_has_overtaken_resumes(cursus, start_broker, data
         client.publish("t", "retained")
         client.call("CREATE", topic="t", retention_bytes=1)
         wait_for_rows(broker, "SELECT committed, earliest_offset FROM pgcursus.group_lag", [["1", "2"]])
+        wait_for_log_start(broker, "t", 2)
         with consuming(cursus, adapter.address, "t", mode) as records:
             wait_for_commits(broker, "t", 3)
     assert {record.payload for record in records} == {"retained"}

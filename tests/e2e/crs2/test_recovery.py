@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 
-from crs2_consumer import Consumer, fill, remove_records
+from crs2_consumer import Consumer, fill, remove_records, wait_for_log_start
 from crs2_producer import Txn
 from crs2_stream import Stream
 from crs2_timeouts import EXPIRING_REQUESTS, REQUEST_TIMEOUT_SECONDS
@@ -210,8 +210,9 @@ RESETS = [("earliest", [2, 3]), ("latest", [3])]
 
 
 @pytest.mark.parametrize("policy, expected", RESETS)
-def test_a_group_that_retention_has_passed_resets_its_offset(app, broker, consumer, policy, expected):
+def test_a_group_that_retention_has_passed_resets_its_offset(app, broker, second_broker, consumer, policy, expected):
     remove_records(broker, consumer.topic, 2)
+    wait_for_log_start(second_broker, consumer.topic, 2)
     for _ in range(2):  # under the policy `error`, a restarted consumer must fail again
         bounds = fails("OFFSET_OUT_OF_RANGE", process, consumer)
         assert bounds == dict(requested="1", earliest="2", latest="3")
