@@ -2,6 +2,9 @@
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
+SET enable_seqscan = off;  -- the helpers inherit these from their entry points
+SET enable_bitmapscan = off;
+SET jit = off;
 ANALYZE producer_states, published_keys, srwv_transactions, srwv_transaction_writes, latest_keys, latest_producers;
 
 -- The rows and index entries of a table that this transaction has read.

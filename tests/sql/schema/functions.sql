@@ -69,9 +69,5 @@ SELECT is((SELECT array_agg(c.relname::text) FROM pg_class c
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o JOIN pg_proc p USING (oid)
             WHERE p.prosrc ~ '<< *16' AND o.proname NOT IN ('partition_lock_key', 'int_at')), NULL,
           'only_partition_lock_key_makes_keys_of_partitions');  -- the two key forms do not conflict
--- A scan that is disabled but unavoidable has a cost at which PostgreSQL compiles the statement for each execution.
-SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o JOIN pg_proc p USING (oid)
-            WHERE p.proconfig && '{enable_seqscan=off,enable_sort=off}' AND NOT p.proconfig @> '{jit=off}'), NULL,
-          'a_function_that_disables_a_scan_also_disables_jit');
 SELECT * FROM finish();
 ROLLBACK;

@@ -9,6 +9,7 @@ RETURNS TABLE (principal text, client_id text, producer_byte_rate bigint, consum
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT q.principal, q.client_id, q.producer_byte_rate, q.consumer_byte_rate, q.request_rate,
          q.max_groups, q.max_group_members, q.max_transactional_ids, q.max_subjects, q.max_topics

@@ -10,6 +10,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT d.token_id, d.hmac_digest, d.owner, d.requester, d.renewers, unix_ms(d.issued_at), unix_ms(d.expires_at),
          unix_ms(d.ends_at)

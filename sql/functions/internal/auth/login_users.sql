@@ -10,6 +10,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT u.principal, array_to_string(u.permissions, ','), u.scram_sha256::text, u.scram_sha512::text,
          credential_fingerprint(u.user_id, u.scram_sha256, u.scram_sha512), NULL, NULL, u.user_id

@@ -6,6 +6,7 @@ RETURNS TABLE (is_enforced boolean, producer_byte_rate bigint, consumer_byte_rat
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT s.enforces_quotas, q.producer_byte_rate, q.consumer_byte_rate, q.request_rate
     FROM cluster_settings s

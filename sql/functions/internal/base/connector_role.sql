@@ -4,8 +4,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.connector_role()
 RETURNS name
 LANGUAGE plpgsql STABLE PARALLEL RESTRICTED
-SET enable_seqscan = off
-SET jit = off
 AS $$
 BEGIN
   RETURN (SELECT s.role FROM pgcursus_internal.connector_steps s

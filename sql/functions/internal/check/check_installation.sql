@@ -15,7 +15,7 @@ RETURNS TABLE ("check" text, severity text, message text, advice text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 DECLARE
   _sees_sessions CONSTANT boolean := pg_has_role('pg_read_all_stats', 'USAGE');

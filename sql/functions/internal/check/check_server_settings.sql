@@ -12,6 +12,7 @@ RETURNS TABLE ("check" text, severity text, message text, advice text)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   -- In earlier releases, VACUUM can remove the transaction status that a queued notification needs. LISTEN then fails
   -- with "could not access status of transaction" (release notes of 15.16).

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.choose_probe_object(_address text, 
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 BEGIN
   may_write := owns_remote_store(_address) OR EXISTS (SELECT FROM remote_store s WHERE s.state = 'new');

@@ -18,7 +18,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_blockers(
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT (SELECT coalesce(json_agg(json_build_object(
                    'topic', h.topic, 'partition', h.partition, 'group', h."group", 'pid', h.pid, 'user', h."user",

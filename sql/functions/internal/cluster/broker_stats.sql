@@ -10,6 +10,7 @@ RETURNS TABLE (
 LANGUAGE sql VOLATILE SECURITY DEFINER ROWS 10
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT n.broker_id, n.version, n.clients,
          extract(epoch FROM greatest(n.reported_at, clock_timestamp() - interval '2 seconds'))::float8,

@@ -7,7 +7,7 @@ RETURNS TABLE (topic text, partition int, leader_epoch bigint, preferred_broker 
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT t.name, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.preferred_broker, p.high_watermark
     FROM topic_definitions t

@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.cluster_state(OUT wal_position bigi
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT (read_server('wal_position')).value::bigint,
          (SELECT n.broker_id

@@ -10,6 +10,7 @@ RETURNS SETOF text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 5
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 BEGIN
   IF current_setting('max_prepared_transactions') = '0'  -- see notify_brokers()

@@ -22,6 +22,7 @@ RETURNS TABLE (name text, interval_ms bigint, flags text[], call text, state_set
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 25
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 BEGIN
   RETURN QUERY

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.postgresql_stats(
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT (SELECT count(*)::int
             FROM pg_stat_activity a

@@ -8,6 +8,7 @@ RETURNS TABLE (broker_id text, address text, started_at timestamptz, last_seen t
 LANGUAGE sql VOLATILE SECURITY DEFINER ROWS 10
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT n.broker_id, n.address, n.started_at,
          CASE WHEN live.yes THEN clock_timestamp() ELSE coalesce(n.lost_at, clock_timestamp()) END,

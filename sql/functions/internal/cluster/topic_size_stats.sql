@@ -18,7 +18,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT t.name, t.partition_count, s.records, s.bytes, s.appended, s.appended_bytes, t.cleanup_policy, t.auth_policy,
          array_to_string(t.read_acl, ','), t.retention_ms, t.retention_bytes,

@@ -11,7 +11,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_connector_table(
 RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET jit = off
 AS $$
 BEGIN
   PERFORM reject_connector('column "%s" of table "%s" does not exist', c, _settings.object_name)

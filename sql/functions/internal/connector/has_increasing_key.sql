@@ -7,7 +7,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.has_increasing_key(_table oid)
 RETURNS boolean
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
-SET jit = off
 SET quote_all_identifiers = off
 AS $$
   SELECT EXISTS (

@@ -10,7 +10,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.role_settings(_role name, _schema r
 RETURNS TABLE (name text, value text)
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
-SET jit = off
 AS $$
 DECLARE
   _role_id CONSTANT oid := quote_ident(_role)::regrole::oid;

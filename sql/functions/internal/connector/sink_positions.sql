@@ -8,8 +8,6 @@ RETURNS TABLE (topic text, group_id bigint, log_id bigint, partition int, commit
                earliest bigint)
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET jit = off
 AS $$
 BEGIN
   RETURN QUERY

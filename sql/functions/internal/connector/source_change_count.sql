@@ -9,7 +9,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.source_change_count(_settings pgcur
 RETURNS bigint
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET jit = off
 AS $$
 DECLARE
   _table CONSTANT oid := (find_connector_object(_settings)).object;

@@ -13,9 +13,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.search_partition(
   OUT base_offsets bigint[], OUT offsets bigint[], OUT times timestamptz[], OUT reached bigint)
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -9,6 +9,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT b.name, b.max_history, b.max_value_bytes, (extract(epoch FROM b.ttl) * 1000)::bigint, b.created_at,
          coalesce(t.revision, 0), t.created_at

@@ -11,7 +11,7 @@ RETURNS TABLE (dead_letter_topic text, dead_letters json, older bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   WITH found AS MATERIALIZED (
     SELECT d.* FROM dead_letter_offsets(_group, _letters, _before) d

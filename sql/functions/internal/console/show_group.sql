@@ -10,7 +10,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT g."group", g.type, g.state, g.protocol_type, g.assignor, g.generation, g.selector, g.selector_text,
          to_json(g.topics), g.last_rebalance, g.registered_at,

@@ -16,7 +16,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT g."group", g.type, g.state, g.protocol_type, g.members, to_json(g.topics), g.partitions, l.lag,
          l.oldest_unread_at, l.committed, l.committed_at, count(*) OVER ()

@@ -8,6 +8,7 @@ RETURNS TABLE (revision bigint, created_at timestamptz, operation text, bytes in
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT e.revision, e.created_at, CASE e.operation WHEN kv_operation('put') THEN 'put' ELSE 'delete' END,
          CASE e.operation WHEN kv_operation('put') THEN octet_length(e.value) END,

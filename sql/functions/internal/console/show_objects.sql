@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_objects(
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 SET plan_cache_mode = force_custom_plan  -- so that the prefix becomes an index range
 AS $$
 #print_strict_params off

@@ -11,7 +11,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT g.name, p.is_paused, p.is_ordered, to_json(g.topics),
          (SELECT coalesce(json_agg(b ORDER BY b.topic COLLATE "C"), '[]')

@@ -9,8 +9,8 @@ RETURNS TABLE (files json)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 SET TimeZone = 'UTC'
-SET jit = off
 AS $$
   SELECT (SELECT coalesce(json_agg(json_build_object(
                    'url', (SELECT s.url FROM remote_store s) || '/' || o.key, 'partition', o.partition,

@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_server(
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT current_setting('server_version'), host(inet_server_addr()) || ':' || inet_server_port(), current_database(),
          pg_postmaster_start_time(), nullif(current_setting('synchronous_standby_names'), ''),

@@ -7,7 +7,7 @@ RETURNS TABLE (store text, created_at timestamptz, objects bigint, bytes bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT s.name, s.created_at, t.objects, t.bytes
     FROM object_stores s

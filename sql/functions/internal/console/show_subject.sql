@@ -8,6 +8,7 @@ RETURNS TABLE (subject text, compatibility text, is_compatibility_inherited bool
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT _subject, s.compatibility, s.own_compatibility IS NULL, s.mode, json_agg(v ORDER BY v.version DESC)
     FROM (SELECT v.version, v.schema_id AS id, t.schema_type AS type, v.is_deleted,

@@ -9,6 +9,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT v.subject, t.schema_type, v.version, v.schema_id, s.count, r.compatibility, v.registered_at
     FROM (SELECT v.subject, max(v.version) AS latest, count(*) AS count

@@ -6,7 +6,7 @@ RETURNS TABLE (topic text, oldest_at timestamptz, newest_at timestamptz)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT t.name, min(coalesce(ends.offloaded_at, ends.oldest_at)), max(ends.newest_at)
     FROM topic_definitions t

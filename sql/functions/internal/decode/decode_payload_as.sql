@@ -4,6 +4,7 @@ RETURNS jsonb
 LANGUAGE plpgsql STABLE STRICT SECURITY DEFINER COST 10000
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 SET extra_float_digits = 1
 AS $$
 #print_strict_params off

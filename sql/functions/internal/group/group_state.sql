@@ -8,6 +8,7 @@ RETURNS text
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT CASE WHEN NOT EXISTS (SELECT FROM live_members(_g.group_id)) THEN 'Empty'
               WHEN _g.group_type IS NULL

@@ -10,6 +10,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT g.name, group_state(g), count_live_members(g.group_id)::int, l.topic,
          l.partition, l.committed, l.earliest_offset, l.stable_offset

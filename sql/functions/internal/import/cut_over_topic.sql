@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.cut_over_topic(_topic text, _end_of
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -14,6 +14,7 @@ RETURNS TABLE (
   is_packed boolean)
 LANGUAGE sql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT i.partition, t.log_id, t.is_importing, t.cleanup_policy LIKE '%compact', l.log_start_offset,
          coalesce(i.cut_over_offset, l.end_offset), i.source_start,

@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.skip_to_offset(
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

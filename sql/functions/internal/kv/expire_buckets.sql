@@ -9,6 +9,8 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.expire_buckets(OUT done bigint, OUT
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+SET enable_hashjoin = off SET enable_mergejoin = off
 AS $$
 DECLARE
   _bucket     pg_catalog.record;

@@ -8,9 +8,7 @@ RETURNS TABLE (has_bucket boolean, revision bigint, created_at timestamptz, byte
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 10
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 BEGIN
   RETURN QUERY

@@ -9,11 +9,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.trim_bucket(_bucket_id bigint, _max
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET jit = off
 AS $$
 DECLARE
   _removed bigint;

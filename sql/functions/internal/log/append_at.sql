@@ -26,10 +26,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_at(
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET enable_bitmapscan = off
--- The penalty on sequential scans would otherwise make PostgreSQL compile the queries of record_epoch_end().
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

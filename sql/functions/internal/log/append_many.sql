@@ -13,6 +13,7 @@ RETURNS pgcursus_internal.append_result[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 DECLARE
   _results        pgcursus_internal.append_result[] := array_fill(NULL::append_result, ARRAY[cardinality(_requests)]);

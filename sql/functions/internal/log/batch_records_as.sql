@@ -15,11 +15,8 @@ RETURNS TABLE (
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 100
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_bitmapscan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 SET enable_memoize = off
-SET jit = off
 AS $$
 DECLARE
   _log_id CONSTANT bigint := (readable_topic(verified_caller(_ticket), 'fetch', _topic, _partition)).log_id;

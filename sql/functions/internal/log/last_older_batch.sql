@@ -13,10 +13,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.last_older_batch(_log_id bigint, _p
 RETURNS pgcursus_internal.older_batch
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

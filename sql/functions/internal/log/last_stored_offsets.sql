@@ -1,5 +1,4 @@
--- last_stored_offsets: the last offset of the last stored row of several partitions. Only partition_bounds() calls it,
--- and supplies the planner settings.
+-- last_stored_offsets: the last offset of the last stored row of several partitions. Only partition_bounds() calls it.
 --
 -- Arguments: _log_ids, _partitions  the partitions, as parallel arrays.
 -- Returns:   one element per pair, in order; NULL without a row. See partition_tail() for how it relates to the end.

@@ -13,10 +13,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.offset_at_timestamp(_log_id bigint,
 RETURNS bigint
 LANGUAGE plpgsql STABLE STRICT
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
--- Use the index even if the statistics say that the table is small.
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

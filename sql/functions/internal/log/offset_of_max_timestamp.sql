@@ -10,9 +10,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.offset_of_max_timestamp(_log_id big
 RETURNS bigint
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -12,9 +12,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.append_locked_outbox_records(_ids bigint[])
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 DECLARE
   _count  bigint := 0::bigint;

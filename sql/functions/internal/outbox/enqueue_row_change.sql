@@ -25,8 +25,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_row_change(
   _headers bytea)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET enable_seqscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -10,10 +10,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.flush_outbox(
   _log_id bigint, _partition int, _before_id bigint DEFAULT 9223372036854775807)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
--- Use the index even if the statistics say that the table is empty.
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 DECLARE
   _ids bigint[];

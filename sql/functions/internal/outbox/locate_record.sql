@@ -8,9 +8,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.locate_record(_log_id bigint, _id bigint)
 RETURNS pgcursus.publish_state
 LANGUAGE plpgsql STABLE
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

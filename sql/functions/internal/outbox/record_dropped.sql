@@ -6,8 +6,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.record_dropped(_log_ids bigint[], _ids bigint[], _originals bigint[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET enable_seqscan = off
-SET jit = off
 AS $$
 BEGIN
   INSERT INTO dropped_records (log_id, id, duplicate_of) SELECT * FROM unnest(_log_ids, _ids, _originals)

@@ -7,11 +7,6 @@ RETURNS TABLE (
   record_offset bigint, id bigint, key bytea, payload bytea, created_at timestamptz, event_type text, metadata text,
   headers jsonb, byte_count int)
 LANGUAGE plpgsql STABLE ROWS 1
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET enable_sort = off
-SET jit = off
 AS $$
 DECLARE
   _range int8range;

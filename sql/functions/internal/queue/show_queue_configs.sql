@@ -9,6 +9,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT n.name, p.max_attempts, p.lease_ms * interval '1 millisecond', p.backoff_ms * interval '1 millisecond',
          justify_hours(p.max_backoff_ms * interval '1 millisecond'), justify_hours(p.max_hold_ms * interval '1 millisecond'),

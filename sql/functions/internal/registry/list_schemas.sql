@@ -11,6 +11,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT c.schema_id, c.version, t.schema_type, t.schema_text, references_of(c.schema_id)::text, t.guid, t.contract::text,
          c.subject, c.is_deleted, (extract(epoch FROM c.registered_at) * 1000)::bigint

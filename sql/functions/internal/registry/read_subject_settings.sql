@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.read_subject_settings(
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT r.compatibility, r.mode, s.compatibility, s.mode, to_json(r)::text,
          json_build_object('compatibility', s.compatibility, 'mode', s.mode, 'normalizes', s.normalizes,

@@ -9,6 +9,7 @@ RETURNS TABLE (topic text, partition_count int, cleanup_policy text, segment_cou
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT t.name, t.partition_count, t.cleanup_policy,
          t.partition_count + (SELECT count(*) FROM log_segments s WHERE s.log_id = t.log_id),

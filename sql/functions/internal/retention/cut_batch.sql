@@ -13,11 +13,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.cut_batch(_log_id bigint, _partitio
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
--- stream_versions must be read by key, whatever its statistics say.
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE
@@ -49,10 +44,13 @@ BEGIN
   END IF;
   UPDATE stream_versions v
      SET base_offset = _to
-    FROM record_batches b, unnest(b.keys, b.aggregate_versions) AS e (key, version)
-   WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset
-     AND v.log_id = _log_id AND v.stream_key = short_key(e.key) AND v.version = e.version
-     AND v.partition = _partition AND v.base_offset = _base_offset AND v.record_offset >= _to;
+   WHERE v.ctid = ANY (ARRAY(
+           SELECT (SELECT o.ctid  -- one lookup for each event, whatever the statistics
+                     FROM stream_versions o
+                    WHERE o.log_id = _log_id AND o.stream_key = short_key(e.key) AND o.version = e.version
+                      AND o.partition = _partition AND o.base_offset = _base_offset AND o.record_offset >= _to)
+             FROM record_batches b, unnest(b.keys, b.aggregate_versions) AS e (key, version)
+            WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset));
   PERFORM keep_records(_log_id, _partition, _base_offset, _cut.keep, _cut.removed_bytes);
   UPDATE record_batches b
      SET base_offset = _to,

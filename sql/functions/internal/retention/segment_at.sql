@@ -8,10 +8,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.segment_at(_log_id bigint, _partiti
 RETURNS pgcursus_internal.log_segments
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
--- The cached plan must use the index even if the table was small when it was planned.
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -10,8 +10,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.unindex_latest(
 RETURNS pgcursus_internal.cleaner_states
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

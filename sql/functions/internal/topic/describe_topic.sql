@@ -17,6 +17,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT t.*, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.log_start_offset, e.end_offset, p.preferred_broker,
          e.high_watermark

@@ -11,6 +11,7 @@ RETURNS text[]
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT CASE WHEN count(p.preferred_broker) > 0 THEN array_agg(coalesce(p.preferred_broker, '') ORDER BY p.partition) END
     FROM partition_states p

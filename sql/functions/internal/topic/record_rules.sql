@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.record_rules(
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT coalesce(t.max_batch_bytes, -1),
          coalesce((t.configs ->> 'message.timestamp.after.max.ms')::bigint, topic_config_default('message.timestamp.after.max.ms')),

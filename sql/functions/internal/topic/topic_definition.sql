@@ -9,6 +9,7 @@ RETURNS SETOF pgcursus_internal.topic_description
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT t.name, t.log_id, t.partition_count, t.replication_factor, t.idempotent,
          t.event_sourcing, t.aggregate_replay, t.min_in_sync_replicas, t.cleanup_policy,

@@ -16,6 +16,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT p.transactional_id, producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)),
          coalesce(p.session_epoch, p.producer_epoch) % 32768,

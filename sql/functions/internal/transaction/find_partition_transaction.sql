@@ -9,6 +9,7 @@ RETURNS TABLE (transactional_id text, transaction_id bigint, epoch bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT t.transactional_id, t.transaction_id, t.producer_epoch % 32768
     FROM transaction_partitions x

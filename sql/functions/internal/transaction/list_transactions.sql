@@ -11,6 +11,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 10
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT x.transactional_id, x.producer_id, x.producer_epoch, x.state,
          floor(extract(epoch FROM x.age) * 1000)::bigint, x.messages, x.offsets, x.blocked_records,

@@ -8,6 +8,7 @@ RETURNS TABLE (principal text, address text, protocol text, operation text, obje
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 DECLARE
   _client  CONSTANT pg_catalog.jsonb := current_client();

@@ -13,8 +13,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.charge_principal(_limit text, _obje
 RETURNS text
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off  -- avoids serialization conflicts with other principals
-SET jit = off  -- the cost of a disabled scan would trigger JIT
 AS $$
 DECLARE
   _principal CONSTANT text := current_client() ->> 'user';

@@ -6,8 +6,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.check_group_size(_group pgcursus_in
 RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off  -- avoids serialization conflicts with other groups
-SET jit = off  -- the cost of a disabled scan would trigger JIT
 AS $$
 DECLARE
   _maximum CONSTANT bigint := principal_limit(current_client() ->> 'user', 'max_group_members');

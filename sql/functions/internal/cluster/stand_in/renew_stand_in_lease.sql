@@ -5,8 +5,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.renew_stand_in_lease(_lease pgcursus_internal.stand_in_leases, _duration interval)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET enable_seqscan = off
-SET jit = off
 AS $$
 BEGIN
   _lease.expires_at := clock_timestamp() + _duration;

@@ -6,8 +6,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.stand_in_lease()
 RETURNS pgcursus_internal.stand_in_leases
 LANGUAGE plpgsql VOLATILE
-SET enable_seqscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -7,7 +7,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.consumer_group_assign(_g pgcursus_internal.group_definitions)
 RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
-SET jit = off
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #print_strict_params off

@@ -11,9 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.consumer_group_assign_uniform(
   _group_id bigint, _members text[], _log_ids bigint[], _size bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET enable_seqscan = off  -- the table may have been empty when the statements were planned
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET jit = off
 AS $$
 DECLARE
   _member    record;

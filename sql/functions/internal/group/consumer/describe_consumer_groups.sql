@@ -13,6 +13,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   WITH named AS MATERIALIZED (
     SELECT g.*, group_state(g) AS state FROM group_definitions g WHERE g.registered AND g.name = ANY (_groups)

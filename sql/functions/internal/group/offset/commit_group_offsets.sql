@@ -22,6 +22,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.commit_group_offsets(
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 DECLARE
   _checked pg_catalog.record := check_group_offsets(_group, _member, _generation, _force, _log_ids, _partitions, _instance);

@@ -4,10 +4,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.committed_offset(_group_id bigint, _log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
--- The cached plan must use the index even if the table was small when it was planned.
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 BEGIN
   RETURN (

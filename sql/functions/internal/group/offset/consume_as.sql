@@ -5,11 +5,8 @@ RETURNS SETOF pgcursus.log_record
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
--- See read() for these settings.
-SET enable_seqscan = off
-SET enable_bitmapscan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 SET enable_sort = off
-SET jit = off
 AS $$
 #print_strict_params off
 #variable_conflict use_column

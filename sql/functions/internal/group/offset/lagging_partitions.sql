@@ -10,9 +10,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.lagging_partitions(_group_id bigint
 RETURNS TABLE (partition int, next_offset bigint, end_offset bigint)
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 BEGIN
   RETURN QUERY

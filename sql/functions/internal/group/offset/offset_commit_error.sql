@@ -8,10 +8,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.offset_commit_error(
 RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
--- The cached plan must use the index even if the table was small when it was planned.
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 BEGIN
   RETURN (

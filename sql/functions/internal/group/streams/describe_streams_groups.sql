@@ -8,7 +8,7 @@ RETURNS TABLE (name text, state text, description jsonb)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT g.name, group_state(g), jsonb_build_object(
            'epoch', g.generation, 'assignment_epoch', g.assignment_epoch, 'assignor', g.protocol,

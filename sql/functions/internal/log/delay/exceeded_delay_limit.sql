@@ -10,9 +10,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.exceeded_delay_limit(_log_id bigint, _count int)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
--- A sequential scan would make SERIALIZABLE publishers conflict with each other.
-SET enable_seqscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

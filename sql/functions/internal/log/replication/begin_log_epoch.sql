@@ -11,8 +11,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.begin_log_epoch()
 RETURNS int
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET jit = off
 AS $$
 DECLARE
   _old CONSTANT int := log_epoch();

@@ -9,10 +9,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.high_watermark(_log_id bigint, _par
 RETURNS bigint
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET plan_cache_mode = force_generic_plan
-SET jit = off
 AS $$
 BEGIN
   RETURN (SELECT t.high_watermark FROM partition_tail(_log_id, _partition) t);

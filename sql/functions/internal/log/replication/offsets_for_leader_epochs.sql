@@ -13,6 +13,7 @@ RETURNS TABLE (current_epoch int, leader_epoch int, end_offset bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT c.epoch::int,
          CASE WHEN q.epoch > c.epoch THEN -1 ELSE least(q.epoch, e.epoch + p.leader_epoch) END::int,

@@ -7,9 +7,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.replication_limit(_log_id bigint, _partition int, _read_committed boolean)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 BEGIN
   RETURN (SELECT least(w.high_watermark, CASE WHEN _read_committed THEN w.stable_offset END)

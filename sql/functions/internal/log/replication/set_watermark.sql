@@ -12,9 +12,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.set_watermark(_log_id bigint, _partition int, _end_offset bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

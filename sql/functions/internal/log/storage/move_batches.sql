@@ -13,9 +13,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.move_batches(_storage pgcursus_inte
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -11,9 +11,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.storage_table_live_bytes(_storage i
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -9,11 +9,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.storage_table_partitions(_storage i
 RETURNS TABLE (log_id bigint, partition int, earliest bigint, needed_bytes bigint)
 LANGUAGE plpgsql VOLATILE ROWS 500
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET jit = off
 AS $$
 BEGIN
   RETURN QUERY EXECUTE format($sql$
@@ -62,10 +57,16 @@ BEGIN
             WHERE b.log_id = h.log_id AND b.partition = h.partition
             ORDER BY b.base_offset DESC
             LIMIT 1) l
-      LEFT JOIN (topic_definitions t JOIN partition_states p USING (log_id))
-        ON t.log_id = h.log_id AND p.partition = h.partition
-      LEFT JOIN cleaner_states u
-        ON u.log_id = h.log_id AND u.partition = h.partition AND u.measured_offset > l.last_offset
+      LEFT JOIN LATERAL (  -- OFFSET 0: one lookup for each partition, whatever the statistics
+           SELECT s.log_id, s.earliest_offset
+             FROM topic_definitions t, partition_states s
+            WHERE t.log_id = h.log_id AND s.log_id = h.log_id AND s.partition = h.partition
+           OFFSET 0) p ON true
+      LEFT JOIN LATERAL (
+           SELECT c.*
+             FROM cleaner_states c
+            WHERE c.log_id = h.log_id AND c.partition = h.partition AND c.measured_offset > l.last_offset
+           OFFSET 0) u ON true
      ORDER BY h.n$sql$, format('record_batches_%s', _storage)) USING _log_id, _partition;
 END
 $$;

@@ -15,10 +15,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_records(
   _duration_ms bigint, _error text, _max_attempts int DEFAULT NULL)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -10,8 +10,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.prefetch_jobs(
   _position pgcursus_internal.queue_positions, _offsets int8multirange, _next_offset bigint, _is_ordered boolean)
 RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
-SET enable_sort = off
-SET jit = off
 AS $$
 BEGIN
   IF _is_ordered THEN

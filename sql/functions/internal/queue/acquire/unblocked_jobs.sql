@@ -10,8 +10,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.unblocked_jobs(
   _position pgcursus_internal.queue_positions, _is_prefetched boolean, _from bigint, _max_count bigint)
 RETURNS TABLE (row_id tid, job pgcursus_internal.queue_deliveries)
 LANGUAGE plpgsql VOLATILE ROWS 1
-SET enable_sort = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -14,11 +14,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.visible_offsets(
   _uncommitted boolean DEFAULT false,
   OUT offsets int8multirange, OUT next_offset bigint, OUT byte_count bigint)
 LANGUAGE plpgsql STABLE
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET enable_sort = off
-SET jit = off
 AS $$
 DECLARE
   _max_ranges CONSTANT int := 100;

@@ -17,9 +17,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.copy_dead_letters(
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off  -- the cost of a disabled scan would trigger JIT
 AS $$
 DECLARE
   _target bigint := dead_letter_topic(_log_id, _suffix);

@@ -11,7 +11,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.dead_letter_offsets(
   _group text, _letters text, _before bigint, OUT offsets int8multirange, OUT stopped_at bigint)
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET jit = off
 AS $$
 DECLARE
   _log_id CONSTANT bigint := (SELECT t.log_id FROM topic_definitions t WHERE t.name = _letters);

@@ -11,6 +11,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT count(*)::int, partition_end(_log_id, _partition), array_agg((r.record_offset - _first)::int),
          array_agg(r.payload), array_agg(r.key), array_agg(r.unix_ms), array_agg(r.event_type),

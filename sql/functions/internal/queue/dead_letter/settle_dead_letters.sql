@@ -14,9 +14,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.settle_dead_letters(
   OUT settled bigint, OUT skipped bigint, OUT continue_before bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -12,9 +12,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.cancel_queue_job(
   _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _id bigint, _may_write boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 DECLARE
   _job       job_state;

@@ -9,9 +9,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_job(_group_id bigint, _log_id bigint, _id bigint)
 RETURNS pgcursus.job_state
 LANGUAGE plpgsql STABLE
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

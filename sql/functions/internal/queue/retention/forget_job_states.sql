@@ -10,8 +10,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.forget_job_states(
   _log_id bigint, _partition int, _from bigint, _end bigint, _kept int8multirange)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET enable_seqscan = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

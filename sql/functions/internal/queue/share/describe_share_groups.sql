@@ -7,6 +7,7 @@ RETURNS TABLE (name text, member_id text, rack_id text, client_id text, client_h
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT g.name, m.member_id, m.rack_id, m.client_id, m.client_host, m.topics, g.generation
     FROM group_definitions g

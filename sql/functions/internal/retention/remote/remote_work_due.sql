@@ -6,9 +6,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.remote_work_due(OUT has_transfers b
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 BEGIN
   has_transfers := EXISTS (SELECT FROM cleaner_states u WHERE u.transfer_at <= now());

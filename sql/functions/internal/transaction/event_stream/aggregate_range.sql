@@ -18,6 +18,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT p.*, CASE WHEN r.last_version = w.last_sequence THEN r.event_count ELSE 0 END, r.versions,
          r.offsets, r.event_ids, r.event_types, r.payloads

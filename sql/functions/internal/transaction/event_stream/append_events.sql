@@ -35,12 +35,8 @@ RETURNS pgcursus_internal.append_events_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
--- The plan is cached, and may have been made while the tables were small.
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_bitmapscan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 SET enable_sort = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -11,13 +11,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.stream_events(
 RETURNS pgcursus_internal.stream_events
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET enable_sort = off
-SET jit = off
 AS $$
 #print_strict_params off
 DECLARE

@@ -6,20 +6,15 @@
 -- Tables:    stream_versions, record_batches (read).
 --
 -- A merge join of index and log takes less than half the time of a lookup per event. A row has at most one event of a
--- stream (append_events()), so offset order is version order.
+-- stream (append_events()), so offset order is version order. The function exists for that plan, and is the only helper
+-- with planner options of its own.
 CREATE OR REPLACE FUNCTION pgcursus_internal.stream_events_dense(
   _log_id bigint, _partition int, _stream_key bytea, _first_version bigint, _last_version bigint,
   _earliest_offset bigint, _first_base bigint, _last_base bigint)
 RETURNS pgcursus_internal.stream_events
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET enable_hashjoin = off
-SET enable_nestloop = off
-SET enable_sort = on
-SET jit = off
+SET enable_mergejoin = on SET enable_nestloop = off SET enable_sort = on
 AS $$
 #print_strict_params off
 DECLARE

@@ -9,6 +9,7 @@ RETURNS text
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   INSERT INTO srwv_transactions (transaction_id, producer, deadline, created_by)
   VALUES (replace(gen_random_uuid()::text, '-', ''), _producer, clock_timestamp() + _timeout_ms * interval '1 millisecond',
