@@ -2,24 +2,19 @@
 
 import time
 
-# The jobs have been removed from the log, which take() does not notice while they are not due.
-FILL = """INSERT INTO pgcursus_internal.queue_deliveries (
-            log_id, partition, group_id, first_offset, delivery_count, offsets, leased_until, available_at)
-          SELECT log_id, 0, group_id, -n, 1, int8multirange(int8range(-n, 1 - n)),
-                 CASE WHEN %(is_leased)s THEN now() + '1 h' END, now() + '1 h'
-            FROM pgcursus_internal.topic_definitions JOIN pgcursus_internal.group_definitions USING (name),
-                 generate_series(1, %(jobs)s) n
-           WHERE name = %(name)s"""
+FILL = """SELECT count(CASE WHEN NOT %(is_leased)s THEN pgcursus.retry(receipt, '1 h') END)
+            FROM pgcursus.take(%(name)s, %(name)s, %(jobs)s, '1 h', concurrent => true)"""
 
 
 def checking_take(rig, name, jobs=0, is_leased=True):
     """Returns the cost function of the call that looks for expired leases."""
     execute = rig.session.execute
     execute(f"SELECT pgcursus.create_topic('{name}', 1)")
-    execute(f"SELECT pgcursus.publish_batch_now('{name}', NULL::text[], array_fill('x'::text, ARRAY[200]))")
+    execute(f"SELECT pgcursus.publish_batch_now('{name}', NULL::text[], array_fill('x'::text, ARRAY[{jobs + 200}]))")
     settle = f"SELECT pgcursus.acknowledge(receipt) FROM pgcursus.take('{name}', '{name}', 1, '1 ms')"
+    if jobs:
+        execute(FILL, dict(name=name, jobs=jobs, is_leased=is_leased))
     execute(settle)
-    execute(FILL, dict(name=name, jobs=jobs, is_leased=is_leased))
 
     def measure():
         execute(settle)

@@ -56,6 +56,15 @@ CASE
     ELSE VALUE IS NULL
 END);
 
+CREATE TYPE work_reason AS ENUM (
+  'start',
+  'redeliveries',
+  'expiries',
+  'changes',
+  'jobs',
+  'one_job'
+);
+
 -- The source of audit_events.event_id.
 CREATE SEQUENCE audit_event_ids AS bigint;
 
@@ -1250,25 +1259,6 @@ CREATE TABLE offset_trim_progress (
   CONSTRAINT offset_trim_progress_id_check CHECK (id)
 );
 
--- The keys of ordered queues that may have another first job, until mark_blocked_jobs() has checked them.
-CREATE TABLE order_key_changes (
-  -- Log ID.
-  log_id bigint NOT NULL,
-  -- Partition number.
-  partition integer NOT NULL,
-  -- See group_definitions.
-  group_id bigint NOT NULL,
-  -- Of the job's row in queue_deliveries; 0 for a new row.
-  first_offset bigint NOT NULL,
-  -- Of that row.
-  order_key bytea NOT NULL,
-  -- A prefetched job was removed.
-  was_prefetched boolean NOT NULL DEFAULT false,
-  -- Keeps inserts from conflicting.
-  id uuid NOT NULL DEFAULT gen_random_uuid(),
-  CONSTRAINT order_key_changes_pkey PRIMARY KEY (log_id, partition, group_id, first_offset, id)
-) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
-
 -- The records that a transaction has published for each key of an outbox() table; see enqueue_row_change(). Only
 -- that transaction uses the row, and the relay deletes it with the key's records.
 CREATE UNLOGGED TABLE outbox_key_states (
@@ -1522,6 +1512,31 @@ CREATE TABLE push_claims (
 );
 CREATE INDEX push_claims_claimed_at ON push_claims (claimed_at);
 
+-- Changes to queue_deliveries that the queue's position does not reflect yet; see apply_queue_changes(). A
+-- transaction that settles or returns a job does not hold the partition's lock, and an insert here never waits
+-- or conflicts.
+CREATE TABLE queue_changes (
+  -- Log ID.
+  log_id bigint NOT NULL,
+  -- Partition number.
+  partition integer NOT NULL,
+  -- See group_definitions.
+  group_id bigint NOT NULL,
+  -- See current_commit_horizon().
+  xid xid8 NOT NULL DEFAULT pg_current_xact_id(),
+  -- The delivery_span() of a returned row.
+  span int8range,
+  -- Of that row.
+  available_at timestamp with time zone,
+  -- A key that may have another first job.
+  order_key bytea,
+  -- A prefetched job of that key was removed.
+  was_prefetched boolean NOT NULL DEFAULT false,
+  -- Keeps inserts from conflicting.
+  id uuid NOT NULL DEFAULT gen_random_uuid(),
+  CONSTRAINT queue_changes_pkey PRIMARY KEY (log_id, partition, group_id, xid, id)
+) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
+
 -- In-flight records of share groups: acquired, or available for redelivery. A row holds the records that one
 -- consumer acquired together, and is deleted when the last is acknowledged. No row starts within the range of
 -- another, so first_offset locates the row of any offset.
@@ -1542,7 +1557,7 @@ CREATE TABLE queue_deliveries (
   holder text COLLATE "C",
   -- Unacknowledged offsets.
   offsets int8multirange NOT NULL,
-  -- The end of the backoff, if leased_until is NULL.
+  -- The end of the backoff; -infinity without one.
   available_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
   -- Size of the last delivery. Repeated failures halve it; see redelivery_limit().
   batch_size bigint NOT NULL DEFAULT 1,
@@ -1583,11 +1598,9 @@ CREATE TABLE queue_deliveries (
   is_blocked boolean NOT NULL DEFAULT false,
   CONSTRAINT queue_deliveries_pkey PRIMARY KEY (log_id, partition, group_id, first_offset)
 ) WITH (fillfactor=70, vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
+CREATE INDEX queue_deliveries_available ON queue_deliveries (log_id, partition, group_id, is_prefetched, available_at, (first_offset + 0)) WHERE leased_until IS NULL AND NOT is_blocked;
 CREATE INDEX queue_deliveries_leased ON queue_deliveries (log_id, partition, group_id, leased_until) WHERE isfinite(leased_until);
-CREATE INDEX queue_deliveries_order_key ON queue_deliveries (order_key, is_blocked, first_offset) WHERE order_key IS NOT NULL;
-CREATE INDEX queue_deliveries_prefetched ON queue_deliveries (log_id, partition, group_id, first_offset) WHERE is_prefetched;
-CREATE INDEX queue_deliveries_unblocked ON queue_deliveries (log_id, partition, group_id, is_prefetched, available_at, first_offset) WHERE order_key IS NOT NULL AND NOT is_blocked AND leased_until IS NULL;
-CREATE INDEX queue_deliveries_waiting ON queue_deliveries (log_id, partition, group_id, available_at, first_offset) WHERE leased_until IS NULL AND NOT is_prefetched;
+CREATE INDEX queue_deliveries_order_key ON queue_deliveries (order_key, is_blocked, (first_offset + 0)) WHERE order_key IS NOT NULL;
 
 -- Queues whose unsettled jobs are holding back the cleanup of a partition; see hold_for_queues().
 CREATE TABLE queue_holds (
@@ -1621,20 +1634,41 @@ CREATE TABLE queue_positions (
   version bigint NOT NULL,
   -- No record from this offset on has been acquired.
   next_offset bigint NOT NULL,
-  -- No lease expires earlier, so most calls need not check the leases.
+  -- When check_leases() is due. No lease expires earlier, unless it was locked or uncommitted at the last check.
   next_expiry timestamp with time zone NOT NULL,
   -- Time of the change.
   moved_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
-  -- No prefetched job has a lower offset. NULL: there are none.
-  prefetched_from bigint,
   -- Until then, take() may lease the prefetched jobs without looking at other partitions; see open_window().
   window_until timestamp with time zone,
-  -- Every row of queue_deliveries has an order_key, and none has a lower offset. NULL: some may have no order_key.
+  -- No row whose order_key is not in key_floors has a lower offset. NULL: no row is blocked.
   keyed_from bigint,
   -- Ordered queues: the approximate number of prefetched jobs, which acquire_records() limits.
   prefetched_count bigint NOT NULL DEFAULT 0,
   -- Includes the offsets that the queue has passed without settling them: at its start, or in an offset reset.
   skipped int8multirange NOT NULL DEFAULT '{}'::int8multirange,
+  -- No row of queue_deliveries has a lower offset.
+  rows_from bigint NOT NULL DEFAULT 0,
+  -- No row's delivery_span() has more offsets.
+  widest_row bigint NOT NULL DEFAULT 1,
+  -- Includes the leased rows, and those that a window may lease.
+  leased_offsets int8multirange NOT NULL DEFAULT '{}'::int8multirange,
+  -- Includes the prefetched rows that are not blocked.
+  prefetched_offsets int8multirange NOT NULL DEFAULT '{}'::int8multirange,
+  -- Includes the returned rows that have no backoff and are not blocked.
+  returned_offsets int8multirange NOT NULL DEFAULT '{}'::int8multirange,
+  -- Includes available_at of the rows that have a backoff and are not blocked.
+  backoff_ends tstzrange NOT NULL DEFAULT 'empty'::tstzrange,
+  -- The rows of queue_changes are beyond it.
+  changes_horizon commit_horizon,
+  -- check_leases() reads all leased rows after so many more jobs.
+  tighten_after bigint NOT NULL DEFAULT 0,
+  -- It also does so whenever it runs after this time.
+  tighten_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
+  -- The queue is ordered, and every row has an order_key.
+  is_keyed boolean NOT NULL DEFAULT false,
+  -- The order keys, in hexadecimal, that keyed_from has left behind, each with an offset below which it has no
+  -- row.
+  key_floors jsonb NOT NULL DEFAULT '{}'::jsonb,
   CONSTRAINT queue_positions_pkey PRIMARY KEY (log_id, partition, group_id, version),
   CONSTRAINT queue_positions_next_offset_check CHECK (next_offset >= 0)
 ) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
@@ -2815,6 +2849,16 @@ CREATE TYPE commit_fence AS (
   log_id bigint
 );
 
+-- The transactions whose rows a statement may not have seen; see current_commit_horizon().
+CREATE TYPE commit_horizon AS (
+  -- Of the server that ran the statement. Its transaction IDs mean nothing to another.
+  server_started_at timestamp with time zone,
+  -- No transaction from this one on had ended.
+  next_xid xid8,
+  -- The earlier ones that had not, including the statement's own.
+  open_xids xid8[]
+);
+
 -- The result of commit_offsets().
 CREATE TYPE commit_result AS (
   status commit_status,
@@ -2960,6 +3004,22 @@ CREATE TYPE older_batch AS (
   end_position bigint
 );
 
+-- What a queue has to do in a partition; see queue_work().
+CREATE TYPE partition_work AS (
+  -- Log ID.
+  log_id bigint,
+  -- Partition number.
+  partition integer,
+  -- NULL: nothing.
+  reason work_reason,
+  -- When there may be work without an append or a notification.
+  next_at timestamp with time zone,
+  -- The local log start offset.
+  earliest_offset bigint,
+  -- The queue may deliver the records below this offset.
+  end_offset bigint
+);
+
 -- A record, as pending_records() returns it.
 CREATE TYPE pgcursus.pending_record AS (
   topic text,
@@ -3036,7 +3096,9 @@ CREATE TYPE queue_settings AS (
   -- Not a config: the argument concurrent of take().
   is_concurrent boolean,
   -- Not a config: the jobs of this delivery share no row.
-  has_row_per_job boolean
+  has_row_per_job boolean,
+  -- Not a config: the jobs per call for which this delivery may open a window. NULL: it opens none.
+  window_batch integer
 );
 
 -- A record, as take() returns it.

@@ -6,4 +6,7 @@
 --     brokers do not use it, so they continue meanwhile.
 -- A view must name it in its own query, so that PostgreSQL locks it before the planner locks the storage tables.
 CREATE OR REPLACE VIEW pgcursus_internal.batch_storage_guard AS
-SELECT WHERE pgcursus_internal.check_storage_snapshot();
+SELECT
+ WHERE CASE WHEN pg_catalog.pg_is_in_recovery() OR pg_catalog.current_setting('transaction_isolation') <> 'read committed'
+            THEN pgcursus_internal.check_storage_snapshot()
+            ELSE true END;  -- truncate_storage_table() waits for the other snapshots

@@ -39,16 +39,11 @@ SELECT g.name AS "group",
       ORDER BY o.next_offset DESC
       LIMIT 1)
      UNION ALL  -- a group has rows in only one of the two
-    (SELECT coalesce((SELECT lower(d.offsets)
-                        FROM pgcursus_internal.queue_deliveries d
-                       WHERE d.log_id = p.log_id AND d.partition = p.partition AND d.group_id = g.group_id
-                       ORDER BY d.first_offset
-                       LIMIT 1), q.next_offset), q.moved_at, q.next_offset,
-            (SELECT sum(upper(o) - lower(o))::bigint
-               FROM pgcursus_internal.queue_deliveries d, unnest(d.offsets) AS o
-              WHERE d.log_id = p.log_id AND d.partition = p.partition AND d.group_id = g.group_id)
-       FROM pgcursus_internal.queue_positions q
-      WHERE q.log_id = p.log_id AND q.partition = p.partition AND q.group_id = g.group_id
-      ORDER BY q.version DESC
-      LIMIT 1)) done ON true
+    SELECT coalesce(d.first_offset, q.next_offset), q.moved_at, q.next_offset, d.unsettled
+      FROM (SELECT l.next_offset, l.moved_at, l.log_id
+              FROM pgcursus_internal.queue_positions l
+             WHERE l.log_id = p.log_id AND l.partition = p.partition AND l.group_id = g.group_id
+             ORDER BY l.version DESC
+             LIMIT 1) q
+     CROSS JOIN LATERAL pgcursus_internal.count_deliveries(g.group_id, q.log_id, p.partition, p.earliest_offset) d) done ON true
  WHERE g.registered AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);

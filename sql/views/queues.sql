@@ -11,7 +11,7 @@
 --   delayed            number of records that are waiting for their next attempt
 --   held_since         since when unsettled records have held back retention or compaction; NULL if they do not
 CREATE OR REPLACE VIEW pgcursus.queues WITH (security_barrier) AS
-SELECT v.*
+SELECT v."group", v.topic, v.partition, v.waiting, v.taken, v.next_lease_expiry, v.delayed, v.held_since
   FROM pgcursus_internal.every_queue v
  WHERE pgcursus_internal.is_authorized(current_user, 'describe_group', 'group', v."group")
    AND pgcursus_internal.is_authorized(current_user, 'describe_group', 'topic', v.topic);

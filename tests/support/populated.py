@@ -251,7 +251,7 @@ def populate(broker):
         "delayed_count_changes",
         "skipped_outbox_records",
         "job_state_cleanups",
-        "order_key_changes",
+        "queue_changes",
     }
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
     without_a_broker = {"stand_in_leases", "stand_in_tasks"}

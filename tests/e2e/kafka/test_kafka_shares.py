@@ -255,11 +255,7 @@ def test_a_switch_to_read_committed_applies_to_redeliveries(admin, broker, topic
     assert set_config(admin, group, "share.isolation.level", "read_committed") == 0
     assert ann.fetch(acknowledgements=[(0, 0, 0, [RELEASE])]) == []
     assert admin.call("end_txn", 3, transactional_id=topic, committed=commits, **session)["error_code"] == 0
-    sql(
-        broker.dsn,
-        f"""UPDATE pgcursus_internal.queue_deliveries SET available_at = now()
-             WHERE log_id = (SELECT log_id FROM pgcursus_internal.topic_definition('{topic}'))""",
-    )
+    sql(broker.dsn, f"SELECT pgcursus.run_job_now(j.group, topic, id) FROM pgcursus.jobs j WHERE topic = '{topic}'")
     assert ann.fetch() == expected
 
 

@@ -90,8 +90,8 @@ SELECT throws_like(format($$SELECT * FROM take(%L, 't')$$, q), '%its start offse
   FROM unnest('{deleted,emptied}'::text[]) q;
 SELECT is(pg_temp.error_of(format($$SELECT queue_worker_acquire('deleted', 'w', '{%s}', '{0}', 1, 1, false, 0, 0)$$,
                                   pg_temp.log('t'))) ->> 'code', 'position_lost', 'nor_does_it_for_a_worker_of_a_broker');
-SELECT count(*) FROM queue_policy('emptied') p,
-       acquire_across_partitions(lock_queue('emptied', '{t}'), ARRAY[pg_temp.log('t')], '{0}', 'member', 1, 1, 1000, true, 0, p) \g /dev/null
+SELECT count(*) FROM queue_policy('emptied') p, lock_queue('emptied', '{t}') g,
+       acquire_across_partitions(g, work_in_partitions(g, ARRAY[pg_temp.log('t')], '{0}', p), 'member', 1, 1, 1000, true, 0, p) \g /dev/null
 SELECT throws_like($$SELECT * FROM take('emptied', 't')$$, '%its start offset 2 was deleted%',
                    'a_share_consumer_that_starts_at_the_end_does_not_hide_the_loss');
 SELECT remove_group('emptied') \g /dev/null

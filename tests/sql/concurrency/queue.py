@@ -198,7 +198,9 @@ with Session() as first, Session() as second, Session() as observer:
     second.run("SET lock_timeout = '1 s'")
     equal(second.run(create_topic("new")).count("ERROR"), 0, "a_dead_letter_does_not_block_topic_creation")
     group, log, place = first.run("SELECT array_to_string((string_to_array(:'job', '-'))[:3], ' ')").split()
-    ask = f"SELECT max(wait_ms) FROM acquire_across_partitions({group}, '{{{log}}}', '{{{place}}}', 'w', 9999, 1 << 30, 3600000, false, 0, (SELECT p FROM queue_policy('') p))"
+    ask = f"""SELECT max(wait_ms)
+                FROM queue_policy('') p, work_in_partitions({group}, '{{{log}}}', '{{{place}}}', p) w,
+                     acquire_across_partitions({group}, w, 'w', 9999, 1 << 30, 3600000, false, 0, p)"""
     equal(second.run(ask), "", "others_get_the_rest")
     second.run(ask)
     ok(int(second.run(ask)) > 100, "and_do_not_keep_polling_for_its_lease_expiry")

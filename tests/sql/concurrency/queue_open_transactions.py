@@ -23,7 +23,8 @@ with Session() as worker, Session() as request, Session() as observer:
         waits = f"""SELECT wait_ms FROM topic_definition('{name}') t,
                       queue_worker_acquire('{name}', 'abc', ARRAY[t.log_id], '{{0}}', 9, 999, false, 5000, 0)"""
         ok(int(worker.run(waits)) <= 101, f"they_poll_instead_of_waiting_for_its_lock_{name}")
-        worker.run("UPDATE queue_deliveries SET leased_until = NULL WHERE first_offset = 0")
+        worker.run("UPDATE queue_deliveries SET leased_until = now() WHERE first_offset = 0")
+        worker.run("UPDATE queue_positions SET next_expiry = now()")
         equal(worker.run(take(name)), "1", f"redeliveries_continue_{name}")
         request.run(end)
         equal(worker.run(take(name)), str(rest), f"the_rest_follows_after_{end.lower()}")

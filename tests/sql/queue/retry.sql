@@ -74,8 +74,7 @@ SELECT ok((SELECT next_lease_expiry > now() + interval '179 min' FROM queues WHE
 UPDATE queue_positions SET next_expiry = now();  -- the last check that was planned during the window
 SELECT FROM take('slow', 'one') \g /dev/null
 SELECT ok((SELECT wait_ms BETWEEN 60000 AND 120001
-             FROM acquire_across_partitions((SELECT group_id FROM group_definitions WHERE name = 'slow'),
-                               ARRAY[(SELECT log_id FROM topic_definition('one'))], '{0}', 'w', 1, 1, 1, false, 0, (SELECT p FROM queue_policy('slow') p))),
+             FROM topic_definition('one') t, queue_worker_acquire('slow', 'abc', ARRAY[t.log_id], '{0}', 1, 1, false, 0, 1)),
           'a_waiting_share_consumer_polls_when_the_delay_ends');
 SELECT ok(count(DISTINCT backoff_ms(n, 1000, 60000)) > 50 AND max(backoff_ms(n, 1000, 60000)) <= 60000, 'capped_delays_have_jitter')
   FROM generate_series(9900, 10000) n;

@@ -15,7 +15,7 @@ SELECT o.name, l.line
 SELECT is((SELECT array_agg(l.name || ': ' || c.argument)
              FROM pg_temp.lines l,
                   unnest((regexp_split_to_array(l.line, '\m(lower|upper|initcap|casefold)\('))[2:]) c (argument)
-            WHERE c.argument !~ 'COLLATE "C"\)|^[\w.(]*(offsets|sequences|range|\m(_all|_last|_rest|o|r)\))'), NULL,
+            WHERE c.argument !~ 'COLLATE "C"\)|^[\w.(]*(offsets|sequences|range|span|gap|backoff_ends|\m(_all|_last|_rest|o|r)\))'), NULL,
           'case_is_converted_with_collation_c');
 SELECT is((SELECT array_agg(l.name || ': ' || l.line)
              FROM pg_temp.lines l

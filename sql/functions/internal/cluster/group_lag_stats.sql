@@ -40,15 +40,10 @@ AS $$
            LIMIT _max_count) l
     JOIN topic_definitions t ON t.name = l.topic
     LEFT JOIN LATERAL (  -- a queue's first job without a lease or backoff, and the earliest lease or backoff that has ended
-      SELECT coalesce(a.next_offset, p.next_offset) AS next_offset, a.retry_at
+      SELECT coalesce(a.first_waiting, p.next_offset) AS next_offset, a.retry_at
         FROM group_definitions g
        CROSS JOIN LATERAL queue_position(g.group_id, t.log_id, l.partition) p
-       CROSS JOIN LATERAL (
-          SELECT min(lower(d.offsets)) FILTER (WHERE due_at = '-infinity') AS next_offset,
-                 min(due_at) FILTER (WHERE due_at > '-infinity') AS retry_at
-            FROM queue_deliveries d, greatest(d.leased_until, d.available_at) AS due_at
-           WHERE d.log_id = t.log_id AND d.partition = l.partition AND d.group_id = g.group_id
-             AND due_at <= clock_timestamp()) a
+       CROSS JOIN LATERAL count_deliveries(p.group_id, p.log_id, p.partition, l.earliest_offset) a
        WHERE l.lag > 0 AND g.name = l."group"
       OFFSET 0) j ON true
    CROSS JOIN LATERAL greatest(coalesce(j.next_offset, l.committed), l.earliest_offset) AS f (from_offset)

@@ -2,8 +2,8 @@
 --
 -- Returns:   from_end and backoff_ms are NULL unless they are set, because their defaults differ between SQL workers and
 --            share consumers. from_age and max_leased are NULL if they do not apply. uses_windows is false if the queue
---            has a config that is not listed below, so take() cannot bypass a new one. is_concurrent and
---            has_row_per_job are false; take() may set them.
+--            has a config that is not listed below, so take() cannot bypass a new one. take() may set
+--            is_concurrent, has_row_per_job and window_batch.
 -- Tables:    group_configs (read).
 --
 -- There is no SET clause, so that it can be inlined.
@@ -35,7 +35,7 @@ AS $$
                         share.session.timeout.ms}'::text[]
             <@ '{"share.isolation.level": "read_committed", "share.ordered": "false", "share.paused": "false"}'
           AND (c.configs ->> 'share.delivery.count.limit')::int IS DISTINCT FROM 1) IS NOT FALSE,
-         false, false
+         false, false, NULL::int
     FROM (SELECT) one
     LEFT JOIN pgcursus_internal.group_configs c ON c.group_name = _group
 $$;

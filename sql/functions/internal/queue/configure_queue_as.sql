@@ -15,6 +15,7 @@ DECLARE
   _hold_limit  CONSTANT bigint := greatest(group_config(configure_queue_as."group", _hold_config)::bigint,
                                            group_config_default(_hold_config)::bigint);
   _topic       pgcursus_internal.topic_definitions;
+  _group_id    bigint;
   _reason      pg_catalog.text;
 BEGIN
   PERFORM check_group_name(configure_queue_as."group");
@@ -51,12 +52,12 @@ BEGIN
       HINT = 'Durations are stored in milliseconds, under the names of the share group configs.';
   END IF;
   IF configure_queue_as.topic IS NOT NULL THEN  -- taking no records sets the start offsets
+    _group_id := lock_queue(configure_queue_as."group", ARRAY[_topic.name]);
     PERFORM
        FROM queue_policy(configure_queue_as."group") p,
-            acquire_across_partitions(lock_queue(configure_queue_as."group", ARRAY[_topic.name]),
-                                      array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
-                                      ARRAY(SELECT generate_series(0, _topic.partition_count - 1)),
-                                      '', 0, 0, p.lease_ms, false, 0, p);
+            work_in_partitions(_group_id, array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
+                               ARRAY(SELECT generate_series(0, _topic.partition_count - 1)), p) AS w (partitions),
+            acquire_across_partitions(_group_id, w.partitions, '', 0, 0, p.lease_ms, false, 0, p);
     DELETE FROM lost_offsets l WHERE l.group_name = configure_queue_as."group" AND l.log_id = _topic.log_id;
   END IF;
   RETURN configure_queue_as."group";

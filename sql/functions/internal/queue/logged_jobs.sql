@@ -1,6 +1,6 @@
 -- logged_jobs: returns the records of a partition that have the given offsets, in order, with the columns of take().
 --
--- Tables:    record_batches, record_ids (read).
+-- Tables:    record_ids (read), and as batches_between().
 --
 -- The view record_rows unnests whole rows, which can have thousands of records. This function unnests only the slice
 -- from low to high. There is no SET clause, so that it can be inlined.
@@ -29,12 +29,7 @@ AS $$
                                       least(greatest(lower(_offsets) - b.base_offset, 0), b.record_count))::int AS low,
                          coalesce(width_bucket(upper(_offsets) - 1 - b.base_offset, b.offset_deltas::bigint[]),
                                   least(upper(_offsets) - b.base_offset, b.record_count))::int AS high
-                    FROM (SELECT a.*
-                            FROM pgcursus_internal.record_batches a
-                           WHERE a.log_id = _log_id AND a.partition = _partition AND a.base_offset < upper(_offsets)
-                             AND a.base_offset >= (SELECT coalesce(pgcursus_internal.batch_start(_log_id, _partition, lower(_offsets)),
-                                                                   lower(_offsets)))
-                           ORDER BY a.base_offset) b
+                    FROM pgcursus_internal.batches_between(_log_id, _partition, lower(_offsets), upper(_offsets), NULL) b
                   OFFSET 0) s) r  -- OFFSET 0 computes low and high once
    CROSS JOIN LATERAL (SELECT r.base_offset + coalesce(r.offset_delta, r.n - 1)) AS o (record_offset)
    CROSS JOIN LATERAL pgcursus_internal.job_id_at(_log_id, _partition, o.record_offset) j

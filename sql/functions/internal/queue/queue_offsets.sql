@@ -1,7 +1,7 @@
 -- queue_offsets: returns a queue's start offset and lag for each partition; both are NULL before the first delivery.
 --
 -- Errors:    PC001 group_not_found {group}.
--- Tables:    group_definitions, topic_definitions, partition_states, queue_positions, queue_deliveries (read).
+-- Tables:    group_definitions, topic_definitions, partition_states, queue_positions (read), and as count_deliveries().
 CREATE OR REPLACE FUNCTION pgcursus_internal.queue_offsets(_group text)
 RETURNS TABLE (topic text, partition int, start_offset bigint, leader_epoch bigint, log_id bigint, lag bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -18,14 +18,12 @@ BEGIN
     PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
   END IF;
   RETURN QUERY
-  SELECT t.name, p.partition, queue_start(_g.group_id, t.log_id, p.partition), log_epoch() + p.leader_epoch, t.log_id,
-         partition_end(t.log_id, p.partition) - q.next_offset
-           + (SELECT coalesce(sum(count_offsets(d.offsets)), 0)::bigint
-                FROM queue_deliveries d
-               WHERE d.log_id = t.log_id AND d.partition = p.partition AND d.group_id = _g.group_id)
+  SELECT t.name, p.partition, coalesce(d.first_offset, q.next_offset), log_epoch() + p.leader_epoch, t.log_id,
+         partition_end(t.log_id, p.partition) - q.next_offset + d.unsettled
     FROM topic_definitions t
     JOIN partition_states p ON p.log_id = t.log_id
     LEFT JOIN LATERAL queue_position(_g.group_id, t.log_id, p.partition) q ON true
+   CROSS JOIN LATERAL count_deliveries(_g.group_id, t.log_id, p.partition, p.earliest_offset) d
    WHERE t.name = ANY (_g.topics)
    ORDER BY t.name, p.partition;
 END

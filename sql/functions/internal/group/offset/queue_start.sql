@@ -8,7 +8,11 @@ AS $$
   SELECT coalesce((SELECT lower(d.offsets)
                      FROM pgcursus_internal.queue_deliveries d
                     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+                      AND d.first_offset >= coalesce(q.rows_from, 0)
+                      AND d.first_offset < coalesce(q.next_offset, 9223372036854775807)
                     ORDER BY d.first_offset
                     LIMIT 1),
-                  (SELECT q.next_offset FROM pgcursus_internal.queue_position(_group_id, _log_id, _partition) q))
+                  q.next_offset)
+    FROM (SELECT) one
+    LEFT JOIN pgcursus_internal.queue_position(_group_id, _log_id, _partition) q ON true
 $$;

@@ -2,7 +2,7 @@
 --
 -- Arguments: _offset  NULL deletes the partition's state.
 -- Tables:    queue_positions, queue_deliveries, redriven_records, redrive_progress, queue_holds, lost_offsets,
---            order_key_changes, job_outcomes (written), group_definitions (read).
+--            queue_changes, job_outcomes (written), group_definitions (read).
 --
 -- Unsettled redriven jobs become dead letters again, because the log may no longer have them. Cancelled jobs stay
 -- cancelled, unless the state is deleted. Dead and discarded jobs from _offset on return to the queue. The caller holds
@@ -26,7 +26,9 @@ BEGIN
         DO UPDATE SET (next_offset, lost_at) = (excluded.next_offset, excluded.lost_at);
   END IF;
   WITH unsettled AS (
-    DELETE FROM queue_deliveries d WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+    DELETE FROM queue_deliveries d
+     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+       AND d.first_offset >= coalesce(_old.rows_from, 0)
     RETURNING d.offsets
   )
   SELECT _position.skipped * (coalesce(range_agg(u.offsets), '{}') + coalesce(_old.skipped, '{}')
@@ -36,7 +38,7 @@ BEGIN
   IF pg_column_size(_position.skipped) > 1000 THEN  -- every version of the position has a copy
     _position.skipped := multirange(range_merge(_position.skipped));
   END IF;
-  DELETE FROM order_key_changes c WHERE c.log_id = _log_id AND c.partition = _partition AND c.group_id = _group_id;
+  DELETE FROM queue_changes c WHERE c.log_id = _log_id AND c.partition = _partition AND c.group_id = _group_id;
   WITH discarded AS (
     DELETE FROM redriven_records r WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
     RETURNING r.letter_log_id, r.letter_offset, r.job_id
@@ -50,8 +52,9 @@ BEGIN
            GROUP BY d.letter_log_id) l
    WHERE p.log_id = l.letter_log_id AND p.group_name = (SELECT g.name FROM group_definitions g WHERE g.group_id = _group_id);
   DELETE FROM queue_holds h WHERE h.log_id = _log_id AND h.partition = _partition AND h.group_id = _group_id;
-  DELETE FROM queue_positions q WHERE q.log_id = _log_id AND q.partition = _partition AND q.group_id = _group_id;
   IF _offset IS NULL THEN
+    DELETE FROM queue_positions q
+     WHERE q.log_id = _log_id AND q.partition = _partition AND q.group_id = _group_id AND q.version = _old.version;
     -- One statement for each partial index.
     DELETE FROM job_outcomes o
      WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.outcome = 'cancelled';
@@ -65,7 +68,8 @@ BEGIN
                                 WHERE p.log_id = _log_id AND p.partition = _partition);
     DELETE FROM lost_offsets l USING group_definitions g
      WHERE g.group_id = _group_id AND l.group_name = g.name AND l.log_id = _log_id AND l.partition = _partition;
-    _position.version := coalesce(_old.version, 0);
+    _position.version := coalesce(_old.version, _position.version);
+    _position.changes_horizon := (SELECT h FROM current_commit_horizon() h);
     PERFORM store_queue_position(_position);
   END IF;
 END

@@ -21,9 +21,6 @@ AS $$
 DECLARE
   _table pg_catalog.name;
 BEGIN
-  IF NOT pg_is_in_recovery() AND current_setting('transaction_isolation') = 'read committed' THEN
-    RETURN true;
-  END IF;
   SELECT c.relname INTO _table
     FROM pg_class c
    WHERE c.oid = ANY (ARRAY(SELECT format('record_batches_%s', s.table_number)::regclass::oid

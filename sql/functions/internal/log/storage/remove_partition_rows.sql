@@ -6,7 +6,7 @@
 -- Tables:    producer_states, latest_keys, latest_producers, log_segments, cleaner_states, queue_positions,
 --            queue_deliveries, nack_retries, stable_offset_floors, retention_schedule, log_epoch_ends, high_watermarks,
 --            queue_holds, redriven_records, redrive_progress, lost_offsets, record_ids, job_outcomes, dropped_records,
---            order_key_changes, remote_objects (written).
+--            queue_changes, remote_objects (written).
 --
 -- A chunk is a range of keys. With IN, stale statistics could make a plan rescan the subquery for each row.
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_partition_rows(_log_id bigint, _partition int)
@@ -101,8 +101,8 @@ AS $$
               ORDER BY s.group_id DESC, s.first_offset DESC LIMIT 1)
     RETURNING 1
   ), changes AS (
-    DELETE FROM order_key_changes c
-     WHERE c.ctid = ANY (ARRAY(SELECT s.ctid FROM order_key_changes s WHERE s.log_id = _log_id AND s.partition = _partition LIMIT 500))
+    DELETE FROM queue_changes c
+     WHERE c.ctid = ANY (ARRAY(SELECT s.ctid FROM queue_changes s WHERE s.log_id = _log_id AND s.partition = _partition LIMIT 500))
     RETURNING 1
   ), ids AS (
     DELETE FROM record_ids i

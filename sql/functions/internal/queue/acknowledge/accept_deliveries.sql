@@ -3,7 +3,7 @@
 -- Arguments: _ticket  from caller_ticket(), or NULL to save its cost: then only if the topic is open to every caller.
 -- Returns:   the receipts that it has not accepted, or NULL. acknowledge_receipts() decides on those, and raises the
 --            errors.
--- Tables:    queue_deliveries, order_key_changes (written), group_definitions, topic_definitions (read), and as
+-- Tables:    queue_deliveries, queue_changes (written), group_definitions, topic_definitions (read), and as
 --            find_denial().
 CREATE OR REPLACE FUNCTION pgcursus_internal.accept_deliveries(_ticket text, _receipts text[])
 RETURNS text[]
@@ -57,7 +57,7 @@ BEGIN
   LOOP
     _accepted := coalesce(_accepted + _offsets, _offsets);
     IF _order_key IS NOT NULL THEN  -- as in remove_delivery()
-      INSERT INTO order_key_changes VALUES (_ids[2], _ids[3]::int, _ids[1], lower(_offsets), _order_key);
+      INSERT INTO queue_changes (log_id, partition, group_id, order_key) VALUES (_ids[2], _ids[3]::int, _ids[1], _order_key);
     END IF;
   END LOOP;
   IF _accepted @> int8range(_ids[4], _end) THEN

@@ -42,12 +42,8 @@ BEGIN
             FROM queue_deliveries d
            WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
              AND d.holder = _holder AND d.first_offset < upper(u.r) AND d.offsets && u.r
-             AND d.first_offset >= coalesce((SELECT f.first_offset
-                                               FROM queue_deliveries f
-                                              WHERE f.log_id = _log_id AND f.partition = _partition
-                                                AND f.group_id = _group_id AND f.first_offset <= lower(u.r)
-                                              ORDER BY f.first_offset DESC
-                                              LIMIT 1), 0)
+             AND d.first_offset >= coalesce((SELECT f.first_offset FROM delivery_before(_group_id, _log_id, _partition, lower(u.r)) f),
+                                            lower(u.r))
            ORDER BY d.first_offset
              FOR UPDATE) l
        ORDER BY l.first_offset);

@@ -7,7 +7,7 @@
 --              retry     after _duration_ms, or else the queue's backoff. The worker blames the record itself;
 --              fail      a share consumer's RELEASE: after the queue's backoff, or at once if none is configured.
 -- Errors:    as dead_letter_records().
--- Tables:    queue_deliveries (written), group_definitions, group_configs (read), and as dead_letter_records().
+-- Tables:    group_definitions, group_configs (read), and as insert_delivery() and dead_letter_records().
 --
 -- A record that is returned from its last attempt is dead-lettered, unless it may have failed because of another.
 CREATE OR REPLACE FUNCTION pgcursus_internal.split_delivery(
@@ -84,7 +84,7 @@ BEGIN
         _new.available_at := _now + _delay_ms * interval '1 millisecond';
       END IF;
     END IF;
-    INSERT INTO queue_deliveries VALUES (_new.*);
+    PERFORM insert_delivery(_new);
   END LOOP;
 END
 $$;

@@ -2,23 +2,24 @@
 -- acquire_records(), and _position is the queue's.
 --
 -- Errors:    as dead_letter_records().
--- Tables:    queue_deliveries (written), and as unblocked_jobs(), visible_offsets(), redriven_offsets() and
---            dead_letter_records().
+-- Tables:    queue_deliveries (written), and as visible_offsets(), redriven_offsets() and dead_letter_records().
 --
 -- Records whose last attempt has failed are dead-lettered instead, a limited number per call, so that they cannot stall
 -- the queue. If that attempt was shared with other records, each gets one more on its own. Records that an
 -- administrator has deleted are dropped. So are aborted ones, if the queue has been switched to read_committed.
 CREATE OR REPLACE FUNCTION pgcursus_internal.lease_returned_jobs(
-  _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
-  _policy pgcursus_internal.queue_settings, _taken bigint, _position pgcursus_internal.queue_positions)
+  _position pgcursus_internal.queue_positions, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
+  _policy pgcursus_internal.queue_settings, _taken bigint)
 RETURNS TABLE (offsets int8multirange, delivery_count int, is_redriven boolean, byte_count bigint, room bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #print_strict_params off
 #variable_conflict use_column
 DECLARE
-  _now                timestamptz := clock_timestamp();
+  _group_id           CONSTANT bigint := _position.group_id;
+  _log_id             CONSTANT bigint := _position.log_id;
+  _partition          CONSTANT int := _position.partition;
+  _now                CONSTANT timestamptz := clock_timestamp();
   _dead_letter_budget bigint := 1000::bigint;  -- dead-letter limits per call
   _dead_letter_bytes  bigint := 16777216::bigint;
   _is_exhausted       boolean;
@@ -30,25 +31,39 @@ DECLARE
   _seen               record;
 BEGIN
   FOR _row IN
-    SELECT u.*
-      FROM (SELECT d.*
-              FROM queue_deliveries d
-             WHERE _position.keyed_from IS NULL AND d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-               AND d.leased_until IS NULL AND NOT d.is_prefetched AND d.available_at <= _now
-             ORDER BY d.available_at, d.first_offset
-               FOR UPDATE SKIP LOCKED) u
+    SELECT d.*
+      FROM unnest(_position.returned_offsets) AS u (r)
+     CROSS JOIN LATERAL (
+        SELECT o.*
+          FROM queue_deliveries o
+         WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id
+           AND o.leased_until IS NULL AND NOT o.is_blocked AND NOT o.is_prefetched AND o.available_at = '-infinity'
+           AND o.first_offset + 0 >= lower(u.r) AND o.first_offset + 0 < upper(u.r)
+         ORDER BY o.first_offset + 0
+           FOR UPDATE SKIP LOCKED) d
      UNION ALL
-    SELECT (j.job).* FROM unblocked_jobs(_position, false, _position.keyed_from, _max_count) j WHERE _position.keyed_from IS NOT NULL
+    SELECT d.*
+      FROM (SELECT o.*
+              FROM queue_deliveries o
+             WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id
+               AND o.leased_until IS NULL AND NOT o.is_blocked AND NOT o.is_prefetched
+               AND o.available_at BETWEEN lower(_position.backoff_ends) AND least(upper(_position.backoff_ends), _now)
+             ORDER BY o.available_at, o.first_offset + 0
+               FOR UPDATE SKIP LOCKED) d
   LOOP
     EXIT WHEN _max_count <= 0 OR _max_bytes <= 0;
-    IF _row.is_uncommitted THEN
-      _row.is_uncommitted := _policy.reads_uncommitted;
+    IF _position.is_keyed THEN
+      CONTINUE WHEN EXISTS (SELECT FROM key_blockers(_position, _row.order_key, _row.first_offset));
+    END IF;
+    IF _row.is_uncommitted AND NOT _policy.reads_uncommitted THEN
       -- After such a switch, the row waits for the outcome of its transactions.
-      UPDATE queue_deliveries d SET available_at = _now + interval '1 second'
-       WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-         AND d.first_offset = _row.first_offset AND NOT _row.is_uncommitted
-         AND upper(d.offsets) > (SELECT u.first_offset FROM first_unstable_offset(_log_id, _partition) u);
-      CONTINUE WHEN FOUND;
+      IF upper(_row.offsets) > (SELECT u.first_offset FROM first_unstable_offset(_log_id, _partition) u) THEN
+        PERFORM remove_delivery(_row);
+        _row.available_at := _now + interval '1 second';
+        PERFORM insert_delivery(_row);
+        CONTINUE;
+      END IF;
+      _row.is_uncommitted := false;
     END IF;
     _is_exhausted := _row.is_rejected OR (_row.is_isolated AND _row.delivery_count >= _policy.max_attempts);
     IF _is_exhausted THEN
@@ -85,7 +100,7 @@ BEGIN
     IF NOT isempty(_rest) THEN
       _row.offsets := _rest;
       _row.first_offset := lower(_rest);
-      INSERT INTO queue_deliveries VALUES (_row.*);
+      PERFORM insert_delivery(_row);
     END IF;
     CONTINUE WHEN isempty(_seen.offsets);
     _count := count_offsets(_seen.offsets);

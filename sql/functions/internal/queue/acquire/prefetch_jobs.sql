@@ -23,7 +23,7 @@ BEGIN
     SELECT _position.log_id, _position.partition, _position.group_id, j.record_offset, 0,
            int8multirange(int8range(j.record_offset, j.record_offset + 1)), true, j.byte_count, j.order_key,
            j.record_offset > min(j.record_offset) OVER (PARTITION BY j.order_key)
-             OR EXISTS (SELECT FROM key_blockers(j.order_key, j.record_offset, _position.keyed_from))
+             OR EXISTS (SELECT FROM key_blockers(_position, j.order_key, j.record_offset))
       FROM jobs j
      ORDER BY j.record_offset;
     _position.prefetched_count := _position.prefetched_count + count_offsets(_offsets);
@@ -36,7 +36,7 @@ BEGIN
            j.key, j.payload, j.event_type, j.metadata, j.headers
       FROM logged_jobs(_position.log_id, _position.partition, _offsets) j;
   END IF;
-  _position.prefetched_from := least(_position.prefetched_from, lower(_offsets));
+  _position.prefetched_offsets := _position.prefetched_offsets + multirange(range_merge(_offsets));
   _position.next_offset := _next_offset;
   RETURN _position;
 END

@@ -1,25 +1,39 @@
--- queue_work: tells whether a queue may have something to do in a partition, without locking it.
+-- queue_work: tells what a queue may have to do in a partition, without locking it.
 --
--- Returns:   one row: is_new  the queue has no position; has_redeliveries  a returned job is available;
---            has_expiries  a lease may have expired; has_new_jobs  jobs may be waiting for their first delivery;
---            next_at  when a lease or a backoff ends.
--- Tables:    queue_positions, queue_deliveries (read), and as partition_tail().
+-- Arguments: _policy  from queue_policy().
+-- Returns:   one row, or none if the partition does not exist. reason is the first of these that applies:
+--              start         the queue has no position;
+--              redeliveries  a returned job may be available;
+--              expiries      a lease may have expired;
+--              changes       there are rows in queue_changes;
+--              jobs          there are prefetched or new jobs, or the position needs other work;
+--              one_job       there is only one new job.
+-- Tables:    queue_positions, queue_changes (read), and as partition_tail().
 --
--- There is no SET clause, so that it can be inlined.
-CREATE OR REPLACE FUNCTION pgcursus_internal.queue_work(_group_id bigint, _log_id bigint, _partition int, _now timestamptz)
-RETURNS TABLE (is_new boolean, has_redeliveries boolean, has_expiries boolean, has_new_jobs boolean, next_at timestamptz)
+-- Every poll runs this query, and pays for starting each of its nodes, even one that reads nothing. It therefore leaves the
+-- transactions that were open at the horizon to a function. There is no SET clause, so that it can be inlined.
+CREATE OR REPLACE FUNCTION pgcursus_internal.queue_work(
+  _group_id bigint, _log_id bigint, _partition int, _policy pgcursus_internal.queue_settings, _now timestamptz)
+RETURNS SETOF pgcursus_internal.partition_work
 LANGUAGE sql STABLE ROWS 1
 AS $$
-  SELECT p.version IS NULL, (r.available_at <= _now) IS TRUE, (p.next_expiry <= _now) IS TRUE,
-         p.version IS NULL OR p.prefetched_from IS NOT NULL
-           OR p.next_offset < (SELECT e.high_watermark FROM pgcursus_internal.partition_tail(_log_id, _partition) e),
-         least(p.next_expiry, CASE WHEN r.available_at > _now THEN r.available_at END)
-    FROM (SELECT) one
-    LEFT JOIN pgcursus_internal.queue_position(_group_id, _log_id, _partition) p ON true
-    LEFT JOIN (SELECT d.available_at
-                 FROM pgcursus_internal.queue_deliveries d
-                WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-                  AND d.leased_until IS NULL AND NOT d.is_prefetched
-                ORDER BY d.available_at
-                LIMIT 1) r ON true
+  SELECT _log_id, _partition,
+         CASE WHEN q.version IS NULL THEN 'start'::pgcursus_internal.work_reason
+              WHEN NOT isempty(q.returned_offsets) OR lower(q.backoff_ends) <= _now THEN 'redeliveries'
+              WHEN q.next_expiry <= _now THEN 'expiries'
+              WHEN EXISTS (SELECT FROM pgcursus_internal.recent_changes(_group_id, _log_id, _partition, q.changes_horizon))
+                OR (cardinality((q.changes_horizon).open_xids) > 0
+                    AND pgcursus_internal.has_queue_changes(_group_id, _log_id, _partition, q.changes_horizon)) THEN 'changes'
+              WHEN t.end_offset > q.next_offset + 1 OR NOT isempty(q.prefetched_offsets) OR q.tighten_after <= 0
+                OR (q.keyed_from IS NOT NULL AND NOT _policy.is_ordered) THEN 'jobs'
+              WHEN t.end_offset > q.next_offset THEN 'one_job'
+         END,
+         least(q.next_expiry, lower(q.backoff_ends),
+               CASE WHEN q.prefetched_count > 0 THEN _now + interval '100 ms' END),  -- a job is unblocked without a notification
+         t.earliest_offset, t.end_offset
+    FROM (SELECT e.earliest_offset, CASE WHEN _policy.reads_uncommitted THEN e.high_watermark ELSE e.committed_limit END AS end_offset
+            FROM pgcursus_internal.partition_tail(_log_id, _partition) e
+          OFFSET 0) t
+    LEFT JOIN pgcursus_internal.queue_position(_group_id, _log_id, _partition) q ON true
+  OFFSET 0  -- computes each column once
 $$;

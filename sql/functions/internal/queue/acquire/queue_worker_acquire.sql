@@ -44,8 +44,9 @@ BEGIN
   SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.is_redriven, t.wait_ms, p.lease_ms,
          _group_id
     FROM queue_policy(_group) p
-   CROSS JOIN LATERAL acquire_across_partitions(_group_id, _log_ids, _partitions, _holder, _max_count, _max_bytes,
-                                                coalesce(nullif(_lease_ms, 0), p.lease_ms), _from_end, _timeout_ms, p) t
+   CROSS JOIN LATERAL acquire_across_partitions(
+           _group_id, work_in_partitions(_group_id, _log_ids, _partitions, p), _holder, _max_count, _max_bytes,
+           coalesce(nullif(_lease_ms, 0), p.lease_ms), _from_end, _timeout_ms, p) t
     LEFT JOIN LATERAL unnest(t.offsets) AS r (r) ON true;
 END
 $$;

@@ -29,7 +29,7 @@ BEGIN
   FOREACH _side IN ARRAY ARRAY[int8range(NULL, _offset), int8range(_offset + 1, NULL)] LOOP
     _row.offsets := _offsets * int8multirange(_side);
     _row.first_offset := lower(_row.offsets);
-    INSERT INTO queue_deliveries SELECT _row.* WHERE NOT isempty(_row.offsets);
+    PERFORM insert_delivery(_row) WHERE NOT isempty(_row.offsets);
   END LOOP;
   _row.offsets := int8multirange(int8range(_offset, _offset + 1));
   _row.first_offset := _offset;

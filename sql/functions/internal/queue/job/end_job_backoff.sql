@@ -20,7 +20,7 @@ BEGIN
     _row := detach_job(_group.group_id, _topic.log_id, _job.partition, _job."offset");
   END LOOP;
   _row.available_at := '-infinity';
-  INSERT INTO queue_deliveries VALUES (_row.*);
+  PERFORM insert_delivery(_row);
   PERFORM notify_brokers('control', 'group ' || _group.name);  -- wake waiting share consumers
   RETURN true;
 END

@@ -12,7 +12,7 @@ AS $$
   SELECT j.id, s.state, s.attempts, s.error, s.until, d.partition, j.record_offset, j.key, j.payload, j.created_at,
          j.event_type, j.metadata, j.headers
     FROM pgcursus_internal.partition_states p
-    JOIN pgcursus_internal.queue_deliveries d ON d.log_id = _log_id AND d.partition = p.partition AND d.group_id = _group_id
+   CROSS JOIN LATERAL pgcursus_internal.current_deliveries(_group_id, _log_id, p.partition) d
    CROSS JOIN LATERAL pgcursus_internal.delivery_state(d, statement_timestamp()) s
    CROSS JOIN LATERAL pgcursus_internal.queued_jobs(_group_id, _log_id, d.partition, d.offsets, d.is_redriven) j
    WHERE p.log_id = _log_id AND (d.is_redriven OR j.record_offset >= p.earliest_offset)

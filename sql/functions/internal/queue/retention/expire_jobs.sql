@@ -21,7 +21,7 @@ DECLARE
 BEGIN
   IF NOT pg_try_advisory_xact_lock_shared(group_lock_key(_group)) THEN
     RETURN _count;
-  ELSIF NOT lock_queue_partition(_group_id, _log_id, _partition, 0) THEN
+  ELSIF NOT lock_queue_partition(_group_id, _log_id, _partition, 0, _may_be_new => true) THEN
     RETURN _count;
   ELSIF NOT EXISTS (SELECT FROM unsettled_queues(_log_id, _partition, _end) q WHERE q.group_id = _group_id) THEN
     RETURN _count;  -- settled or deleted before the locks were acquired
@@ -29,10 +29,15 @@ BEGIN
     RETURN _count;
   END IF;
 
+  SELECT q.* INTO _position FROM queue_position(_group_id, _log_id, _partition) q;
+  IF NOT FOUND THEN
+    _position := apply_queue_changes(first_queue_position(_group_id, _log_id, _partition, 0), false);  -- for redriven jobs
+  END IF;
   FOR _row IN
     SELECT d.*
       FROM queue_deliveries d
-     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.first_offset < _end
+     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+       AND d.first_offset >= _position.rows_from AND d.first_offset < least(_position.next_offset, _end)
        AND lower(d.offsets) < _end AND NOT d.is_redriven
      ORDER BY d.first_offset
        FOR UPDATE SKIP LOCKED
@@ -47,18 +52,11 @@ BEGIN
       _row.offsets := _row.offsets * int8multirange(int8range(_seen.next_offset, NULL));
     END LOOP;
     PERFORM remove_delivery(_row);
-    INSERT INTO queue_deliveries SELECT _row.* WHERE NOT isempty(_row.offsets);
-    IF _count >= _limit OR _bytes <= 0 THEN
-      RETURN _count;
-    END IF;
+    PERFORM insert_delivery(_row) WHERE NOT isempty(_row.offsets);
+    EXIT WHEN _count >= _limit OR _bytes <= 0;
   END LOOP;
 
-  -- Jobs that were never delivered.
-  SELECT q.* INTO _position FROM queue_position(_group_id, _log_id, _partition) q;
-  IF NOT FOUND THEN
-    _position := first_queue_position(_group_id, _log_id, _partition, 0);
-  END IF;
-  IF _position.next_offset < _end THEN
+  IF _position.next_offset < _end AND _count < _limit AND _bytes > 0 THEN  -- jobs that were never delivered
     _seen := claim_next_jobs(_group_id, _log_id, _partition, _position.next_offset, _end, _limit - _count, _bytes);
     _row := NULL;
     SELECT _log_id, _partition, _group_id, 0, false
@@ -66,8 +64,9 @@ BEGIN
     PERFORM dead_letter_records(_row, _seen.offsets, _reason);
     _count := _count + count_offsets(_seen.offsets);
     _position.next_offset := _seen.next_offset;
-    PERFORM store_queue_position(_position);
   END IF;
+  _position.rows_from := first_delivery_offset(_position);
+  PERFORM store_queue_position(_position);
   RETURN _count;
 END
 $$;

@@ -25,7 +25,9 @@ BEGIN
          SELECT coalesce((SELECT lower(d.offsets * int8multirange(int8range(p.earliest_offset, NULL)))
                             FROM queue_deliveries d
                            WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = g.group_id
-                             AND d.first_offset < _end AND NOT d.is_redriven AND upper(d.offsets) > p.earliest_offset
+                             AND d.first_offset >= greatest(q.rows_from, p.earliest_offset - q.widest_row)
+                             AND d.first_offset < least(q.next_offset, _end)
+                             AND NOT d.is_redriven AND upper(d.offsets) > p.earliest_offset
                            ORDER BY d.first_offset
                            LIMIT 1),
                          CASE WHEN n.next_offset < _end

@@ -1,6 +1,6 @@
 -- share_member_acquire: leases records from several partitions to a share consumer.
 --
--- Arguments: as in acquire_across_partitions(); share.auto.offset.reset overrides _from_end.
+-- Arguments: as in work_in_partitions() and acquire_across_partitions(); share.auto.offset.reset overrides _from_end.
 -- Returns:   one row per offset range, unordered, with the queue's lease in lease_ms; otherwise as acquire_across_partitions().
 -- Errors:    PC001 group_not_found {group}, member_not_found {group, member}; serialization_failure.
 -- Tables:    group_members, group_configs (read), and as lock_queue() and acquire_across_partitions().
@@ -38,8 +38,9 @@ BEGIN
   RETURN QUERY
   SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.is_redriven, t.wait_ms, p.lease_ms
     FROM queue_policy(_group) p
-   CROSS JOIN LATERAL acquire_across_partitions(_group_id, _log_ids, _partitions, _member, _max_count, _max_bytes,
-                                                p.lease_ms, _from_end, _timeout_ms, p) t
+   CROSS JOIN LATERAL acquire_across_partitions(
+           _group_id, work_in_partitions(_group_id, _log_ids, _partitions, p), _member, _max_count, _max_bytes, p.lease_ms,
+           _from_end, _timeout_ms, p) t
     LEFT JOIN LATERAL unnest(t.offsets) AS r (r) ON true;
 END
 $$;

@@ -8,8 +8,8 @@
 --            epoch   the group epoch;
 --            topics  the member's subscription; heartbeat_ms  the group's heartbeat interval.
 -- Errors:    serialization_failure; as store_group() and check_group_size().
--- Tables:    group_definitions, group_members, member_heartbeats, queue_deliveries (written), topic_definitions,
---            group_configs (read).
+-- Tables:    group_definitions, group_members, member_heartbeats (written), topic_definitions, group_configs (read), and as
+--            release_member_jobs().
 --
 -- Every member may acquire from all partitions of its topics, so there is no assignment to wait for.
 CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_heartbeat(
@@ -40,9 +40,11 @@ BEGIN
   IF _epoch < 0 THEN
     SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group FOR UPDATE;
     DELETE FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member;
-    UPDATE queue_deliveries d SET (leased_until, holder) = (NULL, NULL)
-      FROM topic_definitions t
-     WHERE _releases AND t.name = ANY (_g.topics) AND d.log_id = t.log_id AND d.group_id = _g.group_id AND d.holder = _member;
+    IF _releases THEN
+      PERFORM release_member_jobs(_g.group_id, _member, array_agg(t.log_id), array_agg(p.n))
+         FROM topic_definitions t, generate_series(0, t.partition_count - 1) AS p (n)
+        WHERE t.name = ANY (_g.topics);
+    END IF;
     epoch := rebalance_group(_group);
     RETURN;
   END IF;

@@ -1,6 +1,6 @@
 -- share_member_release: releases all records that a share consumer holds in the given partitions.
 --
--- Tables:    group_definitions (read), queue_deliveries (written).
+-- Tables:    group_definitions (read), and as release_member_jobs().
 CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_release(
   _group text, _member text, _log_ids bigint[], _partitions int[])
 RETURNS void
@@ -12,11 +12,9 @@ AS $$
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);  -- if it is lost, the leases expire
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
-  UPDATE queue_deliveries d SET (leased_until, holder) = (NULL, NULL)
-    FROM group_definitions g, unnest(_log_ids, _partitions) AS p (log_id, partition)
-   WHERE g.name = _group AND g.registered AND d.group_id = g.group_id AND d.holder = _member
-     AND d.log_id = p.log_id AND d.partition = p.partition;
-  IF FOUND THEN
+  IF (SELECT release_member_jobs(g.group_id, _member, _log_ids, _partitions)
+        FROM group_definitions g
+       WHERE g.name = _group AND g.registered) THEN
     PERFORM notify_brokers('control', 'group ' || _group);  -- wake waiting consumers
   END IF;
 END

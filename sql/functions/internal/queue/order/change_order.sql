@@ -1,0 +1,33 @@
+-- change_order: converts the rows of a queue's partition after it has become ordered or unordered, or after a redrive.
+--
+-- Arguments: _position  the queue's position, after apply_queue_changes(); _is_ordered  from queue_policy().
+-- Returns:   the new position, which the caller must store. If rows are locked or too many, another call is needed: an
+--            ordered queue is then not yet is_keyed, and an unordered one still has a keyed_from.
+-- Tables:    as add_order_keys() and mark_blocked_jobs().
+--
+-- The caller holds lock_queue_partition().
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_order(_position pgcursus_internal.queue_positions, _is_ordered boolean)
+RETURNS pgcursus_internal.queue_positions
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _keys bytea[];
+BEGIN
+  _position.is_keyed := false;
+  IF _is_ordered THEN
+    _position.keyed_from := _position.rows_from;
+    _position.key_floors := '{}';
+    _position.is_keyed := add_order_keys(_position);
+    IF NOT _position.is_keyed THEN
+      RETURN _position;
+    END IF;
+  END IF;
+  _keys := ARRAY(SELECT d.order_key FROM deliveries_within(_position) d WHERE _is_ordered OR d.is_blocked);
+  _position := mark_blocked_jobs(_position, _keys, _is_ordered);
+  IF NOT _is_ordered AND NOT EXISTS (SELECT FROM deliveries_within(_position) d WHERE d.is_blocked) THEN
+    _position.keyed_from := NULL;
+    _position.key_floors := '{}';
+  END IF;
+  RETURN _position;
+END
+$$;
