@@ -49,7 +49,7 @@ ALTER TABLE pgcursus_internal.queue_positions
   ADD COLUMN leased_offsets     int8multirange NOT NULL DEFAULT '{}',
   ADD COLUMN prefetched_offsets int8multirange NOT NULL DEFAULT '{}',
   ADD COLUMN returned_offsets   int8multirange NOT NULL DEFAULT '{}',
-  ADD COLUMN backoff_ends       tstzrange      NOT NULL DEFAULT 'empty',
+  ADD COLUMN backoff_ends       tstzmultirange NOT NULL DEFAULT '{}',
   ADD COLUMN changes_horizon    pgcursus_internal.commit_horizon,
   ADD COLUMN tighten_after      bigint         NOT NULL DEFAULT 0,
   ADD COLUMN tighten_at         timestamptz    NOT NULL DEFAULT '-infinity',
@@ -101,11 +101,13 @@ UPDATE pgcursus_internal.queue_positions q
  WHERE q.prefetched_count > 0;
 DROP TABLE pgcursus_internal.order_key_changes;
 
--- With "+ 0", a search that is meant for one of these indexes cannot use the primary key, whatever the statistics say.
+-- With "+ 0", a search that is meant for one of these indexes cannot use the primary key. The planner would choose between
+-- them by chance, because its statistics do not count the dead rows.
 DROP INDEX pgcursus_internal.queue_deliveries_order_key, pgcursus_internal.queue_deliveries_prefetched,
            pgcursus_internal.queue_deliveries_unblocked, pgcursus_internal.queue_deliveries_waiting;
 CREATE INDEX queue_deliveries_order_key ON pgcursus_internal.queue_deliveries (order_key, is_blocked, (first_offset + 0))
   WHERE order_key IS NOT NULL;
 CREATE INDEX queue_deliveries_available
-  ON pgcursus_internal.queue_deliveries (log_id, partition, group_id, is_prefetched, available_at, (first_offset + 0))
+  ON pgcursus_internal.queue_deliveries (
+    (log_id + 0), (partition + 0), (group_id + 0), is_prefetched, available_at, (first_offset + 0))
   WHERE leased_until IS NULL AND NOT is_blocked;

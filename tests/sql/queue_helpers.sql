@@ -45,7 +45,7 @@ CREATE FUNCTION pg_temp.wait() RETURNS void LANGUAGE sql AS $$
   UPDATE queue_deliveries SET leased_until = now() - interval '1 s' WHERE leased_until IS NOT NULL;
   UPDATE queue_deliveries SET available_at = now() WHERE available_at > now();
   UPDATE queue_positions SET next_expiry = now() - interval '1 s', tighten_at = '-infinity',
-                             backoff_ends = tstzrange(now() - interval '1 day', 'infinity', '[]');
+                             backoff_ends = multirange(tstzrange(now() - interval '1 day', 'infinity', '[]'));
 $$;
 
 -- Deletes a partition's records below an offset, as DeleteRecords does.

@@ -76,7 +76,7 @@ UPDATE pgcursus_internal.record_batches SET appended_at = clock_timestamp() - in
 PREPARE slow AS SELECT lag, round(waits_seconds / 3600) FROM pgcursus_internal.group_lag_stats(50) WHERE "group" = 'slow';
 SELECT results_eq('slow', 'VALUES (2::bigint, 0::float8)', 'jobs_that_run_or_are_in_a_backoff_are_not_waiting');
 UPDATE pgcursus_internal.queue_deliveries SET available_at = now() - interval '2 hours' WHERE log_id = :log_id AND leased_until IS NULL;
-UPDATE pgcursus_internal.queue_positions SET backoff_ends = tstzrange(now() - interval '2 hours', now(), '[]') WHERE log_id = :log_id;
+UPDATE pgcursus_internal.queue_positions SET backoff_ends = multirange(backoff_end(now() - interval '2 hours')) WHERE log_id = :log_id;
 SELECT results_eq('slow', 'VALUES (2::bigint, 2::float8)', 'a_job_waits_from_the_end_of_its_backoff');
 UPDATE pgcursus_internal.queue_deliveries SET leased_until = now() - interval '1 hour' WHERE log_id = :log_id AND leased_until > now();
 SELECT results_eq('slow', 'VALUES (2::bigint, 2::float8)', 'an_expired_lease_does_not_hide_a_later_job_that_has_waited_longer');

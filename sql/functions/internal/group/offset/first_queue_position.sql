@@ -20,7 +20,7 @@ BEGIN
   _position.leased_offsets := '{}';
   _position.prefetched_offsets := '{}';
   _position.returned_offsets := '{}';
-  _position.backoff_ends := 'empty';
+  _position.backoff_ends := '{}';
   _position.tighten_after := 64;
   _position.tighten_at := '-infinity';
   _position.prefetched_count := 0;

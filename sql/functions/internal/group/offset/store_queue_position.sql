@@ -13,6 +13,7 @@ BEGIN
     _position.leased_offsets := limit_ranges(_position.leased_offsets, 128);
     _position.prefetched_offsets := limit_ranges(_position.prefetched_offsets, 16);
     _position.returned_offsets := limit_ranges(_position.returned_offsets, 16);
+    _position.backoff_ends := limit_ranges(_position.backoff_ends, 16);
   END IF;
   _position.version := _position.version + 1;
   _position.moved_at := clock_timestamp();

@@ -23,7 +23,8 @@ BEGIN
                    CROSS JOIN LATERAL (
                       SELECT o.ctid, o.offsets, o.byte_count
                         FROM queue_deliveries o
-                       WHERE o.log_id = _position.log_id AND o.partition = _position.partition AND o.group_id = _position.group_id
+                       WHERE o.log_id + 0 = _position.log_id AND o.partition + 0 = _position.partition
+                         AND o.group_id + 0 = _position.group_id
                          AND o.leased_until IS NULL AND NOT o.is_blocked AND o.is_prefetched AND o.available_at = '-infinity'
                          AND o.first_offset + 0 >= lower(u.r) AND o.first_offset + 0 < upper(u.r)
                          AND NOT (_position.is_keyed AND EXISTS (SELECT FROM key_blockers(_position, o.order_key, o.first_offset)))

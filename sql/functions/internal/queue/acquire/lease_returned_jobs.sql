@@ -36,20 +36,21 @@ BEGIN
      CROSS JOIN LATERAL (
         SELECT o.*
           FROM queue_deliveries o
-         WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id
+         WHERE o.log_id + 0 = _log_id AND o.partition + 0 = _partition AND o.group_id + 0 = _group_id
            AND o.leased_until IS NULL AND NOT o.is_blocked AND NOT o.is_prefetched AND o.available_at = '-infinity'
            AND o.first_offset + 0 >= lower(u.r) AND o.first_offset + 0 < upper(u.r)
          ORDER BY o.first_offset + 0
            FOR UPDATE SKIP LOCKED) d
      UNION ALL
     SELECT d.*
-      FROM (SELECT o.*
-              FROM queue_deliveries o
-             WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id
-               AND o.leased_until IS NULL AND NOT o.is_blocked AND NOT o.is_prefetched
-               AND o.available_at BETWEEN lower(_position.backoff_ends) AND least(upper(_position.backoff_ends), _now)
-             ORDER BY o.available_at, o.first_offset + 0
-               FOR UPDATE SKIP LOCKED) d
+      FROM unnest(_position.backoff_ends * multirange(tstzrange(NULL, _now, '(]'))) AS u (r)
+     CROSS JOIN LATERAL (
+        SELECT o.*
+          FROM queue_deliveries o
+         WHERE o.log_id + 0 = _log_id AND o.partition + 0 = _partition AND o.group_id + 0 = _group_id
+           AND o.leased_until IS NULL AND NOT o.is_blocked AND NOT o.is_prefetched AND o.available_at BETWEEN lower(u.r) AND upper(u.r)
+         ORDER BY o.available_at, o.first_offset + 0
+           FOR UPDATE SKIP LOCKED) d
   LOOP
     EXIT WHEN _max_count <= 0 OR _max_bytes <= 0;
     IF _position.is_keyed THEN

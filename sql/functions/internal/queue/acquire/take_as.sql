@@ -65,7 +65,8 @@ BEGIN
          WHERE d.ctid = ANY (ARRAY(
                  SELECT c.ctid
                    FROM queue_deliveries c
-                  WHERE c.log_id = _queue.log_id AND c.partition = _queue.partition AND c.group_id = _queue.group_id
+                  WHERE c.log_id + 0 = _queue.log_id AND c.partition + 0 = _queue.partition
+                    AND c.group_id + 0 = _queue.group_id
                     AND c.leased_until IS NULL AND NOT c.is_blocked AND c.is_prefetched AND c.available_at = '-infinity'
                     AND c.order_key IS NULL AND (c.headers ? 'pgcursus-undecoded-headers') IS NOT TRUE
                     AND c.first_offset + 0 >= (SELECT greatest(lower(_queue.prefetched_offsets), p.earliest_offset)

@@ -23,8 +23,7 @@ BEGIN
   SELECT (SELECT h FROM current_commit_horizon() h) AS horizon,
          min(lower(c.span)) AS first_offset, max(upper(c.span)) AS end_offset, max(upper(c.span) - lower(c.span)) AS widest_row,
          coalesce(range_agg(c.span) FILTER (WHERE c.available_at = '-infinity'), '{}') AS returned_offsets,
-         min(c.available_at) FILTER (WHERE c.available_at > '-infinity') AS first_backoff_end,
-         max(c.available_at) FILTER (WHERE c.available_at > '-infinity') AS last_backoff_end,
+         coalesce(range_agg(backoff_end(c.available_at)), '{}') AS backoff_ends,
          array_agg(c.order_key) FILTER (WHERE c.order_key IS NOT NULL) AS order_keys,
          count(*) FILTER (WHERE c.was_prefetched) AS prefetched_count
     INTO _changes
@@ -35,7 +34,7 @@ BEGIN
   _position.next_offset := greatest(_position.next_offset, _changes.end_offset);
   _position.widest_row := greatest(_position.widest_row, _changes.widest_row);
   _position.returned_offsets := _position.returned_offsets + _changes.returned_offsets;
-  _position.backoff_ends := with_times(_position.backoff_ends, _changes.first_backoff_end, _changes.last_backoff_end);
+  _position.backoff_ends := _position.backoff_ends + _changes.backoff_ends;
   _position.prefetched_count := greatest(_position.prefetched_count - _changes.prefetched_count, 0);
   IF _changes.order_keys IS NOT NULL AND _position.keyed_from IS NOT NULL THEN
     RETURN mark_blocked_jobs(_position, _changes.order_keys, _is_ordered);

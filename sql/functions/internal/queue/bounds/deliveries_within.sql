@@ -12,8 +12,7 @@ AS $$
   WITH bounds AS MATERIALIZED (
     SELECT _position.leased_offsets + _position.prefetched_offsets + _position.returned_offsets
              + coalesce(range_agg(c.span) FILTER (WHERE c.available_at = '-infinity'), '{}') AS offsets,
-           least(lower(_position.backoff_ends), min(c.available_at) FILTER (WHERE c.available_at > '-infinity')) AS first_backoff_end,
-           greatest(upper(_position.backoff_ends), max(c.available_at)) AS last_backoff_end,
+           _position.backoff_ends + coalesce(range_agg(pgcursus_internal.backoff_end(c.available_at)), '{}') AS backoff_ends,
            array_agg(c.order_key) FILTER (WHERE c.order_key IS NOT NULL) AS order_keys
       FROM pgcursus_internal.pending_changes(_position.group_id, _position.log_id, _position.partition, _position.changes_horizon) c
   ), unblocked AS NOT MATERIALIZED (
@@ -21,12 +20,7 @@ AS $$
       FROM bounds b, pgcursus_internal.deliveries_in(_position, b.offsets) d
      WHERE d.available_at = '-infinity' AND NOT d.is_blocked
      UNION ALL
-    (SELECT d.*
-       FROM pgcursus_internal.queue_deliveries d
-      WHERE d.log_id = _position.log_id AND d.partition = _position.partition AND d.group_id = _position.group_id
-        AND d.leased_until IS NULL AND NOT d.is_blocked AND NOT d.is_prefetched
-        AND d.available_at BETWEEN (SELECT b.first_backoff_end FROM bounds b) AND (SELECT b.last_backoff_end FROM bounds b)
-      ORDER BY d.available_at, d.first_offset + 0)
+    SELECT d.* FROM bounds b, pgcursus_internal.backoffs_in(_position, b.backoff_ends) d
   )
   SELECT u.* FROM unblocked u
    UNION ALL

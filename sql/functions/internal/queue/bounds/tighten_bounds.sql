@@ -1,4 +1,4 @@
--- tighten_bounds: removes the settled jobs from leased_offsets, rows_from and widest_row of a queue's position.
+-- tighten_bounds: removes the settled jobs from the bounds of a queue's position.
 --
 -- Returns:   new_position  with the next_expiry of the leases that end after _now;
 --            expired       first_offset of the other leased rows; NULL if there are none.
@@ -30,6 +30,9 @@ BEGIN
    WHERE d.leased_until IS NOT NULL OR (d.is_prefetched AND d.order_key IS NULL);
   _position.leased_offsets := limit_ranges(_leases.offsets, 128);
   _position.rows_from := first_delivery_offset(_position);
+  IF NOT isempty(_position.backoff_ends) THEN  -- for the jobs that were cancelled
+    _position.backoff_ends := trim_backoff_ends(_position);
+  END IF;
   IF isempty(_position.returned_offsets) AND isempty(_position.backoff_ends) THEN
     _position.widest_row := _leases.widest_row;
   END IF;

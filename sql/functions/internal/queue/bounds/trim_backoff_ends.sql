@@ -1,19 +1,16 @@
--- trim_backoff_ends: returns backoff_ends of a position, from the first row that remains on.
+-- trim_backoff_ends: as trim_available(), for backoff_ends of a position.
 --
 -- Tables:    queue_deliveries (read).
---
--- The caller holds lock_queue_partition().
 CREATE OR REPLACE FUNCTION pgcursus_internal.trim_backoff_ends(_position pgcursus_internal.queue_positions)
-RETURNS tstzrange
+RETURNS tstzmultirange
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _max_rows CONSTANT int := 8;
 BEGIN
-  RETURN coalesce((SELECT tstzrange(d.available_at, upper(_position.backoff_ends), '[]')
-                     FROM queue_deliveries d
-                    WHERE d.log_id = _position.log_id AND d.partition = _position.partition AND d.group_id = _position.group_id
-                      AND d.leased_until IS NULL AND NOT d.is_blocked AND NOT d.is_prefetched
-                      AND d.available_at BETWEEN lower(_position.backoff_ends) AND upper(_position.backoff_ends)
-                    ORDER BY d.available_at
-                    LIMIT 1), 'empty');
+  RETURN (SELECT coalesce(range_agg(backoff_end(f.available_at)), '{}')
+                 + CASE WHEN count(*) < _max_rows THEN '{}'
+                        ELSE _position.backoff_ends * multirange(tstzrange(max(f.available_at), NULL)) END
+            FROM (SELECT d.available_at FROM backoffs_in(_position, _position.backoff_ends) d LIMIT _max_rows) f);
 END
 $$;

@@ -50,8 +50,7 @@ BEGIN
   )
   SELECT coalesce(range_agg(c.offsets) FILTER (WHERE c.is_prefetched), '{}') AS prefetched_offsets,
          coalesce(range_agg(c.offsets) FILTER (WHERE NOT c.is_prefetched AND c.available_at = '-infinity'), '{}') AS returned_offsets,
-         min(c.available_at) FILTER (WHERE c.available_at > '-infinity') AS first_backoff_end,
-         max(c.available_at) FILTER (WHERE c.available_at > '-infinity') AS last_backoff_end,
+         coalesce(range_agg(backoff_end(c.available_at)), '{}') AS backoff_ends,
          ARRAY(SELECT encode(k.order_key, 'hex') FROM keys k) AS changed_keys,
          (SELECT coalesce(jsonb_object_agg(encode(j.order_key, 'hex'), j.first_offset), '{}')
             FROM jobs j
@@ -61,7 +60,7 @@ BEGIN
    WHERE NOT c.is_blocked;
   _position.prefetched_offsets := _position.prefetched_offsets + _result.prefetched_offsets;
   _position.returned_offsets := _position.returned_offsets + _result.returned_offsets;
-  _position.backoff_ends := with_times(_position.backoff_ends, _result.first_backoff_end, _result.last_backoff_end);
+  _position.backoff_ends := _position.backoff_ends + _result.backoff_ends;
   _position.key_floors := (_position.key_floors - _result.changed_keys) || _result.key_floors;
   RETURN _position;
 END
