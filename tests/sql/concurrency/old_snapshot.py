@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""While an old snapshot prevents vacuum, the page count of frequent operations does not grow."""
+"""The bounds that let searches skip dead rows hide no offset and no transaction. cost/hot_calls.py counts the buffers."""
 
 
-from sessions import Session, create_topic, equal, finish, ok, pages, psql
+from sessions import Session, create_topic, equal, finish, psql
 
 psql(create_topic("t", "_partitions => 1"))
 psql(
@@ -20,27 +20,11 @@ BEGIN
 END
 $$"""
 )
-# Finished transactions become removable after a minute. That must not happen between two measurements.
-CLEANER = psql("SELECT pg_get_functiondef('pgcursus_internal.clean_transactions'::regproc)")
-assert CLEANER.count("interval '1 minute'") == 1
-psql(CLEANER.replace("interval '1 minute'", "interval '1 day'"))
-GROUP, MEMBER = psql("SELECT group_id, member_id FROM pgcursus_internal.group_members").split("|")
-CALLS = {
-    "a_heartbeat": f"record_heartbeats('{{{GROUP}}}', '{{{MEMBER}}}')",
-    "a_workers_heartbeat": "share_member_heartbeat('q', 'w', 1, NULL, NULL, NULL, NULL, false)",
-    "a_transaction": "end_transaction('tx', s.producer_id, s.producer_epoch, true, NULL, 200) FROM begin_one('tx', 600000) s",
-    "a_commit": f"commit_offsets('g', 't', '{MEMBER}', 1, NULL, '{{0}}', ARRAY[partition_end(t.log_id, 0)]) FROM topic_definitions t",
-}
-CHECKS = {
-    "the_check_for_expired_members": "expire_group_members(600000)",
-    "the_check_for_timed_out_transactions": "abort_overdue_transactions(200)",
-    "the_check_for_idle_ids": "expire_transactional_ids(604800000)",
-    "the_check_for_superseded_offsets": "trim_offset_commits()",
-    "the_lookup_of_committed_offsets": "fetch_group_offsets('g', ARRAY[t.log_id], '{0}') FROM topic_definitions t",
-    "reading": "read('t', 0, 0, 1)",
-    "the_view_partitions": "* FROM partitions",
-    "the_view_group_lag": "* FROM group_lag",
-}
+MEMBER = psql("SELECT member_id FROM pgcursus_internal.group_members")
+TRANSACTION = """SELECT end_transaction('tx', s.producer_id, s.producer_epoch, true, NULL, 200)
+                   FROM begin_one('tx', 600000) s"""
+COMMIT = f"""SELECT commit_offsets('g', 't', '{MEMBER}', 1, NULL, '{{0}}', ARRAY[partition_end(t.log_id, 0)])
+               FROM topic_definitions t"""
 
 
 def clean_up(session):
@@ -48,28 +32,17 @@ def clean_up(session):
     session.run("; ".join(["SELECT clean_transactions()"] * 3))
 
 
-def pages_after(session, rounds):
-    work = "".join(f"PERFORM {call}; " for call in CALLS.values())
-    equal(session.run(f"DO $$ BEGIN FOR i IN 1 .. {rounds} LOOP {work} COMMIT; END LOOP; END $$"), "", "all_is_done")
+def work(session):
+    for _ in range(20):
+        output = session.run(f"{TRANSACTION}; {COMMIT}")
+        assert "ERROR" not in output, output
     clean_up(session)
-    return {name: pages(session, f"SELECT {call}") for name, call in (CHECKS | CALLS).items()}
 
 
 with Session() as holder, Session() as broker, Session() as other:
-    broker.run(
-        "SET enable_seqscan = off; SET enable_bitmapscan = off; SET plan_cache_mode = force_generic_plan;"
-        " SELECT share_member_heartbeat('q', 'w', 0, '{t}', NULL, NULL, NULL, false)"
-    )
     holder.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM topic_definitions")
-    early, late = pages_after(broker, 300), pages_after(broker, 1200)
-    for name in early:
-        ok(late[name] <= early[name] + 5, f"{name}_costs_no_more", f"{early[name]} pages at first, then {late[name]}")
-    early = pages(broker, "SELECT clean_transactions()")
-    broker.run(
-        "DO $$ BEGIN FOR i IN 1 .. 1440 LOOP PERFORM clean_transactions(); COMMIT; END LOOP; END $$"
-    )  # one day's worth
-    late = pages(broker, "SELECT clean_transactions()")
-    ok(late <= early + 10, "cleaning_costs_no_more", f"{early} pages at first, then {late}")
+    work(broker)
+    broker.run("SELECT trim_offset_commits()")
     holder.run("COMMIT")
     broker.run("SELECT trim_offset_commits()")
     equal(
@@ -79,7 +52,7 @@ with Session() as holder, Session() as broker, Session() as other:
     # The optimization that skips finished transactions never hides an open one.
     stable = broker.run("SELECT end_offset FROM partitions")
     broker.run("SELECT begin_one('open', 600000)")
-    pages_after(broker, 20)
+    work(broker)
     equal(
         broker.run("SELECT stable_offset FROM partitions"),
         stable,
@@ -94,7 +67,7 @@ with Session() as holder, Session() as broker, Session() as other:
     other.run(
         "BEGIN; SELECT begin_transaction('slow', p.producer_id, p.producer_epoch, 1) FROM current_producer('slow') p"
     )
-    broker.run(f"SELECT {CALLS['a_transaction']}")  # a later id, which is visible earlier
+    broker.run(TRANSACTION)  # a later id, which is visible earlier
     clean_up(broker)
     other.run("COMMIT")
     clean_up(broker)
