@@ -402,8 +402,8 @@ class Storage(stateful.RuleBasedStateMachine):
         if moves and state == "closed":
             self.run_to_end("retain_logs(168, -1, %s, %s)", segment_bytes, HUGE)  # only measured rows are merged
             self.rows(
-                "UPDATE storage_tables SET (state, needed_bytes, scanned_bytes, log_id, partition) = ('moving', 1, 0, 0, -1)"
-                " WHERE table_number = %s",
+                "UPDATE storage_tables SET (state, needed_bytes, scanned_bytes, log_id, partition) = ('moving', 1, 0, 0, -1),"
+                " move_until = now() + '1 day' WHERE table_number = %s",  # also while older snapshots exist
                 number,
             )
         for _ in range(steps):

@@ -44,7 +44,7 @@ def standby(primary, scratch):
 
 
 def fill(dsn):
-    """Stores three records in storage table 1 and closes it."""
+    """Stores three records in storage table 1 and closes it. Their move does not wait for older snapshots."""
     sql(
         dsn,
         (harness.ROOT / "tests" / "sql" / "helpers.sql").read_text()
@@ -54,7 +54,8 @@ def fill(dsn):
         SELECT FROM take('takers', 'kept', 1);
         SELECT append_stream('kept', 'k', n, 'e', 'x') FROM generate_series(1, 3) n;
         SELECT rotate_storage_table(0);
-        UPDATE storage_tables SET (state, needed_bytes) = ('moving', 1) WHERE table_number = 1""",
+        UPDATE storage_tables SET (state, needed_bytes, move_until) = ('moving', 1, now() + '1 day')
+         WHERE table_number = 1""",
     )
     return dsn
 

@@ -10,6 +10,7 @@
 -- A storage table goes through the states empty, newest and closed. If few of its records are still retained and their
 -- number is stable, they are moved to record_batches (moving). With none left (expired), its producer and transaction
 -- state is saved. It is then released, and truncated once no older snapshot exists, because TRUNCATE is not MVCC-safe.
+-- Such a snapshot also postpones a move; see may_move_batches().
 --
 -- Each rotation also triggers a retention pass, so disk usage stays near the retention limits at any write rate.
 -- Each step also enforces max_storage_bytes; see measure_storage().
@@ -75,10 +76,13 @@ BEGIN
     WHEN 'closed' THEN
       PERFORM assess_storage_table(_storage, 2 * _retention_ms * interval '1 millisecond');
     WHEN 'moving' THEN
-      IF _is_large_move AND to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
+      IF to_regclass('pgcursus_internal.disk_reserve') IS NOT NULL THEN
+        done := CASE WHEN may_move_batches(_storage) THEN move_batches(_storage) ELSE 0 END;
+      ELSIF _is_large_move THEN
         RAISE disk_full USING MESSAGE = 'the disk reserve is too small';
+      ELSE  -- the disk is full, and the reserve was released for this move
+        done := move_batches(_storage);
       END IF;
-      done := move_batches(_storage);
     WHEN 'expired' THEN
       SELECT k.done, k.records, k.bytes INTO done, records, bytes FROM release_storage_table(_storage) k;
     WHEN 'released' THEN

@@ -71,6 +71,8 @@ BEGIN
   IF _storage.state = 'closed' THEN
     _storage.log_id := 0;
     _storage.partition := -1;
+    UPDATE storage_tables s SET (move_xid, move_checked_at, move_until) = (NULL, NULL, NULL)
+     WHERE s.table_number = _storage.table_number;
   END IF;
   PERFORM update_storage_table(_storage);
   RETURN _all_moved;

@@ -19,7 +19,7 @@ AS $$
 BEGIN
   _storage.released_xid := least(_storage.released_xid, pg_current_xact_id()::text::bigint);
   _storage.released_at := least(_storage.released_at, clock_timestamp());
-  IF EXISTS (SELECT FROM old_snapshots(_storage)) THEN
+  IF EXISTS (SELECT FROM old_snapshots(_storage.released_xid, _storage.released_at)) THEN
     PERFORM postpone_truncation(_storage, interval '1 second');
   ELSIF NOT lock_storage_guard() THEN
     PERFORM postpone_truncation(_storage, interval '1 second');

@@ -9,7 +9,7 @@ RETURNS text
 LANGUAGE sql VOLATILE
 AS $$
   SELECT string_agg(h.holder, ', ')
-    FROM (SELECT old_snapshots(_storage)
+    FROM (SELECT old_snapshots(_storage.released_xid, _storage.released_at)
            UNION
           SELECT coalesce('pid ' || l.pid || ' (' || concat_ws(', ', a.usename, nullif(a.application_name, '')) || ')',
                           'a prepared transaction')
