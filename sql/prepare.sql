@@ -103,7 +103,6 @@ BEGIN
   VALUES ('retention'), ('compaction'), ('producers'), ('storage_tables');
   ALTER TABLE pgcursus_internal.outbox_progress DROP COLUMN IF EXISTS system_id;  -- NOT NULL in a dump from before 0037
   INSERT INTO pgcursus_internal.outbox_progress (seen, position) VALUES (pg_current_snapshot(), 0);
-  INSERT INTO pgcursus_internal.published_key_expiry DEFAULT VALUES;
   INSERT INTO pgcursus_internal.transaction_cleanup (requests_done, records_done, checked_at) VALUES (0, 0, '-infinity');
   INSERT INTO pgcursus_internal.offset_trim_progress VALUES (0, 0, 0, 0);
   INSERT INTO pgcursus_internal.subject_settings (subject, compatibility, mode) VALUES ('', 'BACKWARD', 'READWRITE');

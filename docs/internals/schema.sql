@@ -956,7 +956,7 @@ CREATE TABLE kv_cleaner_states (
   forgotten_revision bigint NOT NULL DEFAULT 0,
   -- No entry expires earlier. NULL: none ever does.
   expires_at timestamp with time zone,
-  CONSTRAINT kv_cleaner_states_pkey PRIMARY KEY (bucket_id)
+  CONSTRAINT kv_cleaner_states_pkey PRIMARY KEY (bucket_id, expired_revision)
 );
 CREATE INDEX kv_cleaner_states_expires_at ON kv_cleaner_states (expires_at);
 
@@ -1470,16 +1470,6 @@ CREATE TABLE producers (
 CREATE INDEX producers_changed_at ON producers (changed_at) WHERE NOT expired AND changed_at IS NOT NULL;
 CREATE INDEX producers_created_by ON producers (created_by) WHERE created_by IS NOT NULL AND NOT expired;
 CREATE INDEX producers_expired ON producers (producer_id) WHERE expired;
-
--- Where the expiry of idempotency keys resumes.
-CREATE TABLE published_key_expiry (
-  -- Limits the table to one row.
-  id boolean NOT NULL DEFAULT true,
-  -- Older keys are deleted.
-  forgotten_until timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
-  CONSTRAINT published_key_expiry_pkey PRIMARY KEY (id),
-  CONSTRAINT published_key_expiry_id_check CHECK (id)
-);
 
 -- Idempotency keys of recently published records.
 CREATE TABLE published_keys (
@@ -2268,6 +2258,12 @@ CREATE TABLE storage_tables (
   released_xid bigint,
   -- A time later than the release.
   released_at timestamp with time zone,
+  -- A transaction ID (xid8) from the start of the move's current period; see may_move_batches().
+  move_xid bigint,
+  -- When that period began.
+  move_checked_at timestamp with time zone,
+  -- When it ends.
+  move_until timestamp with time zone,
   CONSTRAINT storage_tables_pkey PRIMARY KEY (table_number),
   CONSTRAINT storage_tables_state_check CHECK (state = ANY (ARRAY['empty'::text, 'newest'::text, 'closed'::text, 'moving'::text, 'expired'::text, 'released'::text]))
 );
@@ -2288,7 +2284,7 @@ CREATE TABLE stream_reservations (
   record_offset bigint NOT NULL,
   -- As in stream_versions.
   byte_count integer NOT NULL,
-  CONSTRAINT stream_reservations_pkey PRIMARY KEY (log_id, stream_key)
+  CONSTRAINT stream_reservations_pkey PRIMARY KEY (log_id, stream_key, version)
 );
 CREATE INDEX stream_reservations_transaction ON stream_reservations (transaction_id);
 

@@ -4,7 +4,10 @@ SELECT t.transactional_id,
        t.producer_id,
        t.producer_epoch,
        t.state,
-       t.state IN ('committed', 'aborted') AS is_final,
+       -- Written so that NOT is_final is a bounded search in the index of unfinished transactions.
+       t.state NOT IN ('open', 'prepare_commit', 'prepare_abort')
+         OR t.transaction_id <= (SELECT c.finished_up_to FROM pgcursus_internal.transaction_cleanup c
+                                  ORDER BY c.checked_at DESC LIMIT 1) AS is_final,
        t.begun_at,
        t.deadline,
        t.changed_at,
@@ -31,6 +34,9 @@ SELECT t.transactional_id,
              AS blocked_records
       FROM pgcursus_internal.transaction_partitions p
       LEFT JOIN pgcursus_internal.topic_definitions d USING (log_id)
-      LEFT JOIN pgcursus_internal.every_partition b
-        ON NOT p.resolved AND b.log_id = p.log_id AND b.partition = p.partition
+      LEFT JOIN LATERAL (  -- OFFSET 0: only this partition's ends are computed, whatever the statistics
+             SELECT e.end_offset, e.stable_offset
+               FROM pgcursus_internal.every_partition e
+              WHERE NOT p.resolved AND e.log_id = p.log_id AND e.partition = p.partition
+             OFFSET 0) b ON true
      WHERE p.transaction_id = t.transaction_id) written;

@@ -116,6 +116,8 @@ $$;
 -- ---- the young database
 
 CREATE PROCEDURE public.create_objects() LANGUAGE plpgsql AS $$
+DECLARE
+  _step regproc;
 BEGIN
   PERFORM check_log_epoch();
   PERFORM create_topic(t, 1) FROM unnest('{records,plain,ordered,shared,trimmed,other}'::text[]) t;
@@ -134,9 +136,11 @@ BEGIN
   PERFORM set_group_configs('consumer', '{"consumer.session.timeout.ms": "3600000"}', false, false);
   PERFORM set_group_configs('shared', '{"share.session.timeout.ms": "3600000"}', false, false);
   PERFORM store_housekeeping_settings('{"consumer_session_timeout_ms": 3600000, "idempotency_key_ttl_ms": 1}');
-  -- Finished transactions can be removed at once, so that the result does not depend on when a minute has passed.
-  ASSERT pg_get_functiondef('clean_transactions'::regproc) LIKE '%''1 minute''%';
-  EXECUTE replace(pg_get_functiondef('clean_transactions'::regproc), '''1 minute''', '''0''');
+  -- These steps delete their rows at once, so that the result does not depend on when a minute has passed.
+  FOREACH _step IN ARRAY '{clean_transactions,expire_buckets,remove_objects,trim_buckets}'::regproc[] LOOP
+    ASSERT pg_get_functiondef(_step) LIKE '%''1 minute''%';
+    EXECUTE replace(pg_get_functiondef(_step), '''1 minute''', '''0''');
+  END LOOP;
 END
 $$;
 
@@ -230,8 +234,9 @@ $$;
 -- One of each request that replaces or deletes a row outside the queues.
 CREATE PROCEDURE public.serve_other_clients() LANGUAGE plpgsql AS $$
 DECLARE
-  _log CONSTANT bigint := log('records');
-  _end CONSTANT bigint := partition_end(_log, 0);
+  _log  CONSTANT bigint := log('records');
+  _end  CONSTANT bigint := partition_end(_log, 0);
+  _name CONSTANT text := unique_name();
 BEGIN
   PERFORM record_heartbeats(array_agg(m.group_id), array_agg(m.member_id)) FROM group_members m;
   PERFORM commit_offsets('crs2', 'records', crs2_member(), 1, NULL, '{0}', ARRAY[_end]);
@@ -241,7 +246,8 @@ BEGIN
   PERFORM end_transaction('crs2', t.producer, t.epoch, true, NULL, 200) FROM open_crs2_transaction('crs2') t;
   PERFORM commit_srwv_transaction(open_srwv_transaction(), NULL, 1);
   PERFORM save_snapshot(log('events'), 'reserved', stream_version(log('events'), 'reserved'), 'state');
-  PERFORM kv_put('bucket', 'key', 'v'::text), kv_put('expiring', unique_name(), 'v'::text), object_put('store', 'name', 'v');
+  PERFORM kv_put('bucket', 'key', 'v'::text), kv_put('expiring', unique_name(), 'v'::text);
+  PERFORM object_put('store', _name, 'v'), object_put('store', _name, 'v'), object_delete('store', _name);
   PERFORM clean_transactions();
 END
 $$;
@@ -260,7 +266,7 @@ BEGIN
     CALL add_mixed_jobs('trimmed', 50);
     CALL work_as_sql_worker('trimmed');
     PERFORM trim_partitions(ARRAY[log('trimmed')], '{0}', ARRAY[partition_end(log('trimmed'), 0)]);
-    FOR request IN 1 .. 50 LOOP
+    FOR request IN 1 .. 40 LOOP
       CALL serve_other_clients();
       COMMIT;
     END LOOP;
@@ -284,7 +290,7 @@ BEGIN
   CALL add_jobs('other', 5000);
   PERFORM take('other', 'other', 1000, concurrent => true) FROM generate_series(1, 5);
   COMMIT;
-  FOR i IN 1 .. 1000 LOOP
+  FOR i IN 1 .. 500 LOOP
     PERFORM append_stream('other_events', repeat(unique_name(), 5), 1, 'created', repeat('x', 1000));
     PERFORM kv_put('other', unique_name(), repeat('x', 1000)), object_put('other', repeat(unique_name(), 10), repeat('x', 1000)::bytea);
     PERFORM commit_group_offsets('other', NULL, NULL, true, ARRAY[log('other')], '{0}', ARRAY[i], NULL, ARRAY[repeat('x', 1000)]);

@@ -370,9 +370,7 @@ def test_a_failing_or_blocked_step_does_not_stop_the_others(dsn):
     publish(dsn, "job")
     caller = Caller(dsn)
     with psycopg.connect(dsn) as blocker:
-        blocker.execute(
-            f"LOCK TABLE {INTERNAL}.published_keys IN SHARE MODE; LOCK TABLE {INTERNAL}.published_key_expiry"
-        )
+        blocker.execute(f"LOCK TABLE {INTERNAL}.published_keys IN SHARE MODE")
         caller.run_until(
             lambda: sql(dsn, f"SELECT 1 FROM {INTERNAL}.stand_in_tasks WHERE name = 'dead_brokers' AND due_at > now()")
         )

@@ -76,4 +76,14 @@ with Session() as holder, Session() as broker, Session() as other:
         "1",
         "one_that_commits_after_its_deadline_is_aborted",
     )
+
+    # An expired row appears behind the position of housekeeping, as after a late commit or a step of the clock.
+    holder.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM topic_definitions")
+    broker.run("SELECT create_object_store('s'); SELECT object_put('s', 'o', 'v'); SELECT remove_objects()")
+    broker.run("SELECT object_delete('s', 'o'); UPDATE object_versions SET touched_at = now() - interval '1 hour'")
+    equal(
+        broker.run("SELECT done FROM remove_objects()"), "0", "housekeeping_resumes_at_its_position_during_a_snapshot"
+    )
+    holder.run("COMMIT")
+    equal(broker.run("SELECT done FROM remove_objects()"), "2", "it_finds_the_rows_behind_it_after_the_snapshot_ends")
 finish()

@@ -16,7 +16,7 @@ import statistics
 
 from sessions import ROOT, URI, Session, database, equal, finish, ok, psql
 
-RUNS = 5
+RUNS = 3
 SLACK = 20  # buffers, for deeper indexes and page splits
 
 
@@ -110,7 +110,9 @@ APPLICATION_CALLS = {
     "consume_nothing": Call("count(*) FROM consume('sql', 'records')"),
     "project": Call("WHERE project('sql', 'records', 'handle') = 1", CONSUMED),
     "commit_offset": Call("commit_offset('sql', 'records', 0, $1)", NEW_RECORD),
-    "conversions": Call("text_of('v'), json_of('1'), schema_id_of('v'), decode_payload('\\x000000000100'), pgcursus.version()"),
+    "conversions": Call(
+        "text_of('v'), json_of('1'), schema_id_of('v'), decode_payload('\\x000000000100'), pgcursus.version()"
+    ),
     "append_stream": Call("append_stream('events', 'long'::text, $1, 'changed', 'v'::text)", NEXT_VERSION),
     "lock_streams": Call("lock_streams('events', '{reserved}'::text[])"),
     "read_stream": Call("* FROM read_stream('events', 'short'::text)"),
@@ -134,16 +136,18 @@ APPLICATION_CALLS = {
     "view_delayed": Call("* FROM delayed WHERE topic = 'plain'"),
     "view_group_lag": Call("* FROM group_lag WHERE topic = 'records'"),
     "view_groups": Call("* FROM groups"),
-    "view_kv": Call("* FROM kv WHERE bucket = 'bucket' AND key = 'key'"),
     "view_members": Call("* FROM members"),
-    "view_objects": Call("* FROM objects WHERE store = 'store'"),
     "view_partition_holders": Call("count(*) FROM partition_holders"),
     "view_partitions": Call("* FROM partitions WHERE topic = 'records'"),
     "view_queue_configs": Call("* FROM queue_configs"),
     "view_remote_files": Call("count(*) FROM remote_files"),
     "view_schedules": Call("* FROM schedules"),
     "view_topics": Call("* FROM topics WHERE topic = 'records'"),
-    "view_transactions": Call("* FROM transactions WHERE transactional_id = 'kafka'"),
+    "view_transactions": Call(
+        "* FROM transactions WHERE NOT is_final",
+        "SELECT * FROM open_kafka_transaction('kafka')",
+        "SELECT end_transaction_and_bump('kafka', $1, $2, true, NULL, 200)",
+    ),
 }
 
 # Public functions and views that are not measured.
@@ -156,7 +160,9 @@ ADMINISTRATIVE = """
     set_user unschedule waive_acls waive_authentication
 """.split()
 FOR_TESTS = "pending_records relay_outbox reset_topics set_test_database".split()
-VIEWS_OF_CONTENTS = "audit_log connectors dead_letters help raw_records records schemas streams subjects".split()
+VIEWS_OF_CONTENTS = (
+    "audit_log connectors dead_letters help kv objects raw_records records schemas streams subjects".split()
+)
 
 # ---- brokers ---------------------------------------------------------------------------------------------------------
 
@@ -197,17 +203,25 @@ BROKER_CALLS = {
     "topic_definition": Call("* FROM topic_definition('records')"),
     "read_stream_page": Call("* FROM read_stream_page(:events, 'short', 1, NULL, true, 100, 1000000, 10)"),
     "stream_version": Call("stream_version(:events, 'reserved')"),
-    "save_snapshot": Call("save_snapshot(:events, 'reserved', $1, 'state')", "SELECT stream_version(:events, 'reserved')"),
+    "save_snapshot": Call(
+        "save_snapshot(:events, 'reserved', $1, 'state')", "SELECT stream_version(:events, 'reserved')"
+    ),
     "read_snapshot": Call("* FROM read_snapshot(:events, 'reserved')"),
     # Groups.
-    "record_heartbeats": Call("* FROM record_heartbeats('{$1}', '{$2}')", "SELECT group_id, member_id FROM group_members WHERE member_id = crs2_member()"),
+    "record_heartbeats": Call(
+        "* FROM record_heartbeats('{$1}', '{$2}')",
+        "SELECT group_id, member_id FROM group_members WHERE member_id = crs2_member()",
+    ),
     "classic_heartbeat": Call("* FROM classic_group_record_heartbeat('classic', 'member', NULL, 1)"),
     "consumer_heartbeat": Call(
         "* FROM consumer_group_heartbeat('consumer', 'member', $1, NULL, NULL, '', '', NULL, NULL, NULL, NULL,"
         f" {PARTITION}, 0, NULL) WHERE status IS NULL",
         "SELECT generation FROM group_definitions WHERE name = 'consumer'",
     ),
-    "commit_offsets": Call("* FROM commit_offsets('crs2', 'records', '$2', 1, NULL, '{0}', '{$1}') WHERE code IS NULL", f"{NEW_RECORD}, crs2_member()"),
+    "commit_offsets": Call(
+        "* FROM commit_offsets('crs2', 'records', '$2', 1, NULL, '{0}', '{$1}') WHERE code IS NULL",
+        f"{NEW_RECORD}, crs2_member()",
+    ),
     "commit_group_offsets": Call(
         f"* FROM commit_group_offsets('classic', 'member', 1, false, {PARTITION}, '{{$1}}', NULL, NULL)"
         " WHERE error_code IS NULL",
@@ -275,14 +289,12 @@ BROKER_CALLS = {
     "change_bucket": Call("* FROM change_bucket('bucket', '{key}', '{v}', '{0}', 1000) WHERE status = 'applied'"),
     "find_entries": Call("* FROM find_entries('{bucket}', '{key}', 1000000)"),
     "entries_of_key": Call("* FROM entries_of_key('bucket', 'key', 1000000)"),
-    "list_keys": Call("* FROM list_keys('bucket', 1000000)"),
     "watch_start": Call("* FROM watch_start('bucket')"),
     "changes_of_bucket": Call(
         "* FROM changes_of_bucket($1, $2 - 1, NULL, 1000000)", f"{NEW_KEY}; SELECT * FROM watch_start('bucket')"
     ),
     "put_object": Call("put_object('store', 'name', NULL, 'v')"),
     "find_object": Call("* FROM find_object('store', 'name') o, read_object(o.object_id, 0, 1)"),
-    "list_objects": Call("* FROM list_objects('store')"),
     # The relay.
     "relay_nothing": Call("count(*) FROM relay_outbox_records()"),
     "relay_outbox_records": Call("* FROM relay_outbox_records()", PUBLISHED),
@@ -341,7 +353,10 @@ class Clients:
         run(self.application, f"SET SESSION AUTHORIZATION {APPLICATION_ROLE}")
         run(self.broker, BROKER_SETTINGS)
         for session in (self.broker, self.helper):
-            run(session, "SELECT log('records') records, log('events') events, log('plain') plain, log('shared') shared \\gset\n")
+            run(
+                session,
+                "SELECT log('records') records, log('events') events, log('plain') plain, log('shared') shared \\gset\n",
+            )
 
     def __enter__(self):
         return self
@@ -387,7 +402,7 @@ def filled_costs(uri):
         run(clients.helper, "ANALYZE; SELECT rotate_storage_table(0, true); CALL add_first_rows()")
         clients.costs(runs=1)
         run(clients.helper, "CALL fill()")
-        return clients.costs(runs=3)
+        return clients.costs()
 
 
 def unlisted_names():

@@ -4,7 +4,8 @@
 -- Arguments: none.
 -- Returns:   names of tasks in housekeeping_tasks().
 -- Errors:    none.
--- Tables:    pg_locks, high_watermarks, kv_cleaner_states, group_members, transaction_states (read).
+-- Tables:    pg_locks, high_watermarks, kv_cleaner_states, group_members, transaction_states,
+--            transaction_cleanup (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.dormant_housekeeping_tasks()
 RETURNS SETOF text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 5
@@ -29,7 +30,10 @@ BEGIN
   IF NOT EXISTS (SELECT FROM group_members) THEN
     RETURN NEXT 'expired_members'::text;
   END IF;
-  IF NOT EXISTS (SELECT FROM transaction_states t WHERE t.state IN ('open', 'prepare_commit', 'prepare_abort')) THEN
+  IF NOT EXISTS (SELECT
+                   FROM transaction_states t
+                  WHERE t.state IN ('open', 'prepare_commit', 'prepare_abort')
+                    AND t.transaction_id > (SELECT c.finished_up_to FROM latest_cleanup() c)) THEN
     RETURN NEXT 'timed_out_transactions'::text;
   END IF;
 END

@@ -23,10 +23,10 @@
 --            producer_epoch     the epoch of the batch's transaction if it has one, otherwise the batch's own.
 -- Errors:    as check_storage_snapshot().
 -- Tables:    topic_definitions, partition_states, newest_batches, record_batches, transaction_states,
---            transaction_partitions, remote_objects (read).
+--            transaction_partitions, stable_offset_floors, remote_objects (read).
 --
 -- The index of unresolved transactions keeps dead entries while an old snapshot exists. The last stable offset never
--- decreases, so _known_stable lets the search skip them.
+-- decreases, so _known_stable lets the search skip them. Without it, the search starts as in first_unstable_offset().
 --
 -- STABLE, so every statement uses the caller's snapshot. The first loop reads no array column; only returned rows are
 -- detoasted, as they are sent.
@@ -73,7 +73,9 @@ BEGIN
          (SELECT x.first_offset
             FROM transaction_partitions x
            WHERE x.log_id = _log_id AND x.partition = _partition AND NOT x.resolved
-             AND x.first_offset >= _known_stable
+             AND x.first_offset >= coalesce(nullif(_known_stable, 0),
+                                            (SELECT max(f.stable_offset) FROM stable_offset_floors f
+                                              WHERE f.log_id = _log_id AND f.partition = _partition), 0)
            ORDER BY x.first_offset
            LIMIT 1)
     INTO log_is_current, earliest_offset, local_start_offset, log_end_offset, log_epoch, _first_epoch, stable_offset

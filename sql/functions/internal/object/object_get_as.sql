@@ -10,8 +10,8 @@ DECLARE
   _store pg_catalog.text := store_for_role(verified_caller(_ticket), 'read_store', object_get_as.store);
 BEGIN
   RETURN (SELECT coalesce((SELECT string_agg(c.data, '' ORDER BY c.position) FROM object_chunks c WHERE c.object_id = v.object_id), '')
-            FROM object_stores s
-            JOIN object_versions v ON v.store_id = s.store_id AND v.name = object_get_as.name AND v.state = 'current'
-           WHERE s.name = _store);
+            FROM object_versions v
+           WHERE v.store_id = (SELECT s.store_id FROM object_stores s WHERE s.name = _store)
+             AND v.name = object_get_as.name AND v.state = 'current');
 END
 $$;

@@ -11,10 +11,11 @@ DECLARE
 BEGIN
   RETURN QUERY
   SELECT c.position, c.data
-    FROM object_stores s
-    JOIN object_versions v ON v.store_id = s.store_id AND v.name = object_parts_as.name AND v.state = 'current'
-    JOIN object_chunks c ON c.object_id = v.object_id
-   WHERE s.name = _store
+    FROM object_chunks c
+   WHERE c.object_id = (SELECT v.object_id
+                          FROM object_versions v
+                         WHERE v.store_id = (SELECT s.store_id FROM object_stores s WHERE s.name = _store)
+                           AND v.name = object_parts_as.name AND v.state = 'current')
    ORDER BY c.position;
 END
 $$;

@@ -14,17 +14,20 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 DECLARE
   _max_count CONSTANT int := 64;  -- limits both objects and chunks (8 MiB)
+  _from      CONSTANT pg_catalog.timestamptz := sweep_start('pgcursus.objects_sweep');
+  _before    CONSTANT pg_catalog.timestamptz := clock_timestamp() - interval '1 minute';
+  _position  pg_catalog.timestamptz;
   _left      int := _max_count;
   _count     int;
   _object_id bigint;
 BEGIN
   done := 0;
   more := false;
-  FOR _object_id IN
-    SELECT v.object_id
+  FOR _object_id, _position IN
+    SELECT v.object_id, v.touched_at
       FROM object_versions v
-     WHERE v.state <> 'current'
-       AND v.touched_at < clock_timestamp() - CASE v.state WHEN 'replaced' THEN interval '1 minute' ELSE interval '1 hour' END
+     WHERE v.state <> 'current' AND v.touched_at >= _from AND v.touched_at < _before
+       AND (v.state = 'replaced' OR v.touched_at < clock_timestamp() - interval '1 hour')
      ORDER BY v.touched_at
      LIMIT _max_count
        FOR UPDATE SKIP LOCKED
@@ -37,10 +40,12 @@ BEGIN
     _left := _left - _count;
     IF _left = 0 THEN
       UPDATE object_versions v SET state = 'removing', touched_at = '-infinity' WHERE v.object_id = _object_id;
+      _position := '-infinity';
       EXIT;
     END IF;
     DELETE FROM object_versions v WHERE v.object_id = _object_id;
     done := done + 1;
   END LOOP;
+  PERFORM end_sweep('pgcursus.objects_sweep', coalesce(_position, _before));
 END
 $$;

@@ -3,7 +3,7 @@
 -- Arguments: _ttl_ms  how long a key is kept.
 -- Returns:   done  rows removed; more  whether there are more to remove.
 -- Errors:    none.
--- Tables:    published_keys, published_key_expiry (written).
+-- Tables:    published_keys (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_published_keys(_ttl_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -14,15 +14,9 @@ AS $$
 DECLARE
   _limit  CONSTANT int := 5000;
   _before pg_catalog.timestamptz := clock_timestamp() - least(_ttl_ms, 3153600000000) * interval '1 millisecond';
-  _from   pg_catalog.timestamptz;
+  _from   CONSTANT pg_catalog.timestamptz := sweep_start('pgcursus.keys_sweep');
   _last   pg_catalog.timestamptz;
 BEGIN
-  done := 0;
-  more := false;
-  SELECT e.forgotten_until INTO _from FROM published_key_expiry e FOR UPDATE SKIP LOCKED;
-  IF NOT FOUND THEN
-    RETURN;
-  END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
   WITH removed AS (
     DELETE FROM published_keys k
@@ -30,13 +24,12 @@ BEGIN
                                  FROM published_keys o
                                 WHERE o.published_at >= _from AND o.published_at < _before
                                 ORDER BY o.published_at
-                                LIMIT _limit))
+                                LIMIT _limit
+                                  FOR UPDATE SKIP LOCKED))
     RETURNING k.published_at
   )
   SELECT count(*), max(r.published_at) INTO done, _last FROM removed r;
   more := done = _limit;
-  IF more OR _from > '-infinity' THEN
-    UPDATE published_key_expiry SET forgotten_until = CASE WHEN more THEN _last ELSE '-infinity' END;
-  END IF;
+  PERFORM end_sweep('pgcursus.keys_sweep', CASE WHEN more THEN _last ELSE _before END);
 END
 $$;

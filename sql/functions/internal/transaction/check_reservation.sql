@@ -30,7 +30,7 @@ BEGIN
     value := coalesce(_last.version, 0);
   ELSIF EXISTS (SELECT
                   FROM stream_reservations r
-                 WHERE r.log_id = _log_id AND r.stream_key = short_key(_key)) THEN
+                 WHERE r.log_id = _log_id AND r.stream_key = short_key(_key) AND r.version >= _version) THEN
     status := 'stream_reserved';
   END IF;
 END

@@ -12,11 +12,13 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 DECLARE
   _before CONSTANT pg_catalog.timestamptz := (SELECT now() - s.audit_retention FROM cluster_settings s);
+  _from   CONSTANT pg_catalog.timestamptz := sweep_start('pgcursus.audit_sweep');
 BEGIN
   DELETE FROM audit_events e
-   WHERE e.event_id = ANY (ARRAY(SELECT o.event_id FROM audit_events o WHERE o.occurred_at < _before
+   WHERE e.event_id = ANY (ARRAY(SELECT o.event_id FROM audit_events o WHERE o.occurred_at >= _from AND o.occurred_at < _before
                                   ORDER BY o.occurred_at LIMIT 5000));
   GET DIAGNOSTICS done = ROW_COUNT;
   more := done = 5000;
+  PERFORM end_sweep('pgcursus.audit_sweep', CASE WHEN more THEN _from ELSE _before END);
 END
 $$;

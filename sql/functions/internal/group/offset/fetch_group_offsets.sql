@@ -13,20 +13,30 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
-  WITH the_group AS MATERIALIZED (
+  WITH RECURSIVE the_group AS MATERIALIZED (
     SELECT g.group_id FROM group_definitions g WHERE g.name = _group AND g.registered
   ), staged AS MATERIALIZED (
     SELECT DISTINCT o.log_id, o.partition
       FROM transaction_states x
-      JOIN transaction_offsets o USING (transaction_id)
+     CROSS JOIN LATERAL (  -- OFFSET 0: only the offsets of open transactions are read, whatever the statistics
+           SELECT f.* FROM transaction_offsets f WHERE f.transaction_id = x.transaction_id OFFSET 0) o
       JOIN the_group g ON g.group_id = o.group_id
      WHERE x.state = 'open' AND x.transaction_id > (SELECT c.finished_up_to FROM latest_cleanup() c)
+  ), committed (log_id, partition) AS (  -- one probe for each partition, which passes none of its superseded offsets
+    SELECT 9223372036854775807, 0 WHERE _log_ids IS NULL
+     UNION ALL
+    SELECT n.log_id, n.partition
+      FROM committed c
+     CROSS JOIN LATERAL (
+           SELECT o.log_id, o.partition
+             FROM offset_commits o
+            WHERE o.group_id = (SELECT g.group_id FROM the_group g) AND (o.log_id, o.partition) < (c.log_id, c.partition)
+            ORDER BY o.log_id DESC, o.partition DESC
+            LIMIT 1) n
   ), wanted AS MATERIALIZED (
     SELECT * FROM unnest(_log_ids, _partitions) AS w (log_id, partition) WHERE w.partition >= 0
      UNION
-    SELECT o.log_id, greatest(o.partition, -1 - o.partition)
-      FROM offset_commits o JOIN the_group USING (group_id)
-     WHERE _log_ids IS NULL
+    SELECT c.log_id, greatest(c.partition, -1 - c.partition) FROM committed c
      UNION
     SELECT s.log_id, s.partition FROM staged s WHERE _log_ids IS NULL
   )

@@ -39,9 +39,12 @@ BEGIN
   END IF;
   PERFORM
      FROM unnest(_log_ids, _partitions, _offsets) AS p (log_id, partition, next_offset)
-     JOIN offset_commits o
-       ON o.group_id = _group_id AND o.log_id = p.log_id AND o.partition = p.partition
-      AND o.next_offset > p.next_offset
+    WHERE p.next_offset < (SELECT o.next_offset
+                             FROM offset_commits o
+                            WHERE o.group_id = _group_id AND o.log_id = p.log_id AND o.partition = p.partition
+                              AND o.next_offset > p.next_offset
+                            ORDER BY o.next_offset
+                            LIMIT 1)
     LIMIT 1;
   IF FOUND THEN
     PERFORM FROM offset_trim_progress FOR SHARE;

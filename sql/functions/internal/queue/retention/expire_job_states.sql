@@ -11,15 +11,18 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 DECLARE
   _limit    CONSTANT int := 2000;
+  _from     CONSTANT pg_catalog.timestamptz := sweep_start('pgcursus.dropped_sweep');
+  _before   CONSTANT pg_catalog.timestamptz := now() - interval '1 day';
   _cleanup  pgcursus_internal.job_state_cleanups;
   _earliest bigint;
   _end      bigint;
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);
   DELETE FROM dropped_records d
-   WHERE d.ctid = ANY (ARRAY(SELECT o.ctid FROM dropped_records o WHERE o.dropped_at < now() - interval '1 day'
+   WHERE d.ctid = ANY (ARRAY(SELECT o.ctid FROM dropped_records o WHERE o.dropped_at >= _from AND o.dropped_at < _before
                               ORDER BY o.dropped_at LIMIT _limit));
   GET DIAGNOSTICS done = ROW_COUNT;
+  PERFORM end_sweep('pgcursus.dropped_sweep', CASE WHEN done = _limit THEN _from ELSE _before END);
 
   FOR _cleanup IN SELECT c.* FROM job_state_cleanups c LIMIT 100 FOR UPDATE SKIP LOCKED LOOP
     _earliest := (SELECT p.earliest_offset FROM partition_states p

@@ -82,8 +82,11 @@ BEGIN
                  WHERE v.log_id = _log_id AND v.stream_key = short_key(e.key)
                  ORDER BY v.version DESC
                  LIMIT 1) h ON true
-              LEFT JOIN stream_reservations r
-                ON r.log_id = _log_id AND r.stream_key = short_key(e.key)) d;
+              LEFT JOIN LATERAL (
+                SELECT s.*
+                  FROM stream_reservations s
+                 WHERE s.log_id = _log_id AND s.stream_key = short_key(e.key) AND s.version > coalesce(h.version, 0)
+                 LIMIT 1) r ON true) d;
   ELSE
     SELECT ARRAY[c.status], ARRAY[c.value], CASE WHEN c.status = 'appended' THEN 1 ELSE 0 END
       INTO _statuses, _values, _accepted

@@ -17,6 +17,8 @@ AS $$
 DECLARE
   _limit     CONSTANT int := 1000;
   _max_locks CONSTANT int := 50;
+  _from      CONSTANT pg_catalog.timestamptz := sweep_start('pgcursus.srwv_sweep');
+  _before    CONSTANT pg_catalog.timestamptz := now() - interval '1 minute';
   _over      pg_catalog.text[];
   _id        pg_catalog.text;
   _marked    int := 0;
@@ -25,7 +27,7 @@ BEGIN
   FOR _id IN
     SELECT t.transaction_id
       FROM srwv_transactions t
-     WHERE t.deadline < now() - interval '1 minute' AND t.state = 'open'
+     WHERE t.deadline >= _from AND t.deadline < _before AND t.state = 'open'
      LIMIT _max_locks
   LOOP
     CONTINUE WHEN NOT pg_try_advisory_xact_lock(transaction_lock_key(_id));
@@ -34,7 +36,7 @@ BEGIN
   END LOOP;
   _over := ARRAY(SELECT t.transaction_id
                    FROM srwv_transactions t
-                  WHERE t.deadline < now() - interval '1 minute' AND t.state <> 'open'
+                  WHERE t.deadline >= _from AND t.deadline < _before AND t.state <> 'open'
                   ORDER BY t.deadline
                   LIMIT _limit);
   DELETE FROM srwv_transaction_writes w
@@ -50,5 +52,6 @@ BEGIN
     done := done + _removed;
     more := _removed = _limit OR _marked = _max_locks;
   END IF;
+  PERFORM end_sweep('pgcursus.srwv_sweep', CASE WHEN more THEN _from ELSE _before END);
 END
 $$;
