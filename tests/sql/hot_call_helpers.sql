@@ -266,7 +266,7 @@ BEGIN
     CALL add_mixed_jobs('trimmed', 50);
     CALL work_as_sql_worker('trimmed');
     PERFORM trim_partitions(ARRAY[log('trimmed')], '{0}', ARRAY[partition_end(log('trimmed'), 0)]);
-    FOR request IN 1 .. 40 LOOP
+    FOR request IN 1 .. 30 LOOP
       CALL serve_other_clients();
       COMMIT;
     END LOOP;

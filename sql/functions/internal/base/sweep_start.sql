@@ -26,6 +26,6 @@ BEGIN
     RETURN coalesce((_state ->> 'position')::timestamptz, '-infinity');
   END IF;
   PERFORM set_config(_setting, jsonb_build_object('xid', pg_snapshot_xmax(pg_current_snapshot())::xid::text)::text, false);
-  RETURN '-infinity';
+  RETURN '-infinity'::timestamptz;
 END
 $$;
