@@ -252,26 +252,29 @@ BEGIN
 END
 $$;
 
--- 20,000 jobs, and the requests of other clients. Housekeeping runs in between.
+-- 1,000 jobs, the requests of other clients, and housekeeping.
 CREATE PROCEDURE public.age() LANGUAGE plpgsql AS $$
 BEGIN
-  FOR round IN 1 .. 20 LOOP
-    CALL add_mixed_jobs('plain', 600);
-    CALL work_as_sql_worker('plain');
-    CALL add_jobs('ordered', 1, 'stuck');
-    CALL add_mixed_jobs('ordered', 150);
-    CALL work_as_sql_worker('ordered');
-    CALL add_mixed_jobs('shared', 200);
-    CALL work_as_share_consumer();
-    CALL add_mixed_jobs('trimmed', 50);
-    CALL work_as_sql_worker('trimmed');
-    PERFORM trim_partitions(ARRAY[log('trimmed')], '{0}', ARRAY[partition_end(log('trimmed'), 0)]);
-    FOR request IN 1 .. 30 LOOP
-      CALL serve_other_clients();
-      COMMIT;
-    END LOOP;
-    CALL run_housekeeping();
+  CALL add_mixed_jobs('plain', 600);
+  CALL work_as_sql_worker('plain');
+  CALL add_jobs('ordered', 1, 'stuck');
+  CALL add_mixed_jobs('ordered', 150);
+  CALL work_as_sql_worker('ordered');
+  CALL add_mixed_jobs('shared', 200);
+  CALL work_as_share_consumer();
+  CALL add_mixed_jobs('trimmed', 50);
+  CALL work_as_sql_worker('trimmed');
+  PERFORM trim_partitions(ARRAY[log('trimmed')], '{0}', ARRAY[partition_end(log('trimmed'), 0)]);
+  FOR request IN 1 .. 30 LOOP
+    CALL serve_other_clients();
+    COMMIT;
   END LOOP;
+  CALL run_housekeeping();
+END
+$$;
+
+CREATE PROCEDURE public.finish_ageing() LANGUAGE plpgsql AS $$
+BEGIN
   PERFORM pg_sleep(0.001);  -- the last short backoff
   CALL relay();
   CALL finish_jobs('plain');

@@ -393,7 +393,9 @@ def young_and_aged_costs():
         run(clients.helper, "CALL add_first_rows()")
         young = clients.costs()
         run(holder, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
-        run(clients.helper, "CALL age()")
+        for _ in range(20):
+            run(clients.helper, "CALL age()")
+        run(clients.helper, "CALL finish_ageing()")
         return young, clients.costs()
 
 
