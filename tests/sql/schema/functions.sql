@@ -18,7 +18,9 @@ SELECT 'lz4' = ANY (enumvals) AS has_lz4 FROM pg_settings WHERE name = 'default_
 \if :has_check
 SELECT is((SELECT string_agg(o.proname || ' line ' || c.lineno || ': ' || c.message, E'\n')
              FROM pg_temp.ours o, plpgsql_check_function_tb(o.oid, all_warnings => true) c
-            WHERE o.lanname = 'plpgsql' AND o.prorettype <> 'trigger'::regtype), NULL, 'plpgsql_check_finds_nothing');
+            WHERE o.lanname = 'plpgsql' AND o.prorettype <> 'trigger'::regtype
+              AND o.prorettype <> 'anymultirange'::regtype),  -- plpgsql_check would take it for an integer
+          NULL, 'plpgsql_check_finds_nothing');
 \endif
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o
             WHERE o.proowner <> 'pgcursus_owner'::regrole), NULL, 'the_owner_owns_every_function');

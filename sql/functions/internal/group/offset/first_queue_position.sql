@@ -21,7 +21,7 @@ BEGIN
   _position.prefetched_offsets := '{}';
   _position.returned_offsets := '{}';
   _position.backoff_ends := '{}';
-  _position.tighten_after := 64;
+  _position.tighten_after := 16;
   _position.tighten_at := '-infinity';
   _position.prefetched_count := 0;
   _position.is_keyed := false;

@@ -24,7 +24,8 @@ AS $$
               WHEN EXISTS (SELECT FROM pgcursus_internal.recent_changes(_group_id, _log_id, _partition, q.changes_horizon))
                 OR (cardinality((q.changes_horizon).open_xids) > 0
                     AND pgcursus_internal.has_queue_changes(_group_id, _log_id, _partition, q.changes_horizon)) THEN 'changes'
-              WHEN t.end_offset > q.next_offset + 1 OR NOT isempty(q.prefetched_offsets) OR q.tighten_after <= 0
+              WHEN t.end_offset > q.next_offset + 1 OR NOT isempty(q.prefetched_offsets)
+                OR q.tighten_after < -64  -- after a large delivery, the bounds do not wait for the next job
                 OR (q.keyed_from IS NOT NULL AND NOT _policy.is_ordered) THEN 'jobs'
               WHEN t.end_offset > q.next_offset THEN 'one_job'
          END,

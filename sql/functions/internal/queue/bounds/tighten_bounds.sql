@@ -15,7 +15,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _min_jobs CONSTANT int := 64;
+  _min_jobs CONSTANT int := 16;
   _few_rows CONSTANT int := 256;  -- so many cost too little to wait
   _leases   record;
   _cost     bigint;
