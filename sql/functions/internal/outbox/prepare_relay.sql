@@ -17,7 +17,9 @@ BEGIN
   IF current_setting('synchronous_commit') IN ('off', 'local') THEN
     PERFORM set_config('synchronous_commit', 'on', true);
   END IF;
-  PERFORM check_standbys();
+  IF current_setting('synchronous_standby_names') <> '' THEN
+    PERFORM check_standbys();
+  END IF;
   RETURN coalesce(current_setting('pgcursus.standby_is_missing', true), '') <> 'on';
 END
 $$;
