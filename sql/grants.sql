@@ -303,7 +303,7 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus.relay_status'),
 ('pgcursus_broker', 'EXECUTE', 'PROCEDURE', 'pgcursus.drain_outbox'),
 -- Delayed delivery.
-('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.deliver_due_records'),
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.deliver_due_records, pgcursus_internal.count_delay_changes'),
 ('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.delayed'),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus.cancel_delayed, pgcursus.publish_status'),
 -- Recurring jobs.
@@ -326,7 +326,7 @@ WITH administrative (names) AS (VALUES ('
 -- Called by the public views.
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.registered_brokers, pgcursus_internal.other_headers, pgcursus_internal.is_authorized,
-  pgcursus_internal.unpack_records, pgcursus_internal.fail_unsupported_codec
+  pgcursus_internal.unpack_records, pgcursus_internal.fail_unsupported_codec, pgcursus_internal.earliest_due_time
 '),
 
 -- consume() and take() also require the privilege to call read().

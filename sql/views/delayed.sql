@@ -33,7 +33,9 @@ SELECT t.name AS topic,
  CROSS JOIN LATERAL (
     SELECT r.*
       FROM pgcursus_internal.delayed_records r
-     WHERE r.log_id = t.log_id AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
+     WHERE r.log_id = t.log_id AND r.deliver_at >= (SELECT pgcursus_internal.earliest_due_time())
+       AND r.partition >= 0  -- selects the index
+       AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
     OFFSET 0) d
  -- This hides the statistics of the content from the planner. Its estimates would reveal values.
  CROSS JOIN LATERAL (SELECT d.key, d.payload, d.event_type, d.metadata, d.idempotency_key OFFSET 0) c;

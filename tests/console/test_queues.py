@@ -5,7 +5,7 @@ import contextlib
 import pytest
 
 import share_consumer
-from harness import sql, wait_until
+from harness import DUE_TIMES_CHANGED, sql, wait_until
 
 FIRST_ID = 2**53 + 1  # JavaScript would round it and every second one after it
 TAKE = "FROM pgcursus.take('mailers', 'mails', {})"
@@ -197,11 +197,12 @@ def test_a_queue_can_be_paused_and_resumed(browser, mailers):
 def test_schedules_are_shown_with_their_runs_and_errors(browser, mailers):
     sql(
         mailers.dsn,
-        """SELECT pgcursus.schedule('report', 'mails', '@yearly', 'Europe/Lisbon', 'sales'),
+        f"""SELECT pgcursus.schedule('report', 'mails', '@yearly', 'Europe/Lisbon', 'sales'),
                   pgcursus.schedule('orphan', 'mails', '@yearly');
            UPDATE pgcursus_internal.schedule_definitions
               SET next_run_at = next_run_at - interval '1 year', due_at = now(),
-                  roles = CASE name WHEN 'orphan' THEN '{dropped}' ELSE roles END""",
+                  roles = CASE name WHEN 'orphan' THEN '{{dropped}}' ELSE roles END;
+           {DUE_TIMES_CHANGED}""",
     )
     outcomes = "SELECT count(error), count(last_id), max(error) FROM pgcursus.schedules"
     wait_until(lambda: sql(mailers.dsn, outcomes)[0][:2] == ["1", "1"], what="the runs")

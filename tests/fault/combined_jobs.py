@@ -11,6 +11,7 @@ from combined_rules import JOB_QUEUES, ORDERED_QUEUE, TASKS, UNORDERED_QUEUE
 from combined_shared import Crs2Transaction, Interfaces, ShareMember
 from combined_workloads import Sql, Srwv, Unavailable, Workload
 from crs2_producer import Txn
+from harness import DUE_TIMES_CHANGED
 
 LETTERS = f"{TASKS}.dlq"
 LEASE, BACKOFF, POSTPONEMENT = 1.0, 0.03, 0.2  # seconds
@@ -155,6 +156,7 @@ class Scheduler(Sql, JobProducer):
             run_at.replace(year=run_at.year - missed_runs),
             job.value,
         )
+        self.execute(DUE_TIMES_CHANGED)
         self.perform(job, lambda: self.execute("COMMIT"))
         if self.random.random() < 0.5:
             time.sleep(self.random.uniform(0, 0.2))

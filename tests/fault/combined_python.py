@@ -104,6 +104,7 @@ class FaultEnqueuer(Enqueuer):
                   SET next_run_at = date_trunc('year', now(), 'UTC'), due_at = now() + interval '0.5 s' WHERE name = %s""",
             job.value,
         )
+        self.execute(harness.DUE_TIMES_CHANGED)
         return self.perform(job, lambda: self.execute("COMMIT") and None).value
 
 

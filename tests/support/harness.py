@@ -38,6 +38,10 @@ SEED = int(os.environ.get("PGCURSUS_TEST_SEED", 1))
 SLOWNESS = 25 if SANITIZED or line_coverage.IS_ACTIVE else 8
 # The factor by which the sanitizers or the coverage counters increase CPU time.
 COST = 5 if SANITIZED or line_coverage.IS_ACTIVE else 1
+# The relay does not search below its floor. A test that changes a due time with UPDATE runs this afterwards.
+DUE_TIMES_CHANGED = (
+    "INSERT INTO pgcursus_internal.delayed_count_changes (log_id, change, due_at) VALUES (0, 0, '-infinity')"
+)
 SANITIZER_REPORT = re.compile(
     r"ERROR: AddressSanitizer|runtime error:|LeakSanitizer|ERROR: ThreadSanitizer|Assertion .* failed"
     r"|a reservation was not returned"

@@ -42,7 +42,7 @@
 static const char *const setup[] = {"SET statement_timeout = '10s'",
                                     "SET idle_session_timeout = '5s'", NULL};
 
-enum statement { TAKE_LOCK, RELAY, RELAY_HELD, DELIVER, CHECK, GO_IDLE, WAKE_UP, NOTIFY };
+enum statement { TAKE_LOCK, RELAY, RELAY_HELD, WATCH, DELIVER, CHECK, GO_IDLE, WAKE_UP, NOTIFY };
 
 #define COLUMNS                                                                        \
   "log_id, partition, end_offset, record_count, is_held, more, topic, dropped_count, " \
@@ -69,6 +69,7 @@ static const struct db_statement statements[] = {
     [RELAY_HELD] = {"outbox_drain_held",
                     "SELECT " COLUMNS " FROM pgcursus_internal.relay_held_records($1, $2)",
                     {DB_INT8, DB_INT4}},
+    [WATCH] = {"outbox_watch", "SELECT pgcursus_internal.count_delay_changes($1)", {DB_INT8}},
     /* The commit need not wait for the WAL: RELAY's does, before any consumer sees the records. */
     [DELIVER] = {"outbox_deliver",
                  "SELECT record_count, wait_us, set_config('synchronous_commit', 'off', true) FROM "
@@ -113,7 +114,8 @@ struct outbox {
   int64_t pause_us;               /* nothing is sent before this time */
   int64_t sent_us;                /* when the latest statement was sent */
   int64_t poll_us, held_us;       /* when RELAY and RELAY_HELD are due */
-  int64_t deliver_us;             /* when DELIVER is due */
+  int64_t watch_us, deliver_us;   /* when WATCH and DELIVER are due */
+  int64_t delay_changes;          /* the last result of WATCH */
   bool has_backlog;               /* the last poll left records in the outbox */
   int64_t notified_us, record_us; /* time of the last notification and record */
   int64_t no_listeners_us;        /* until then, only wake_listeners() notifies SQL sessions */
@@ -127,7 +129,7 @@ struct outbox {
   struct db_array topics; /* of `ends` */
   struct rejection rejections[MAX_PARTITIONS];
   unsigned rejection_count;
-  int64_t record_count, duplicate_count, delay_us, wait_us;
+  int64_t record_count, duplicate_count, delay_us, wait_us, found_changes;
   bool found_any, found_held, found_more, found_true;
   struct metric_series *active, *records, *delay, *dropped, *duplicates;
 };
@@ -146,10 +148,11 @@ static void outbox_send(struct outbox *outbox, enum statement statement) {
   outbox->found_any = outbox->found_held = outbox->found_more = outbox->found_true = false;
   if (statement == RELAY) {
     /* The notification may be for a delayed record. */
-    if (outbox->was_notified && outbox->is_idle) outbox->deliver_us = outbox->sent_us;
+    if (outbox->was_notified && outbox->is_idle) outbox->watch_us = outbox->sent_us;
     outbox->was_notified = false;
   }
-  outbox->parameters[0] = db_int8(&outbox->scalars[0], outbox->held_log_id);
+  outbox->parameters[0] = db_int8(&outbox->scalars[0],
+                                  statement == WATCH ? outbox->delay_changes : outbox->held_log_id);
   outbox->parameters[1] = db_int4(&outbox->scalars[1], outbox->held_partition);
   if (statement == NOTIFY) {
     outbox->parameters[0] = db_array_parameter(&outbox->topics);
@@ -167,15 +170,19 @@ static bool outbox_choose(const struct outbox *outbox, int64_t now, enum stateme
     *statement = TAKE_LOCK;
     return now >= outbox->poll_us;
   }
+  /* Delivery takes turns with RELAY, so that neither starves the other. */
+  bool may_deliver =
+      outbox->call.statement != DELIVER || (now < outbox->poll_us && !outbox->was_notified);
   if (outbox->must_notify) {
     *statement = NOTIFY;
   } else if (outbox->must_wake_up) {
     *statement = WAKE_UP;
   } else if (now >= outbox->check_us) {
     *statement = CHECK;
-  } else if (now >= outbox->deliver_us && (outbox->call.statement != DELIVER ||
-                                           (now < outbox->poll_us && !outbox->was_notified))) {
-    *statement = DELIVER; /* takes turns with RELAY, so that neither starves the other */
+  } else if (may_deliver && now >= outbox->watch_us) {
+    *statement = WATCH;
+  } else if (may_deliver && now >= outbox->deliver_us) {
+    *statement = DELIVER;
   } else if (outbox->was_notified || now >= outbox->poll_us) {
     *statement = RELAY;
   } else if (outbox->has_held && now >= outbox->held_us) {
@@ -201,6 +208,7 @@ static void outbox_proceed(struct outbox *outbox) {
     }
     due = outbox->poll_us;
     if (outbox->has_lock && outbox->has_held && outbox->held_us < due) due = outbox->held_us;
+    if (outbox->has_lock && outbox->watch_us < due) due = outbox->watch_us;
     if (outbox->has_lock && outbox->deliver_us < due) due = outbox->deliver_us;
     if (outbox->has_lock && outbox->check_us < due) due = outbox->check_us;
   }
@@ -252,6 +260,10 @@ static void outbox_on_result(struct db_batch *batch, unsigned call, const PGresu
     outbox->found_true = db_get_bool(result, 0, 1);
     return;
   }
+  if (outbox->call.statement == WATCH) {
+    outbox->found_changes = db_get_int8(result, 0, 0);
+    return;
+  }
   if (outbox->call.statement == DELIVER) {
     outbox->record_count = db_get_int4(result, 0, 0);
     outbox->wait_us = db_get_int8(result, 0, 1);
@@ -285,7 +297,8 @@ static void outbox_take_over(struct outbox *outbox, int64_t now) {
   outbox->has_lock = true;
   outbox->is_idle = false;
   outbox->must_wake_up = true;
-  outbox->deliver_us = now;
+  outbox->watch_us = outbox->deliver_us = now;
+  outbox->delay_changes = 0;
   outbox->has_held = true; /* unknown, so assume that there are some */
   outbox->held_us = outbox->poll_us = outbox->record_us = outbox->check_us = outbox->oldest_us =
       now;
@@ -375,11 +388,18 @@ static void outbox_note_records(struct outbox *outbox, int64_t now) {
 }
 
 /* An idle relay is notified of new delayed records and schedules, whereas a polling one has to
- * check. Due records are added slowly to an outbox that has a backlog. */
+ * check. */
+static void outbox_note_changes(struct outbox *outbox, int64_t now) {
+  bool is_unchanged = outbox->found_changes > 0 && outbox->found_changes == outbox->delay_changes;
+  if (!is_unchanged) outbox->deliver_us = now;
+  outbox->delay_changes = outbox->found_changes;
+  outbox->watch_us = outbox->is_idle ? INT64_MAX : now + DELIVER_INTERVAL_US;
+}
+
+/* Due records are added slowly to an outbox that has a backlog. */
 static void outbox_note_delivery(struct outbox *outbox, int64_t now) {
-  bool uses_interval =
-      outbox->has_backlog || (!outbox->is_idle && outbox->wait_us > DELIVER_INTERVAL_US);
-  outbox->deliver_us = now + (uses_interval ? DELIVER_INTERVAL_US : outbox->wait_us);
+  outbox->deliver_us = now + (outbox->has_backlog ? DELIVER_INTERVAL_US : outbox->wait_us);
+  if (outbox->has_backlog) outbox->watch_us = outbox->deliver_us;
   if (outbox->record_count > 0) outbox->poll_us = now;
 }
 
@@ -391,7 +411,10 @@ static void outbox_note_result(struct outbox *outbox, int64_t now) {
       break;
     case WAKE_UP:
       outbox->must_wake_up = outbox->is_idle = false;
-      outbox->record_us = outbox->poll_us = outbox->deliver_us = now;
+      outbox->record_us = outbox->poll_us = outbox->watch_us = now;
+      break;
+    case WATCH:
+      outbox_note_changes(outbox, now);
       break;
     case DELIVER:
       outbox_note_delivery(outbox, now);
@@ -405,7 +428,7 @@ static void outbox_note_result(struct outbox *outbox, int64_t now) {
       break;
     case GO_IDLE:
       outbox->is_idle = outbox->found_true;
-      outbox->deliver_us = now; /* see set_relay_idle.sql */
+      outbox->watch_us = now; /* see set_relay_idle.sql */
       outbox->record_us = outbox->is_idle ? now : now + IDLE_RETRY_US;
       break;
     default:
@@ -429,6 +452,7 @@ static void outbox_on_done(struct db_batch *batch, enum db_outcome outcome,
     outbox_note_result(outbox, now);
   } else {
     outbox->pause_us = now + ERROR_PAUSE_US;
+    if (outbox->call.statement == WATCH) outbox->watch_us = outbox->pause_us + ERROR_PAUSE_US;
     if (outbox->call.statement == DELIVER) outbox->deliver_us = outbox->pause_us + ERROR_PAUSE_US;
     if (outbox->has_lock) outbox_show_delay(outbox, now);
     if (outcome == DB_ROLLED_BACK && !outbox->is_closing) {

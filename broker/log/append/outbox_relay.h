@@ -11,7 +11,8 @@
  * After each commit that has appended records, the relay notifies the SQL sessions that listen to
  * their topics.
  *
- * The relay also moves delayed records into the outbox. PostgreSQL tells it when the next is due.
+ * The relay also moves delayed records into the outbox. PostgreSQL tells it when the next is due,
+ * and a counter whether that time may have changed.
  *
  * Once a second the relay also reads the oldest record in the outbox, for the delay metric and to
  * detect records that it has missed.

@@ -24,7 +24,7 @@ from psycopg.conninfo import conninfo_to_dict
 
 import populated
 import python_frameworks
-from harness import BUILD, ROOT, SLOWNESS, die_with_parent, dsn_with, free_port, sql, wait_until
+from harness import BUILD, DUE_TIMES_CHANGED, ROOT, SLOWNESS, die_with_parent, dsn_with, free_port, sql, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -491,7 +491,7 @@ def sign_up(project, database, count):
     for number in range(count):
         request("/sign-up", urllib.parse.urlencode({"name": f"ann{number}", "email": "ann@example.com"}))
     jobs = sql(database, "SELECT id FROM pgcursus.delayed WHERE deliver_at > now() + interval '5 minutes'")
-    sql(database, "UPDATE pgcursus_internal.delayed_records SET deliver_at = now()")
+    sql(database, f"UPDATE pgcursus_internal.delayed_records SET deliver_at = now(); {DUE_TIMES_CHANGED}")
     return [job for [job] in jobs]
 
 
@@ -782,6 +782,7 @@ def test_the_hooks_schedules_and_options_of_django_tasks(shop):
     shop.run("manage.py", "migrate")
     last_run = "(date_trunc('year', now() AT TIME ZONE 'UTC') AT TIME ZONE 'UTC', now())"
     sql(shop.dsn, f"UPDATE pgcursus_internal.schedule_definitions SET (next_run_at, due_at) = {last_run}")
+    sql(shop.dsn, DUE_TIMES_CHANGED)
     worker = shop.start("manage.py", "pgcursus_worker")
     assert shop.notes(4) == ["start", "shop.tasks.digest None", "shop.tasks.echo ann", "staff"]
     assert "timed out after 0.1 s" in shop.wait_for(shop.publish("shop.tasks.hang"), "dead")

@@ -10,7 +10,7 @@ import pytest
 from worker_app import stop
 
 from deployment import PgBouncer
-from harness import SLOWNESS, wait_until
+from harness import DUE_TIMES_CHANGED, SLOWNESS, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -31,6 +31,7 @@ def test_published_delayed_and_recurring_jobs_run_and_failed_ones_become_dead_le
     app.touch("recurring")
     subprocess.run([sys.executable, "-m", "pgcursus", "setup", "worker_tasks"], cwd=app.directory, env=app.environment)
     app.db.execute("UPDATE pgcursus_internal.schedule_definitions SET (next_run_at, due_at) = (now(), now())")
+    app.db.execute(DUE_TIMES_CHANGED)
     app.start("--poll-interval=3600")
     wait_until(lambda: ("recurring", 1) in app.started())
     app.wait_for(app.enqueue("note", name="published"), "completed")

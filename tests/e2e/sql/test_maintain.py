@@ -16,7 +16,7 @@ import kafka_wire
 import populated
 from cli_command import run
 from deployment import PgBouncer
-from harness import BROKER, ROOT, SLOWNESS, migrate, sql, wait_until
+from harness import BROKER, DUE_TIMES_CHANGED, ROOT, SLOWNESS, migrate, sql, wait_until
 
 INTERNAL = "pgcursus_internal"
 IS_IDLE = f"SELECT last_value = 1 FROM {INTERNAL}.outbox_relay_idle"
@@ -117,7 +117,7 @@ def test_published_delayed_and_scheduled_records_are_relayed(dsn):
     caller.run_until(lambda: payloads(dsn) == ["now", "later"])
     sql(dsn, "SELECT pgcursus.schedule('s', 't', '@yearly', payload => 'run')")
     due = "date_trunc('year', now(), 'UTC')"
-    sql(dsn, f"UPDATE {INTERNAL}.schedule_definitions SET next_run_at = {due}, due_at = {due}")
+    sql(dsn, f"UPDATE {INTERNAL}.schedule_definitions SET next_run_at = {due}, due_at = {due}; {DUE_TIMES_CHANGED}")
     caller.run_until(lambda: payloads(dsn) == ["now", "later", "run"])
     caller.run_all_tasks()
     assert caller.warnings == []
@@ -313,7 +313,6 @@ def test_forged_settings_and_rollbacks_lose_and_reorder_nothing(dsn):
     publish(dsn, "1")
     forged = {
         "outbox_snapshot": value(dsn, "SELECT pg_current_snapshot()"),
-        "delivery_position": '{"at": "-infinity", "id": "x", "rescan_at": "infinity"}',
         "standby_is_missing": "on",
         "log_epoch": "x",
         "listened_topics": "x",
@@ -366,7 +365,7 @@ def test_a_failing_or_blocked_step_does_not_stop_the_others(dsn):
         dsn,
         f"INSERT INTO {INTERNAL}.removed_logs (log_id, partition_count) SELECT log_id, 1 FROM {INTERNAL}.topic_definitions",
     )
-    sql(dsn, f"ALTER FUNCTION {INTERNAL}.run_due_schedules RENAME TO broken")
+    sql(dsn, f"ALTER FUNCTION {INTERNAL}.update_delayed_counts RENAME TO broken")
     publish(dsn, "job")
     caller = Caller(dsn)
     with psycopg.connect(dsn) as blocker:

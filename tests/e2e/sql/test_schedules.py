@@ -7,7 +7,7 @@ import subprocess
 import psycopg
 import pytest
 
-from harness import ROOT, SLOWNESS, metric_of, migrate, sql, wait_until
+from harness import DUE_TIMES_CHANGED, ROOT, SLOWNESS, metric_of, migrate, sql, wait_until
 
 THIS_YEAR = "date_trunc('year', now(), 'UTC')"
 
@@ -19,7 +19,8 @@ def create(dsn, count):
 
 
 def set_next_run(time, condition="true"):
-    return f"UPDATE pgcursus_internal.schedule_definitions SET next_run_at = {time}, due_at = {time} WHERE {condition}"
+    change = f"SET next_run_at = {time}, due_at = {time} WHERE {condition}"
+    return f"UPDATE pgcursus_internal.schedule_definitions {change}; {DUE_TIMES_CHANGED}"
 
 
 def runs(dsn):

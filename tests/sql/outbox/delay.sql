@@ -13,7 +13,7 @@ $$;
 CREATE FUNCTION pg_temp.pass(_hours int) RETURNS bigint
 LANGUAGE sql AS $$
   UPDATE delayed_records SET deliver_at = deliver_at - _hours * interval '1 hour';
-  SELECT set_config('pgcursus.delivery_position', '', false);
+  SELECT count_delayed_records(0, 0, '-infinity');
   SELECT deliver_due_records();
   SELECT pg_temp.relay();
 $$;

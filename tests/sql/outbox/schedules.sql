@@ -12,7 +12,8 @@ CREATE ROLE test_other IN ROLE pgcursus_reader, pgcursus_writer;
 GRANT USAGE ON SCHEMA public TO PUBLIC;
 
 CREATE FUNCTION pg_temp.set_next(_name text, _at timestamptz) RETURNS void LANGUAGE sql AS $$
-  UPDATE schedule_definitions SET next_run_at = _at, due_at = _at WHERE name = _name
+  UPDATE schedule_definitions SET next_run_at = _at, due_at = _at WHERE name = _name;
+  SELECT count_delayed_records(0, 0, _at);
 $$;
 -- Runs the schedules as if it were _now, and returns the number of records.
 CREATE FUNCTION pg_temp.run_at(_now timestamptz) RETURNS int LANGUAGE plpgsql AS $$
@@ -21,9 +22,9 @@ DECLARE
   _count int := 0;
 BEGIN
   LOOP
-    _step := run_due_schedules(_now);
+    _step := run_due_schedules('-infinity', _now);
     _count := _count + _step.record_count;
-    EXIT WHEN (_step.next_at <= _now) IS NOT TRUE;
+    EXIT WHEN NOT _step.has_run;
   END LOOP;
   RETURN _count;
 END

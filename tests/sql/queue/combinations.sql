@@ -83,7 +83,7 @@ SELECT lives_ok($$SELECT pg_temp.hold_as_application('long', '30 days')$$, 'or_t
 
 -- Any role can set the variable in which a transaction counts its delayed records.
 UPDATE broker_limits SET max_delayed_records_per_topic = 1;
-SELECT publish('p', payload => 'x', deliver_at => now() + interval '1 day'), update_delayed_counts() \g /dev/null
+SELECT publish('p', payload => 'x', deliver_at => now() + interval '1 day'), deliver_due_records() \g /dev/null
 SELECT set_config('pgcursus.delayed_counts', jsonb_build_object(log_id, -1000000)::text, true) FROM topic_definition('p') \g /dev/null
 SELECT throws_ok($$SELECT publish('p', payload => 'y', deliver_at => now() + interval '1 day')$$, '53400', NULL,
                  'a_publisher_cannot_lift_the_limit_on_delayed_records');

@@ -16,7 +16,6 @@ DECLARE
   _first_busy pgcursus_internal.relay_result;  -- the first partition that stayed held
 BEGIN
   PERFORM pgcursus_internal.check_outbox_delay();
-  PERFORM pg_catalog.set_config('pgcursus.delivery_position', '', false);  -- start with a rescan
   COMMIT;
   WHILE (pgcursus_internal.deliver_due_records()).record_count OPERATOR(pg_catalog.>) 0 LOOP
     COMMIT;

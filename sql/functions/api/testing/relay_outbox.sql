@@ -27,7 +27,11 @@ DECLARE
 BEGIN
   PERFORM check_test_database('relay_outbox');
   PERFORM move_delayed_records(ARRAY(
-    SELECT d.id FROM delayed_records d WHERE d.deliver_at <= _due_by ORDER BY d.deliver_at, d.id FOR UPDATE));
+    SELECT d.id
+      FROM delayed_records d
+     WHERE d.deliver_at BETWEEN (SELECT earliest_due_time()) AND _due_by AND d.byte_count >= 0  -- selects the index
+     ORDER BY d.deliver_at, d.id
+       FOR UPDATE));
   SELECT coalesce(array_agg(o.id), '{}'), coalesce(array_agg(DISTINCT partition_lock_key(o.log_id, o.partition)), '{}')
     INTO _ids, _keys
     FROM outbox_records o;

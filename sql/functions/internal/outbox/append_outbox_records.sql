@@ -1,17 +1,17 @@
 -- append_outbox_records: deletes records from the outbox and appends them to the log.
 --
 -- Arguments: _ids  the records' IDs, after claim_published_keys();
---            _are_locked  the caller has locked their partitions. Otherwise records are marked as held if their
---              partition is locked or already has held records.
+--            _holds  NULL if the caller has locked their partitions. Otherwise records are marked as held if their
+--              partition is locked or among these, and the caller adds a hold for it.
 -- Returns:   a relay_result per batch, in partition and offset order, and one for any duplicates. `more` is NULL.
 -- Errors:    none.
 -- Tables:    outbox_records, outbox_key_states, and as append() and store_record_ids() (written),
---            published_keys, skipped_outbox_records (read).
+--            published_keys (read).
 --
 -- Records with a used idempotency key are dropped, as are those of a truncated or deleted topic; the result counts
 -- both. Records that append() rejects for another reason are held. Batches are about 256 KiB, like a broker's. Building
 -- them is most of the work, so it happens before the partitions are locked.
-CREATE OR REPLACE FUNCTION pgcursus_internal.append_outbox_records(_ids bigint[], _are_locked boolean DEFAULT true)
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_outbox_records(_ids bigint[], _holds pgcursus_internal.outbox_hold[] DEFAULT NULL)
 RETURNS SETOF pgcursus_internal.relay_result
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -42,11 +42,7 @@ BEGIN
            CASE WHEN count(t.schema_version) > 0 THEN array_agg(t.schema_version) END AS schema_versions,
            CASE WHEN count(t.aggregate_version) > 0 THEN array_agg(t.aggregate_version) END AS aggregate_versions,
            CASE WHEN count(t.event_id) > 0 THEN array_agg(t.event_id) END AS event_ids,
-           CASE WHEN count(t.payload_digest) > 0 THEN array_agg(t.payload_digest) END AS payload_digests,
-           EXISTS (SELECT FROM outbox_records s
-                    WHERE s.log_id = t.log_id AND s.partition = t.partition AND s.is_held)
-             OR EXISTS (SELECT FROM skipped_outbox_records s
-                         WHERE s.log_id = t.log_id AND s.partition = t.partition) AS has_held
+           CASE WHEN count(t.payload_digest) > 0 THEN array_agg(t.payload_digest) END AS payload_digests
       FROM (SELECT u.*, (sum(u.byte_count) OVER (PARTITION BY u.log_id, u.partition ORDER BY u.id) - u.byte_count)
                         / 262144 AS batch
               FROM taken u
@@ -62,8 +58,11 @@ BEGIN
     END IF;
     _duplicates := _duplicates - _batch.record_count;
     _moved := ROW(_batch.log_id, _batch.partition, NULL, 0, false, NULL, _batch.topic, 0, 0, NULL)::relay_result;
-    IF _batch.is_first AND NOT _are_locked THEN
-      _is_held := _batch.has_held;
+    IF _batch.is_first AND _holds IS NOT NULL THEN
+      _is_held := false;
+      IF _holds <> '{}' THEN
+        _is_held := EXISTS (SELECT FROM unnest(_holds) h WHERE h.log_id = _batch.log_id AND h.partition = _batch.partition);
+      END IF;
       WHILE NOT _is_held LOOP
         EXIT WHEN pg_try_advisory_xact_lock(partition_lock_key(_batch.log_id, _batch.partition));
         _is_held := _wait_ms <= 0;

@@ -23,6 +23,7 @@ DECLARE
   _partitions  int;
   _block       pg_catalog.bytea;
   _count       int;  -- of the headers
+  _timestamp   bigint;
   _bytes       int;
   _max_bytes   int;
   _id          bigint;
@@ -49,6 +50,9 @@ BEGIN
     _block := header_block(_headers);
     _count := int_at(_block, 1);
   END IF;
+  IF _created_at IS NOT NULL THEN
+    _timestamp := floor(extract(epoch FROM _created_at) * 1000)::bigint;
+  END IF;
   _bytes := admit_record(_topic, _max_bytes, record_size(_key, _payload, _block, _event_type, _metadata), _count,
                          octet_length(_idempotency_key));
   _partition := choose_partition(_partitioner, _partitions, _partition, _key);
@@ -63,16 +67,16 @@ BEGIN
       deliver_at, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key,
       topic)
     VALUES (
-      _deliver_at, _log_id, _partition, _bytes, floor(extract(epoch FROM _created_at) * 1000)::bigint, _key, _payload,
+      _deliver_at, _log_id, _partition, _bytes, _timestamp, _key, _payload,
       _event_type, _metadata, _block, _idempotency_key, _topic)
     RETURNING id INTO _id;
-    PERFORM count_delayed_records(_log_id, 1);
+    PERFORM count_delayed_records(_log_id, 1, _deliver_at);
     RETURN _id;
   END IF;
   INSERT INTO outbox_records (
     xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key, topic)
   VALUES (
-    pg_current_xact_id(), _log_id, _partition, _bytes, floor(extract(epoch FROM _created_at) * 1000)::bigint, _key,
+    pg_current_xact_id(), _log_id, _partition, _bytes, _timestamp, _key,
     _payload, _event_type, _metadata, _block, _idempotency_key, _topic)
   RETURNING id INTO _id;
   IF pg_sequence_last_value('outbox_relay_idle') = 1 THEN

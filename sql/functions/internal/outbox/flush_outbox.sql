@@ -2,7 +2,7 @@
 --
 -- Arguments: _log_id, _partition; _before_id  only records with a smaller ID are appended.
 -- Errors:    as append_locked_outbox_records().
--- Tables:    outbox_records (read), and as append_locked_outbox_records().
+-- Tables:    as unrelayed_records() and append_locked_outbox_records().
 --
 -- A direct append would otherwise overtake records that were published before it, in this transaction or a committed one.
 -- In a trigger, the transaction's own row changes stay: enqueue_row_change() may yet put earlier ones before them.
@@ -16,8 +16,8 @@ DECLARE
 BEGIN
   PERFORM lock_partition(_log_id, _partition);
   _ids := ARRAY(SELECT o.id
-                  FROM outbox_records o
-                 WHERE o.log_id = _log_id AND o.partition = _partition AND o.id < _before_id
+                  FROM unrelayed_records(_log_id, _partition) o
+                 WHERE o.id < _before_id
                    AND (pg_trigger_depth() = 0 OR o.key_state_id IS NULL OR o.xid <> pg_current_xact_id()));
   IF _ids <> '{}' THEN
     PERFORM append_locked_outbox_records(_ids);

@@ -1,9 +1,10 @@
 -- relay_held_records: waits for one partition that was locked when the relay reached it, and appends its held records.
 --
 -- Arguments: _after_log_id, _after_partition  the partition of the previous call, for round-robin; initially 0, 0.
--- Returns:   as relay_outbox_records(): one row, or none if no records are held. is_held: the records are still held.
+-- Returns:   as relay_outbox_records(): one row, or none if no records are held or another session is relaying.
+--            is_held: the records are still held.
 -- Errors:    as prepare_relay().
--- Tables:    outbox_records, skipped_outbox_records, and as append_outbox_records() (written).
+-- Tables:    outbox_records, skipped_outbox_records, and as append_outbox_records() and store_relay_position() (written).
 --
 -- It holds no other partition while it waits, so it blocks no other append. The lock queue is fair, so it gets the lock
 -- even if brokers append continuously.
@@ -18,23 +19,18 @@ AS $$
 DECLARE
   _max_records CONSTANT int := 2000;
   _max_bytes   CONSTANT int := 1048576;
-  _held        pg_catalog.record;
+  _from        pgcursus_internal.outbox_progress;
+  _held        pgcursus_internal.outbox_hold;
   _ids         bigint[];
   _is_held     boolean;
 BEGIN
-  WITH held AS NOT MATERIALIZED (
-    SELECT s.log_id, s.partition FROM outbox_records s WHERE s.is_held
-     UNION ALL
-    SELECT s.log_id, s.partition FROM skipped_outbox_records s)
-  SELECT h.log_id, h.partition INTO _held
-    FROM ((SELECT 1 AS turn, s.*
-             FROM held s
-            WHERE (s.log_id, s.partition) > (_after_log_id, _after_partition)
-            ORDER BY s.log_id, s.partition
-            LIMIT 1)
-           UNION ALL
-          (SELECT 2, s.* FROM held s ORDER BY s.log_id, s.partition LIMIT 1)) h
-   ORDER BY h.turn
+  IF NOT pg_try_advisory_xact_lock(1885823843, 4) THEN
+    RETURN;
+  END IF;
+  _from := relay_position();
+  SELECT h.* INTO _held
+    FROM unnest(_from.holds) h
+   ORDER BY (h.log_id, h.partition) <= (_after_log_id, _after_partition), h.log_id, h.partition
    LIMIT 1;
   IF NOT FOUND THEN
     RETURN;
@@ -51,15 +47,13 @@ BEGIN
   IF NOT _is_held THEN
     PERFORM pg_advisory_xact_lock(1885823843, 5);  -- for spin_for_partition_lock()
     WITH skipped AS (
-      DELETE FROM skipped_outbox_records s WHERE s.log_id = _held.log_id AND s.partition = _held.partition RETURNING s.id)
+      DELETE FROM skipped_outbox_records s
+       WHERE s.log_id = _held.log_id AND s.partition = _held.partition AND s.id >= _held.first_id
+      RETURNING s.id)
     UPDATE outbox_records r SET is_held = true WHERE r.id = ANY (ARRAY(SELECT s.id FROM skipped s));
     SELECT array_agg(m.id) INTO _ids
       FROM (SELECT s.id, sum(s.byte_count) OVER (ORDER BY s.id) - s.byte_count AS bytes_before
-              FROM (SELECT r.id, r.byte_count
-                      FROM outbox_records r
-                     WHERE r.is_held AND r.log_id = _held.log_id AND r.partition = _held.partition
-                     ORDER BY r.id
-                     LIMIT _max_records) s) m
+              FROM held_outbox_records(_held, _max_records) s) m
      WHERE m.bytes_before < _max_bytes;
     IF NOT try_claim_published_keys(_ids) THEN
       _is_held := true;
@@ -71,5 +65,10 @@ BEGIN
          coalesce(bool_or(m.is_held), _is_held), NOT coalesce(bool_or(m.is_held), _is_held), min(m.topic),
          coalesce(sum(m.dropped_count), 0)::int, coalesce(sum(m.duplicate_count), 0)::int, max(m.append_status)
     FROM append_outbox_records(_ids) m;
+  IF NOT _is_held THEN  -- the hold moves on to the next record, or ends
+    _from.holds := merge_holds(array_remove(_from.holds, _held) || ARRAY(
+      SELECT ROW(s.log_id, s.partition, s.id)::outbox_hold FROM held_outbox_records(_held, 1) s));
+    PERFORM store_relay_position(_from);
+  END IF;
 END
 $$;

@@ -32,7 +32,7 @@ BEGIN
                                 AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database()));
   END IF;
   IF _may_idle THEN
-    _may_idle := NOT EXISTS (SELECT FROM newly_committed_records((relay_position()).seen, 9223372036854775807));
+    _may_idle := NOT EXISTS (SELECT FROM newly_committed_records((relay_position()).seen));
   END IF;
   IF NOT _may_idle AND (SELECT r.last_value = 1 FROM outbox_relay_idle r) THEN
     PERFORM setval('outbox_relay_idle', 0);

@@ -36,7 +36,8 @@ BEGIN
             SELECT d.id, d.log_id, d.partition, d.key, d.payload, d.created_at, d.event_type, d.metadata, d.headers,
                    d.schema_version, d.aggregate_version, d.idempotency_key, d.deliver_at
               FROM delayed_records d
-             WHERE d.xid = _xid AND age(d.xmin) <= 0) r
+             WHERE d.deliver_at >= (SELECT earliest_due_time()) AND d.byte_count >= 0  -- selects the index
+               AND d.xid = _xid AND age(d.xmin) <= 0) r
       JOIN topic_definitions t ON t.log_id = r.log_id
      WHERE _log_id IS NULL OR r.log_id = _log_id
      ORDER BY r.id

@@ -29,7 +29,8 @@ BEGIN
     PERFORM truncate_topic(_topic.name, NULL);
     -- The relay would otherwise warn that it has dropped these.
     WITH removed AS (
-      DELETE FROM outbox_records o WHERE o.log_id = _topic.log_id RETURNING o.key_state_id
+      DELETE FROM outbox_records o WHERE o.log_id = _topic.log_id AND o.partition >= 0  -- selects the index
+      RETURNING o.key_state_id
     )
     DELETE FROM outbox_key_states k WHERE k.id IN (SELECT r.key_state_id FROM removed r);
     LOOP

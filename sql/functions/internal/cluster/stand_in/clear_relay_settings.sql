@@ -8,7 +8,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   PERFORM set_config(s.name, '', false)
-     FROM unnest(ARRAY['pgcursus.outbox_snapshot', 'pgcursus.delivery_position', 'pgcursus.log_epoch', 'pgcursus.busy_partition',
+     FROM unnest(ARRAY['pgcursus.outbox_snapshot', 'pgcursus.log_epoch', 'pgcursus.busy_partition',
                        'pgcursus.standby_is_missing', 'pgcursus.ends_soon', 'pgcursus.relay_notified',
                        'pgcursus.delayed_counts']) AS s (name)
     WHERE current_setting(s.name, true) <> '';

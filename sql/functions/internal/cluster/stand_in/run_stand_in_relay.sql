@@ -25,9 +25,7 @@ BEGIN
     lease.held_partition := coalesce(_results[1].partition, 0);
     lease.held_at := clock_timestamp() + CASE WHEN _results[1].is_held THEN interval '20 ms' WHEN _results[1].more THEN interval '0' END;
   WHEN 'deliver' THEN
-    PERFORM set_config('pgcursus.delivery_position', lease.delivery_position, false);
     _result := deliver_due_records();
-    lease.delivery_position := current_setting('pgcursus.delivery_position');
     lease.deliver_at := clock_timestamp() + _result.wait_us * interval '1 microsecond';
     IF lease.has_backlog THEN  -- due records are added slowly to an outbox that has a backlog
       lease.deliver_at := _now + interval '100 ms';

@@ -41,7 +41,7 @@ BEGIN
    WHERE r.deliver_time IS NOT NULL
    ORDER BY r.ordinal;
   GET DIAGNOSTICS _count = ROW_COUNT;
-  PERFORM count_delayed_records(_log_id, _count);
+  PERFORM count_delayed_records(_log_id, _count, to_timestamp(min(d) / 1000)) FROM unnest(_deliver_times) d;
   IF _producer_id IS NOT NULL THEN
     INSERT INTO producer_states AS s (
       log_id, partition, producer_id, producer_epoch, last_sequence, last_offset, first_delayed_sequence)

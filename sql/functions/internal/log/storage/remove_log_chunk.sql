@@ -46,7 +46,7 @@ BEGIN
     END IF;
 
   WHEN 'delayed' THEN
-    SELECT c.removed, c.last_id INTO removed, next.position FROM remove_delayed_records(_log.log_id, _log.position) c;
+    SELECT c.removed, c.reached INTO removed, next.position FROM remove_delayed_records(_log.log_id, _log.position) c;
     IF removed = 0 THEN
       next.stage := 'states';
       next.partition := 0;

@@ -19,10 +19,12 @@ BEGIN
     _ids := ARRAY[id];
   ELSIF key IS NOT NULL THEN
     _ids := ARRAY(SELECT d.id FROM delayed_records d
-                   WHERE d.log_id = _log_id AND d.key IS NOT NULL AND sha256(d.key) = sha256(cancel_delayed_as.key));
+                   WHERE d.log_id = _log_id AND d.key IS NOT NULL AND sha256(d.key) = sha256(cancel_delayed_as.key)
+                     AND d.deliver_at >= (SELECT earliest_due_time()));
   ELSE
     _ids := ARRAY(SELECT d.id FROM delayed_records d
-                   WHERE d.log_id = _log_id AND d.idempotency_key = cancel_delayed_as.idempotency_key);
+                   WHERE d.log_id = _log_id AND d.idempotency_key = cancel_delayed_as.idempotency_key
+                     AND d.deliver_at >= (SELECT earliest_due_time()));
   END IF;
   WITH cancelled AS (
     DELETE FROM delayed_records d WHERE d.log_id = _log_id AND d.id = ANY (_ids) RETURNING d.id

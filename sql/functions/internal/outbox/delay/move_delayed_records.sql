@@ -1,14 +1,12 @@
 -- move_delayed_records: moves delayed records to the outbox, in the order of their due times.
 --
 -- Arguments: _ids  the records, which the caller has locked.
--- Returns:   last_deliver_at, last_id  the position of the last record moved; NULL if there was none.
 -- Errors:    none.
 -- Tables:    delayed_records, outbox_records, delayed_count_changes (written).
-CREATE OR REPLACE FUNCTION pgcursus_internal.move_delayed_records(
-  _ids bigint[], OUT last_deliver_at timestamptz, OUT last_id bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.move_delayed_records(_ids bigint[])
+RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
-#print_strict_params off
 BEGIN
   WITH due AS (
     DELETE FROM delayed_records r WHERE r.id = ANY (_ids) RETURNING r.*
@@ -21,9 +19,7 @@ BEGIN
            d.payload_digest, d.id
       FROM due d
      ORDER BY d.deliver_at, d.id
-  ), counted AS (
-    INSERT INTO delayed_count_changes (log_id, change) SELECT d.log_id, -count(*) FROM due d GROUP BY d.log_id
   )
-  SELECT d.deliver_at, d.id INTO last_deliver_at, last_id FROM due d ORDER BY d.deliver_at DESC, d.id DESC LIMIT 1;
+  INSERT INTO delayed_count_changes (log_id, change) SELECT d.log_id, -count(*) FROM due d GROUP BY d.log_id;
 END
 $$;

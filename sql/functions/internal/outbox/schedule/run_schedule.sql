@@ -33,7 +33,8 @@ BEGIN
       _metadata => NULL, _created_at => NULL, _headers => ARRAY[run_headers(_schedule, _run_at)], _idempotency_keys => NULL))[1];
   END IF;
   UPDATE schedule_definitions s
-     SET next_run_at = _next_at, due_at = _next_at, missed_runs = s.missed_runs + _missed, error = NULL,
+     SET next_run_at = _next_at, due_at = greatest(_next_at, s.due_at),  -- never below the floor in delivery_progress
+         missed_runs = s.missed_runs + _missed, error = NULL,
          last_run_at = CASE WHEN _id IS NULL THEN s.last_run_at ELSE _run_at END, last_id = coalesce(_id, s.last_id)
    WHERE s.name = _schedule.name;
   IF _missed > 0 THEN

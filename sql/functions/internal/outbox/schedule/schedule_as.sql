@@ -57,9 +57,7 @@ BEGIN
           excluded.headers, excluded.roles, excluded.next_run_at, excluded.due_at, NULL);
   PERFORM audit(CASE WHEN _old.name IS NULL THEN 'create_schedule' ELSE 'alter_schedule' END, 'schedule', _name,
                 jsonb_build_object('topic', _topic, 'cron', _cron, 'time_zone', _time_zone));
-  IF pg_sequence_last_value('outbox_relay_idle') = 1 THEN
-    PERFORM notify_relay();
-  END IF;
+  PERFORM count_delayed_records(_found.log_id, 0, _new.next_run_at);
   RETURN _new.next_run_at;
 END
 $$;

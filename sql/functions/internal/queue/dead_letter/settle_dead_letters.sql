@@ -28,7 +28,7 @@ BEGIN
   settled := 0;
   skipped := 0;
   -- A job counts as dead as soon as its dead letter is in the outbox.
-  IF EXISTS (SELECT FROM outbox_records o WHERE o.log_id = _letters_log_id) THEN
+  IF EXISTS (SELECT FROM unrelayed_records(_letters_log_id, 0)) THEN
     PERFORM flush_outbox(_letters_log_id, 0);
   END IF;
   -- This lock serializes concurrent calls, and covers the partitions without a position; see lock_queue_partition().

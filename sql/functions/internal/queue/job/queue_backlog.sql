@@ -20,7 +20,9 @@ AS $$
                     ORDER BY c.version DESC
                     LIMIT 1), 0)
            + q.postponed
-           + (SELECT coalesce(sum(c.change), 0) FROM pgcursus_internal.delayed_count_changes c WHERE c.log_id = t.log_id)
+           + (SELECT coalesce(sum(c.change), 0)
+                FROM pgcursus_internal.delivery_position() p, pgcursus_internal.uncounted_delayed_changes(p.horizon, NULL) c
+               WHERE c.log_id = t.log_id)
            - (SELECT count((SELECT r.id FROM pgcursus_internal.delayed_records r WHERE r.id = o.job_id))
                 FROM pgcursus_internal.partition_states p
                 JOIN pgcursus_internal.job_outcomes o ON o.log_id = p.log_id AND o.partition = p.partition

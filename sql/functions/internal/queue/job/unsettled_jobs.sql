@@ -39,13 +39,14 @@ AS $$
               THEN pgcursus_internal.other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata) END
     FROM (SELECT coalesce(o.delayed_id, o.id) AS id, 'waiting' AS state, NULL::timestamptz AS deliver_at, o.partition, o.key,
                  o.payload, o.created_at, o.staged_at, o.event_type, o.metadata, o.headers, o.schema_version, o.aggregate_version
-            FROM pgcursus_internal.outbox_records o
-           WHERE o.log_id = _log_id
+            FROM pgcursus_internal.partition_states p, pgcursus_internal.unrelayed_records(_log_id, p.partition) o
+           WHERE p.log_id = _log_id
            UNION ALL
           SELECT d.id, 'scheduled', d.deliver_at, d.partition, d.key, d.payload, d.created_at, d.staged_at, d.event_type,
                  d.metadata, d.headers, d.schema_version, d.aggregate_version
             FROM pgcursus_internal.delayed_records d
-           WHERE d.log_id = _log_id) r
+           WHERE d.log_id = _log_id AND d.partition >= 0  -- selects the index
+             AND d.deliver_at >= (SELECT pgcursus_internal.earliest_due_time())) r
    WHERE NOT EXISTS (SELECT FROM pgcursus_internal.job_outcomes o
                       WHERE o.log_id = _log_id AND o.job_id = r.id AND o.group_id = _group_id)
 $$;

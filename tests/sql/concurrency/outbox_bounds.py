@@ -1,0 +1,167 @@
+#!/usr/bin/env python3
+"""The bounds of searches in the outbox and among delayed records: they pass no dead rows, and they hide no record."""
+
+from sessions import Session, create_topic, equal, finish, ok, pages, psql
+
+psql(";".join(create_topic(name, "_partitions => 1") for name in ("t", "other", "busy", "late")))
+psql("SELECT pgcursus.configure_queue('g', topic => 'busy')")
+RELAY = "SELECT count(*) FROM relay_outbox_records()"
+DELIVER = "SELECT record_count FROM deliver_due_records()"
+DRAIN = "CALL drain_outbox()"
+NOW = "SELECT count(publish_now('{}', 'k', 'now'))"
+SOON = "clock_timestamp() + interval '200 ms'"
+PASS = "SELECT pg_sleep(0.2)"
+
+
+def publish(payload, topic="t", count=1, at="NULL"):
+    return f"SELECT count(publish('{topic}', 'k', '{payload}', deliver_at => {at})) FROM generate_series(1, {count})"
+
+
+def log_ends(session, payloads, name, topic="t"):
+    log = session.run(
+        f"""SELECT string_agg(payload_text, ' ' ORDER BY "offset") FROM records WHERE topic = '{topic}'"""
+    )
+    ok(log.endswith(payloads), name, log[-100:])
+
+
+with Session() as one, Session() as two, Session() as relay:
+    # A direct append first appends every record that its transaction can see.
+    relay.run(DRAIN)
+    one.run("BEGIN; " + publish("slow"))
+    two.run(publish("quick") + ";" + DRAIN)
+    one.run("COMMIT;" + NOW.format("t"))
+    log_ends(one, "quick slow now", "a_flush_finds_a_transaction_that_committed_late")
+
+    one.run("BEGIN; SELECT pg_current_xact_id()")
+    two.run(publish("quick") + ";" + DRAIN)
+    one.run(publish("own") + ";" + NOW.format("t") + "; COMMIT")
+    log_ends(one, "quick own now", "a_flush_finds_the_callers_own_records")
+
+    two.run(publish("before"))
+    one.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+    relay.run(DRAIN)
+    unrelayed = "SELECT count(*) FROM topic_definition('t') t, unrelayed_records(t.log_id, 0)"
+    equal(one.run(unrelayed + "; COMMIT"), "1", "an_old_snapshot_has_the_position_of_its_time")
+
+    two.run(publish("x", "other", 2500) + ";" + publish("behind"))
+    relay.run(RELAY)
+    one.run(NOW.format("t"))
+    log_ends(one, "behind now", "a_flush_finds_the_rest_of_a_backlog")
+    relay.run(DRAIN)
+
+    for restarts in False, True:
+        one.run("BEGIN; " + NOW.format("t"))
+        two.run(publish("held"))
+        relay.run(RELAY)
+        two.run(publish("x", "other"))
+        relay.run(RELAY)
+        if restarts:
+            relay.run("UPDATE outbox_progress SET (server_started_at, holds) = ('epoch', '{}');" + RELAY)
+        equal(two.run(unrelayed), "1", f"a_held_record_is_listed_once: restart {restarts}")
+        one.run(NOW.format("t") + "; COMMIT")
+        log_ends(one, "now held now", f"a_flush_finds_held_records: restart {restarts}")
+        relay.run(DRAIN)
+    equal(relay.run("SELECT holds FROM outbox_progress"), "{}", "a_hold_without_records_ends")
+
+    two.run(publish("skipped"))
+    one.run("BEGIN; " + NOW.format("t"))
+    relay.run(RELAY)
+    one.run("ROLLBACK;" + NOW.format("t"))
+    log_ends(one, "skipped now", "a_flush_finds_records_that_the_relay_has_skipped")
+    relay.run(DRAIN)
+
+    # A dump has the transaction IDs and the positions of its server.
+    for xid in "3", "9000000000":
+        one.run(publish("restored") + ";" + publish("due", at=SOON) + ";" + PASS)
+        one.run(
+            f"""UPDATE outbox_records SET xid = '{xid}'; UPDATE delayed_count_changes SET xid = '{xid}';
+                UPDATE outbox_progress SET server_started_at = 'epoch';
+                UPDATE delivery_progress SET horizon.server_started_at = 'epoch', floor_at = now()"""
+        )
+        equal(one.run("SELECT count(*) FROM delayed"), "1", f"a_restored_delayed_record_is_listed: xid {xid}")
+        one.run(NOW.format("t") + ";" + DRAIN)
+        log_ends(one, "restored now due", f"restored_records_are_found: xid {xid}")
+        equal(one.run("SELECT count(*) FROM delayed_count_changes WHERE change > 0"), "0", f"and_counted: xid {xid}")
+
+    # The floor passes a due time while the record or schedule is not visible.
+    one.run("BEGIN; " + publish("slow", "late", at=SOON))
+    two.run(publish("quick", "late", at=SOON) + ";" + PASS + ";" + DRAIN)
+    equal(one.run("SELECT count(*) FROM delayed"), "1", "a_transaction_sees_its_own_record_below_the_floor")
+    one.run("COMMIT")
+    equal(two.run("SELECT count(*) FROM delayed"), "1", "a_record_below_the_floor_is_listed")
+    equal(two.run("BEGIN; SELECT cancel_delayed('late', key => 'k'); ROLLBACK"), "t", "and_can_be_cancelled")
+    relay.run(DRAIN)
+    log_ends(one, "quick slow", "and_another_relay_delivers_it", "late")
+
+    one.run(publish("kept", "late", at=SOON))
+    one.run("BEGIN; SELECT cancel_delayed('late', key => 'k')")
+    two.run(publish("next", "late", at=SOON) + ";" + PASS + ";" + DRAIN + ";" + DRAIN)
+    one.run("ROLLBACK")
+    relay.run(DRAIN)
+    log_ends(one, "next kept", "the_floor_does_not_pass_a_record_whose_cancellation_is_open", "late")
+
+    one.run("UPDATE delivery_progress SET floor_at = now() + interval '1 day'")
+    one.run(publish("stepped", "late", at=SOON) + ";" + PASS + ";" + DRAIN)
+    log_ends(one, "stepped", "a_clock_that_was_set_back_hides_no_record", "late")
+    one.run("UPDATE delivery_progress SET floor_at = now() + interval '2 years'")
+    one.run("SELECT schedule('s', 'late', '@yearly');" + DELIVER)
+    equal(
+        one.run("SELECT p.floor_at <= s.due_at FROM delivery_progress p, schedule_definitions s"), "t", "nor_a_schedule"
+    )
+
+    # More changes than a step counts, while an older transaction is open.
+    one.run("BEGIN; " + publish("x", "other", at="'3000-01-01'"))
+    two.run(publish("x", "other", 6000, "'3000-01-01'") + ";" + DELIVER)
+    one.run("COMMIT;" + DELIVER)
+    count = "SELECT c.record_count FROM delayed_counts c JOIN topic_definition('other') t USING (log_id)"
+    equal(one.run(count), "6001", "every_change_is_counted_once")
+    one.run("SELECT cancel_delayed('other', key => 'k');" + DELIVER)
+
+    # Cost, with plans that were made for empty tables.
+    tables = "outbox_records, outbox_progress, skipped_outbox_records, delayed_records, delayed_count_changes"
+    one.run(f"VACUUM (FULL, ANALYZE) {tables}, schedule_definitions")
+    log_id = one.run("SELECT log_id FROM topic_definition('busy')")
+    group_id = one.run("SELECT group_id FROM group_definitions WHERE name = 'g'")
+    relay.run("SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off")
+    calls = {
+        "publish_now": NOW.format("busy"),
+        "poll": RELAY,
+        "step": f"SELECT count(*) FROM ({publish('x', 'busy')}) p, LATERAL ({RELAY} WHERE p.count > 0) r",
+        "held": "SELECT count(*) FROM relay_held_records(0, 0)",
+        "check": "SELECT check_outbox_delay()",
+        "deliver": DELIVER,
+        "delayed": "SELECT count(*) FROM delayed WHERE topic = 'busy'",
+        "cancel_by_key": "SELECT cancel_delayed('busy', key => 'k')",
+        "scheduled_jobs": f"SELECT count(*) FROM unsettled_jobs({group_id}, {log_id}) WHERE state = 'scheduled'",
+    }
+
+    def costs():
+        for _ in range(3):
+            relay.run(DRAIN)
+        return {name: pages(relay, call) for name, call in calls.items()}
+
+    def compare(situation, after):
+        for name, cost in after.items():
+            ok(cost <= young[name] + 25, f"{situation}: {name}", young[name], cost)
+
+    young = costs()
+    two.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+    for _ in range(5):
+        relay.run(publish("x", "busy", 1000, SOON))
+        one.run("BEGIN; " + NOW.format("busy"))
+        relay.run(publish("held", "busy", 1000) + ";" + RELAY)
+        one.run("COMMIT;" + DRAIN)
+    relay.run(
+        """DO $$ BEGIN FOR n IN 1 .. 3000 LOOP
+             UPDATE schedule_definitions SET due_at = '2000-01-01'::timestamptz + n * interval '1 s';
+           END LOOP; END $$;
+           UPDATE schedule_definitions SET due_at = next_run_at;"""
+        + PASS
+    )
+    compare("an_old_snapshot_adds_no_cost", costs())
+    one.run(publish("flushed", "busy", 5000) + ";" + NOW.format("busy"))
+    compare("nor_do_records_that_the_relay_has_never_seen", costs())
+    one.run(publish("x", "other", 5000))
+    compare("nor_does_the_backlog_of_another_topic", {"publish_now": pages(relay, calls["publish_now"])})
+    two.run("COMMIT")
+finish()
