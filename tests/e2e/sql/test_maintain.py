@@ -198,6 +198,23 @@ def test_with_prepared_transactions_the_relay_polls(make_cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("crashes", [False, True])
+def test_a_prepared_transaction_that_commits_behind_the_relays_bounds_is_relayed(make_cluster, crashes):
+    cluster = make_cluster(max_prepared_transactions=2)
+    dsn = with_topic(cluster.create_database())
+    later = "SELECT pgcursus.publish('t', 'k', '{}', deliver_at => clock_timestamp() + '0.5 s')"
+    sql(dsn, f"BEGIN; SELECT pgcursus.publish('t', 'k', 'now'); {later.format('due')}; PREPARE TRANSACTION 'x'")
+    if crashes:
+        cluster.crash()
+        cluster.start()
+    sql(dsn, later.format("first"))
+    caller = Caller(dsn)
+    caller.run_until(lambda: payloads(dsn) == ["first"])
+    sql(dsn, "COMMIT PREPARED 'x'")
+    caller.run_until(lambda: payloads(dsn) == ["first", "now", "due"])
+
+
+@pytest.mark.slow
 def test_the_outbox_and_a_queue_reuse_their_space_after_a_vacuum(make_cluster):
     """An index page is reusable at the latest after the second vacuum, so the sizes are constant from then on."""
     dsn = with_topic(make_cluster(autovacuum="off", jit="off").create_database())
