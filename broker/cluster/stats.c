@@ -61,7 +61,8 @@ static CONTROL_STATEMENT(
     stats_server,
     .base.sql =
         "SELECT connections, connections_maximum, database_bytes,"
-        " standby_delay_seconds, slot_bytes, " STORAGE_STATUS_COLUMNS
+        " standby_delay_seconds, slot_bytes, snapshot_transactions,"
+        " old_snapshot_kind, old_snapshot_name, " STORAGE_STATUS_COLUMNS
         " FROM pgcursus_internal.postgresql_stats(), pgcursus_internal.storage_status()",
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(
@@ -189,17 +190,20 @@ static void read_topics(struct stats *stats, const PGresult *rows,
   stats->results.topic_count = (size_t)count;
 }
 
+static const char *text_or_null(const PGresult *rows, int column) {
+  return db_is_null(rows, 0, column) ? NULL : PQgetvalue(rows, 0, column);
+}
+
 static void read_server(struct stats *stats, const PGresult *rows) {
   stats->results.server = (struct stats_server){.connections = db_get_int4(rows, 0, 0),
                                                 .connections_maximum = db_get_int4(rows, 0, 1),
                                                 .database_bytes = db_get_int8(rows, 0, 2),
                                                 .standby_delay_seconds = db_get_float8(rows, 0, 3),
-                                                .slot_bytes = db_get_int8(rows, 0, 4)};
-  stats->results.storage = storage_status_read(rows, 5);
-}
-
-static const char *text_or_null(const PGresult *rows, int column) {
-  return db_is_null(rows, 0, column) ? NULL : PQgetvalue(rows, 0, column);
+                                                .slot_bytes = db_get_int8(rows, 0, 4),
+                                                .snapshot_transactions = db_get_int4(rows, 0, 5),
+                                                .old_snapshot_kind = text_or_null(rows, 6),
+                                                .old_snapshot_name = text_or_null(rows, 7)};
+  stats->results.storage = storage_status_read(rows, 8);
 }
 
 static void read_remote(struct stats *stats, const PGresult *rows) {
@@ -509,6 +513,20 @@ static void write_schedules(const PGresult *rows, struct buffer *out) {
               "Age of the oldest run of a schedule that is due and not published yet.");
 }
 
+static void write_oldest_snapshot(const struct stats_server *server, struct buffer *out) {
+  static const char old[] = "pgcursus_old_snapshot";
+  write_gauge(
+      out, "pgcursus_oldest_snapshot_transactions", server->snapshot_transactions,
+      "Age of the oldest snapshot or open transaction that keeps dead rows, in transactions.");
+  metrics_append_gauge(out, old,
+                       "1 while a snapshot is old, with the kind of its holder and the name of the "
+                       "role or slot. Only the oldest has a series.");
+  if (server->old_snapshot_kind) {
+    metrics_append_sample(out, old, 1, "kind", server->old_snapshot_kind, "name",
+                          server->old_snapshot_name, NULL);
+  }
+}
+
 void stats_write_metrics(struct stats *stats, struct buffer *out) {
   const struct stats_results *results = stats_latest(stats, METRICS_AGE_US);
   if (results == NULL) return;
@@ -539,6 +557,7 @@ void stats_write_metrics(struct stats *stats, struct buffer *out) {
               "Replication lag of the slowest connected standby.");
   write_gauge(out, "pgcursus_replication_slot_bytes", (double)server->slot_bytes,
               "WAL retained by the replication slot that is furthest behind.");
+  write_oldest_snapshot(server, out);
 }
 
 /* ------------------------------------------------------------------ lifecycle */

@@ -69,9 +69,12 @@ struct stats_remote {
 
 struct stats_server {
   int32_t connections, connections_maximum;
-  int64_t database_bytes;       /* 0: unknown */
-  double standby_delay_seconds; /* of the slowest standby */
-  int64_t slot_bytes;           /* maximum WAL retained by a replication slot */
+  int64_t database_bytes;        /* 0: unknown */
+  double standby_delay_seconds;  /* of the slowest standby */
+  int64_t slot_bytes;            /* maximum WAL retained by a replication slot */
+  int32_t snapshot_transactions; /* the age of the oldest snapshot */
+  /* Its holder, or NULL unless it is old; see snapshot_holders(). */
+  const char *old_snapshot_kind, *old_snapshot_name;
 };
 
 /* Valid until control returns to the event loop. */

@@ -46,8 +46,16 @@ const checks = [
     h('div', { class: 'do' }, secondsSince(row.deadline) > 0 ? 'It has timed out and will be aborted shortly.' : `Unless the producer ends it, the broker aborts it in ${duration(-secondsSince(row.deadline))}.`)),
   },
   {
-    // Lock holders are already listed above.
-    found: (all) => all.sessions.filter((row) => !all.holders.some((holder) => holder.pid === row.pid)), isMild: true,
+    found: (all) => all.snapshots, isMild: true,
+    okText: 'No old snapshots',
+    title: (rows) => plural(rows.length, 'old snapshot'),
+    why: 'Disk usage grows until an old snapshot ends: finished jobs keep about 1 kB each, and storage tables cannot be truncated.',
+    item: (row) => h('li', { key: `${row.pid} ${row.name} ${row.remedy}` }, h('p', null, row.message),
+      h('div', { class: 'do' }, h('span', null, row.advice), row.remedy && copyable(row.remedy))),
+  },
+  {
+    // The holders of locks and old snapshots are already listed above.
+    found: (all) => all.sessions.filter((row) => ![...all.holders, ...all.snapshots].some((holder) => holder.pid === row.pid)), isMild: true,
     okText: 'No other SQL transaction is older than 10 seconds',
     title: (rows) => `${plural(rows.length, 'long-running SQL transaction')}`,
     why: 'Disk space of rows deleted since the transaction began cannot be reclaimed until it ends.',

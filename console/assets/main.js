@@ -218,15 +218,15 @@ function showUser() {
 }
 
 // Counts for the navigation badge and the overview's warning.
-export const blockers = { holders: 0, waits: 0 };
+export const blockers = { holders: 0, waits: 0, snapshots: [] };
 
 async function countBlockers() {
   if (document.hidden || !session || !may('admin')) return;
   const badge = document.getElementById('diagnostics');
   try {
     const found = await get('/blockers');
-    Object.assign(blockers, { holders: found.holders.length, waits: found.waits.length });
-    const count = blockers.holders + blockers.waits;
+    Object.assign(blockers, { holders: found.holders.length, waits: found.waits.length, snapshots: found.snapshots });
+    const count = blockers.holders + blockers.waits + blockers.snapshots.length;
     badge.hidden = count === 0;
     badge.textContent = count;
     badge.setAttribute('aria-label', `${count} active`);

@@ -30,11 +30,13 @@ function deadLetterWarning({ queues, total_queues: total }) {
 
 function warnings(found, deadLetters) {
   if (!found) return null; // for administrators only
+  const advice = () => h('a', { href: '/console/diagnostics' }, 'Open diagnostics');
+  if (blockers.snapshots.length) found = [...found, { severity: 'warning', message: blockers.snapshots[0].message, advice: advice() }];
   if (blockers.holders) {
     found = [{
       severity: 'error',
       message: `${plural(blockers.holders, 'partition')} locked by a SQL session${blockers.waits ? `, ${plural(blockers.waits, 'session')} waiting` : ''}.`,
-      advice: h('a', { href: '/console/diagnostics' }, 'Open diagnostics'),
+      advice: advice(),
     }, ...found];
   }
   found = found.map((row) => row.check === 'dead_letters' ? deadLetterWarning(deadLetters) : row);

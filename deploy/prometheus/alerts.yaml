@@ -264,6 +264,15 @@ groups:
             {{ with $labels.pgcursus_installation }}{{ . }}: {{ end -}}
             A replication slot keeps more than 10 GB of WAL, and the disk will fill
 
+      - alert: PgcursusOldSnapshot
+        expr: max by (pgcursus_installation, kind, name) (pgcursus_old_snapshot) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ with $labels.pgcursus_installation }}{{ . }}: {{ end -}}
+            An old snapshot of {{ $labels.name }} ({{ $labels.kind }}) keeps dead rows, and disk usage grows
+
       - alert: PgcursusCertificate
         expr: pgcursus_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

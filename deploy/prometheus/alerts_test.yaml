@@ -35,6 +35,7 @@ tests:
       - {series: 'pgcursus_postgresql_connections_max{instance="a"}', values: "97x40"}
       - {series: 'pgcursus_standby_delay_seconds{instance="a"}', values: "0x10 90x30"}
       - {series: 'pgcursus_replication_slot_bytes{instance="a"}', values: "1e9x10 11e9x60"}
+      - {series: 'pgcursus_old_snapshot{instance="a", kind="session", name="backup"}', values: "_x10 1x60"}
       - {series: 'pgcursus_tls_certificate_expiry_timestamp_seconds{instance="a"}', values: "1209700x40"}
       - {series: 'pgcursus_request_memory_bytes{instance="a"}', values: "95x40"}
       - {series: 'pgcursus_request_memory_max_bytes{instance="a"}', values: "100x40"}
@@ -95,6 +96,13 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: "A replication slot keeps more than 10 GB of WAL, and the disk will fill"
+      - {eval_time: 10m, alertname: PgcursusOldSnapshot, exp_alerts: []}
+      - eval_time: 13m
+        alertname: PgcursusOldSnapshot
+        exp_alerts:
+          - exp_labels: {severity: warning, kind: session, name: backup}
+            exp_annotations:
+              summary: "An old snapshot of backup (session) keeps dead rows, and disk usage grows"
       - {eval_time: 1m, alertname: PgcursusCertificate, exp_alerts: []}
       - eval_time: 3m
         alertname: PgcursusCertificate

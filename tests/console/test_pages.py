@@ -8,7 +8,7 @@ import threading
 import pytest
 
 from credentials import credential
-from harness import SqlSession, sql, wait_until
+from harness import SqlSession, run_transactions, sql, wait_until
 from server_functions import denied
 
 USERS = json.dumps([{"principal": "boss", "token": "secret", "permissions": ["*"]}])
@@ -144,6 +144,23 @@ def test_diagnostics_explain_a_locked_partition(browser, broker, shop):
         remedy = browser.run("return document.querySelector('.do code').textContent")
         assert sql(broker.dsn, remedy) == [["t"]]
         browser.see("No partition is locked by a SQL session")
+
+
+def test_the_overview_and_diagnostics_name_the_holder_of_an_old_snapshot(browser, start_broker, make_cluster):
+    cluster = make_cluster(movable_clock=True)
+    dsn = cluster.create_database()
+    with SqlSession(dsn + "&application_name=pg_dump") as backup:
+        backup.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+        run_transactions(dsn, 100_000)
+        cluster.clock.advance(3600)
+        browser.open(start_broker(dsn))
+        browser.see("(postgres, pg_dump), which is idle in transaction, has kept dead rows for")
+        browser.click("Open diagnostics")
+        browser.see("1 old snapshot", "Let a backup or a report finish", "No other SQL transaction is older")
+        browser.check_page("diagnostics-snapshot")
+        remedy = browser.run("return document.querySelector('.do code').textContent")
+        assert sql(dsn, remedy) == [["t"]]
+        browser.see("No old snapshots")
 
 
 def test_diagnostics_say_which_check_the_server_denies(browser, broker, shop):

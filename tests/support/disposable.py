@@ -54,10 +54,11 @@ class Cluster(harness.Cluster):
     """A cluster without fsync, because the page cache survives a crash of PostgreSQL. power.py turns it on.
 
     It is a copy of the template, unless `directory` has data. With `is_new` it comes from initdb instead, and so has
-    its own system identifier, no roles of pgcursus, and only empty databases. Other arguments are PostgreSQL settings.
+    its own system identifier, no roles of pgcursus, and only empty databases. With `movable_clock`, the server
+    reads the time from `clock`, a MovableClock. Other arguments are PostgreSQL settings.
     """
 
-    def __init__(self, directory, is_new=False, **settings):
+    def __init__(self, directory, is_new=False, movable_clock=False, **settings):
         self.is_new, self.discarded = is_new, []
         for name, value in {"fsync": "off", **settings}.items():
             self.settings += ("--conf", f"{name}={value}")
@@ -65,6 +66,9 @@ class Cluster(harness.Cluster):
         if not is_new and not data.exists():
             data.parent.mkdir(parents=True, exist_ok=True)
             subprocess.run(["cp", "--archive", template_data(), data], check=True)
+        if movable_clock:
+            self.clock = harness.MovableClock(data.parent / "clock")
+            self.environment = self.clock.environment | {"FAKETIME_DONT_FAKE_MONOTONIC": "1"}
         super().__init__(directory)
 
     def create_database(self, template=MIGRATED):

@@ -138,6 +138,11 @@ def sql(dsn, text):
     return [line.split("\x1f") for line in done.stdout.splitlines()]
 
 
+def run_transactions(dsn, count):
+    """Uses up transaction IDs, which makes the existing snapshots older."""
+    sql(dsn, f"DO $$ BEGIN FOR n IN 1 .. {count} LOOP PERFORM pg_current_xact_id(); ROLLBACK; END LOOP; END $$")
+
+
 def migrate(dsn):
     """Installs or upgrades the schema."""
     done = subprocess.run([BROKER, "migrate", "--database", dsn], capture_output=True, text=True)
@@ -186,6 +191,7 @@ class Cluster:
 
     tool = POSTGRES_TOOL
     settings = ("--conf", "max_connections=400", "--conf", "recovery_init_sync_method=syncfs")
+    environment = {}  # further variables for the server
 
     def __init__(self, directory):
         self.directory = pathlib.Path(directory)
@@ -202,7 +208,10 @@ class Cluster:
                 arguments += ["--port", str(free_port())]
         elif command in ("stop", "restart"):
             line_coverage.collect(directory)
-        done = subprocess.run([self.tool, *arguments], capture_output=True, text=True, timeout=60 * SLOWNESS)
+        environment = os.environ | self.environment
+        done = subprocess.run(
+            [self.tool, *arguments], capture_output=True, text=True, timeout=60 * SLOWNESS, env=environment
+        )
         if done.returncode:
             raise RuntimeError(f"private-postgres {arguments}: {done.stdout}{done.stderr}")
         return done.stdout.strip()
@@ -303,7 +312,7 @@ class MovableClock:
     def advance(self, seconds):
         self.offset += seconds
         unfinished = self.path.with_suffix(".next")
-        unfinished.write_text(f"+{self.offset}\n")
+        unfinished.write_text(f"{self.offset:+}\n")
         unfinished.rename(self.path)
 
 

@@ -172,7 +172,7 @@ static const struct api_route api_routes[] = {
      "/blockers",
      {OPERATION_ADMINISTER},
      "Lists blockers in the database: partition lock holders, open transactions, lock waits, "
-     "bloated tables and inactive replication slots.",
+     "old snapshots, bloated tables and inactive replication slots.",
      .is_sensitive = true,
      .statement = &show_blockers},
     {0},

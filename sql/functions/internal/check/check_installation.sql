@@ -21,8 +21,8 @@ DECLARE
   _sees_sessions CONSTANT boolean := pg_has_role('pg_read_all_stats', 'USAGE');
   _subject pg_catalog.text;
 BEGIN
-  FOREACH _subject IN ARRAY ARRAY['settings', 'server information', 'standbys', 'slots', 'retention', 'queues', 'bloat', 'locks',
-                                  'housekeeping', 'connection limits', 'roles', 'connectors'] LOOP
+  FOREACH _subject IN ARRAY ARRAY['settings', 'server information', 'standbys', 'slots', 'snapshots', 'retention', 'queues', 'bloat',
+                                  'locks', 'housekeeping', 'connection limits', 'roles', 'connectors'] LOOP
     BEGIN
       CASE _subject
       WHEN 'settings' THEN RETURN QUERY
@@ -63,6 +63,11 @@ BEGIN
                format('Restart its consumer, or drop it as a role with REPLICATION: SELECT pg_drop_replication_slot(%L);', s.slot)
           FROM jsonb_to_recordset((read_server('slots')).value) AS s (slot text, is_active boolean, retained_bytes bigint)
          WHERE NOT s.is_active AND s.retained_bytes > 67108864;
+      WHEN 'snapshots' THEN RETURN QUERY
+        SELECT 'old_snapshot', 'warning', h.message || ' Disk usage grows until it ends.', concat_ws(' ', h.advice, h.remedy)
+          FROM snapshot_holders() h
+         WHERE h.is_old
+         LIMIT 10;
       WHEN 'retention' THEN RETURN QUERY
         SELECT 'retention_blocked', 'warning',
                format('%s of expired records have been waiting for %s minutes to be removed. They are kept by: %s.',

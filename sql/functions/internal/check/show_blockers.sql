@@ -8,13 +8,14 @@
 --            slots         inactive replication slots that retain WAL; likewise;
 --            leader        the housekeeping leader, as in cluster_state();
 --            removed_logs  the number of deleted or truncated logs that await cleanup;
---            connections   {used, max, brokers}: those of the server, and the number of each broker by its ID.
+--            connections   {used, max, brokers}: those of the server, and the number of each broker by its ID;
+--            snapshots     the holders of old snapshots, as in snapshot_holders().
 -- Tables:    removed_logs, and as the views partition_holders and transactions (read).
 --
 -- It exposes other sessions' queries, so it is for administrators only.
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_blockers(
   OUT holders json, OUT transactions json, OUT sessions json, OUT waits json, OUT tables json, OUT slots json,
-  OUT leader text, OUT removed_logs bigint, OUT connections json)
+  OUT leader text, OUT removed_logs bigint, OUT connections json, OUT snapshots json)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -65,5 +66,10 @@ AS $$
            'brokers', (SELECT json_object_agg(b.id, b.sessions)
                          FROM (SELECT substr(s.application_name, 10) AS id, count(*) AS sessions FROM pg_stat_activity s
                                 WHERE s.datname = current_database() AND s.application_name LIKE 'pgcursus %'
-                                GROUP BY 1) b))
+                                GROUP BY 1) b)),
+         (SELECT coalesce(json_agg(h), '[]')
+            FROM (SELECT o.kind, o.name, o.pid, o.transactions, o.message, o.advice, o.remedy
+                    FROM snapshot_holders() o
+                   WHERE o.is_old
+                   LIMIT 100) h)
 $$;

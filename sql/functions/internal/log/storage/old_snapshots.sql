@@ -3,7 +3,7 @@
 -- Arguments: _before_xid, _before_time  a transaction ID (xid8) and the time at that point.
 -- Returns:   a description of each, for the log.
 -- Errors:    none.
--- Tables:    pg_stat_activity, pg_stat_progress_vacuum, pg_replication_slots (read).
+-- Tables:    pg_replication_slots (read), and as session_snapshots().
 --
 -- The rule is that of VACUUM: an xmin below _before_xid counts. A standby with hot_standby_feedback reports its xmin
 -- through its WAL sender or its slot. There is one exception. A long write transaction, in any database, gives every
@@ -18,17 +18,11 @@ DECLARE
   _xid         CONSTANT bigint := pg_current_xact_id()::text::bigint;
   _current_age CONSTANT int := age(pg_snapshot_xmin(pg_current_snapshot())::xid);
 BEGIN
-  PERFORM pg_stat_clear_snapshot();
   RETURN QUERY
-  SELECT format('pid %s (%s)', a.pid, concat_ws(', ', a.usename, nullif(a.application_name, '')))
-    FROM pg_stat_activity a
-   WHERE _xid - age(a.backend_xmin) < _before_xid
-     AND a.pid <> pg_backend_pid()
-     AND a.usesysid IS NOT NULL  -- not autovacuum
-     AND a.pid NOT IN (SELECT v.pid FROM pg_stat_progress_vacuum v)
-     AND (a.datid IS NULL  -- a WAL sender
-          OR a.datname = current_database()
-             AND (a.xact_start > _before_time AND age(a.backend_xmin) <= _current_age) IS NOT TRUE)
+  SELECT s.description
+    FROM session_snapshots() s
+   WHERE _xid - s.xmin_age < _before_xid
+     AND (s.is_standby OR (s.began_at > _before_time AND s.xmin_age <= _current_age) IS NOT TRUE)
    UNION ALL
   SELECT format('replication slot "%s"', r.slot_name)
     FROM pg_replication_slots r
