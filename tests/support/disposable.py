@@ -8,6 +8,7 @@ import atexit
 import fcntl
 import functools
 import json
+import mmap
 import os
 import pathlib
 import shutil
@@ -50,12 +51,31 @@ SELECT (SELECT count(*) FROM pg_namespace), (SELECT count(*) FROM pg_class), (SE
 """
 
 
+class ServerClock:
+    """The time of a PostgreSQL server that has `environment` is `offset` seconds ahead; see server_clock.c."""
+
+    def __init__(self, directory):
+        library, path = directory / "server_clock.so", directory / "clock"
+        source = harness.ROOT / "tests/support/server_clock.c"
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
+        path.write_bytes(bytes(8))
+        with open(path, "r+b") as file:
+            self._shift_us = memoryview(mmap.mmap(file.fileno(), 8)).cast("q")
+        self.offset = 0
+        self.environment = {"LD_PRELOAD": str(library), "SERVER_CLOCK_FILE": str(path)}
+
+    def advance(self, seconds):
+        """A negative number steps back."""
+        self.offset += seconds
+        self._shift_us[0] = round(self.offset * 1e6)
+
+
 class Cluster(harness.Cluster):
     """A cluster without fsync, because the page cache survives a crash of PostgreSQL. power.py turns it on.
 
     It is a copy of the template, unless `directory` has data. With `is_new` it comes from initdb instead, and so has
     its own system identifier, no roles of pgcursus, and only empty databases. With `movable_clock`, the server
-    reads the time from `clock`, a MovableClock. Other arguments are PostgreSQL settings.
+    reads the time from `clock`, a ServerClock. Other arguments are PostgreSQL settings.
     """
 
     def __init__(self, directory, is_new=False, movable_clock=False, **settings):
@@ -67,8 +87,8 @@ class Cluster(harness.Cluster):
             data.parent.mkdir(parents=True, exist_ok=True)
             subprocess.run(["cp", "--archive", template_data(), data], check=True)
         if movable_clock:
-            self.clock = harness.MovableClock(data.parent / "clock")
-            self.environment = self.clock.environment | {"FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+            self.clock = ServerClock(data.parent)
+            self.environment = self.clock.environment
         super().__init__(directory)
 
     def create_database(self, template=MIGRATED):

@@ -312,7 +312,7 @@ class MovableClock:
     def advance(self, seconds):
         self.offset += seconds
         unfinished = self.path.with_suffix(".next")
-        unfinished.write_text(f"{self.offset:+}\n")
+        unfinished.write_text(f"+{self.offset}\n")
         unfinished.rename(self.path)
 
 
