@@ -123,8 +123,8 @@ ROW_COUNTS = """
            AND c.relname NOT IN ('storage_tables', 'housekeeping_progress', 'offset_trim_progress')
       FROM pg_class c
      WHERE c.relnamespace = 'pgcursus_internal'::regnamespace AND c.relkind = 'r'
-       AND c.relname NOT IN ('schema_files', 'limit_locks', 'log_epochs', 'audit_events', 'remote_owner_tokens',
-                             'producers')
+       AND c.relname NOT IN ('schema_files', 'schema_migrations', 'limit_locks', 'log_epochs', 'audit_events',
+                             'remote_owner_tokens', 'producers')
      UNION ALL  -- an expired transactional ID keeps its epoch, and each start of Kafka Streams uses a new one
     SELECT 'producers', count(*), false FROM pgcursus_internal.unexpired_producers()"""
 
