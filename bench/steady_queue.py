@@ -235,7 +235,9 @@ def run_steady_load(server, system, seconds):
 
 
 def print_steady_load(name, options):
-    print(f"| {name}, for {options.seconds} s | first (µs per job) | last (µs per job) | last / first | last (jobs/s) |")
+    print(
+        f"| {name}, for {options.seconds} s | first (µs per job) | last (µs per job) | last / first | last (jobs/s) |"
+    )
     print("|---" * 5 + "|")
     for system in [PGMQ, QUEUE] if options.pgmq else [QUEUE]:
         with running(system, options) as server, server.old_snapshot():

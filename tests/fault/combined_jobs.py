@@ -3,6 +3,7 @@
 A job is named by its payload. The topic is not audited, because retention removes its records once they are settled.
 """
 
+import contextlib
 import datetime
 import time
 
@@ -15,9 +16,14 @@ from harness import DUE_TIMES_CHANGED
 
 LETTERS = f"{TASKS}.dlq"
 LEASE, BACKOFF, POSTPONEMENT = 1.0, 0.03, 0.2  # seconds
+HOUR = 3600  # a lease or backoff that must be ended, or the round never drains
 BURST = 60  # jobs; open_window() needs 32 beyond those of the first take()
 WINDOWS, PREFETCHED = "jobs taken from a window", "prefetched jobs acquired by share consumers"
 REQUIRED_COVERAGE = [WINDOWS, PREFETCHED, "jobs cancelled", "jobs redriven by ID", "jobs discarded", "schedules run"]
+OLD_SNAPSHOT = "jobs taken beside an old snapshot"
+LONG_LEASES, LONG_BACKOFFS = "long leases released", "long backoffs ended"
+REQUIRED_COVERAGE += [OLD_SNAPSHOT, LONG_LEASES, LONG_BACKOFFS]
+REQUIRED_COVERAGE += [f"late commits of {call}()" for call in ("take", "retry", "release")]
 DUE_SCHEDULES = "SELECT name FROM pgcursus.schedules WHERE last_run_at IS NULL"
 
 
@@ -194,6 +200,8 @@ class Operator(Sql):
 
     def step(self):
         self.pause_briefly()
+        if self.round.drained or self.random.random() < 0.3:
+            self.end_long_backoffs()
         waiting = "SELECT coalesce(max(waiting), 0) FROM pgcursus.queues WHERE topic = %s"
         [[self.round.most_waiting_jobs]] = self.execute(waiting, TASKS)
         for queue in JOB_QUEUES:
@@ -216,10 +224,20 @@ class Operator(Sql):
             if self.random.random() < 0.5:
                 cancel(self, queue, *job)
             else:
-                call = "SELECT pgcursus.run_job_now(%s, %s, %s::bigint)"
-                operation = self.begin("RUN_NOW", queue=queue, jobs={job[0]})
-                self.perform(operation, lambda: self.execute(call, queue, TASKS, job[1]) and None)
+                self.run_now(queue, *job)
             observe(self, queue, *job)
+
+    def run_now(self, queue, value, job_id):
+        call = "SELECT pgcursus.run_job_now(%s, %s, %s::bigint)"
+        operation = self.begin("RUN_NOW", queue=queue, jobs={value})
+        self.perform(operation, lambda: self.execute(call, queue, TASKS, job_id) and None)
+
+    def end_long_backoffs(self):
+        query = self.NAMES.format("jobs") + " AND state = 'retrying' AND until > now() + interval '1 minute'"
+        for queue in JOB_QUEUES:
+            for job in self.execute(query, queue, TASKS):
+                self.run_now(queue, *job)
+                self.round.coverage[LONG_BACKOFFS] += 1
 
     def pause_briefly(self):
         if self.random.random() < 0.04:
@@ -239,6 +257,25 @@ class Operator(Sql):
         self.perform(self.begin(kind, queue=queue, jobs=set(selected), change=self.new_label()), request)
 
 
+class SnapshotHolder(Sql):
+    """Keeps a snapshot for seconds, as a backup does. Storage tables are truncated in between."""
+
+    pause, is_steady = 1, False
+
+    def rest(self, seconds):
+        return super().rest(seconds if self.last_success > 0 else 0.1)
+
+    def step(self):
+        self.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        self.execute("SELECT 1")
+        taken_at = time.monotonic()
+        deadline = taken_at + self.random.uniform(3, 8)
+        while not self.stopping.wait(0.5) and time.monotonic() < deadline:
+            # This shows that no fault has ended the session since the snapshot was taken.
+            self.perform(self.begin("SNAPSHOT", taken_at=taken_at), lambda: self.execute("SELECT 1") and None)
+        self.execute("COMMIT")
+
+
 # ---- workers ----------------------------------------------------------------------------------------
 
 
@@ -250,47 +287,70 @@ class SqlTaker(Sql):
     """
 
     ISOLATE = "isolate((%s::text[])[1])"
+    LONG_RETRY = (f"retry((%s::text[])[1], '{HOUR} s')", HOUR)
     CALLS = dict(
         ACK=[("acknowledge(VARIADIC %s::text[])", 0)],
         RELEASE=[("release(VARIADIC %s::text[])", 0), (f"postpone((%s::text[])[1], '{POSTPONEMENT} s')", POSTPONEMENT)],
         REJECT=[("reject(VARIADIC %s::text[])", 0), ("retry((%s::text[])[1], max_attempts => 1)", 0)] * 3
         + [(ISOLATE, 0)],
-        RETRY=[("retry((%s::text[])[1])", BACKOFF)],
+        RETRY=[("retry((%s::text[])[1])", BACKOFF)] * 2 + [LONG_RETRY],
     )
     # Only a window lets take() return jobs without locking a partition.
     LOCKS = "SELECT FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'advisory' AND mode = 'ExclusiveLock'"
 
-    def take(self, queue):
+    def take(self, queue, lease=None):
         take = self.begin("TAKE", queue=queue, limit=self.random.choice((1, 2, 5)))
         self.execute("BEGIN")
         rows = self.execute(
             """SELECT pgcursus.text_of(payload), partition, "offset", delivery, id, receipt
-                 FROM pgcursus.take(%s, %s, %s, concurrent => %s)""",
+                 FROM pgcursus.take(%s, %s, %s, %s::interval, concurrent => %s)""",
             queue,
             TASKS,
             take.limit,
+            lease,
             self.random.random() < 0.5,
         )
         is_from_window = rows and not self.round.coverage[WINDOWS] and not self.execute(self.LOCKS)
         if self.random.random() < 0.05:
             self.execute("ROLLBACK")
             return None
-        self.execute("COMMIT")
-        self.round.coverage[WINDOWS] += len(rows) if is_from_window else 0
         self.receipts = {row[0]: row[5] for row in rows}
+        if rows and self.is_late("take"):
+            self.commit_late("take")
+        else:
+            self.execute("COMMIT")
+        self.round.coverage[WINDOWS] += len(rows) if is_from_window else 0
         take.jobs, take.ids = {row[0]: row[3] for row in rows}, {row[0]: row[4] for row in rows}
         take.places = [(row[0], row[1:3]) for row in rows]
         return take if rows else None
 
     def settle(self, call, values):
         statement, receipts = f"SELECT pgcursus.{call}", [self.receipts[value] for value in values]
-        if self.random.random() < 0.3 and self.commits_with_old_snapshot(statement, receipts):
+        function = call.partition("(")[0]
+        is_late = function in ("retry", "release") and self.is_late(function)
+        if is_late:
+            self.execute("BEGIN")
+        elif self.random.random() < 0.3 and self.commits_with_old_snapshot(statement, receipts):
             return True
         try:
             self.execute(statement, receipts)
         except psycopg.errors.ObjectNotInPrerequisiteState:
+            if is_late:
+                self.execute("ROLLBACK")
             return False
+        if is_late:
+            self.commit_late(function)
         return True
+
+    def is_late(self, function):
+        chance = 0.02 if function == "take" else 0.25
+        return not self.round.coverage[f"late commits of {function}()"] or self.random.random() < chance
+
+    def commit_late(self, function):
+        """Other workers search the queue meanwhile, and sometimes the lease ends."""
+        time.sleep(self.random.choice((0.1, 0.1, 0.2, 0.3, LEASE + 0.2)))
+        self.execute("COMMIT")
+        self.round.coverage[f"late commits of {function}()"] += 1
 
     def commits_with_old_snapshot(self, statement, receipts):
         """Tries the statement at REPEATABLE READ, and sometimes rolls it back."""
@@ -303,6 +363,51 @@ class SqlTaker(Sql):
             commits = False
         self.execute("COMMIT" if commits else "ROLLBACK")
         return commits
+
+
+class LongLeaseHolder(SqlTaker):
+    """Leases jobs for an hour, and releases them a moment later."""
+
+    pause, is_steady = 0.5, False
+    RELEASE = "release(VARIADIC %s::text[])"
+
+    def __init__(self, round, name):
+        super().__init__(round, name)
+        self.receipts = {}  # of the last take(), until its jobs are released
+        self.doubtful_receipts = []  # a fault has hidden whether they were leased or released
+
+    def rest(self, seconds):
+        return super().rest(seconds if self.round.coverage[LONG_LEASES] else 0.05)
+
+    def step(self):
+        self.release_doubtful_receipts()
+        self.last_success = time.monotonic()
+        if self.round.drained:
+            return
+        queue = self.random.choice(JOB_QUEUES)
+        attempt = self.begin("TAKE", queue=queue, jobs={})
+        try:
+            take = self.take(queue, datetime.timedelta(seconds=HOUR))
+        except Exception:
+            self.record(attempt, None)
+            raise
+        if not take:
+            return
+        self.record(take, lease=HOUR, at=time.time() * 1000)
+        time.sleep(self.random.uniform(0.1, 1.2 * LEASE))
+        release = self.begin("RELEASE", queue=queue, jobs=take.jobs, take=take, change=self.new_label())
+        self.perform(release, lambda: dict(outcome="OK" if self.settle(self.RELEASE, take.jobs) else "failed"))
+        self.receipts = {}
+        self.round.coverage[LONG_LEASES] += len(take.jobs)
+
+    def release_doubtful_receipts(self):
+        """A stale receipt is tried again, because a failover may undo the release that has made it stale."""
+        self.doubtful_receipts += self.receipts.values()
+        self.receipts = {}
+        for receipt in list(self.doubtful_receipts):
+            with contextlib.suppress(psycopg.errors.ObjectNotInPrerequisiteState):
+                self.execute(f"SELECT pgcursus.{self.RELEASE}", [receipt])
+                self.doubtful_receipts.remove(receipt)
 
 
 class ShareTaker(ShareMember):
@@ -376,6 +481,8 @@ class JobWorker(Interfaces):
     def settle(self, kind, outcome, take, values):
         jobs = {value: take.jobs[value] for value in values}
         call, delay = self.random.choice(kind.CALLS[outcome])
+        if kind is SqlTaker and outcome == "RETRY" and not self.round.coverage[LONG_BACKOFFS]:
+            call, delay = kind.LONG_RETRY
         operation = self.begin(outcome, queue=self.queue, jobs=jobs, take=take, delay=delay, change=self.new_label())
         self.perform(operation, lambda: dict(outcome="OK" if self.use(kind, kind.settle, call, values) else "failed"))
 
@@ -385,6 +492,10 @@ def note_coverage(coverage, history):
     coverage["jobs redriven by ID"] += sum(redrive.count for redrive in history.of("REDRIVE"))
     coverage["jobs discarded"] += sum(discard.count for discard in history.of("DISCARD"))
     coverage["schedules run"] += sum(job.path == "schedule" for job in history.of("ENQUEUE"))
+    held_until = {check.taken_at: check.began for check in history.of("SNAPSHOT")}
+    for take in history.of("TAKE"):
+        if take.queue in JOB_QUEUES and any(since + 1 < take.began < until for since, until in held_until.items()):
+            coverage[OLD_SNAPSHOT] += len(take.jobs)
     coverage["ordered jobs acknowledged"] += sum(len(o.jobs) for o in history.of("ACK") if o.queue == ORDERED_QUEUE)
 
 
@@ -400,4 +511,9 @@ def producers(round):
 
 def consumers(round):
     workers = [JobWorker(round, f"{queue}-{number}", queue) for queue in JOB_QUEUES for number in (1, 2)]
-    return [*workers, Operator(round, "operator")]
+    return [
+        *workers,
+        LongLeaseHolder(round, "long-leases"),
+        Operator(round, "operator"),
+        SnapshotHolder(round, "snapshot"),
+    ]
