@@ -29,7 +29,7 @@ MAX_BACKLOG = 400
 # A run continues until each of these has happened.
 REQUIRED_COVERAGE = [
     *(f"late commit of {step}" for step in ("publish", "take", "report")),
-    "late rollback of take",
+    "late commit of take_one",
     "late rollback of report",
     "commit at REPEATABLE READ",
     "commit of a prepared transaction",
@@ -480,15 +480,25 @@ class Driver:
     def end_open_transaction(self):
         if self.open:
             transaction = self.open.pop(self.random.randrange(len(self.open)))
-            commits = self.random.random() < 0.7
+            commits = self.random.random() < 0.55
             self.end(transaction, commits)
-            self.coverage[f"late {'commit' if commits else 'rollback'} of {transaction.step}"] += bool(transaction.changes)
+            self.coverage[f"late {'commit' if commits else 'rollback'} of {transaction.step}"] += bool(
+                transaction.changes
+            )
 
     def work(self):
         """Takes jobs in quick succession, as a window needs."""
         self.relay()
         for _ in range(self.random.randint(2, 6)):
             self.at_any_time(self.take)
+
+    def share(self):
+        """Share consumers act before a drain completes their jobs."""
+        self.rejoin()
+        self.at_once(self.publish)
+        self.relay()
+        for step in self.acquire, self.acquire, self.acknowledge_some, self.leave:
+            self.at_any_time(step)
 
     def overtake(self):
         """Workers move on, in offsets and in time, before a transaction ends. They could then search behind its jobs."""
@@ -583,13 +593,14 @@ class Driver:
             self.cancel: 4,
             self.run_now: 3,
             self.redrive: 3,
-            self.acquire: 5,
-            self.acknowledge_some: 5,
-            self.leave: 2,
+            self.acquire: 3,
+            self.acknowledge_some: 3,
+            self.leave: 1,
         }
         others = {
             self.relay: 5,
             self.work: 4,
+            self.share: 2,
             self.step_clock: 7,
             self.end_open_transaction: 7,
             self.take_early_snapshot: 2,
