@@ -258,7 +258,7 @@ class Operator(Sql):
 
 
 class SnapshotHolder(Sql):
-    """Keeps a snapshot for seconds, as a backup does. Storage tables are truncated in between."""
+    """Keeps a snapshot for seconds, as a backup does. The second waits for a truncation, which it would delay."""
 
     pause, is_steady = 1, False
 
@@ -266,13 +266,19 @@ class SnapshotHolder(Sql):
         return super().rest(seconds if self.last_success > 0 else 0.1)
 
     def step(self):
+        coverage = self.round.coverage
+        self.last_success = time.monotonic()
+        if coverage[OLD_SNAPSHOT] and not coverage["storage tables truncated"]:
+            return
         self.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
         self.execute("SELECT 1")
-        taken_at = time.monotonic()
-        deadline = taken_at + self.random.uniform(3, 8)
-        while not self.stopping.wait(0.5) and time.monotonic() < deadline:
-            # This shows that no fault has ended the session since the snapshot was taken.
-            self.perform(self.begin("SNAPSHOT", taken_at=taken_at), lambda: self.execute("SELECT 1") and None)
+        old_since = time.monotonic() + 1
+        while not self.stopping.wait(self.random.uniform(3, 8)):
+            takes = [take for take in self.round.history.of("TAKE") if take.queue in JOB_QUEUES]
+            self.execute("SELECT 1")  # fails if a fault has ended the session
+            coverage[OLD_SNAPSHOT] += sum(len(take.jobs) for take in takes if take.began > old_since)
+            if coverage[OLD_SNAPSHOT]:
+                break
         self.execute("COMMIT")
 
 
@@ -492,10 +498,6 @@ def note_coverage(coverage, history):
     coverage["jobs redriven by ID"] += sum(redrive.count for redrive in history.of("REDRIVE"))
     coverage["jobs discarded"] += sum(discard.count for discard in history.of("DISCARD"))
     coverage["schedules run"] += sum(job.path == "schedule" for job in history.of("ENQUEUE"))
-    held_until = {check.taken_at: check.began for check in history.of("SNAPSHOT")}
-    for take in history.of("TAKE"):
-        if take.queue in JOB_QUEUES and any(since + 1 < take.began < until for since, until in held_until.items()):
-            coverage[OLD_SNAPSHOT] += len(take.jobs)
     coverage["ordered jobs acknowledged"] += sum(len(o.jobs) for o in history.of("ACK") if o.queue == ORDERED_QUEUE)
 
 

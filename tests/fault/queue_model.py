@@ -167,5 +167,7 @@ class Queue:
                 state = job.state
             else:
                 state = State.SKIPPED
-            changed.append(job.changed(state, attempts=0, has_old_letter=job.was_rejected, precedes_reset=precedes_reset))
+            changed.append(
+                job.changed(state, attempts=0, has_old_letter=job.was_rejected, precedes_reset=precedes_reset)
+            )
         return changed
