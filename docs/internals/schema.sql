@@ -510,8 +510,13 @@ CREATE TABLE delayed_count_changes (
   log_id bigint NOT NULL,
   -- Negative for removed records.
   change integer NOT NULL,
+  -- The inserting transaction.
+  xid xid8 NOT NULL DEFAULT pg_current_xact_id(),
+  -- The earliest due time of the added records, or that of a changed schedule. NULL for removed records.
+  due_at timestamp with time zone,
   CONSTRAINT delayed_count_changes_pkey PRIMARY KEY (id)
 ) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_cost_delay=0);
+CREATE INDEX delayed_count_changes_xid ON delayed_count_changes (xid);
 
 -- The number of delayed records of each log, apart from delayed_count_changes. Rows are inserted and deleted,
 -- never updated, so an old snapshot does not slow down the lookup.
@@ -568,10 +573,10 @@ CREATE TABLE delayed_records (
   payload_digest text,
   CONSTRAINT delayed_records_pkey PRIMARY KEY (id)
 ) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=10000);
-CREATE INDEX delayed_records_due ON delayed_records (deliver_at, id);
-CREATE INDEX delayed_records_idempotency_key ON delayed_records (log_id, idempotency_key) WHERE idempotency_key IS NOT NULL;
-CREATE INDEX delayed_records_key ON delayed_records (log_id, sha256(key)) WHERE key IS NOT NULL;
-CREATE INDEX delayed_records_log ON delayed_records (log_id, id);
+CREATE INDEX delayed_records_due ON delayed_records (deliver_at, id) WHERE byte_count >= 0;
+CREATE INDEX delayed_records_idempotency_key ON delayed_records (log_id, idempotency_key, deliver_at) WHERE idempotency_key IS NOT NULL;
+CREATE INDEX delayed_records_key ON delayed_records (log_id, sha256(key), deliver_at) WHERE key IS NOT NULL;
+CREATE INDEX delayed_records_log ON delayed_records (log_id, deliver_at) WHERE partition >= 0;
 
 -- Delegation tokens (KIP-48); see create_delegation_token().
 CREATE TABLE delegation_tokens (
@@ -604,6 +609,20 @@ CREATE TABLE delegation_tokens (
 );
 CREATE INDEX delegation_tokens_expires_at ON delegation_tokens (expires_at);
 CREATE INDEX delegation_tokens_owner ON delegation_tokens (owner);
+
+-- The progress of deliver_due_records(). Each change inserts a row and deletes the previous one. No delayed
+-- record or schedule is due before the floor, unless a row of delayed_count_changes announces it.
+CREATE TABLE delivery_progress (
+  -- The greatest is current.
+  version bigint NOT NULL,
+  -- All rows of delayed_count_changes are beyond it.
+  horizon commit_horizon NOT NULL,
+  -- The floor: a due time.
+  floor_at timestamp with time zone NOT NULL,
+  -- The lowest ID of a record that may be due at that time.
+  floor_id bigint NOT NULL,
+  CONSTRAINT delivery_progress_pkey PRIMARY KEY (version)
+) WITH (vacuum_truncate=off);
 
 -- Published records that will never enter the log, for one day; see publish_status().
 CREATE TABLE dropped_records (
@@ -1282,10 +1301,15 @@ CREATE TABLE outbox_progress (
   id bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
   -- Snapshot of the last step.
   seen pg_snapshot NOT NULL,
-  -- The greatest bigint, unless there is a backlog.
+  -- The greatest ID that has been processed. Lower during a backlog, which is processed in ID order.
   "position" bigint NOT NULL,
   -- Start time of the server that took the snapshot, which is not valid after a restart.
   server_started_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
+  -- NULL if all rows that are visible in `seen` have been processed; otherwise the last snapshot for which that
+  -- was true.
+  backlog_since pg_snapshot,
+  -- The partitions with held or skipped records, in order.
+  holds outbox_hold[] NOT NULL DEFAULT '{}'::outbox_hold[],
   CONSTRAINT outbox_progress_pkey PRIMARY KEY (id)
 );
 
@@ -1338,8 +1362,8 @@ CREATE TABLE outbox_records (
 ) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
 CREATE INDEX outbox_records_delayed_id ON outbox_records (delayed_id) WHERE delayed_id IS NOT NULL;
 CREATE INDEX outbox_records_held ON outbox_records (log_id, partition, id) WHERE is_held;
-CREATE INDEX outbox_records_partition ON outbox_records (log_id, partition, id);
-CREATE INDEX outbox_records_xid ON outbox_records (xid);
+CREATE INDEX outbox_records_partition ON outbox_records (log_id, partition, xid) WHERE partition >= 0;
+CREATE INDEX outbox_records_xid ON outbox_records (xid) WHERE NOT is_held;
 
 -- What an import knows about each source partition. Its position is the log end offset, so that it commits with
 -- the records. The other columns reveal a source that was re-created or truncated.
@@ -1588,7 +1612,7 @@ CREATE TABLE queue_deliveries (
   is_blocked boolean NOT NULL DEFAULT false,
   CONSTRAINT queue_deliveries_pkey PRIMARY KEY (log_id, partition, group_id, first_offset)
 ) WITH (fillfactor=70, vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
-CREATE INDEX queue_deliveries_available ON queue_deliveries (log_id, partition, group_id, is_prefetched, available_at, (first_offset + 0)) WHERE leased_until IS NULL AND NOT is_blocked;
+CREATE INDEX queue_deliveries_available ON queue_deliveries ((log_id + 0), (partition + 0), (group_id + 0), is_prefetched, available_at, (first_offset + 0)) WHERE leased_until IS NULL AND NOT is_blocked;
 CREATE INDEX queue_deliveries_leased ON queue_deliveries (log_id, partition, group_id, leased_until) WHERE isfinite(leased_until);
 CREATE INDEX queue_deliveries_order_key ON queue_deliveries (order_key, is_blocked, (first_offset + 0)) WHERE order_key IS NOT NULL;
 
@@ -1647,7 +1671,7 @@ CREATE TABLE queue_positions (
   -- Includes the returned rows that have no backoff and are not blocked.
   returned_offsets int8multirange NOT NULL DEFAULT '{}'::int8multirange,
   -- Includes available_at of the rows that have a backoff and are not blocked.
-  backoff_ends tstzrange NOT NULL DEFAULT 'empty'::tstzrange,
+  backoff_ends tstzmultirange NOT NULL DEFAULT '{}'::tstzmultirange,
   -- The rows of queue_changes are beyond it.
   changes_horizon commit_horizon,
   -- check_leases() reads all leased rows after so many more jobs.
@@ -2181,8 +2205,6 @@ CREATE UNLOGGED TABLE stand_in_leases (
   has_backlog boolean NOT NULL DEFAULT false,
   -- When deliver_due_records() is due.
   deliver_at timestamp with time zone NOT NULL DEFAULT now(),
-  -- The setting pgcursus.delivery_position.
-  delivery_position text NOT NULL DEFAULT ''::text,
   -- When check_outbox_delay() is due.
   check_at timestamp with time zone NOT NULL DEFAULT now(),
   -- When relay_held_records() is due. NULL: no records are held.
@@ -2998,6 +3020,14 @@ CREATE TYPE older_batch AS (
   end_offset bigint,
   peak_timestamp bigint,
   end_position bigint
+);
+
+-- A partition whose outbox records wait for relay_held_records().
+CREATE TYPE outbox_hold AS (
+  log_id bigint,
+  partition integer,
+  -- None of its held or skipped records has a smaller ID.
+  first_id bigint
 );
 
 -- What a queue has to do in a partition; see queue_work().

@@ -57,7 +57,11 @@ class Queue:
 
 
 def late_commits(kind, settings):
-    for name, call in [("release", "release('{}')"), ("retry", "retry('{}', '1 ms')"), ("postpone", "postpone('{}', '1 ms')")]:
+    for name, call in [
+        ("release", "release('{}')"),
+        ("retry", "retry('{}', '1 ms')"),
+        ("postpone", "postpone('{}', '1 ms')"),
+    ]:
         queue = Queue(f"{name}_{kind}", settings)
         late.run("BEGIN; SELECT " + call.format(queue.start("a")))
         queue.work()

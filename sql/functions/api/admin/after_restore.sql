@@ -3,8 +3,8 @@
 -- Arguments: none.
 -- Returns:   the number of partitions.
 -- Example:   SELECT pgcursus.after_restore();
--- Tables:    delegation_tokens, console_sessions, subject_settings, broker_registrations, queue_holds (written), and as
---            begin_log_epoch().
+-- Tables:    delegation_tokens, console_sessions, subject_settings, broker_registrations, queue_holds, outbox_progress,
+--            delivery_progress (written), and as begin_log_epoch().
 --
 -- For administrators. Run it once after the restore, before brokers and callers of maintain() start.
 --
