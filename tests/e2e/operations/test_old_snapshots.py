@@ -48,8 +48,8 @@ def test_a_snapshot_is_old_after_an_hour_unless_the_database_is_idle(make_cluste
 
         report.run(TAKE_SNAPSHOT)
         run_transactions(dsn, 100_000)
-        [finding] = findings(broker)
-        assert finding["severity"] == "warning"
+        [finding, younger] = findings(broker)
+        assert (finding["severity"], younger["severity"]) == ("warning", "notice")
         assert re.match(
             rf"The session with pid {pid} \(postgres, pg_dump\), which is idle in transaction,"
             r" has kept dead rows for 12\d minutes and 10\d{4} transactions\.",
@@ -60,6 +60,7 @@ def test_a_snapshot_is_old_after_an_hour_unless_the_database_is_idle(make_cluste
         assert broker.metric("pgcursus_oldest_snapshot_transactions") >= 100_000
 
         follow(dsn, finding)
+        follow(dsn, younger)
         wait_until(lambda: findings(broker) == [], every=0.5)
 
 

@@ -83,6 +83,11 @@ with Session() as one, Session() as two, Session() as relay:
         log_ends(one, "restored now due", f"restored_records_are_found: xid {xid}")
         equal(one.run("SELECT count(*) FROM delayed_count_changes WHERE change > 0"), "0", f"and_counted: xid {xid}")
 
+    one.run(publish("loaded") + ";" + publish("due", at=SOON) + ";" + PASS)
+    one.run("UPDATE outbox_records SET xid = '3'; UPDATE delayed_count_changes SET xid = '3'")
+    one.run("UPDATE delivery_progress SET floor_at = now(); SELECT after_restore();" + DRAIN)
+    log_ends(one, "loaded due", "after_restore_finds_records_that_were_loaded_behind_the_relay")
+
     # The floor passes a due time while the record or schedule is not visible.
     one.run("BEGIN; " + publish("slow", "late", at=SOON))
     two.run(publish("quick", "late", at=SOON) + ";" + PASS + ";" + DRAIN)

@@ -64,9 +64,10 @@ BEGIN
           FROM jsonb_to_recordset((read_server('slots')).value) AS s (slot text, is_active boolean, retained_bytes bigint)
          WHERE NOT s.is_active AND s.retained_bytes > 67108864;
       WHEN 'snapshots' THEN RETURN QUERY
-        SELECT 'old_snapshot', 'warning', h.message || ' Disk usage grows until it ends.', concat_ws(' ', h.advice, h.remedy)
+        SELECT 'old_snapshot', CASE WHEN h.is_old THEN 'warning' ELSE 'notice' END,
+               h.message || ' Disk usage grows until it ends.', concat_ws(' ', h.advice, h.remedy)
           FROM snapshot_holders() h
-         WHERE h.is_old
+         WHERE h.is_old OR h.transactions >= 10000
          LIMIT 10;
       WHEN 'retention' THEN RETURN QUERY
         SELECT 'retention_blocked', 'warning',
