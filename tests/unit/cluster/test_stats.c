@@ -59,11 +59,11 @@ static void respond_to_all(int lag) {
     db_fixture_set_int8(topics, i, 3, i ? 64000 : 10);
     db_fixture_set_int8(topics, i, 4, appended);
   }
-  PGresult *server = db_fixture_result(10);
+  PGresult *server = db_fixture_result(13);
   db_fixture_set_int4(server, 0, 0, 30);
   db_fixture_set_int4(server, 0, 1, 97);
   db_fixture_set_int8(server, 0, 2, 1 << 20);
-  db_fixture_set_int8(server, 0, 5, 4096);
+  db_fixture_set_int8(server, 0, 8, 4096);
   respond(groups);
   respond(topics);
   respond(server);
