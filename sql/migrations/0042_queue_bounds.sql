@@ -57,7 +57,7 @@ ALTER TABLE pgcursus_internal.queue_positions
   ADD COLUMN key_floors         jsonb          NOT NULL DEFAULT '{}';
 COMMENT ON COLUMN pgcursus_internal.queue_positions.next_expiry IS
   'When check_leases() is due. No lease expires earlier, unless it was locked or uncommitted at the last check.';
-COMMENT ON COLUMN pgcursus_internal.queue_positions.rows_from IS 'No row of queue_deliveries has a lower offset.';
+COMMENT ON COLUMN pgcursus_internal.queue_positions.rows_from IS 'Only redriven rows of queue_deliveries have a lower offset.';
 COMMENT ON COLUMN pgcursus_internal.queue_positions.widest_row IS 'No row''s delivery_span() has more offsets.';
 COMMENT ON COLUMN pgcursus_internal.queue_positions.leased_offsets IS
   'Includes the leased rows, and those that a window may lease.';

@@ -155,6 +155,50 @@ def stuck_keys():
     equal(list(queue.take()), ["a4"], "even_those_that_were_locked_then")
 
 
+def redrives(kind, settings):
+    queue = Queue(f"redrive_{kind}", settings)
+    worker.run(f"SELECT reject('{queue.start('a1')}')")
+    worker.run(f"SELECT reject('{queue.start('a2')}')")
+    queue.work()
+    worker.run(f"SELECT redrive('{queue.name}', '{queue.name}')")
+    receipt = queue.take(1)["a1"]
+    bounds = f"SELECT least(rows_from, keyed_from) > 40 FROM queue_positions WHERE {queue.position}"
+    equal(worker.run(bounds), "t", f"a_redrive_does_not_lower_the_bounds_of_other_jobs_{kind}")
+    equal(queue.counts(), "1|1|0", f"its_jobs_are_counted_{kind}")
+    start = f"SELECT queue_start(group_id, log_id, 0) FROM queue_positions WHERE {queue.position}"
+    equal(worker.run(start), "0", f"and_unacknowledged_{kind}")
+    if kind == "ordered":
+        wait = f"""SELECT w.next_at < now() + interval '1 s'
+                     FROM queue_positions q, queue_policy('{queue.name}') p, queue_work(q.group_id, q.log_id, 0, p, now()) w
+                    WHERE q.{queue.position}"""
+        equal(worker.run(wait), "t", "a_share_consumer_polls_for_a_blocked_redriven_job")
+    worker.run(f"SELECT acknowledge('{receipt}')")
+    equal(list(queue.take()), ["a2"], f"and_delivered_{kind}")
+    worker.run(f"SELECT reset_offset('{queue.name}', '{queue.name}', 0, 'latest')")
+    equal(worker.run(f"SELECT count(*) FROM queue_deliveries WHERE {queue.position}"), "0", f"or_reset_{kind}")
+
+
+def rollback_beside_many_leases():
+    queue = Queue("many")
+    queue.publish(" ".join(["x"] * 3000))
+    worker.run(f"SELECT count(*) FROM take('many', 'many', 3000, '{LONG}', concurrent => true)")
+    queue.take()
+    late.run(f"BEGIN; SELECT acknowledge('{queue.start('a', '1 ms')}'), pg_sleep(0.002)")
+    worker.run(f"UPDATE queue_positions SET tighten_at = now() + interval '50 s' WHERE {queue.position}")
+    equal(queue.take(), {}, "an_expired_lease_waits_for_its_acknowledgement")
+    late.run("ROLLBACK; SELECT pg_sleep(1)")
+    equal(list(queue.take()), ["a"], "and_returns_a_second_after_the_rollback_beside_many_leases")
+
+
+def fairness():
+    worker.run("SELECT create_topic('fair', 2)")
+    worker.run("SELECT publish('fair', payload => 'x'::text, partition => n % 2) FROM generate_series(1, 4000) n")
+    worker.run("SELECT relay_outbox()")
+    # So many jobs per call need no window.
+    take = f"SELECT partition FROM (SELECT * FROM take('fair', 'fair', 65) LIMIT 1) j, retry(receipt, '{LONG}')"
+    equal({worker.run(take) for _ in range(30)}, {"0", "1"}, "retries_do_not_keep_a_worker_in_one_partition")
+
+
 def races():
     queue = Queue("race")
     queue.publish("a")
@@ -174,8 +218,11 @@ with Session() as worker, Session() as late, Session() as holder:
     for variant in ("plain", ""), ("ordered", ", ordered => true"):
         late_commits(*variant)
         long_waits(*variant)
+        redrives(*variant)
     restores()
     late_window_lease()
+    rollback_beside_many_leases()
     stuck_keys()
+    fairness()
     races()
 finish()

@@ -1,18 +1,10 @@
 -- queue_start: returns a queue's first unacknowledged offset in a partition; NULL before the first delivery.
 --
--- Tables:    queue_positions, queue_deliveries (read).
+-- Tables:    queue_positions (read), and as count_deliveries().
 CREATE OR REPLACE FUNCTION pgcursus_internal.queue_start(_group_id bigint, _log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE sql STABLE
 AS $$
-  SELECT coalesce((SELECT lower(d.offsets)
-                     FROM pgcursus_internal.queue_deliveries d
-                    WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-                      AND d.first_offset >= coalesce(q.rows_from, 0)
-                      AND d.first_offset < coalesce(q.next_offset, 9223372036854775807)
-                    ORDER BY d.first_offset
-                    LIMIT 1),
-                  q.next_offset)
-    FROM (SELECT) one
-    LEFT JOIN pgcursus_internal.queue_position(_group_id, _log_id, _partition) q ON true
+  SELECT coalesce((pgcursus_internal.count_deliveries(_group_id, _log_id, _partition, 0)).first_offset,
+                  (SELECT q.next_offset FROM pgcursus_internal.queue_position(_group_id, _log_id, _partition) q))
 $$;

@@ -44,11 +44,9 @@ BEGIN
     _max_count := 0;
   END IF;
   IF cardinality(_partitions) > 1 THEN
-    -- In an ordered queue, every acknowledgement is a change, and would keep its partition ahead of the others.
     _partitions := ARRAY(SELECT w FROM unnest(_partitions) w
-                          ORDER BY CASE WHEN w.reason IN ('redeliveries', 'expiries') THEN w.reason
-                                        WHEN w.reason = 'changes' AND NOT _policy.is_ordered THEN w.reason END, random());
-    IF (_partitions[2]).reason IN ('redeliveries', 'changes') THEN  -- a window in the first partition would delay them
+                          ORDER BY CASE WHEN w.reason IN ('redeliveries', 'expiries') THEN w.reason END, random());
+    IF (_partitions[2]).reason = 'redeliveries' THEN  -- a window in the first partition would delay them
       _policy.window_batch := NULL;
     END IF;
   END IF;

@@ -21,7 +21,7 @@ BEGIN
     RETURNING c.*
   )
   SELECT (SELECT h FROM current_commit_horizon() h) AS horizon,
-         min(lower(c.span)) AS first_offset, max(upper(c.span)) AS end_offset, max(upper(c.span) - lower(c.span)) AS widest_row,
+         max(upper(c.span)) AS end_offset, max(upper(c.span) - lower(c.span)) AS widest_row,
          coalesce(range_agg(c.span) FILTER (WHERE c.available_at = '-infinity'), '{}') AS returned_offsets,
          coalesce(range_agg(backoff_end(c.available_at)), '{}') AS backoff_ends,
          array_agg(c.order_key) FILTER (WHERE c.order_key IS NOT NULL) AS order_keys,
@@ -30,7 +30,6 @@ BEGIN
     FROM changes c;
   _position.changes_horizon := _changes.horizon;
   -- A redriven job can be anywhere below the log start offset, even where the queue has not been.
-  _position.rows_from := least(_position.rows_from, _changes.first_offset);
   _position.next_offset := greatest(_position.next_offset, _changes.end_offset);
   _position.widest_row := greatest(_position.widest_row, _changes.widest_row);
   _position.returned_offsets := _position.returned_offsets + _changes.returned_offsets;

@@ -5,7 +5,7 @@
 -- Tables:    queue_deliveries (written), and as tighten_bounds().
 --
 -- tighten_bounds() sees every lease, but does not run at every check if there are many. The checks in between read the
--- index from next_expiry on. They can miss a lease that is locked or not committed yet, so they follow each other within
+-- index from next_expiry on. They can miss a lease that is not committed yet, so they follow each other within
 -- a second until tighten_bounds() has run. The caller holds lock_queue_partition().
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_leases(_position pgcursus_internal.queue_positions)
 RETURNS pgcursus_internal.queue_positions
@@ -56,6 +56,7 @@ BEGIN
   _position.returned_offsets := _position.returned_offsets + _returned.offsets;
   IF _returned.row_count < cardinality(_expired) THEN  -- the transaction that is acknowledging a row may roll back
     _position.next_expiry := least(_position.next_expiry, _soon);
+    _position.tighten_at := least(_position.tighten_at, _soon);
   END IF;
   RETURN _position;
 END

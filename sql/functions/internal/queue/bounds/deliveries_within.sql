@@ -10,15 +10,16 @@ RETURNS SETOF pgcursus_internal.queue_deliveries
 LANGUAGE sql STABLE ROWS 10
 AS $$
   WITH bounds AS MATERIALIZED (
-    SELECT _position.leased_offsets + _position.prefetched_offsets + _position.returned_offsets
-             + coalesce(range_agg(c.span) FILTER (WHERE c.available_at = '-infinity'), '{}') AS offsets,
+    SELECT _position.returned_offsets + coalesce(range_agg(c.span) FILTER (WHERE c.available_at = '-infinity'), '{}') AS returned_offsets,
            _position.backoff_ends + coalesce(range_agg(pgcursus_internal.backoff_end(c.available_at)), '{}') AS backoff_ends,
            array_agg(c.order_key) FILTER (WHERE c.order_key IS NOT NULL) AS order_keys
       FROM pgcursus_internal.pending_changes(_position.group_id, _position.log_id, _position.partition, _position.changes_horizon) c
   ), unblocked AS NOT MATERIALIZED (
     SELECT d.*
-      FROM bounds b, pgcursus_internal.deliveries_in(_position, b.offsets) d
-     WHERE d.available_at = '-infinity' AND NOT d.is_blocked
+      FROM pgcursus_internal.deliveries_in(_position, _position.leased_offsets + _position.prefetched_offsets) d
+     WHERE (d.leased_until IS NOT NULL OR d.is_prefetched) AND NOT d.is_blocked
+     UNION ALL
+    SELECT d.* FROM bounds b, pgcursus_internal.available_in(_position, b.returned_offsets, false) d
      UNION ALL
     SELECT d.* FROM bounds b, pgcursus_internal.backoffs_in(_position, b.backoff_ends) d
   )

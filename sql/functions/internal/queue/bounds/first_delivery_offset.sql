@@ -1,4 +1,4 @@
--- first_delivery_offset: returns first_offset of a queue's first row in a partition, or next_offset if it has none.
+-- first_delivery_offset: returns first_offset of a queue's first row from rows_from on, or next_offset if it has none.
 --
 -- Tables:    queue_deliveries (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.first_delivery_offset(_position pgcursus_internal.queue_positions)

@@ -15,17 +15,8 @@ DECLARE
 BEGIN
   RETURN (SELECT coalesce(range_agg(f.span), '{}')
                  + CASE WHEN count(*) < _max_rows THEN '{}' ELSE _offsets * multirange(int8range(max(upper(f.span)), NULL)) END
-            FROM (SELECT d.span
-                    FROM unnest(_offsets) AS u (r)
-                   CROSS JOIN LATERAL (
-                      SELECT delivery_span(o.first_offset, o.offsets) AS span
-                        FROM queue_deliveries o
-                       WHERE o.log_id + 0 = _position.log_id AND o.partition + 0 = _position.partition
-                         AND o.group_id + 0 = _position.group_id
-                         AND o.leased_until IS NULL AND NOT o.is_blocked AND o.is_prefetched = _is_prefetched
-                         AND o.available_at = '-infinity' AND o.first_offset + 0 >= lower(u.r) AND o.first_offset + 0 < upper(u.r)
-                       ORDER BY o.first_offset + 0
-                       LIMIT _max_rows) d
+            FROM (SELECT delivery_span(d.first_offset, d.offsets) AS span
+                    FROM available_in(_position, _offsets, _is_prefetched) d
                    LIMIT _max_rows) f);
 END
 $$;

@@ -45,7 +45,7 @@ BEGIN
   )
   INSERT INTO queue_changes (log_id, partition, group_id, span, available_at)
   SELECT _log_id, _partition, _group_id, delivery_span(r.first_offset, r.offsets), r.available_at FROM redriven r;
-  -- Lookups by offset do not read queue_changes, and the rows may be lower or wider than any other.
+  -- Lookups by offset do not read queue_changes, and the rows may be wider than any other.
   SELECT q.* INTO _position FROM queue_position(_group_id, _log_id, _partition) q;
   IF FOUND THEN
     _position := apply_queue_changes(_position, _position.is_keyed);

@@ -1,11 +1,12 @@
 -- add_order_keys: gives each job of an ordered queue's partition a row of its own, with its order_key_of().
 --
--- Returns:   false if rows without one remain, because they are many or locked.
+-- Arguments: _position  the queue's position, with a keyed_from.
+-- Returns:   the new position. It is not is_keyed if rows without a key remain, because they are many or locked.
 -- Tables:    as deliveries_within(), remove_delivery(), insert_delivery() and queued_jobs().
 --
 -- Such rows come from redrives, and from before the queue was ordered. The caller holds lock_queue_partition().
 CREATE OR REPLACE FUNCTION pgcursus_internal.add_order_keys(_position pgcursus_internal.queue_positions)
-RETURNS boolean
+RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
@@ -28,8 +29,10 @@ BEGIN
       _row.offsets := int8multirange(int8range(_row.first_offset, _row.first_offset + 1));
       _row.order_key := order_key_of(_row.group_id, _row.log_id, _row.partition, _row.first_offset, _key);
       PERFORM insert_delivery(_row);
+      _position := with_key_floor(_position, _row.order_key, _row.first_offset);
     END LOOP;
   END LOOP;
-  RETURN NOT EXISTS (SELECT FROM deliveries_within(_position) d WHERE d.order_key IS NULL);
+  _position.is_keyed := NOT EXISTS (SELECT FROM deliveries_within(_position) d WHERE d.order_key IS NULL);
+  RETURN _position;
 END
 $$;

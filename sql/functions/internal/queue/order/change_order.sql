@@ -12,19 +12,25 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
   _keys bytea[];
+  _key  record;
 BEGIN
-  _position.is_keyed := false;
   IF _is_ordered THEN
-    _position.keyed_from := _position.rows_from;
-    _position.key_floors := '{}';
-    _position.is_keyed := add_order_keys(_position);
+    _position.keyed_from := coalesce(_position.keyed_from, _position.next_offset);
+    _position := add_order_keys(_position);
     IF NOT _position.is_keyed THEN
       RETURN _position;
     END IF;
+    -- While a queue is unordered, the floors apply only to its blocked rows.
+    FOR _key IN SELECT d.order_key, min(d.first_offset) AS first_offset FROM deliveries_within(_position) d GROUP BY 1 ORDER BY 2 LOOP
+      _position := with_key_floor(_position, _key.order_key, _key.first_offset);
+      _keys := array_append(_keys, _key.order_key);
+    END LOOP;
+    RETURN mark_blocked_jobs(_position, _keys, _is_ordered);
   END IF;
-  _keys := ARRAY(SELECT d.order_key FROM deliveries_within(_position) d WHERE _is_ordered OR d.is_blocked);
-  _position := mark_blocked_jobs(_position, _keys, _is_ordered);
-  IF NOT _is_ordered AND NOT EXISTS (SELECT FROM deliveries_within(_position) d WHERE d.is_blocked) THEN
+
+  _position.is_keyed := false;
+  _position := mark_blocked_jobs(_position, ARRAY(SELECT d.order_key FROM deliveries_within(_position) d WHERE d.is_blocked), _is_ordered);
+  IF NOT EXISTS (SELECT FROM deliveries_within(_position) d WHERE d.is_blocked) THEN
     _position.keyed_from := NULL;
     _position.key_floors := '{}';
   END IF;

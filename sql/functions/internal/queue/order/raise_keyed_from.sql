@@ -11,20 +11,20 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _max_bytes CONSTANT int := 8000;  -- of key_floors, for about 150 keys
-  _first     record;
+  _first record;
 BEGIN
-  SELECT d.first_offset, d.is_prefetched, encode(d.order_key, 'hex') AS order_key INTO _first
+  SELECT d.first_offset, d.is_prefetched, d.order_key INTO _first
     FROM queue_deliveries d
    WHERE d.log_id = _position.log_id AND d.partition = _position.partition AND d.group_id = _position.group_id
      AND d.first_offset >= _position.keyed_from AND d.first_offset < _position.next_offset
      AND NOT _position.key_floors ? encode(d.order_key, 'hex')
    ORDER BY d.first_offset
    LIMIT 1;
-  _position.keyed_from := coalesce(_first.first_offset, _position.next_offset);
-  IF NOT _first.is_prefetched AND octet_length(_position.key_floors::text) < _max_bytes THEN
-    _position.key_floors := _position.key_floors || jsonb_build_object(_first.order_key, _first.first_offset);
+  IF NOT _first.is_prefetched THEN
+    _position.keyed_from := _first.first_offset + 1;
+    RETURN with_key_floor(_position, _first.order_key, _first.first_offset);
   END IF;
+  _position.keyed_from := coalesce(_first.first_offset, _position.next_offset);
   RETURN _position;
 END
 $$;
