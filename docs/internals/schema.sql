@@ -1660,7 +1660,7 @@ CREATE TABLE queue_positions (
   prefetched_count bigint NOT NULL DEFAULT 0,
   -- Includes the offsets that the queue has passed without settling them: at its start, or in an offset reset.
   skipped int8multirange NOT NULL DEFAULT '{}'::int8multirange,
-  -- No row of queue_deliveries has a lower offset.
+  -- Only redriven rows of queue_deliveries have a lower offset.
   rows_from bigint NOT NULL DEFAULT 0,
   -- No row's delivery_span() has more offsets.
   widest_row bigint NOT NULL DEFAULT 1,

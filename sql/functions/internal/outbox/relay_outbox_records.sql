@@ -80,7 +80,7 @@ BEGIN
   _ids := limit_relay_step(_poll.ids, _max_records);
   _more := cardinality(_ids) < cardinality(_poll.ids);
   IF _may_advance THEN
-    _from.position := CASE WHEN _more THEN coalesce(_ids[cardinality(_ids)], 0)
+    _from.position := CASE WHEN _more THEN coalesce(_ids[cardinality(_ids)], (SELECT min(i) - 1 FROM unnest(_poll.ids) i))
                            ELSE greatest(_from.position, _ids[cardinality(_ids)]) END;
     _from.backlog_since := CASE WHEN _more THEN coalesce(_from.backlog_since, _from.seen) END;
     _from.seen := _poll.seen;
