@@ -277,6 +277,10 @@ CREATE PROCEDURE public.finish_ageing() LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM pg_sleep(0.001);  -- the last short backoff
   CALL relay();
+  -- The view jobs should list as many rows as in the young database.
+  PERFORM cancel_job('ordered', 'ordered', j.id)
+     FROM (SELECT id FROM jobs WHERE topic = 'ordered' AND key_text = 'stuck' AND state = 'waiting' ORDER BY id DESC OFFSET 2) j;
+  COMMIT;
   CALL finish_jobs('plain');
   CALL finish_jobs('ordered');
   CALL finish_jobs('shared');

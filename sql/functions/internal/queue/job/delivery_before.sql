@@ -10,7 +10,8 @@ AS $$
   SELECT d.*
     FROM pgcursus_internal.queue_deliveries d
    WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.first_offset <= _offset
-     AND d.first_offset > coalesce(_offset - (SELECT q.widest_row FROM pgcursus_internal.queue_position(_group_id, _log_id, _partition) q), -1)
+     AND d.first_offset > coalesce((SELECT CASE WHEN _offset < q.next_offset THEN _offset - q.widest_row ELSE _offset END
+                                      FROM pgcursus_internal.queue_position(_group_id, _log_id, _partition) q), -1)
    ORDER BY d.first_offset DESC
    LIMIT 1
 $$;

@@ -48,5 +48,6 @@ AS $$
            WHERE d.log_id = _log_id AND d.partition >= 0  -- selects the index
              AND d.deliver_at >= (SELECT pgcursus_internal.earliest_due_time())) r
    WHERE NOT EXISTS (SELECT FROM pgcursus_internal.job_outcomes o
-                      WHERE o.log_id = _log_id AND o.job_id = r.id AND o.group_id = _group_id)
+                      WHERE o.log_id = _log_id AND o.job_id = r.id AND o.group_id = _group_id
+                     OFFSET 0)  -- one lookup for each job
 $$;
