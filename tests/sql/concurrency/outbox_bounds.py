@@ -113,7 +113,9 @@ with Session() as one, Session() as two, Session() as relay:
     log_ends(one, "quick upgraded", "a_call_that_waited_for_the_upgrade_is_delivered", "late")
 
     one.run("BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT cancel_delayed('late', key => 'k')")
-    locked = "SELECT count(*) FROM pg_locks WHERE relation = 'delayed_count_changes_xid'::regclass AND mode = 'SIReadLock'"
+    locked = (
+        "SELECT count(*) FROM pg_locks WHERE relation = 'delayed_count_changes_xid'::regclass AND mode = 'SIReadLock'"
+    )
     equal(one.run(locked + "; COMMIT"), "0", "serializable_cancellations_do_not_conflict_over_the_floor")
 
     one.run("UPDATE delivery_progress SET floor_at = now() + interval '1 day'")

@@ -28,8 +28,6 @@ BEGIN
   WITH unsettled AS (
     DELETE FROM queue_deliveries d
      WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-       AND d.first_offset >= (SELECT least(coalesce(_old.rows_from, 0), min(c.first_offset))
-                                FROM current_deliveries(_group_id, _log_id, _partition) c)
     RETURNING d.offsets
   )
   SELECT _position.skipped * (coalesce(range_agg(u.offsets), '{}') + coalesce(_old.skipped, '{}')
