@@ -297,6 +297,7 @@ struct config {
   int64_t log_segment_bytes;
   int64_t storage_table_bytes;
   int64_t max_storage_bytes;
+  int64_t max_erasure_delay_ms;
   int64_t log_segment_roll_ms;
   int64_t removal_check_interval_ms;
   int64_t kv_expiry_interval_ms;

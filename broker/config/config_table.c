@@ -403,7 +403,12 @@ const struct config_setting config_settings[] = {
         "Minimum fraction of removable bytes, between 0 and 1, at which a partition is compacted."),
     NUMBER(NULL, log_segment_bytes, "1073741824", 1, INT64_MAX,
            "Size at which a segment is closed."),
-    NUMBER(NULL, log_segment_roll_ms, "604800000", 1, MAX_MS, "Age at which a segment is closed."),
+    NUMBER(NULL, log_segment_roll_ms, "604800000", 1, MAX_MS,
+           "Age at which a segment is closed at the latest. It is also closed after an eighth of "
+           "max_erasure_delay_ms, unless the topic sets segment.ms."),
+    NUMBER(NULL, max_erasure_delay_ms, "604800000", 10000, MAX_MS,
+           "Time after which a deleted or expired record is in no table, and so in no new dump. "
+           "Below about half of the retention time, rows are deleted individually, which costs WAL."),
     NUMBER(NULL, storage_table_bytes, "268435456", 1, INT64_MAX,
            "Minimum size of the current storage table before appends rotate to the next one."),
     NUMBER(NULL, max_storage_bytes, "0", 0, INT64_MAX,

@@ -896,6 +896,8 @@ CREATE TABLE housekeeping_settings (
   transaction_check_interval_ms bigint NOT NULL DEFAULT 5000,
   -- Likewise.
   transaction_cleanup_interval_ms bigint NOT NULL DEFAULT 60000,
+  -- For maintain_storage_tables().
+  max_erasure_delay_ms bigint NOT NULL DEFAULT 604800000,
   CONSTRAINT housekeeping_settings_pkey PRIMARY KEY (is_only),
   CONSTRAINT housekeeping_settings_is_only_check CHECK (is_only)
 );
@@ -2243,34 +2245,30 @@ CREATE UNLOGGED TABLE stand_in_tasks (
   CONSTRAINT stand_in_tasks_pkey PRIMARY KEY (name)
 ) WITH (fillfactor=50, vacuum_truncate=off);
 
--- The state of the storage tables record_batches_1 to record_batches_8. DELETE and VACUUM cost more than the
--- INSERT did, while TRUNCATE is almost free. So appends go to the newest storage table, and an empty one takes
--- its place when it is large enough. Expired batches stay in their table until all of it can be truncated.
--- Batches that are retained much longer than the rest move to record_batches itself. maintain_storage_tables()
--- drives the rotation.
+-- The state of the storage tables: record_batches itself and record_batches_1 to record_batches_8. DELETE and
+-- VACUUM cost more than the INSERT did, while TRUNCATE is almost free and returns the space. So the tables are
+-- filled and truncated in turn; see maintain_storage_tables().
 CREATE TABLE storage_tables (
-  -- N in record_batches_N.
+  -- N in record_batches_N. 0 is record_batches itself, which receives moved rows but no appends.
   table_number integer NOT NULL,
-  -- In order: empty; newest (receives appends); closed; moving (live batches are being moved out); expired
-  -- (producer and transaction state is being saved); released (waiting for TRUNCATE).
-  state text NOT NULL DEFAULT 'empty'::text,
-  -- When it became the newest.
+  -- In order: empty; newest (receives appends); closed (can receive moved rows); moving (retained rows are being
+  -- moved out); expired (producer and transaction state is being saved); released (waiting for TRUNCATE).
+  state text COLLATE "C" NOT NULL DEFAULT 'empty'::text,
+  -- When it ceased to be empty.
   opened_at timestamp with time zone,
   -- When it was closed.
   closed_at timestamp with time zone,
-  -- Size on disk when it was closed.
+  -- The space of its rows, including those that were deleted individually.
   byte_count bigint NOT NULL DEFAULT 0,
   -- When its next step is due.
   due_at timestamp with time zone NOT NULL DEFAULT 'infinity'::timestamp with time zone,
-  -- Live bytes found by the last scan.
+  -- The space that its retained rows would need after a move. NULL: it has never been measured.
   needed_bytes bigint,
-  -- When needed_bytes last changed.
+  -- When its rows last changed.
   needed_since timestamp with time zone,
-  -- Progress: live bytes found by the current scan.
-  scanned_bytes bigint NOT NULL DEFAULT 0,
-  -- Progress: last log processed.
+  -- Progress: the next log.
   log_id bigint NOT NULL DEFAULT 0,
-  -- Progress: last partition processed.
+  -- Progress: the next partition.
   partition integer NOT NULL DEFAULT '-1'::integer,
   -- Progress: heap page.
   page bigint NOT NULL DEFAULT 0,
@@ -2280,14 +2278,53 @@ CREATE TABLE storage_tables (
   released_xid bigint,
   -- A time later than the release.
   released_at timestamp with time zone,
-  -- A transaction ID (xid8) from the start of the move's current period; see may_move_batches().
+  -- A transaction ID (xid8) from the start of the current period of a move or an erasure; see
+  -- may_delete_batches().
   move_xid bigint,
   -- When that period began.
   move_checked_at timestamp with time zone,
   -- When it ends.
   move_until timestamp with time zone,
+  -- The work in progress on a newest or closed table: retain (a retention pass), assess, measure or erase. NULL:
+  -- none.
+  step text,
+  -- When the last assessment or erasure began.
+  step_began_at timestamp with time zone,
+  -- Progress: the next offset.
+  next_offset bigint NOT NULL DEFAULT 0,
+  -- The last assessment found a row at or above the log start offset.
+  has_retained_rows boolean NOT NULL DEFAULT false,
+  -- It found a row of deleted or expired records.
+  has_removed_rows boolean NOT NULL DEFAULT false,
+  -- It holds no record that was deleted or removed by retention before this time.
+  clean_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
+  -- A hash of the offsets that the last assessment found. NULL: unknown.
+  fingerprint bigint,
+  -- Progress: the hash of the running assessment.
+  partial_fingerprint bigint NOT NULL DEFAULT 0,
+  -- Its rows have not changed since they were measured.
+  is_measured boolean NOT NULL DEFAULT false,
+  -- The earliest time of the next measurement.
+  measure_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
+  -- The space of its visible rows, retained or not.
+  row_bytes bigint NOT NULL DEFAULT 0,
+  -- The part of needed_bytes that has no retention limit.
+  permanent_bytes bigint NOT NULL DEFAULT 0,
+  -- The space of the rows that were erased from it or moved out.
+  deleted_bytes bigint NOT NULL DEFAULT 0,
+  -- It has received rows from another table.
+  has_moved_rows boolean NOT NULL DEFAULT false,
+  -- The kind of moved rows that belong in it: permanent or expiring. NULL: none; see destination_table().
+  lifetime text,
+  -- When the last attempt to move its rows out ended.
+  move_ended_at timestamp with time zone,
+  -- The number of attempts that failed on a full disk.
+  move_failures integer NOT NULL DEFAULT 0,
   CONSTRAINT storage_tables_pkey PRIMARY KEY (table_number),
-  CONSTRAINT storage_tables_state_check CHECK (state = ANY (ARRAY['empty'::text, 'newest'::text, 'closed'::text, 'moving'::text, 'expired'::text, 'released'::text]))
+  CONSTRAINT storage_tables_lifetime_check CHECK (lifetime = ANY (ARRAY['permanent'::text, 'expiring'::text])),
+  CONSTRAINT storage_tables_state_check CHECK (state = ANY (ARRAY['empty'::text, 'newest'::text, 'closed'::text, 'moving'::text, 'expired'::text, 'released'::text])),
+  CONSTRAINT storage_tables_step_check CHECK (step = ANY (ARRAY['retain'::text, 'assess'::text, 'measure'::text, 'erase'::text])),
+  CONSTRAINT storage_tables_table_number_state_key UNIQUE (table_number, state)
 );
 
 -- Events appended by open transactions. No other producer may append to the stream until the transaction ends.

@@ -36,6 +36,7 @@ import combined_python
 import combined_resources as resources
 import combined_rules as rules
 import combined_shared
+import combined_storage as storage
 import combined_store_faults
 import combined_streams
 import combined_tiering as tiering
@@ -69,6 +70,7 @@ REQUIRED_COVERAGE = [
     "jobs retried",
     "jobs redriven",
     "reads served by standbys",
+    *storage.REQUIRED_COVERAGE,
     *combined_shared.REQUIRED_COVERAGE,
     *combined_jobs.REQUIRED_COVERAGE,
 ]
@@ -202,17 +204,20 @@ class Round:
         self.recover()
         for name in faults:
             self.run.report(f"round {self.number}: {name}")
-            operation = Operation("FAULT", name=name)
-            FAULTS[name](self, random.Random(self.run.random.random()))
-            self.history.end(operation, "OK")
-            self.coverage[name] += 1
-            self.recover()
+            choices = random.Random(self.run.random.random())
+            with storage.unfinished_move(self.cluster, choices, self.coverage, name):
+                operation = Operation("FAULT", name=name)
+                FAULTS[name](self, choices)
+                self.history.end(operation, "OK")
+                self.coverage[name] += 1
+                self.recover()
         wait_for("every workload makes progress", lambda: self.find_idle(self.threads, since=0))
         if self.cluster.store:
             wait_for("tiering has caught up", lambda: tiering.find_backlog(self))
         self.stop(self.producers)
         wait_for("the backlog is empty", self.find_backlog)
         self.stop(self.consumers)
+        wait_for("removed rows are erased", lambda: storage.find_overdue_rows(self.cluster, self.baseline.logs))
         self.cluster.wait_for_standby()
         if self.cluster.store:
             self.check_offloaded_objects({})  # before the audit, which would keep trying to read a lost one
@@ -347,7 +352,7 @@ class Run:
         self.required_coverage = list(REQUIRED_COVERAGE)
         # Each module has producers() and consumers().
         self.modules = [workloads, combined_connect, combined_delay, combined_packed, combined_shared, combined_streams]
-        self.modules += [combined_crowd, combined_jobs]
+        self.modules += [combined_crowd, combined_jobs, storage]
         if options.streams_application:
             # Kafka Streams initializes its producer before it restores its state. If the ID expires meanwhile, it starts again.
             self.cluster.settings = self.cluster.settings | {"transactional_id_expiration_ms": 60000}
@@ -376,7 +381,7 @@ class Run:
         self.cluster.has_store = object_store.is_available()
         if self.cluster.has_store:
             self.modules.append(tiering)
-            self.required_coverage += tiering.REQUIRED_COVERAGE
+            self.required_coverage += [*tiering.REQUIRED_COVERAGE, "tiered rows moved"]
         else:
             print("SKIPPED tiered storage: there is no S3 server; see tools/private-s3")
             self.options.faults = [kind for kind in self.options.faults if kind not in STORE_FAULTS]
@@ -468,7 +473,8 @@ class Run:
             self.play_round([])  # so that there are offloaded records to read
         audits, carried = self.audits, self.carried
         if "restore" in kinds:
-            self.cluster.dump()
+            with storage.unfinished_move(self.cluster, self.random, self.coverage, "pg_dump"):
+                self.cluster.dump()
         if "backup" in kinds:
             self.cluster.copy("backup")
             kinds = sorted(kinds, key=lambda kind: kind == "backup")  # last, when the backup is oldest
@@ -486,6 +492,9 @@ class Run:
             self.report(f"round {self.rounds}: restore")
             operation = Operation("RESTORE")
             self.cluster.restore()
+            self.cluster.query(
+                "UPDATE pgcursus_internal.storage_tables SET due_at = now() WHERE state = 'moving' RETURNING 1"
+            )
             self.coverage["restore"] += 1
             self.audits = audits
             self.carried = [o for o in carried if o.outcome is None] + self.round.history.of("EPOCHS")[-1:]
@@ -541,18 +550,10 @@ class Run:
         self.report(f"round {self.rounds}: {len(history.operations)} operations, no violation")
 
     def free_disk(self):
-        """Once all records are deleted, only the newest storage table may use space, and it must be near the rotation size or below."""
+        """The space of deleted records returns."""
         for partition in partitions_of(*(name for name in TOPICS if not TOPICS[name].is_compacted)):
             self.delete_records(*partition, self.audits[-1].logs[partition].end)
-        sizes = """SELECT table_number, state, pg_total_relation_size('pgcursus_internal.record_batches_' || table_number) FROM pgcursus_internal.storage_tables"""
-        wait_for(
-            "disk space is freed",
-            lambda: [
-                row
-                for row in self.cluster.query(sizes)
-                if row[1] != "empty" and (row[1] != "newest" or row[2] > 2 * STORAGE_TABLE_BYTES)
-            ],
-        )
+        wait_for("disk space is freed", lambda: storage.find_excess_space(self.cluster, STORAGE_TABLE_BYTES))
 
     def delete_everything(self):
         """Streams keep a row each when their events are gone. Without topics, no table has more than a few rows."""

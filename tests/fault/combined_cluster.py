@@ -30,6 +30,7 @@ SETTINGS = dict(
     auto_create_topics=False,
     append_connections=2,
     storage_table_bytes=STORAGE_TABLE_BYTES,
+    max_erasure_delay_ms=10000,
     log_segment_roll_ms=1000,
     log_min_cleanable_dirty_ratio=0.1,
     removal_check_interval_ms=200,

@@ -394,22 +394,18 @@ class Storage(stateful.RuleBasedStateMachine):
     def advance_rotation(self, choice, steps, moves, segment_bytes):
         """Advances the rotation of one storage table. With `moves`, its records are moved out even if there are many."""
         tables = self.rows(
-            "SELECT table_number, state FROM storage_tables WHERE due_at < 'infinity' ORDER BY opened_at DESC"
+            "SELECT table_number, state FROM storage_tables WHERE state NOT IN ('empty', 'newest') ORDER BY opened_at DESC"
         )
         if not tables:
             return
         number, state = tables[choice % len(tables)]
         if moves and state == "closed":
             self.run_to_end("retain_logs(168, -1, %s, %s)", segment_bytes, HUGE)  # only measured rows are merged
-            self.rows(
-                "UPDATE storage_tables SET (state, needed_bytes, scanned_bytes, log_id, partition) = ('moving', 1, 0, 0, -1),"
-                " move_until = now() + '1 day' WHERE table_number = %s",  # also while older snapshots exist
-                number,
-            )
+            self.begin_storage_step(number, "moving", None)
         for _ in range(steps):
             self.rows(
                 "UPDATE storage_tables SET due_at = CASE table_number WHEN %s THEN '-infinity' ELSE now() + '1 day' END"
-                " WHERE due_at < 'infinity'",
+                " WHERE state <> 'empty'",
                 number,
             )
             self.rows(
@@ -422,6 +418,25 @@ class Storage(stateful.RuleBasedStateMachine):
             "SELECT count(*) > 0 AS any FROM record_batches WHERE append_delays IS NOT NULL"
         ).any
         self.changed = list(self.logs.values())
+
+    @stateful.rule(choice=choices, segment_bytes=segment_sizes)
+    def erase(self, choice, segment_bytes):
+        """Deletes the removed rows of one storage table."""
+        tables = self.rows(
+            "SELECT table_number, state FROM storage_tables WHERE state IN ('newest', 'closed') ORDER BY 1"
+        )
+        number, state = tables[choice % len(tables)]
+        self.run_to_end("retain_logs(168, -1, %s, %s)", segment_bytes, HUGE)
+        self.begin_storage_step(number, state, "erase")
+        step = "SELECT e.done FROM storage_tables s, erase_batches(s) e WHERE s.table_number = %s AND s.step = 'erase'"
+        while self.rows(step, number):
+            pass
+        self.changed = list(self.logs.values())
+
+    def begin_storage_step(self, number, state, step):
+        """The work does not wait for older snapshots."""
+        self.rows("SELECT begin_storage_step(%s::int, %s, %s)", number, state, step)
+        self.rows("UPDATE storage_tables SET move_until = now() + '1 day' WHERE table_number = %s", number)
 
     @stateful.rule(name=logs, choice=trim_points)
     def delete_records(self, name, choice):

@@ -650,9 +650,9 @@ def test_a_storage_table_that_is_truncated_during_a_read_is_noticed(open_site, o
     def empty_the_table():
         site.sql(
             f"""SET search_path = pgcursus_internal, pgcursus;
-                UPDATE storage_tables SET (state, needed_bytes) = ('moving', 1)
-                 WHERE table_number = {number} AND state = 'closed';
-                UPDATE storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
+                SELECT begin_storage_step({number}, 'moving') FROM storage_tables s
+                 WHERE s.table_number = {number} AND s.state = 'closed' AND s.move_ended_at IS NULL;
+                UPDATE storage_tables SET due_at = '-infinity' WHERE table_number = {number} AND state <> 'empty';
                 SELECT FROM maintain_storage_tables(1e9::bigint, 0, 168, -1, 1e9::bigint, 1e9::bigint)"""
         )
         return site.sql(state % number) == [["empty"]]

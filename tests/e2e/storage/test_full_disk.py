@@ -7,12 +7,14 @@ import subprocess
 import threading
 import urllib.request
 
+import psycopg
 import pytest
 
 import cli_command
+from aging import DAY, HOUR, MIB, Installation
 from api_client import Api
 from crs2client import Batch, BrokerError, Record
-from harness import SLOWNESS, SqlSession, dsn_with, sql, wait_until
+from harness import BROKER, SLOWNESS, SqlSession, dsn_with, sql, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -20,7 +22,7 @@ pytestmark = pytest.mark.slow
 @pytest.fixture(scope="module")
 def primary(make_shared_cluster):
     """A server without a standby: one on this machine would write to the same tablespace directory."""
-    return make_shared_cluster()
+    return make_shared_cluster(movable_clock=True, autovacuum_naptime=1)
 
 
 @pytest.fixture
@@ -119,6 +121,44 @@ def test_removing_records_frees_a_full_disk(small_database, start_broker, scratc
     mebibytes = "SELECT pg_relation_size(to_regclass('pgcursus_internal.disk_reserve')) >> 20"
     wait_until(lambda: sql(small_database, mebibytes) == [["2"]], what="a new reserve")
     broker.kill()
+
+
+OLD_REMOVALS = {
+    "drop": "SELECT drop_topic('history')",
+    "retention": """SELECT alter_topic('history', settings => '{"retention.ms": 3600000}')""",
+}
+
+
+@pytest.mark.parametrize(
+    "removal, removed_share", [("drop", 15 / 16), ("retention", 15 / 16), ("drop", 6 / 16), ("retention", 8 / 16)]
+)
+def test_removing_an_old_topic_frees_a_full_disk(primary, small_database, scratch, removal, removed_share):
+    """Unless the topic is most of the data, no table's remaining records fit into the disk reserve."""
+    disk = scratch / "small-disk"
+    subprocess.run(["mount", "-o", "remount,size=64m", disk], check=True)
+    subprocess.run([BROKER, "migrate", "--database", small_database], check=True, capture_output=True)
+    with Installation(small_database, primary.clock) as site:
+        site.create_topic("history", {"retention.ms": -1})
+        site.create_topic("orders", {"retention.ms": -1})
+        site.create_topic("clicks", {"retention.ms": HOUR * 1000})
+        for _ in range(12):
+            site.publish("history", int(16 * removed_share), size=MIB // 8)
+            site.publish("orders", int(16 * (1 - removed_share)), size=MIB // 8)
+            site.publish("clicks", 16, size=MIB // 8)
+            site.let_pass(8 * DAY)
+        site.run("CHECKPOINT")
+        (disk / "other data").write_bytes(bytes(shutil.disk_usage(disk).free))
+
+        def has_room():
+            with contextlib.suppress(psycopg.errors.DiskFull):
+                site.let_pass(20)
+            return shutil.disk_usage(disk).free > 24 * MIB * removed_share * 0.6
+
+        site.run(OLD_REMOVALS[removal])
+        wait_until(has_room, every=0.2, what="free space")
+        site.let_pass(20)
+        site.publish("clicks", 4, size=MIB)
+        site.assert_retained_records_are_present("orders")
 
 
 def test_a_full_disk_shows_in_health_console_metrics_and_cli(small_database, start_broker):

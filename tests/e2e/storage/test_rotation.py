@@ -54,8 +54,8 @@ def fill(dsn):
         SELECT FROM take('takers', 'kept', 1);
         SELECT append_stream('kept', 'k', n, 'e', 'x') FROM generate_series(1, 3) n;
         SELECT rotate_storage_table(0);
-        UPDATE storage_tables SET (state, needed_bytes, move_until) = ('moving', 1, now() + '1 day')
-         WHERE table_number = 1""",
+        SELECT begin_storage_step(1, 'moving');
+        UPDATE storage_tables SET move_until = now() + '1 day' WHERE table_number = 1""",
     )
     return dsn
 
@@ -67,7 +67,8 @@ def source(primary):
 
 def advance_rotation(dsn):
     """Advances the rotation of storage table 1 as far as possible and returns the table's state."""
-    step = """UPDATE pgcursus_internal.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
+    step = """UPDATE pgcursus_internal.storage_tables
+                 SET due_at = CASE WHEN table_number = 1 AND state <> 'empty' THEN '-infinity' ELSE 'infinity' END::timestamptz;
               SELECT FROM pgcursus_internal.maintain_storage_tables(1e9::bigint, 0, 168, -1, 1e9::bigint, 1e9::bigint);"""
     return sql(dsn, step * 10 + "SELECT state FROM pgcursus_internal.storage_tables WHERE table_number = 1")[-1][0]
 

@@ -5,7 +5,7 @@ from sessions import Session, equal, finish, ok, pages, psql
 
 ROWS = 10000
 SNAPSHOT = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1"
-STEP = """UPDATE storage_tables SET due_at = '-infinity' WHERE state = 'moving';
+STEP = """UPDATE storage_tables SET due_at = CASE state WHEN 'moving' THEN '-infinity' ELSE 'infinity' END::timestamptz;
           SELECT done FROM maintain_storage_tables(1e9::bigint, 0, 168, -1, 1e9::bigint, 1e9::bigint)"""
 END_PERIOD = "UPDATE storage_tables SET move_until = clock_timestamp() - interval '{}' WHERE state = 'moving'"
 
@@ -27,7 +27,7 @@ with Session() as cleaner, Session() as reader, Session() as first, Session() as
 
     before = consume_cost()
     first.run(SNAPSHOT)
-    cleaner.run("UPDATE storage_tables SET (state, needed_bytes) = ('moving', 1) WHERE table_number = 1")
+    cleaner.run("SELECT begin_storage_step(1, 'moving')")
     equal({cleaner.run(STEP) for _ in range(20)}, {"0"}, "a_move_does_not_begin_during_an_old_snapshot")
     after = consume_cost()
     ok(after <= before + 20, "consume_passes_no_moved_rows", f"{before} buffers, then {after}")

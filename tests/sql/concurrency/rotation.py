@@ -129,9 +129,22 @@ with Session() as writer, Session() as reader, Session() as cleaner:
     cleaner.run("UPDATE storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity'; " + STEPS)
     equal(cleaner.run(first), "empty", "it_is_truncated_after_the_blocker_ends")
     old = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1 FROM topic_definitions"
+    assess = "UPDATE storage_tables SET due_at = '-infinity' WHERE state = 'newest'; " + STEPS.replace(
+        "40000", "1e9::bigint"
+    )
     writer.run(old)
+    cleaner.run(assess)
+    equal(
+        writer.run("SELECT count(publish_now('kept', 'k', 'x', 0))"),
+        "1",
+        "a_snapshot_from_before_an_assessment_can_append",
+    )
+    equal(cleaner.run(assess), "", "its_transaction_does_not_block_the_next_assessment")
+    writer.run("ROLLBACK")
+    writer.run(old)
+    cleaner.run(assess)
     cleaner.run("SELECT publish_now('one', 'k', 'x', 0); " + STEPS)
-    response = writer.run("SELECT publish_now('one', 'k', 'x', 0)")
+    response = writer.run("SELECT publish_now('kept', 'k', 'x', 0)")
     ok("could not serialize" in response, "a_snapshot_from_before_a_rotation_cannot_append", response)
     writer.run("ROLLBACK")
 with (

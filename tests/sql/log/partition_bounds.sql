@@ -21,7 +21,7 @@ END $$;
 SELECT pg_temp.append('t', '{a,b}', 9) \g /dev/null
 WITH moved AS (DELETE FROM newest_batches WHERE partition = 9 RETURNING *) INSERT INTO record_batches TABLE moved;
 SELECT is((SELECT count(DISTINCT tableoid) FROM record_batches),
-          (SELECT count(*) + 1 FROM storage_tables), 'every_table_has_rows');
+          (SELECT count(*) FROM storage_tables), 'every_table_has_rows');
 SELECT is(ARRAY(SELECT end_offset FROM partition_bounds(array_fill(:t::bigint, '{13}'), '{9,8,7,6,5,4,3,2,1,0,8,11,12}')),
           '{2,8,7,6,5,4,3,2,1,0,8,0,NULL}', 'ends_come_from_every_table_in_the_order_of_the_request');
 

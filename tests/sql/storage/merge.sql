@@ -48,7 +48,7 @@ CREATE TEMP TABLE before AS TABLE pg_temp.seen;
 
 SELECT rotate_storage_table(0);
 UPDATE storage_tables SET state = 'moving' WHERE table_number = 1;
-DO $$ BEGIN LOOP PERFORM move_batches(s) FROM storage_tables s WHERE s.state = 'moving'; EXIT WHEN NOT FOUND; END LOOP; END $$;
+DO $$ BEGIN LOOP PERFORM move_batches(s, 1000000000) FROM storage_tables s WHERE s.state = 'moving'; EXIT WHEN NOT FOUND; END LOOP; END $$;
 \o
 
 SELECT is(pg_temp.batches('plain'), '0-6:7 7-9:3', 'rows_with_times_of_their_own_are_merged_and_those_without');

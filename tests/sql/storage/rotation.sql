@@ -41,7 +41,7 @@ SELECT count(*) FROM pg_temp.create_topic('long', 2) \g /dev/null
 SELECT is(pg_temp.rotated(1000000), '0 0 0', 'a_storage_table_is_filled_first');
 SELECT is(pg_temp.table_states(), '1 newest', 'a_table_that_is_not_full_stays_the_newest');
 SELECT pg_temp.append('short', '{0123456789}', 0, 'p', 1, 1) \g /dev/null
-SELECT pg_temp.append('long', ARRAY[repeat('a', 1500)], 1) \g /dev/null
+SELECT pg_temp.append('long', ARRAY[repeat('a', 100)], 1) \g /dev/null
 SELECT is(pg_temp.rotated(), '0 0 0', 'a_full_one_is_closed');
 SELECT is(pg_temp.table_states(), '1 closed, 2 newest', 'the_next_table_is_opened');
 
@@ -66,17 +66,17 @@ SELECT is(pg_temp.rotated(1000000), '0 0 0', 'a_storage_table_that_is_needed_sta
 SELECT is(pg_temp.places('long'), 't_1', 'a_needed_table_keeps_all_its_rows');
 SELECT pg_temp.later() \g /dev/null
 SELECT is(pg_temp.rotated(1000000, 0), '2 1 10', 'long_lived_rows_are_copied_and_the_rest_dropped');
-SELECT is(pg_temp.places('long') || ' ' || pg_temp.places('short'), 't t_2 t_2', 'to_the_table_of_rows');
-SELECT is(pg_temp.table_states(), '2 newest', 'the_storage_table_is_empty');
-SELECT is(pg_temp.contents('long', 1), '0:' || repeat('a', 1500), 'readers_see_no_difference');
+SELECT is(pg_temp.places('long') || ' ' || pg_temp.places('short'), 't t_2 t_2', 'to_another_table');
+SELECT is(pg_temp.table_states(), '0 closed, 2 newest', 'the_storage_table_is_empty');
+SELECT is(pg_temp.contents('long', 1), '0:' || repeat('a', 100), 'readers_see_no_difference');
 SELECT is(pg_temp.outcome(pg_temp.append('long', ARRAY[repeat('b', 1500)], 1)), 'appended 1-1', 'writers_see_no_difference');
 
 -- A whole partition.
 SELECT is(pg_temp.rotated(), '0 0 0', 'the_next_rotation_removes_nothing');
 SELECT is(pg_temp.retained(_hours => 0, _roll_ms => 0) IS NOT NULL, true, 'all_records_have_expired');
 SELECT pg_temp.later() \g /dev/null
-SELECT is(pg_temp.rotated(1000000, 0), '3 3 1520', 'the_rows_of_an_expired_partition_are_removed');
-SELECT is(pg_temp.table_states(), '1 newest', 'the_second_is_empty');
+SELECT is(pg_temp.rotated(1000000, 0), '4 4 1620', 'the_rows_of_an_expired_partition_are_removed');
+SELECT is(pg_temp.table_states(), '1 newest', 'the_table_that_received_rows_is_truncated_too');
 SELECT is(pg_temp.bounds('short') || ' ' || pg_temp.bounds('long', 1), '3-3 2-2', 'the_ends_are_known');
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 3)), 'duplicate of 2', 'duplicates_are_still_detected');
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 5)), 'gap, expected 4 got 5', 'a_sequence_gap_is_still_detected');
@@ -93,5 +93,10 @@ UPDATE storage_tables s SET (opened_at, closed_at, due_at, needed_since) =
   (s.opened_at + '1 year', s.closed_at + '1 year', s.due_at + '1 year', s.needed_since + '1 year');
 SELECT pg_temp.retained(_hours => 0, _roll_ms => 0), pg_temp.rotated(1000000) \g /dev/null
 SELECT is(pg_temp.table_states(), '2 newest', 'a_clock_that_steps_back_does_not_keep_it');
+
+-- The last check before a truncation.
+SELECT pg_temp.append('long', '{d}'), rotate_storage_table(0, true) \g /dev/null
+SELECT begin_storage_step(2, 'expired'), pg_temp.rotated(1000000) \g /dev/null
+SELECT is(pg_temp.places('long'), 't_2', 'a_table_with_a_retained_row_is_not_released');
 SELECT * FROM finish();
 ROLLBACK;

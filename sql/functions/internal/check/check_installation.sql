@@ -21,8 +21,8 @@ DECLARE
   _sees_sessions CONSTANT boolean := pg_has_role('pg_read_all_stats', 'USAGE');
   _subject pg_catalog.text;
 BEGIN
-  FOREACH _subject IN ARRAY ARRAY['settings', 'server information', 'standbys', 'slots', 'snapshots', 'retention', 'queues', 'bloat',
-                                  'locks', 'housekeeping', 'connection limits', 'roles', 'connectors'] LOOP
+  FOREACH _subject IN ARRAY ARRAY['settings', 'server information', 'standbys', 'slots', 'snapshots', 'retention', 'erasure', 'queues',
+                                  'bloat', 'locks', 'housekeeping', 'connection limits', 'roles', 'connectors'] LOOP
     BEGIN
       CASE _subject
       WHEN 'settings' THEN RETURN QUERY
@@ -76,6 +76,15 @@ BEGIN
                'Let a backup finish. Otherwise drop the slot, or end the session as its role: SELECT pg_terminate_backend(PID);'
           FROM storage_tables s, truncation_blockers(s) AS b (blockers)
          WHERE s.kept_since < now() - interval '5 minutes' AND b.blockers IS NOT NULL;
+      WHEN 'erasure' THEN RETURN QUERY
+        SELECT 'erasure_overdue', 'warning',
+               format('Table %s may have held deleted or expired records for longer than max_erasure_delay_ms.', storage_table(s.table_number))
+               || coalesce(' They are kept by: ' || b.blockers || '.', ''),
+               CASE WHEN b.blockers IS NULL THEN 'Housekeeping is removing them. If this persists, check the brokers'' logs.'
+                    ELSE 'Let a backup finish. Otherwise drop the slot, or end the session as its role: SELECT pg_terminate_backend(PID);' END
+          FROM storage_tables s, housekeeping_settings h, truncation_blockers(s) AS b (blockers)
+         WHERE (s.has_removed_rows OR s.step = 'erase' OR s.state IN ('moving', 'expired', 'released'))
+           AND s.clean_at < now() - bounded_interval(h.max_erasure_delay_ms);
       WHEN 'queues' THEN RETURN QUERY
         SELECT 'queue_holds_retention', CASE WHEN min(h.held_since) < now() - interval '1 hour' THEN 'warning' ELSE 'notice' END,
                format('Unsettled jobs of queue %s have held back the %s of topic %s for %s minutes.',

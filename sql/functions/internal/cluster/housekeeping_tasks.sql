@@ -27,16 +27,19 @@ AS $$
 BEGIN
   RETURN QUERY
   SELECT t.*, s
-    FROM housekeeping_settings s, LATERAL (VALUES
+    FROM housekeeping_settings s,
+         -- A record expires with its segment, so that takes a part of the erasure delay.
+         least(s.log_segment_roll_ms, s.max_erasure_delay_ms / 8) AS roll_ms,
+         LATERAL (VALUES
     ('removed_logs', s.removal_check_interval_ms, '{may_be_late}'::text[], 'remove_old_logs()', NULL),
     ('retention', s.log_retention_check_interval_ms, '{bounds_queues,counts_removed}',
-     'retain_logs($1.log_retention_hours, $1.log_retention_bytes, $1.log_segment_bytes, $1.log_segment_roll_ms)', NULL),
+     format('retain_logs($1.log_retention_hours, $1.log_retention_bytes, $1.log_segment_bytes, %s)', roll_ms), NULL),
     ('storage_tables', s.removal_check_interval_ms, '{may_be_late,counts_removed}',
-     'maintain_storage_tables($1.storage_table_bytes, $1.log_retention_check_interval_ms, $1.log_retention_hours,
-                              $1.log_retention_bytes, $1.log_segment_bytes, $1.log_segment_roll_ms)',
+     format('maintain_storage_tables($1.storage_table_bytes, $1.log_retention_check_interval_ms, $1.log_retention_hours,
+                                     $1.log_retention_bytes, $1.log_segment_bytes, %s, $1.max_erasure_delay_ms)', roll_ms),
      'pgcursus.measure_storage_at'),
     ('compaction', s.log_compaction_check_interval_ms, '{counts_removed}',
-     'compact_logs($1.log_min_cleanable_dirty_ratio, $1.log_segment_bytes, $1.log_segment_roll_ms)', NULL),
+     format('compact_logs($1.log_min_cleanable_dirty_ratio, $1.log_segment_bytes, %s)', roll_ms), NULL),
     ('expired_producers', s.log_retention_check_interval_ms, '{}', 'expire_producers($1.producer_state_ttl_ms)', NULL),
     ('expired_idempotency_keys', s.transaction_cleanup_interval_ms, '{}',
      'expire_published_keys($1.idempotency_key_ttl_ms)', 'pgcursus.keys_sweep'),

@@ -7,9 +7,9 @@
 -- Tables:    record_batches, removable_transactions (written), storage_tables (read), and as save_producer_states(),
 --            unindex_latest() and unindex_events().
 --
--- While storage tables rotate, their rows are left for truncation, except in compacted and event-sourced partitions,
--- whose index must be updated for each removed record. A database that fills less than one table a day deletes row by
--- row, and VACUUM reclaims the space.
+-- While storage tables rotate, their rows are left to maintain_storage_tables(), except in compacted and event-sourced
+-- partitions, whose index must be updated for each removed record. A database whose records fit into the newest table, and
+-- that has not rotated for a day, deletes row by row, and VACUUM reclaims the space.
 --
 -- The partition's last row is kept, without records, until another follows. Otherwise every lookup of the log end
 -- offset would scan the dead index entries that an old snapshot keeps.
@@ -21,7 +21,6 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #print_strict_params off
 DECLARE
-  _end             bigint := _earliest;
   _to              bigint;
   _last            record;
   _bases           bigint[];
@@ -35,13 +34,10 @@ BEGIN
      AND NOT EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = _cleaner.log_id AND t.event_sourcing)
      AND EXISTS (SELECT FROM storage_tables s
                   WHERE s.closed_at IS NOT NULL OR s.opened_at > clock_timestamp() - interval '1 day') THEN
-    _end := (SELECT b.last_offset + 1
-               FROM ONLY record_batches b
-              WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition AND b.base_offset < _earliest
-              ORDER BY b.base_offset DESC
-              LIMIT 1);
+    _to := NULL;
+  ELSE
+    _to := chunk_end(_cleaner.log_id, _cleaner.partition, _cleaner.removed_offset, _earliest, 100000);
   END IF;
-  _to := chunk_end(_cleaner.log_id, _cleaner.partition, _cleaner.removed_offset, _end, 100000);
   more := _to IS NOT NULL;
   IF NOT more THEN
     cleaner.removed_offset := greatest(_earliest, cleaner.removed_offset);

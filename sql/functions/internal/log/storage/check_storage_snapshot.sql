@@ -23,7 +23,7 @@ DECLARE
 BEGIN
   SELECT c.relname INTO _table
     FROM pg_class c
-   WHERE c.oid = ANY (ARRAY(SELECT format('record_batches_%s', s.table_number)::regclass::oid
+   WHERE c.oid = ANY (ARRAY(SELECT storage_table(s.table_number)::oid
                               FROM storage_tables s
                              WHERE s.state <> 'released'))
      AND c.relfilenode <> pg_relation_filenode(c.oid);

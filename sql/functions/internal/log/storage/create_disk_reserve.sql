@@ -5,7 +5,7 @@
 -- Errors:    none.
 -- Tables:    disk_reserve (created).
 --
--- The reserve is disk space that housekeeping can release (free_disk_space()). It is a materialized view because
+-- The reserve is disk space that housekeeping can release (reclaim_storage()). It is a materialized view because
 -- pg_dump and logical replication do not copy its contents, and because dropping it needs no free space, which TRUNCATE
 -- does. The fill factor gives each short row a page of its own, so it writes little WAL.
 CREATE OR REPLACE FUNCTION pgcursus_internal.create_disk_reserve(_bytes bigint)

@@ -7,8 +7,9 @@
 --
 -- Storage tables count with their file size, so the limit also holds while an old snapshot prevents their truncation;
 -- reclaim_storage() shrinks them. The other tables do not shrink when rows are deleted, but reuse the space, so they
--- count with their live rows. Those are sampled only when the files are close to the limit. Measuring takes at most a
--- twentieth of the time.
+-- count with their live rows. Those are sampled only when the files are close to the limit. Their free space counts too,
+-- except for a quarter of the limit, or the storage tables could take as much again. Measuring takes at most a twentieth of
+-- the time.
 CREATE OR REPLACE FUNCTION pgcursus_internal.measure_storage(_limit bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -22,15 +23,19 @@ DECLARE
   _was_over    CONSTANT bigint := coalesce(pg_sequence_last_value('storage_over_limit'), 0);
   _used        bigint := 0::bigint;
   _over        bigint;
+  _sizes       record;
 BEGIN
   IF _limit > 0 THEN
     IF _next_at BETWEEN _now AND _now + interval '1 minute' THEN  -- if it is later, the clock was set back
       RETURN;
     END IF;
-    SELECT sum(CASE WHEN f.is_rotated OR f.bytes <= _small_table OR f.total < 0.8 * _limit THEN f.bytes
-                    ELSE least(f.bytes, (sample_table(f.relation, 1024)).all_bytes) END)::bigint
-      INTO _used
+    SELECT sum(f.bytes) FILTER (WHERE f.is_rotated) AS storage_files, sum(f.bytes) FILTER (WHERE NOT f.is_rotated) AS other_files,
+           sum(CASE WHEN f.is_rotated THEN 0
+                    WHEN f.bytes <= _small_table OR f.total < 0.8 * _limit THEN f.bytes
+                    ELSE least(f.bytes, sample_table(f.relation, 1024)) END) AS other_rows
+      INTO _sizes
       FROM (SELECT z.*, sum(z.bytes) OVER () AS total FROM table_file_sizes() z) f;
+    _used := (_sizes.storage_files + greatest(_sizes.other_rows, least(_sizes.other_files, _limit) - _limit / 4))::bigint;
     PERFORM set_config('pgcursus.measure_storage_at', (_now + (clock_timestamp() - _now) * 20)::text, false);
   END IF;
   _over := CASE WHEN _used > _limit THEN _used ELSE 0 END;

@@ -11,7 +11,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT s.table_number
     FROM storage_tables s
-   WHERE format('record_batches_%s', s.table_number)::regclass IN (
+   WHERE storage_table(s.table_number) IN (
            SELECT d.refobjid
              FROM pg_rewrite r
              JOIN pg_depend d ON d.classid = 'pg_rewrite'::regclass AND d.objid = r.oid

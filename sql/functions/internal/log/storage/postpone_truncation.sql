@@ -14,7 +14,7 @@ DECLARE
   _now   CONSTANT timestamptz := clock_timestamp();
   _since CONSTANT timestamptz := coalesce(_storage.kept_since, _now);
   _next  CONSTANT timestamptz := _now + least(greatest(_pause, (_now - _since) / 16), interval '1 minute');
-  _table CONSTANT regclass := format('record_batches_%s', _storage.table_number)::regclass;
+  _table CONSTANT regclass := storage_table(_storage.table_number);
 BEGIN
   IF date_bin('5 minutes', _next, _since) > greatest(_storage.due_at, _since) THEN
     RAISE WARNING '% (%) cannot be truncated until these transactions end: %', _table, pg_size_pretty(_storage.byte_count),

@@ -18,9 +18,10 @@ DECLARE
 BEGIN
   next := _log;
   CASE _log.stage
-  WHEN 'records' THEN
+  WHEN 'records' THEN  -- closed storage tables are left to maintain_storage_tables()
     SELECT c.removed, c.next_offset INTO removed, next.position
-      FROM remove_record_batches(_log.log_id, _log.partition, _log.position) c;
+      FROM remove_record_batches((SELECT s.table_number FROM storage_tables s WHERE s.state = 'newest'), _log.log_id,
+                                 _log.partition, _log.position, NULL) c;
     IF removed = 0 THEN
       next.partition := _after_partition;
       next.position := 0;

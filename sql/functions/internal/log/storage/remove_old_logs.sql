@@ -43,10 +43,7 @@ BEGIN
   IF _log.stage IS NULL THEN
     DELETE FROM removed_logs r WHERE r.log_id = _log.log_id;
     more := EXISTS (SELECT FROM removed_logs);
-    -- The remaining records of the closed storage tables may now be worth moving.
-    UPDATE storage_tables s
-       SET (due_at, needed_bytes, needed_since) = (clock_timestamp(), NULL, '-infinity')
-     WHERE s.state = 'closed';
+    PERFORM reassess_storage_tables(_log.log_id);
   ELSE
     UPDATE removed_logs r
        SET (stage, partition, position, stream_key) =

@@ -8,5 +8,5 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.storage_table_size(_storage int)
 RETURNS bigint
 LANGUAGE sql VOLATILE
 AS $$
-  SELECT pg_total_relation_size(format('pgcursus_internal.record_batches_%s', _storage)::regclass)
+  SELECT pg_total_relation_size(pgcursus_internal.storage_table(_storage))
 $$;

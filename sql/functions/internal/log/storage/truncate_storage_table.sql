@@ -24,7 +24,8 @@ BEGIN
   ELSIF NOT lock_storage_guard() THEN
     PERFORM postpone_truncation(_storage, interval '1 second');
   ELSE
-    EXECUTE format('TRUNCATE ONLY record_batches_%s', _storage.table_number);
+    PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that a regclass is quoted
+    EXECUTE format('TRUNCATE ONLY %s', storage_table(_storage.table_number));
     DELETE FROM storage_tables s WHERE s.table_number = _storage.table_number;
     INSERT INTO storage_tables (table_number) VALUES (_storage.table_number);
   END IF;

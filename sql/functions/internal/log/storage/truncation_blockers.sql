@@ -1,6 +1,6 @@
--- truncation_blockers: describes the transactions and replication slots that keep a storage table from being truncated.
+-- truncation_blockers: describes the transactions and replication slots that keep the removed rows of a storage table.
 --
--- Arguments: _storage  its row of storage_tables, in state released.
+-- Arguments: _storage  its row of storage_tables, in state released or moving, or in step erase.
 -- Returns:   a comma-separated list; NULL if there are none.
 -- Errors:    none.
 -- Tables:    pg_locks, pg_stat_activity (read), and as old_snapshots().
@@ -9,12 +9,13 @@ RETURNS text
 LANGUAGE sql VOLATILE
 AS $$
   SELECT string_agg(h.holder, ', ')
-    FROM (SELECT old_snapshots(_storage.released_xid, _storage.released_at)
+    FROM (SELECT old_snapshots(coalesce(_storage.released_xid, _storage.move_xid), coalesce(_storage.released_at, _storage.move_checked_at))
            UNION
           SELECT coalesce('pid ' || l.pid || ' (' || concat_ws(', ', a.usename, nullif(a.application_name, '')) || ')',
                           'a prepared transaction')
             FROM pg_locks l
             LEFT JOIN pg_stat_activity a USING (pid)
-           WHERE l.virtualtransaction = ANY (lock_holders(format('record_batches_%s', _storage.table_number)::regclass)
+           WHERE _storage.state = 'released'
+             AND l.virtualtransaction = ANY (lock_holders(storage_table(_storage.table_number))
                                              || lock_holders('batch_storage_guard'))) AS h (holder)
 $$;

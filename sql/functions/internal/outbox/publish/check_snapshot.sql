@@ -13,7 +13,7 @@ AS $$
 BEGIN
   IF current_setting('transaction_isolation') <> 'read committed' THEN
     PERFORM FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition FOR SHARE;
-    PERFORM FROM storage_tables s WHERE s.state = 'newest' FOR SHARE;
+    PERFORM FROM storage_tables s WHERE s.state = 'newest' FOR KEY SHARE;
   END IF;
 END
 $$;

@@ -1,16 +1,16 @@
--- may_move_batches: decides whether a move may take its next step, and postpones it if an old snapshot exists.
+-- may_delete_batches: decides whether a move or an erasure may take its next step, and postpones it if an old snapshot exists.
 --
--- Arguments: _storage  its row of storage_tables, in state moving.
+-- Arguments: _storage  its row of storage_tables, in state moving or in step erase.
 -- Errors:    none.
 -- Tables:    storage_tables (written), and as old_snapshots().
 --
--- An old snapshot keeps the moved rows in the storage table, where readers have to pass them, and it prevents the
--- truncation that the move prepares. A move therefore runs in periods, and begins one only when the snapshots from before
+-- An old snapshot keeps the deleted rows in the storage table, where readers have to pass them, and it prevents the
+-- truncation that a move prepares. The work therefore runs in periods, and begins one only when the snapshots from before
 -- the previous one have ended. A period lasts a second, so short transactions do not interrupt it. After a longer pause
--- it lasts as long as the pause did, so the move also ends if long transactions always overlap.
+-- it lasts as long as the pause did, so the work also ends if long transactions always overlap.
 --
 -- Values restored from a dump may be in this server's future, and are replaced as in truncate_storage_table().
-CREATE OR REPLACE FUNCTION pgcursus_internal.may_move_batches(_storage pgcursus_internal.storage_tables)
+CREATE OR REPLACE FUNCTION pgcursus_internal.may_delete_batches(_storage pgcursus_internal.storage_tables)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -1,0 +1,34 @@
+-- storage_chunk_end: the end of the next chunk of a partition's rows in one storage table.
+--
+-- Arguments: _storage  the number of the table; _log_id, _partition;
+--            _from  the least base offset; _to  the rows end below this offset; NULL: no limit.
+-- Returns:   the offset after the chunk, which has at least one row and ends at 500 rows, or with the row that reaches
+--            2 MiB; NULL if there is no such row.
+-- Errors:    none.
+-- Tables:    the storage table (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.storage_chunk_end(
+  _storage int, _log_id bigint, _partition int, _from bigint, _to bigint)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE
+AS $$
+#print_strict_params off
+DECLARE
+  _end bigint;
+BEGIN
+  PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that a regclass is quoted
+  EXECUTE format($sql$
+    SELECT max(c.last_offset) + 1
+      FROM (SELECT b.last_offset, s.byte_count, sum(s.byte_count) OVER (ORDER BY b.base_offset) AS bytes
+              FROM ONLY %s b
+             CROSS JOIN LATERAL (  -- see sized_batches
+                   SELECT greatest(b.byte_count, pg_column_size(b.headers), pg_column_size(b.metadata),
+                                   pg_column_size(b.event_types)) AS byte_count) s
+             WHERE b.log_id = $1 AND b.partition = $2 AND b.base_offset >= $3 AND b.base_offset < $4
+             ORDER BY b.base_offset
+             LIMIT 500) c
+     WHERE c.bytes - c.byte_count < 2097152 AND c.last_offset < $4$sql$, storage_table(_storage))
+    INTO _end
+    USING _log_id, _partition, _from, coalesce(_to, 9223372036854775807);
+  RETURN _end;
+END
+$$;

@@ -1,0 +1,113 @@
+-- maintain_storage_tables: a housekeeping step that takes the storage tables through their life cycle.
+--
+-- Arguments: _table_bytes  the minimum size of the newest table before rotation;
+--            _retention_ms  the interval between retention passes; _erasure_ms  max_erasure_delay_ms;
+--            the rest as retain_logs().
+-- Returns:   done  the number of rows that expired with their table, or were erased or moved;
+--            more  whether to continue at once; records, bytes  the amounts that the expired and erased rows held.
+-- Errors:    disk_full, when releasing the disk reserve has not made enough room.
+-- Tables:    housekeeping_progress, storage_tables (read, written), and as the functions it calls.
+--
+-- docs/internals/storage.md describes the states and steps. The row of housekeeping_progress lets one step run at a time.
+--
+-- Each rotation also triggers a retention pass, so disk usage stays near the retention limits at any write rate. So does
+-- each release, because only retention can remove a row's keys from the compaction index.
+-- Each step also enforces max_storage_bytes; see measure_storage().
+--
+-- A step that fails on a full disk releases the disk reserve and is repeated. A move for which that is not enough is
+-- postponed instead.
+CREATE OR REPLACE FUNCTION pgcursus_internal.maintain_storage_tables(
+  _table_bytes bigint, _retention_ms bigint, _hours bigint, _bytes bigint, _segment_bytes bigint, _roll_ms bigint,
+  _erasure_ms bigint DEFAULT 604800000, OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+SET lock_timeout = '100ms'
+AS $$
+#print_strict_params off
+DECLARE
+  _limit         CONSTANT bigint := (SELECT l.max_storage_bytes FROM broker_limits l);
+  _erasure_delay CONSTANT interval := bounded_interval(_erasure_ms);
+  _storage       pgcursus_internal.storage_tables;
+  _released      pg_catalog.record;
+BEGIN
+  done := 0;
+  records := 0;
+  bytes := 0;
+  more := false;
+  PERFORM FROM housekeeping_progress p WHERE p.task = 'storage_tables' FOR UPDATE SKIP LOCKED;
+  IF NOT FOUND THEN
+    RETURN;
+  END IF;
+  PERFORM set_config('synchronous_commit', 'off', true);
+  PERFORM measure_storage(_limit);
+  IF _limit > 0 THEN  -- space returns one table at a time, so eight must fit into the limit
+    _table_bytes := least(_table_bytes, greatest(_limit / 8, 1048576));
+  END IF;
+  BEGIN
+    IF rotate_storage_table(_table_bytes) THEN
+      -- Appends wait for this transaction, so it truncates only tables that are overdue.
+      PERFORM truncate_released_tables(interval '10 seconds');
+      more := true;
+      RETURN;
+    END IF;
+
+    -- Moves and erasures take turns after the other steps, which are short and may free disk space.
+    SELECT s.* INTO _storage
+      FROM storage_tables s
+     WHERE s.due_at <= clock_timestamp()
+        -- Checks are scheduled at most an hour ahead. One that is over a day ahead means that the clock was set back.
+        OR (s.due_at > clock_timestamp() + interval '1 day' AND isfinite(s.due_at))
+     ORDER BY CASE WHEN s.state = 'moving' OR s.step = 'erase' THEN 3 WHEN s.step = 'retain' THEN 1 ELSE 2 END, s.due_at
+     LIMIT 1;
+    IF NOT FOUND THEN
+      more := reclaim_storage(_table_bytes, 2 * _retention_ms * interval '1 millisecond', _erasure_delay);
+      RETURN;
+    END IF;
+    IF _storage.step = 'retain' OR _storage.state = 'expired' AND _storage.page = 0 THEN
+      SELECT r.* INTO done, more, records, bytes FROM retain_logs(_hours, _bytes, _segment_bytes, _roll_ms) r;
+      IF more THEN
+        RETURN;
+      END IF;
+    END IF;
+
+    IF _storage.state = 'released' THEN
+      PERFORM truncate_storage_table(_storage);
+      PERFORM truncate_released_tables(interval '0');
+    ELSIF _storage.state = 'expired' THEN
+      _released := release_storage_table(_storage);
+      done := done + _released.done;
+      records := records + _released.records;
+      bytes := bytes + _released.bytes;
+    ELSIF _storage.state = 'moving' THEN
+      done := CASE WHEN may_continue_move(_storage) THEN move_batches(_storage, _table_bytes) ELSE 0 END;
+    ELSIF _storage.step = 'erase' THEN
+      IF may_delete_batches(_storage) THEN
+        SELECT e.done, e.records, e.bytes INTO done, records, bytes FROM erase_batches(_storage) e;
+      END IF;
+    ELSIF _storage.step = 'measure' THEN
+      PERFORM measure_storage_table(_storage);
+    ELSE
+      PERFORM assess_storage_table(_storage, _erasure_delay);
+    END IF;
+    more := true;
+  EXCEPTION WHEN disk_full THEN
+    done := 0;
+    records := 0;
+    bytes := 0;
+    IF _storage.state = 'moving' AND _storage.needed_bytes > disk_reserve_capacity() THEN
+      more := false;
+    ELSE
+      more := release_disk_reserve();
+    END IF;
+    IF more THEN
+      RETURN;
+    ELSIF _storage.state IS DISTINCT FROM 'moving' THEN
+      RAISE;
+    END IF;
+    RAISE WARNING 'could not move the retained records out of table "%": %', storage_table(_storage.table_number), SQLERRM;
+    PERFORM end_move(_storage.table_number, _has_failed => true);
+  END;
+END
+$$;

@@ -1,0 +1,130 @@
+"""Moves and erasures of storage tables' rows, far more often than housekeeping would choose them.
+
+The rules for records judge the outcome. This module counts which rows were moved, and which faults met a move.
+"""
+
+import contextlib
+
+import combined_workloads as workloads
+
+REQUIRED_COVERAGE = ["compacted rows moved", "transactional rows moved", "rows erased"]
+
+# Housekeeping takes the same lock for each step, and commits in the same way.
+BEGIN_STEP = """SET LOCAL search_path = pgcursus_internal, pgcursus; SET LOCAL synchronous_commit = off;
+                SELECT FROM housekeeping_progress WHERE task = 'storage_tables' FOR UPDATE"""
+TABLES_WITH = """
+    SELECT s.table_number, s.state
+      FROM storage_tables s
+     WHERE s.state = ANY (%s) AND s.step IS DISTINCT FROM 'erase'
+       AND EXISTS (SELECT FROM storage_table_partitions(jsonb_populate_record(s, '{"log_id": 0}')) p WHERE p.has_KIND_rows)
+     ORDER BY s.table_number"""
+MOVED_ROWS = """
+    SELECT count(*) FILTER (WHERE t.cleanup_policy = 'compact'), count(*) FILTER (WHERE t.is_tiered), count(b.transaction_id)
+      FROM record_batches b JOIN topic_definitions t USING (log_id)
+     WHERE b.xmin = pg_current_xact_id()::xid"""
+OVERDUE_ROWS = """
+    SELECT b.tableoid::regclass::text, t.name, b.partition, count(*)
+      FROM unnest(%s::text[], %s::int[], %s::bigint[]) AS r (topic, partition, start)
+      JOIN pgcursus_internal.topic_definitions t ON t.name = r.topic
+      JOIN pgcursus_internal.record_batches b
+        ON b.log_id = t.log_id AND b.partition = r.partition AND b.last_offset < r.start AND b.record_count > 0
+     GROUP BY 1, 2, 3"""
+SIZES = """
+    SELECT (SELECT sum(pgcursus_internal.storage_table_size(table_number))
+              FROM pgcursus_internal.storage_tables WHERE state <> 'empty'),
+           (SELECT coalesce(sum(pg_column_size(b) + 100), 0)
+              FROM pgcursus_internal.record_batches b
+              JOIN pgcursus_internal.partition_states p USING (log_id, partition)
+             WHERE b.last_offset >= p.earliest_offset)"""
+
+
+def begin_move(session, random, coverage, pause):
+    """Takes the first step of a move, which housekeeping continues after `pause` seconds. Returns the table or None."""
+    with session.transaction():
+        session.execute(BEGIN_STEP)
+        tables = session.execute(TABLES_WITH.replace("KIND", "retained"), [["closed"]]).fetchall()
+        if not tables:
+            return None
+        number, _ = random.choice(tables)
+        session.execute("SELECT begin_storage_step(%s::int, 'moving')", [number])
+        session.execute("SELECT move_batches(s, 1048576) FROM storage_tables s WHERE table_number = %s", [number])
+        [counts] = session.execute(MOVED_ROWS)
+        continue_after(session, number, pause)
+    for kind, count in zip(("compacted", "tiered", "transactional"), counts):
+        coverage[f"{kind} rows moved"] += count
+    return number
+
+
+def begin_erasure(session, random, coverage, pause):
+    """Like begin_move()."""
+    with session.transaction():
+        session.execute(BEGIN_STEP)
+        tables = session.execute(TABLES_WITH.replace("KIND", "removed"), [["newest", "closed"]]).fetchall()
+        if not tables:
+            return None
+        number, state = random.choice(tables)
+        session.execute("SELECT begin_storage_step(%s::int, %s, 'erase')", [number, state])
+        [[count]] = session.execute(
+            "SELECT e.done FROM storage_tables s, erase_batches(s) e WHERE table_number = %s", [number]
+        )
+        continue_after(session, number, pause)
+    coverage["rows erased"] += count
+    return number
+
+
+def continue_after(session, number, seconds):
+    """The work does not wait for old snapshots, so that it meets them too."""
+    session.execute(
+        """UPDATE pgcursus_internal.storage_tables
+              SET (due_at, move_until) = (now() + %s * interval '1 s', now() + interval '1 hour')
+            WHERE table_number = %s AND (state = 'moving' OR step = 'erase')""",
+        [seconds, number],
+    )
+
+
+@contextlib.contextmanager
+def unfinished_move(cluster, random, coverage, event):
+    """A table's rows are partly moved throughout the block, if a closed table has any."""
+    with cluster.connect() as session:
+        number = begin_move(session, random, coverage, pause=60)
+        session.execute("SELECT pgcursus_internal.force_synchronous_commit()")
+    standby_reads = cluster.count_standby_reads()
+    yield
+    with cluster.connect() as session:
+        query = "SELECT FROM pgcursus_internal.storage_tables WHERE table_number = %s AND state = 'moving'"
+        if session.execute(query, [number]).rowcount:
+            coverage[f"{event} during a move"] += 1
+            coverage["standby reads during a move"] += cluster.count_standby_reads() - standby_reads
+        continue_after(session, number, 0)
+
+
+class Mover(workloads.Sql):
+    pause, role, is_steady = 1, None, False
+
+    def step(self):
+        operation = self.begin("MOVE")
+        begin = self.random.choice([begin_move, begin_erasure])
+        begin(self.connection, self.random, self.round.coverage, pause=self.random.uniform(0, 0.5))
+        self.record(operation)
+
+
+def find_overdue_rows(cluster, logs):
+    """The rows that are still stored, although they were below the log start offset in `logs` of an earlier audit."""
+    topics, numbers = zip(*logs)
+    return cluster.query(OVERDUE_ROWS, [list(topics), list(numbers), [log.start for log in logs.values()]])
+
+
+def find_excess_space(cluster, table_bytes):
+    """The files may have twice the size of the retained rows, and two tables more."""
+    [[file_bytes, retained_bytes]] = cluster.query(SIZES)
+    if file_bytes > 2 * retained_bytes + 2 * table_bytes:
+        return f"{file_bytes} bytes of files for {retained_bytes} bytes of rows"
+    return None
+
+
+def producers(round):
+    return [Mover(round, "mover")]
+
+
+def consumers(round):
+    return []
