@@ -268,7 +268,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.store_housekeeping_settings,
   pgcursus_internal.expire_transactional_ids, pgcursus_internal.expire_dead_brokers, pgcursus_internal.retain_logs,
   pgcursus_internal.compact_logs, pgcursus_internal.expire_producers, pgcursus_internal.expire_published_keys,
-  pgcursus_internal.maintain_storage_tables, pgcursus_internal.expire_job_states
+  pgcursus_internal.maintain_storage_tables, pgcursus_internal.expire_job_states, pgcursus_internal.clean_queues
 '),
 -- Key-value buckets.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '

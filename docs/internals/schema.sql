@@ -939,8 +939,11 @@ CREATE TABLE job_state_cleanups (
   partition integer NOT NULL,
   -- Where the cleanup resumes.
   next_offset bigint NOT NULL DEFAULT 0,
+  -- When a cleanup left the outcomes of dead or redriven jobs behind. NULL: the log start offset has advanced
+  -- since.
+  checked_at timestamp with time zone,
   CONSTRAINT job_state_cleanups_pkey PRIMARY KEY (log_id, partition)
-);
+) WITH (vacuum_truncate=off);
 
 -- Key-value buckets; see the view kv.
 CREATE TABLE kv_buckets (

@@ -16,13 +16,13 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   PERFORM set_log_start(_cleaner.log_id, _cleaner.partition, CASE WHEN NOT _offloads THEN _earliest END, _earliest);
-  INSERT INTO job_state_cleanups
+  INSERT INTO job_state_cleanups AS c (log_id, partition)
   SELECT _cleaner.log_id, _cleaner.partition
    WHERE EXISTS (SELECT FROM record_ids i
                   WHERE i.log_id = _cleaner.log_id AND i.partition = _cleaner.partition AND i.base_offset < _earliest)
       OR EXISTS (SELECT FROM job_outcomes o
                   WHERE o.log_id = _cleaner.log_id AND o.partition = _cleaner.partition AND o.record_offset < _earliest)
-      ON CONFLICT DO NOTHING;
+      ON CONFLICT (log_id, partition) DO UPDATE SET checked_at = NULL WHERE c.checked_at IS NOT NULL;
   IF _cleaner.indexed_offset < _earliest THEN
     _cleaner.indexed_offset := _earliest;
   END IF;

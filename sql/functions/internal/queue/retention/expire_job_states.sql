@@ -2,7 +2,11 @@
 --
 -- Returns:   done  rows removed; more  whether there may be more to remove.
 -- Errors:    none.
--- Tables:    dropped_records, job_state_cleanups (written), partition_states (read), and as forget_job_states().
+-- Tables:    dropped_records, job_state_cleanups (written), partition_states, job_outcomes (read), and as
+--            forget_job_states().
+--
+-- A partition in which outcomes remain, for the sake of their dead letters, is checked again every hour. Their errors may
+-- quote the records.
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_job_states(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -24,7 +28,13 @@ BEGIN
   GET DIAGNOSTICS done = ROW_COUNT;
   PERFORM end_sweep('pgcursus.dropped_sweep', CASE WHEN done = _limit THEN _from ELSE _before END);
 
-  FOR _cleanup IN SELECT c.* FROM job_state_cleanups c LIMIT 100 FOR UPDATE SKIP LOCKED LOOP
+  FOR _cleanup IN
+    SELECT c.*
+      FROM job_state_cleanups c
+     WHERE (c.checked_at BETWEEN now() - interval '1 hour' AND now()) IS NOT TRUE
+     LIMIT 100
+       FOR UPDATE SKIP LOCKED
+  LOOP
     _earliest := (SELECT p.earliest_offset FROM partition_states p
                    WHERE p.log_id = _cleanup.log_id AND p.partition = _cleanup.partition);
     _end := least(
@@ -44,7 +54,13 @@ BEGIN
       UPDATE job_state_cleanups c SET next_offset = _end WHERE c.log_id = _cleanup.log_id AND c.partition = _cleanup.partition;
       EXIT;
     END IF;
-    DELETE FROM job_state_cleanups c WHERE c.log_id = _cleanup.log_id AND c.partition = _cleanup.partition;
+    IF NOT EXISTS (SELECT FROM job_outcomes o
+                    WHERE o.log_id = _cleanup.log_id AND o.partition = _cleanup.partition AND o.record_offset < _earliest) THEN
+      DELETE FROM job_state_cleanups c WHERE c.log_id = _cleanup.log_id AND c.partition = _cleanup.partition;
+    ELSE
+      UPDATE job_state_cleanups c SET (next_offset, checked_at) = (0, now())
+       WHERE c.log_id = _cleanup.log_id AND c.partition = _cleanup.partition;
+    END IF;
     EXIT WHEN done >= _limit;
   END LOOP;
   more := FOUND OR done >= _limit;
