@@ -5,7 +5,8 @@
 -- Errors:    none.
 -- Tables:    delayed_records, delayed_counts (written).
 --
--- A record that is locked or not yet committed stays until it is due. The relay then drops it.
+-- A record that is locked stays until it is due, and the relay then drops it. For one that commits later, see
+-- update_delayed_counts().
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_delayed_records(
   _log_id bigint, _from bigint, OUT removed bigint, OUT reached bigint)
 LANGUAGE plpgsql VOLATILE

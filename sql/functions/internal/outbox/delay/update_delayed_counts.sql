@@ -3,7 +3,9 @@
 -- Arguments: progress  from delivery_position(). The caller holds the relay's advisory lock, and stores the result.
 -- Returns:   progress  with the new horizon and floor; change_count  the number of rows consumed.
 -- Errors:    none.
--- Tables:    delayed_count_changes, delayed_counts (written), topic_definitions (read).
+-- Tables:    delayed_count_changes, delayed_counts, removed_logs (written), topic_definitions (read).
+--
+-- A record can commit after its topic was deleted or truncated. The removal of that log is then repeated.
 CREATE OR REPLACE FUNCTION pgcursus_internal.update_delayed_counts(
   INOUT progress pgcursus_internal.delivery_progress, OUT change_count int)
 LANGUAGE plpgsql VOLATILE
@@ -39,6 +41,12 @@ BEGIN
       LEFT JOIN LATERAL (
         SELECT o.version, o.record_count FROM delayed_counts o WHERE o.log_id = s.log_id ORDER BY o.version DESC LIMIT 1
       ) c ON true
+  ), removed AS (
+    INSERT INTO removed_logs AS r (log_id, stage, partition_count)
+    SELECT DISTINCT d.log_id, 'delayed', 0
+      FROM changes d
+     WHERE d.change > 0 AND NOT EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = d.log_id)
+        ON CONFLICT (log_id) DO UPDATE SET (stage, position) = ('delayed', 0) WHERE r.stage IN ('delayed', 'states')
   ), replaced AS (
     DELETE FROM delayed_counts c USING totals t WHERE c.log_id = t.log_id AND c.version = t.version
   )
