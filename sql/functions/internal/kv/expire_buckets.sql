@@ -17,6 +17,7 @@ DECLARE
   _timeout_ms int := 100;
   _expired    bigint;
   _forgotten  bigint;
+  _last       bigint;
   _expires_at pg_catalog.timestamptz;
 BEGIN
   done := 0;
@@ -38,10 +39,10 @@ BEGIN
     _forgotten := coalesce(kv_cleanup_end(_bucket.bucket_id, _bucket.forgotten_revision,
                                       clock_timestamp() - _bucket.deletes_stay, 500),
                            _bucket.forgotten_revision);
-    -- Keep the last entry: the next revision is derived from it.
-    _forgotten := least(_forgotten, (SELECT t.revision - 1 FROM kv_tail(_bucket.bucket_id) t));
+    _last := (SELECT t.revision FROM kv_tail(_bucket.bucket_id) t);
     done := done + expire_bucket(_bucket.bucket_id, _bucket.expired_revision, _expired)
             + remove_deleted_keys(_bucket.bucket_id, _bucket.forgotten_revision, _forgotten);
+    _forgotten := least(_forgotten, _last - 1);  -- a later step removes the last entry, when another follows it
     _expires_at := least(coalesce((SELECT e.created_at
                                      FROM kv_entries e
                                     WHERE e.bucket_id = _bucket.bucket_id AND e.revision > _expired
