@@ -22,7 +22,8 @@ DECLARE
   _subject pg_catalog.text;
 BEGIN
   FOREACH _subject IN ARRAY ARRAY['settings', 'server information', 'standbys', 'slots', 'snapshots', 'retention', 'erasure', 'queues',
-                                  'bloat', 'locks', 'housekeeping', 'connection limits', 'roles', 'connectors'] LOOP
+                                  'bloat', 'table sizes', 'kept records', 'locks', 'housekeeping', 'connection limits', 'roles',
+                                  'connectors'] LOOP
     BEGIN
       CASE _subject
       WHEN 'settings' THEN RETURN QUERY
@@ -101,6 +102,10 @@ BEGIN
         SELECT 'table_bloat', 'notice', format('Table %s has %s dead and %s live rows.', t."table", t.dead, t.live),
                format('End long transactions, then run as a member of %I: VACUUM pgcursus_internal.%I;', current_user, t."table")
           FROM jsonb_to_recordset((read_server('bloat')).value) AS t ("table" text, live bigint, dead bigint);
+      WHEN 'table sizes' THEN RETURN QUERY
+        SELECT * FROM check_table_sizes();
+      WHEN 'kept records' THEN RETURN QUERY
+        SELECT * FROM check_kept_records();
       WHEN 'locks' THEN RETURN QUERY
         SELECT CASE WHEN h.has_partition THEN 'partition_locked' ELSE 'lock_held' END, 'warning',
                format('%s (%s) has locked %s.', coalesce('Process ' || h.pid, 'A prepared transaction'),
