@@ -19,8 +19,8 @@ DECLARE
   _age    CONSTANT interval := _now - _storage.opened_at;
   _closed record;
 BEGIN
-  SELECT sum(s.byte_count) AS bytes, sum(s.needed_bytes) AS needed_bytes, count(s.lifetime) AS destinations,
-         count(*) FILTER (WHERE s.lifetime = _storage.lifetime) AS of_this_kind
+  SELECT sum(storage_table_size(s.table_number)) AS file_bytes, sum(s.needed_bytes) AS needed_bytes,
+         count(s.lifetime) AS destinations, count(*) FILTER (WHERE s.lifetime = _storage.lifetime) AS of_this_kind
     INTO _closed
     FROM storage_tables s
    WHERE s.state = 'closed' AND s.needed_bytes IS NOT NULL;
@@ -31,7 +31,7 @@ BEGIN
        OR _storage.needed_since <= _now - greatest(_age / 4, _retention_delay)
        OR _storage.needed_bytes <= _storage.byte_count / 64 AND _age < interval '1 day'
        OR _storage.has_removed_rows AND _storage.clean_at < _now - _erasure_delay * 0.625  -- before erase_batches() begins
-       OR _closed.bytes > _closed.needed_bytes * 1.5 + _table_bytes THEN
+       OR _closed.file_bytes > _closed.needed_bytes * 1.6 + _table_bytes * 0.75 THEN  -- leaves a margin for the newest table
       RETURN true;
     END IF;
   END IF;
