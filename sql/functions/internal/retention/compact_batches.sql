@@ -17,6 +17,8 @@
 --
 -- The partition's last record is always kept, so that consumers reach the end offset. A partly compacted row keeps its
 -- offset and sequence ranges, which lookups and duplicate detection depend on.
+--
+-- Each key is looked up. A join may read all keys of the partition for each row, if the statistics show few of them.
 CREATE OR REPLACE FUNCTION pgcursus_internal.compact_batches(
   _cleaner pgcursus_internal.cleaner_states, _before timestamptz, OUT cleaner pgcursus_internal.cleaner_states, OUT done bigint, OUT records bigint,
   OUT bytes bigint)
@@ -45,14 +47,15 @@ BEGIN
   IF coalesce(cleaner.deleted_since, cleaner.last_deleted_at) IS NOT NULL THEN
     UPDATE latest_keys k
        SET deleted_at = clock_timestamp()
-      FROM (SELECT short_key(e.key) AS record_key, min(b.base_offset + coalesce(e.offset_delta, e.n - 1)) AS record_offset
-              FROM record_batches b
-             CROSS JOIN LATERAL unnest(b.keys, b.offset_deltas) WITH ORDINALITY AS e (key, offset_delta, n)
-             WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
-               AND b.base_offset >= _cleaner.pass_offset AND b.base_offset < _to AND e.key IS NOT NULL
-             GROUP BY 1) r
-     WHERE k.log_id = _cleaner.log_id AND k.partition = _cleaner.partition AND k.record_key = r.record_key
-       AND k.deleted_at IS NOT NULL AND k.record_offset > r.record_offset;
+     WHERE k.ctid = ANY (ARRAY(
+             SELECT (SELECT l.ctid
+                       FROM latest_keys l
+                      WHERE l.log_id = _cleaner.log_id AND l.partition = _cleaner.partition AND l.record_key = short_key(e.key)
+                        AND l.deleted_at IS NOT NULL AND l.record_offset > b.base_offset + coalesce(e.offset_delta, e.n - 1))
+               FROM record_batches b
+              CROSS JOIN LATERAL unnest(b.keys, b.offset_deltas) WITH ORDINALITY AS e (key, offset_delta, n)
+              WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
+                AND b.base_offset >= _cleaner.pass_offset AND b.base_offset < _to AND e.key IS NOT NULL));
   END IF;
   FOR _batch IN
     SELECT b.base_offset, j.*
@@ -81,14 +84,19 @@ BEGIN
                      FROM unnest(record_sizes(b), b.keys, b.offset_deltas, b.producer_ids)
                           WITH ORDINALITY AS e (byte_count, key, offset_delta, producer_id, n)
                     CROSS JOIN LATERAL (SELECT b.base_offset + coalesce(e.offset_delta, e.n - 1) AS record_offset) o
-                     LEFT JOIN latest_keys k
-                       ON k.log_id = _cleaner.log_id AND k.partition = _cleaner.partition
-                      AND k.record_key = short_key(e.key)
-                     LEFT JOIN latest_producers p
-                       ON p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition
-                      AND p.producer_key = short_key(convert_to(
-                            CASE WHEN b.producer_ids IS NULL THEN b.producer_id
-                                 ELSE e.producer_id END, 'UTF8'))) r) j
+                     LEFT JOIN LATERAL (
+                          SELECT l.log_id, l.partition, l.record_key, l.record_offset, l.deleted_at
+                            FROM latest_keys l
+                           WHERE l.log_id = _cleaner.log_id AND l.partition = _cleaner.partition
+                             AND l.record_key = short_key(e.key)
+                          OFFSET 0) k ON true
+                     LEFT JOIN LATERAL (
+                          SELECT l.record_offset
+                            FROM latest_producers l
+                           WHERE l.log_id = _cleaner.log_id AND l.partition = _cleaner.partition
+                             AND l.producer_key = short_key(convert_to(
+                                   CASE WHEN b.producer_ids IS NULL THEN b.producer_id ELSE e.producer_id END, 'UTF8'))
+                          OFFSET 0) p ON true) r) j
      WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
        AND b.base_offset >= _cleaner.pass_offset AND b.base_offset < _to
        AND b.kind = batch_kind('data') AND (b.transaction_id IS NULL OR b.idempotent) AND b.keys IS NOT NULL

@@ -48,8 +48,11 @@ BEGIN
   ), superseded AS (
     SELECT k.byte_count
       FROM newest n
-      JOIN latest_keys k ON k.log_id = _cleaner.log_id AND k.partition = _cleaner.partition
-                        AND k.record_key = n.record_key
+     CROSS JOIN LATERAL (
+           SELECT l.byte_count
+             FROM latest_keys l
+            WHERE l.log_id = _cleaner.log_id AND l.partition = _cleaner.partition AND l.record_key = n.record_key
+           OFFSET 0) k  -- a lookup for each key, not a scan of the partition's keys
   ), stored AS (
     INSERT INTO latest_keys (log_id, partition, byte_count, record_offset, record_key, deleted_at)
     SELECT _cleaner.log_id, _cleaner.partition, n.byte_count, n.record_offset, n.record_key, n.deleted_at
