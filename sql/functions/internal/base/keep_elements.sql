@@ -6,11 +6,10 @@
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus_internal.keep_elements(_values anyarray, _keep boolean[])
 RETURNS anyarray
-LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT array_agg(e.value ORDER BY e.n)
-    FROM unnest(_values) WITH ORDINALITY AS e(value, n)
-    JOIN unnest(_keep) WITH ORDINALITY AS k(keep, n) USING (n)
-   WHERE k.keep
+BEGIN
+  RETURN (SELECT array_agg(e.value ORDER BY e.n) FROM unnest(_values) WITH ORDINALITY AS e (value, n) WHERE _keep[e.n]);
+END
 $$;

@@ -8,17 +8,20 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.chunk_end(
   _log_id bigint, _partition int, _from bigint, _to bigint, _max_records int)
 RETURNS bigint
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT max(c.last_offset) + 1
-    FROM (SELECT b.last_offset, b.byte_count, b.record_count,
-                 sum(b.byte_count) OVER (ORDER BY b.base_offset) AS bytes,
-                 sum(b.record_count) OVER (ORDER BY b.base_offset) AS records
-            FROM record_batches b
-           WHERE b.log_id = _log_id AND b.partition = _partition
-             AND b.base_offset >= _from AND b.base_offset < _to
-           ORDER BY b.base_offset
-           LIMIT 500) c
-   WHERE c.bytes - c.byte_count < 2097152 AND c.records - c.record_count < _max_records
+BEGIN
+  RETURN (
+    SELECT max(c.last_offset) + 1
+      FROM (SELECT b.last_offset, b.byte_count, b.record_count,
+                   sum(b.byte_count) OVER (ORDER BY b.base_offset) AS bytes,
+                   sum(b.record_count) OVER (ORDER BY b.base_offset) AS records
+              FROM record_batches b
+             WHERE b.log_id = _log_id AND b.partition = _partition
+               AND b.base_offset >= _from AND b.base_offset < _to
+             ORDER BY b.base_offset
+             LIMIT 500) c
+     WHERE c.bytes - c.byte_count < 2097152 AND c.records - c.record_count < _max_records);
+END
 $$;

@@ -10,9 +10,9 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.keep_records(
   _log_id bigint, _partition int, _base_offset bigint, _keep boolean[], _removed_bytes bigint)
 RETURNS void
-LANGUAGE sql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
+BEGIN
   UPDATE record_batches b
      SET record_count = cardinality(array_positions(_keep, true)),
          byte_count = b.byte_count - _removed_bytes::int,
@@ -36,5 +36,6 @@ AS $$
          metadata = keep_elements(b.metadata, _keep),
          headers = keep_elements(b.headers, _keep),
          append_delays = keep_elements(b.append_delays, _keep)
-   WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset
+   WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset;
+END
 $$;
