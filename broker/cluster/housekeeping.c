@@ -24,7 +24,7 @@
 #define IDLE_LOCK_INTERVAL_US 3000000
 #define IDLE_LATE_FACTOR 12 /* multiplies the interval of a task that may be late */
 #define RESPONSE_TIMEOUT_MS 15000
-#define PAUSE_FACTOR 3 /* steps take at most a quarter of the time */
+#define PAUSE_FACTOR 3 /* steps take at most a quarter of the time, unless a task is behind */
 #define PAUSE_MIN_US 5000
 #define PAUSE_MAX_US 1000000
 #define CONFLICT_PAUSE_US 200000
@@ -54,13 +54,13 @@ static const struct db_statement statements[] = {
                           "SET transaction_isolation = 'serializable'",
                           {0}},
     [STEP] = {"housekeeping_step",
-              "SELECT done, more, records, bytes, due_ms, aborted_id, abort_reason, connector "
-              "FROM pgcursus_internal.run_housekeeping_task($1)",
+              "SELECT done, more, records, bytes, due_ms, is_behind, aborted_id, abort_reason, "
+              "connector FROM pgcursus_internal.run_housekeeping_task($1)",
               {DB_TEXT}},
 };
 
 enum { TASK_NAME, TASK_INTERVAL_MS, TASK_IS_SERIALIZABLE, TASK_MAY_BE_LATE, TASK_COUNTS_REMOVED };
-enum { STEP_DONE, STEP_MORE, STEP_RECORDS, STEP_BYTES, STEP_DUE_MS };
+enum { STEP_DONE, STEP_MORE, STEP_RECORDS, STEP_BYTES, STEP_DUE_MS, STEP_IS_BEHIND };
 
 struct task {
   char name[64];
@@ -69,6 +69,7 @@ struct task {
   int64_t due_us;
   int64_t idle_due_us; /* applies instead while the broker is idle */
   bool is_dormant;     /* according to the last ping */
+  bool is_behind;      /* according to its last step; it then runs in the pauses too */
   struct metric_series *steps, *rows, *errors, *seconds;
   struct metric_series *records, *bytes; /* NULL unless the task counts them */
 };
@@ -150,6 +151,13 @@ static struct task *most_overdue(struct housekeeping *housekeeping) {
   return first;
 }
 
+static struct task *find_task_behind(struct housekeeping *housekeeping) {
+  for (unsigned i = 0; i < housekeeping->task_count; i++) {
+    if (housekeeping->tasks[i].is_behind) return &housekeeping->tasks[i];
+  }
+  return NULL;
+}
+
 static void send_ping(struct housekeeping *housekeeping, int64_t now_us) {
   housekeeping->pinged_us = now_us;
   for (unsigned i = 0; i < housekeeping->task_count; i++) housekeeping->tasks[i].is_dormant = false;
@@ -189,10 +197,13 @@ static void housekeeping_proceed(struct housekeeping *housekeeping) {
                     (db_health_is_idle(health) ? housekeeping->pinged_us : housekeeping->sent_us);
   int64_t step_us = task ? due_us(housekeeping, task) : INT64_MAX;
   if (step_us < housekeeping->pause_until_us) step_us = housekeeping->pause_until_us;
-  if (step_us <= now) {
-    start_step(housekeeping, task);
-  } else if (ping_us <= now) {
+  struct task *behind = find_task_behind(housekeeping);
+  if (ping_us <= now) {
     send_ping(housekeeping, now);
+  } else if (step_us <= now) {
+    start_step(housekeeping, task);
+  } else if (behind) {
+    start_step(housekeeping, behind);
   } else {
     wait_until(housekeeping, step_us < ping_us ? step_us : ping_us, now);
   }
@@ -290,6 +301,8 @@ static void finish_step(struct housekeeping *housekeeping, enum db_outcome outco
   if (pause_us > PAUSE_MAX_US) pause_us = PAUSE_MAX_US;
   metric_add(task->steps, 1);
   metric_observe(task->seconds, (double)took / 1e6);
+  task->is_behind = outcome == DB_COMMITTED && db_get_bool(rows, 0, STEP_IS_BEHIND);
+  if (task->is_behind) pause_us = 0;
   bool is_late = false;
   if (outcome != DB_COMMITTED) {
     task->due_us = now + note_failed_step(task, outcome, failure);
@@ -303,7 +316,7 @@ static void finish_step(struct housekeeping *housekeeping, enum db_outcome outco
     is_late = task->may_be_late && !is_more && db_get_int8(rows, 0, STEP_DONE) == 0;
   }
   task->idle_due_us = is_late ? now + IDLE_LATE_FACTOR * task->interval_us : task->due_us;
-  housekeeping->pause_until_us = now + pause_us;
+  if (!task->is_behind) housekeeping->pause_until_us = now + pause_us;
   housekeeping->running = NULL;
 }
 

@@ -54,7 +54,7 @@ static CONTROL_STATEMENT(
     .base.sql =
         "SELECT topic, partitions, records, bytes, appended, appended_bytes,"
         " cleanup_policy, auth_policy, read_acl, retention_ms, retention_bytes,"
-        " remote_bytes, upload_lag_bytes, upload_lag_seconds"
+        " remote_bytes, upload_lag_bytes, upload_lag_seconds, compaction_backlog_bytes"
         " FROM pgcursus_internal.topic_size_stats()",
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(
@@ -179,8 +179,10 @@ static void read_topics(struct stats *stats, const PGresult *rows,
                                        .retention_bytes = limit_or_nan(rows, row, 10),
                                        .is_tiered = !db_is_null(rows, row, 11),
                                        .upload_lag_bytes = db_get_int8(rows, row, 12),
-                                       .upload_lag_seconds = db_get_float8(rows, row, 13)};
+                                       .upload_lag_seconds = db_get_float8(rows, row, 13),
+                                       .is_compacted = !db_is_null(rows, row, 14)};
     if (topics[row].is_tiered) topics[row].remote_bytes = db_get_int8(rows, row, 11);
+    if (topics[row].is_compacted) topics[row].compaction_backlog_bytes = db_get_int8(rows, row, 14);
     const struct stats_topic *known = topic_before(before, &position, &topics[row]);
     topics[row].records_per_second = (double)(topics[row].appended - known->appended) / seconds;
     topics[row].bytes_per_second =
@@ -462,7 +464,24 @@ static void write_tiered_topics(const struct stats_topic **topics, size_t count,
   }
 }
 
-/* Writes the `limit` largest topics, and as many tiered ones. */
+/* Writes the first `limit` of the topics that are compacted. */
+static void write_compacted_topics(const struct stats_topic **topics, size_t count, size_t limit,
+                                   struct buffer *out) {
+  static const char backlog[] = "pgcursus_compaction_backlog_bytes";
+  metrics_append_gauge(
+      out, backlog,
+      "Bytes of a compacted topic that are due for compaction. It excludes the "
+      "active segment, and records that wait for the dirty ratio or the minimum lag.");
+  size_t written = 0;
+  for (size_t i = 0; i < count && written < limit; i++) {
+    if (!topics[i]->is_compacted) continue;
+    metrics_append_sample(out, backlog, (double)topics[i]->compaction_backlog_bytes, "topic",
+                          topics[i]->topic, NULL);
+    written++;
+  }
+}
+
+/* Writes the `limit` largest topics, and as many compacted and tiered ones. */
 static void write_topics(const struct stats_results *results, size_t limit, struct buffer *out) {
   static const char records[] = "pgcursus_topic_records", bytes[] = "pgcursus_topic_bytes";
   size_t count = results->topic_count;
@@ -479,6 +498,7 @@ static void write_topics(const struct stats_results *results, size_t limit, stru
   for (size_t i = 0; i < count; i++) {
     metrics_append_sample(out, bytes, (double)topics[i]->bytes, "topic", topics[i]->topic, NULL);
   }
+  write_compacted_topics(topics, results->topic_count, limit, out);
   size_t tiered = 0;
   for (size_t i = 0; i < results->topic_count && tiered < limit; i++) {
     if (topics[i]->is_tiered) topics[tiered++] = topics[i];

@@ -57,6 +57,8 @@ struct stats_topic {
   int64_t remote_bytes;
   int64_t upload_lag_bytes;  /* of the closed segments that are not uploaded */
   double upload_lag_seconds; /* how long the oldest of them has been due */
+  bool is_compacted;
+  int64_t compaction_backlog_bytes;
 };
 
 /* Tiered storage. A text is NULL unless there is such a problem; see remote_storage_stats(). */

@@ -400,6 +400,19 @@ CREATE TABLE cluster_settings (
   CONSTRAINT cluster_settings_is_only_check CHECK (is_only)
 );
 
+-- The partitions in which compaction has unfinished work. compact_logs() gives them turns.
+CREATE TABLE compaction_queue (
+  -- Log ID.
+  log_id bigint NOT NULL,
+  -- Partition number.
+  partition integer NOT NULL,
+  -- The log end offset when the partition was added. Segments that begin there or later wait for the next pass.
+  end_offset bigint NOT NULL,
+  -- compaction_backlog() at the last review.
+  backlog_bytes bigint NOT NULL,
+  CONSTRAINT compaction_queue_pkey PRIMARY KEY (log_id, partition)
+) WITH (vacuum_truncate=off);
+
 -- The limits in each broker's settings; see store_broker_limits().
 CREATE TABLE configured_limits (
   -- As in broker_registrations.
@@ -830,7 +843,7 @@ CREATE TABLE housekeeping_progress (
   -- Partition at which the next step starts.
   partition integer NOT NULL DEFAULT 0,
   -- Retention: position in retention_schedule. NULL during a review, which visits every partition and rebuilds the
-  -- schedule.
+  -- schedule. Compaction: when the next review is due; -infinity during a review.
   due_at timestamp with time zone DEFAULT '-infinity'::timestamp with time zone,
   -- Retention: time of the last review.
   reviewed_at timestamp with time zone,

@@ -22,8 +22,8 @@ DECLARE
   _subject pg_catalog.text;
 BEGIN
   FOREACH _subject IN ARRAY ARRAY['settings', 'server information', 'standbys', 'slots', 'snapshots', 'retention', 'erasure', 'queues',
-                                  'bloat', 'table sizes', 'kept records', 'locks', 'housekeeping', 'connection limits', 'roles',
-                                  'connectors'] LOOP
+                                  'compaction', 'bloat', 'table sizes', 'kept records', 'locks', 'housekeeping', 'connection limits',
+                                  'roles', 'connectors'] LOOP
     BEGIN
       CASE _subject
       WHEN 'settings' THEN RETURN QUERY
@@ -97,6 +97,14 @@ BEGIN
           JOIN topic_definitions t ON t.log_id = h.log_id
          GROUP BY g.name, t.name, h.cleanup
          ORDER BY min(h.held_since)
+         LIMIT 10;
+      WHEN 'compaction' THEN RETURN QUERY
+        SELECT 'compaction_backlog', 'notice', format('%s of topic %s are due for compaction.', pg_size_pretty(b.bytes), t.name),
+               'If this amount does not fall, write fewer records to compacted topics, or move some of them to another cluster.'
+          FROM compaction_backlogs() b
+          JOIN topic_definitions t USING (log_id)
+         WHERE b.bytes > 1e9
+         ORDER BY b.bytes DESC
          LIMIT 10;
       WHEN 'bloat' THEN RETURN QUERY
         SELECT 'table_bloat', 'notice', format('Table %s has %s dead and %s live rows.', t."table", t.dead, t.live),

@@ -1,16 +1,21 @@
 -- compact_logs: a housekeeping step that compacts the topics whose cleanup policy includes compact.
 --
 -- Arguments: _dirty_ratio  the fraction of removable bytes in a partition's closed segments that triggers a pass;
---            _segment_bytes, _roll_ms  when a segment rolls. Topic configs override all three.
--- Returns:   done  the number of rows rewritten or deleted; more  whether the pass continues;
---            records, bytes  the amounts removed.
+--            _segment_bytes, _roll_ms  when a segment rolls. Topic configs override all three;
+--            _review_ms  the interval between reviews while there is unfinished work.
+-- Returns:   done  the number of rows rewritten or deleted; more  whether work remains;
+--            records, bytes  the amounts removed; is_behind  the backlog is large, so the next step should follow at once.
 -- Errors:    none.
--- Tables:    housekeeping_progress (written), topic_definitions (read), and as compact_partition().
+-- Tables:    housekeeping_progress (written), compaction_queue (read), and as review_next_partition() and
+--            compact_next_partition().
+--
+-- A review visits every partition, and adds those with unfinished work to compaction_queue. These then take turns of one
+-- chunk each, so a busy partition delays the others only by its share.
 --
 -- It does nothing while a synchronous standby is unavailable. Time limit and locking are as in retain_logs().
 CREATE OR REPLACE FUNCTION pgcursus_internal.compact_logs(
-  _dirty_ratio double precision, _segment_bytes bigint, _roll_ms bigint,
-  OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
+  _dirty_ratio double precision, _segment_bytes bigint, _roll_ms bigint, _review_ms bigint DEFAULT 300000,
+  OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint, OUT is_behind boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -18,15 +23,17 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 #print_strict_params off
 DECLARE
-  _deadline pg_catalog.timestamptz := clock_timestamp() + interval '20 ms';
-  _pass     pgcursus_internal.housekeeping_progress;
-  _topic    pgcursus_internal.topic_definitions;
-  _step     pg_catalog.record;
+  _large_backlog CONSTANT int := 8 * 1024 * 1024;  -- bytes: a few seconds of work
+  _now           CONSTANT pg_catalog.timestamptz := clock_timestamp();
+  _review_at     CONSTANT pg_catalog.timestamptz := _now + bounded_interval(_review_ms);
+  _pass          pgcursus_internal.housekeeping_progress;
+  _step          pg_catalog.record;
 BEGIN
   done := 0;
   records := 0;
   bytes := 0;
   more := false;
+  is_behind := false;
   SELECT p.* INTO _pass FROM housekeeping_progress p WHERE p.task = 'compaction' FOR UPDATE SKIP LOCKED;
   IF NOT FOUND THEN
     RETURN;
@@ -36,27 +43,35 @@ BEGIN
   IF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
     RETURN;
   END IF;
+  more := true;
+  is_behind := (SELECT coalesce(sum(q.backlog_bytes), 0) FROM compaction_queue q) >= _large_backlog;
   LOOP
-    SELECT t.* INTO _topic
-      FROM topic_definitions t
-     WHERE (t.log_id, t.partition_count) > (_pass.log_id, _pass.partition)
-       AND t.cleanup_policy LIKE '%compact'
-     ORDER BY t.log_id
-     LIMIT 1;
-    more := FOUND;
-    EXIT WHEN NOT more;
-    IF _topic.log_id > _pass.log_id THEN
-      _pass.log_id := _topic.log_id;
+    IF _pass.due_at = '-infinity' THEN
+      _step := review_next_partition(_pass, _dirty_ratio, _segment_bytes, _roll_ms);
+    ELSE
+      _step := compact_next_partition(_pass, _dirty_ratio, _segment_bytes, _roll_ms);
+    END IF;
+    IF _step.log_id IS NOT NULL THEN
+      done := done + _step.done;
+      records := records + _step.records;
+      bytes := bytes + _step.bytes;
+      _pass.log_id := _step.log_id;
+      _pass.partition := _step.partition + 1;
+    ELSE  -- each partition has had its turn
+      _pass.log_id := 0;
       _pass.partition := 0;
+      IF NOT EXISTS (SELECT FROM compaction_queue) THEN
+        -- More records may have arrived during a large backlog, so a review follows at once.
+        _pass.due_at := '-infinity'::timestamptz;
+        more := is_behind;
+        EXIT;
+      ELSIF _pass.due_at = '-infinity' THEN
+        _pass.due_at := _review_at;
+      ELSIF _pass.due_at NOT BETWEEN _now AND _review_at THEN  -- later if the clock was set back
+        _pass.due_at := '-infinity'::timestamptz;
+      END IF;
     END IF;
-    _step := compact_partition(_topic, _pass.partition, _dirty_ratio, _segment_bytes, _roll_ms);
-    done := done + _step.done;
-    records := records + _step.records;
-    bytes := bytes + _step.bytes;
-    IF _step.is_finished THEN
-      _pass.partition := _pass.partition + 1;
-    END IF;
-    EXIT WHEN clock_timestamp() > _deadline;
+    EXIT WHEN clock_timestamp() > _now + interval '20 ms';
   END LOOP;
   PERFORM store_pass(_pass, more);
 END

@@ -1,6 +1,8 @@
 -- compact_partition: one step of a partition's compaction.
 --
--- Arguments: _topic, _partition; _dirty_ratio, _segment_bytes, _roll_ms  as compact_logs().
+-- Arguments: _topic, _partition; _dirty_ratio, _segment_bytes, _roll_ms  as compact_logs();
+--            _index_end  segments that begin at or after this offset are not indexed yet, so that a partition reaches its
+--              pass even if records arrive faster than they are indexed; NULL: no limit.
 -- Returns:   is_finished  true if no work is left for now, or another session has locked the partition;
 --            done  the number of rows rewritten or deleted; records, bytes  the amounts removed.
 -- Errors:    none.
@@ -14,7 +16,7 @@
 -- at a segment with a queue's unsettled job.
 CREATE OR REPLACE FUNCTION pgcursus_internal.compact_partition(
   _topic pgcursus_internal.topic_definitions, _partition int, _dirty_ratio double precision, _segment_bytes bigint, _roll_ms bigint,
-  OUT is_finished boolean, OUT done bigint, OUT records bigint, OUT bytes bigint)
+  _index_end bigint DEFAULT NULL, OUT is_finished boolean, OUT done bigint, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -63,6 +65,9 @@ BEGIN
   _cleaner.indexed_offset := coalesce(_cleaner.indexed_offset, _earliest);
   IF _cleaner.pass_end IS NULL THEN
     _stable := least(cleanable_end(_log_id, _partition), _cleaner.active_base);
+    IF _index_end <= _cleaner.indexed_offset THEN
+      _stable := least(_stable, coalesce((segment_at(_log_id, _partition, _index_end - 1)).end_offset, _index_end));
+    END IF;
     IF (CASE WHEN _cleaner.indexed_offset < _stable THEN is_cleanable(_topic, _partition, _cleaner.indexed_offset) END) THEN
       _cleaner := index_latest(_cleaner, _stable);
       _cleaner.deleted_since := least(_cleaner.deleted_since, _cleaner.last_deleted_at);

@@ -5,9 +5,10 @@
 -- Errors:    none. A step that fails is rolled back, and retried later.
 -- Tables:    stand_in_tasks (written), unnotified_writes (read), and as run_housekeeping_task().
 --
--- The pacing is that of broker/cluster/housekeeping.c, with two differences. No interval is below a second, because a
+-- The pacing is that of broker/cluster/housekeeping.c, with three differences. No interval is below a second, because a
 -- call of maintain() costs more than a broker's step. While records are being written, the tasks that bound the size
--- of queues run at least every 10 s, because an installation without a broker cannot configure their interval.
+-- of queues run at least every 10 s, because an installation without a broker cannot configure their interval. A task
+-- that is behind needs no pause of its own, but does not run in those of other tasks.
 CREATE OR REPLACE FUNCTION pgcursus_internal.run_stand_in_task(INOUT lease pgcursus_internal.stand_in_leases, OUT warning text)
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -18,6 +19,7 @@ DECLARE
   _step       record;
   _state      text;
   _wrote      boolean := false;
+  _is_behind  boolean := false;
   _pause      interval;
   _delay      interval;  -- until the task's next step
   _idle_delay interval;
@@ -37,6 +39,7 @@ BEGIN
       END IF;
       IF _step.more THEN
         _delay := interval '0';
+        _is_behind := _step.is_behind;
       ELSE
         _delay := least(_task.period, CASE WHEN 'bounds_queues' = ANY (_task.flags) THEN interval '10 s' END);
         _idle_delay := _task.period * CASE WHEN 'may_be_late' = ANY (_task.flags) AND _step.done = 0 THEN 12 ELSE 1 END;
@@ -56,7 +59,8 @@ BEGIN
   IF NOT _wrote THEN  -- the schedule alone must not wait for a standby, and the step may have notified
     PERFORM set_config('synchronous_commit', 'off', true);
   END IF;
-  _pause := least(greatest((clock_timestamp() - _began_at) * 3, interval '5 ms'), interval '1 s');
+  _pause := CASE WHEN _is_behind THEN interval '0'
+                 ELSE least(greatest((clock_timestamp() - _began_at) * 3, interval '5 ms'), interval '1 s') END;
 
   IF pg_sequence_last_value('unnotified_writes') IS DISTINCT FROM lease.write_count THEN
     lease.write_count := pg_sequence_last_value('unnotified_writes');
