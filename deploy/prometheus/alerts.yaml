@@ -147,6 +147,15 @@ groups:
             {{ with $labels.pgcursus_installation }}{{ . }}: {{ end -}}
             Unsettled jobs of queue {{ $labels.group }} have held back the cleanup of {{ $labels.topic }} for an hour
 
+      - alert: PgcursusCompactionBacklog
+        expr: max by (pgcursus_installation, topic) (pgcursus_compaction_backlog_bytes) > 1e9
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ with $labels.pgcursus_installation }}{{ . }}: {{ end -}}
+            The compaction of {{ $labels.topic }} has been more than 1 GB behind for an hour
+
       - alert: PgcursusQueueDeadLetters
         expr: max by (pgcursus_installation, group) (delta(pgcursus_queue_dead_letters[15m])) > 0
         labels: {severity: warning}

@@ -402,3 +402,18 @@ tests:
       - {series: 'up{job="pgcursus", pgcursus_installation="production", instance="a"}', values: "_x6 1x10"}
     alert_rule_test:
       - {eval_time: 10m, alertname: PgcursusAllDown, exp_alerts: []}
+  - name: a compaction backlog
+    interval: 1m
+    input_series:
+      # The housekeeping leader changes during the test. The backlog of `prices` ends after each segment.
+      - {series: 'pgcursus_compaction_backlog_bytes{instance="a", topic="stock"}', values: "0x4 2e9x25 _x40"}
+      - {series: 'pgcursus_compaction_backlog_bytes{instance="b", topic="stock"}', values: "_x31 3e9x39"}
+      - {series: 'pgcursus_compaction_backlog_bytes{instance="a", topic="prices"}', values: "2e9x29 0x9 2e9x30"}
+    alert_rule_test:
+      - {eval_time: 60m, alertname: PgcursusCompactionBacklog, exp_alerts: []}
+      - eval_time: 68m
+        alertname: PgcursusCompactionBacklog
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: stock}
+            exp_annotations:
+              summary: "The compaction of stock has been more than 1 GB behind for an hour"
