@@ -18,6 +18,7 @@ TABLES_WITH = """
      WHERE s.state = ANY (%s) AND s.step IS DISTINCT FROM 'erase'
        AND EXISTS (SELECT FROM storage_table_partitions(jsonb_populate_record(s, '{"log_id": 0}')) p WHERE p.has_KIND_rows)
      ORDER BY s.table_number"""
+MOVE_STEP = "SELECT move_batches(s, 1048576) FROM storage_tables s WHERE table_number = %s AND state = 'moving'"
 MOVED_ROWS = """
     SELECT count(*) FILTER (WHERE t.cleanup_policy = 'compact'), count(*) FILTER (WHERE t.is_tiered), count(b.transaction_id)
       FROM record_batches b JOIN topic_definitions t USING (log_id)
@@ -38,8 +39,8 @@ SIZES = """
              WHERE b.last_offset >= p.earliest_offset)"""
 
 
-def begin_move(session, random, coverage, pause):
-    """Takes the first step of a move, which housekeeping continues after `pause` seconds. Returns the table or None."""
+def begin_move(session, random, coverage, pause, steps=1):
+    """Takes the first steps of a move, which housekeeping continues after `pause` seconds. Returns the table or None."""
     with session.transaction():
         session.execute(BEGIN_STEP)
         tables = session.execute(TABLES_WITH.replace("KIND", "retained"), [["closed"]]).fetchall()
@@ -47,7 +48,8 @@ def begin_move(session, random, coverage, pause):
             return None
         number, _ = random.choice(tables)
         session.execute("SELECT begin_storage_step(%s::int, 'moving')", [number])
-        session.execute("SELECT move_batches(s, 1048576) FROM storage_tables s WHERE table_number = %s", [number])
+        for _ in range(steps):
+            session.execute(MOVE_STEP, [number])
         [counts] = session.execute(MOVED_ROWS)
         continue_after(session, number, pause)
     for kind, count in zip(("compacted", "tiered", "transactional"), counts):
@@ -103,8 +105,11 @@ class Mover(workloads.Sql):
 
     def step(self):
         operation = self.begin("MOVE")
-        begin = self.random.choice([begin_move, begin_erasure])
-        begin(self.connection, self.random, self.round.coverage, pause=self.random.uniform(0, 0.5))
+        pause = self.random.uniform(0, 0.5)
+        if self.random.random() < 0.5:
+            begin_move(self.connection, self.random, self.round.coverage, pause, steps=self.random.choice([1, 5, 20]))
+        else:
+            begin_erasure(self.connection, self.random, self.round.coverage, pause)
         self.record(operation)
 
 

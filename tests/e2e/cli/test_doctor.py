@@ -306,7 +306,11 @@ def test_every_check_is_documented_and_provoked_by_a_test():
     documented = re.findall(r"`(\w+)`", "".join(re.findall(r"(?m)^\|[^|]*\|([^|]*)\|[^|]*\|[^|]*\|$", page)))
     files = "unit/http/test_warnings.c e2e/cli/test_doctor.py e2e/operations/test_missing_functions.py".split()
     files += "e2e/security/test_listeners.py e2e/security/test_lock_holders.py e2e/storage/test_tiering_operations.py".split()
-    files += ["e2e/operations/test_old_snapshots.py", "e2e/operations/test_shrinking_tables.py", "sql/retention/kept_records.sql"]
+    files += [
+        "e2e/operations/test_old_snapshots.py",
+        "e2e/operations/test_shrinking_tables.py",
+        "sql/retention/kept_records.sql",
+    ]
     files += ["e2e/storage/test_compaction_backlog.py", "e2e/storage/test_life_cycle.py"]
     tests = "".join((ROOT / "tests" / file).read_text() for file in files)
     assert sorted(documented) == checks

@@ -12,7 +12,7 @@ BEGIN
     FROM housekeeping_settings s
     JOIN topic_definitions t ON t.cleanup_policy LIKE '%compact'
    CROSS JOIN LATERAL generate_series(0, t.partition_count - 1) AS p (partition)
-   CROSS JOIN LATERAL compaction_backlog(t, p.partition, s.log_min_cleanable_dirty_ratio, s.log_segment_bytes, s.log_segment_roll_ms) b
+   CROSS JOIN LATERAL compaction_backlog(t, p.partition, s.log_min_cleanable_dirty_ratio, s.log_segment_bytes, segment_roll_ms(s)) b
    GROUP BY t.log_id;
 END
 $$;

@@ -27,10 +27,7 @@ AS $$
 BEGIN
   RETURN QUERY
   SELECT t.*, s
-    FROM housekeeping_settings s,
-         -- A record expires with its segment, so that takes a part of the erasure delay.
-         least(s.log_segment_roll_ms, s.max_erasure_delay_ms / 8) AS roll_ms,
-         LATERAL (VALUES
+    FROM housekeeping_settings s, segment_roll_ms(s) AS roll_ms, LATERAL (VALUES
     ('removed_logs', s.removal_check_interval_ms, '{may_be_late}'::text[], 'remove_old_logs()', NULL),
     ('retention', s.log_retention_check_interval_ms, '{bounds_queues,counts_removed}',
      format('retain_logs($1.log_retention_hours, $1.log_retention_bytes, $1.log_segment_bytes, %s)', roll_ms), NULL),

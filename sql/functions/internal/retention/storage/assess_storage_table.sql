@@ -66,9 +66,10 @@ BEGIN
   ELSIF NOT _storage.is_measured AND _storage.measure_at <= _now THEN
     PERFORM begin_storage_step(_storage.table_number, _storage.state, 'measure');
   ELSIF _storage.has_removed_rows AND _storage.clean_at < _now - _erasure_delay * 0.75 THEN
-    -- reclaim_storage() is about to empty such a table, unless that has failed before or no table can be truncated.
+    -- begin_move() is about to empty such a table, unless that has failed before or another table is taking long.
     IF _storage.state = 'closed' AND _storage.needed_bytes <= _storage.byte_count * 2 / 3 AND _storage.move_ended_at IS NULL
-       AND NOT EXISTS (SELECT FROM storage_tables s WHERE s.kept_since < _now - _erasure_delay / 8) THEN
+       AND NOT EXISTS (SELECT FROM storage_tables s WHERE s.state IN ('moving', 'expired', 'released')
+                                                  AND s.step_began_at < _now - _erasure_delay / 16) THEN
       RETURN;
     END IF;
     PERFORM begin_storage_step(_storage.table_number, _storage.state, 'erase');

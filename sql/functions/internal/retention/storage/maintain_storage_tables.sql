@@ -27,10 +27,11 @@ SET lock_timeout = '100ms'
 AS $$
 #print_strict_params off
 DECLARE
-  _limit         CONSTANT bigint := (SELECT l.max_storage_bytes FROM broker_limits l);
-  _erasure_delay CONSTANT interval := bounded_interval(_erasure_ms);
-  _storage       pgcursus_internal.storage_tables;
-  _released      pg_catalog.record;
+  _limit           CONSTANT bigint := (SELECT l.max_storage_bytes FROM broker_limits l);
+  _retention_delay CONSTANT interval := 2 * _retention_ms * interval '1 millisecond';
+  _erasure_delay   CONSTANT interval := bounded_interval(_erasure_ms);
+  _storage         pgcursus_internal.storage_tables;
+  _released        pg_catalog.record;
 BEGIN
   done := 0;
   records := 0;
@@ -53,16 +54,24 @@ BEGIN
       RETURN;
     END IF;
 
-    -- Moves and erasures take turns after the other steps, which are short and may free disk space.
+    -- A scan ends before rows move again, or it would count them wrongly. New assessments take turns with moves and erasures.
     SELECT s.* INTO _storage
       FROM storage_tables s
      WHERE s.due_at <= clock_timestamp()
         -- Checks are scheduled at most an hour ahead. One that is over a day ahead means that the clock was set back.
         OR (s.due_at > clock_timestamp() + interval '1 day' AND isfinite(s.due_at))
-     ORDER BY CASE WHEN s.state = 'moving' OR s.step = 'erase' THEN 3 WHEN s.step = 'retain' THEN 1 ELSE 2 END, s.due_at
+     ORDER BY CASE WHEN s.step = 'retain' THEN 1
+                   WHEN s.step IN ('assess', 'measure') OR s.state IN ('expired', 'released') THEN 2
+                   ELSE 3 END, s.due_at
      LIMIT 1;
     IF NOT FOUND THEN
-      more := reclaim_storage(_table_bytes, 2 * _retention_ms * interval '1 millisecond', _erasure_delay);
+      IF NOT restore_disk_reserve() THEN
+        more := reclaim_storage(_is_full => true);
+      ELSIF begin_move(_table_bytes, _retention_delay, _erasure_delay) THEN
+        more := true;
+      ELSIF pg_sequence_last_value('storage_over_limit') > 0 THEN
+        more := reclaim_storage(_is_full => false);
+      END IF;
       RETURN;
     END IF;
     IF _storage.step = 'retain' OR _storage.state = 'expired' AND _storage.page = 0 THEN
@@ -90,6 +99,10 @@ BEGIN
       PERFORM measure_storage_table(_storage);
     ELSE
       PERFORM assess_storage_table(_storage, _erasure_delay);
+      -- Under load, a step may always be due. The choice must then not wait for a pause, only for recent assessments.
+      IF NOT EXISTS (SELECT FROM storage_tables s WHERE s.step IN ('assess', 'measure') OR s.due_at < now() - interval '1 minute') THEN
+        PERFORM begin_move(_table_bytes, _retention_delay, _erasure_delay);
+      END IF;
     END IF;
     more := true;
   EXCEPTION WHEN disk_full THEN
