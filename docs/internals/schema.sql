@@ -1997,13 +1997,15 @@ CREATE TABLE removed_logs (
   partition_count integer NOT NULL,
   -- Progress: partition.
   partition integer NOT NULL DEFAULT 0,
-  -- Progress: offset, stream version or ID of a delayed record.
+  -- Progress: offset, stream version, due time or number of a table.
   "position" bigint NOT NULL DEFAULT 0,
   -- Progress: stream key.
   stream_key bytea NOT NULL DEFAULT '\x'::bytea,
+  -- Progress: primary key in that table; see remove_log_rows().
+  row_key jsonb,
   CONSTRAINT removed_logs_pkey PRIMARY KEY (log_id),
   CONSTRAINT removed_logs_partition_count_check CHECK (partition_count >= 0),
-  CONSTRAINT removed_logs_stage_check CHECK (stage = ANY (ARRAY['records'::text, 'versions'::text, 'snapshots'::text, 'delayed'::text, 'states'::text]))
+  CONSTRAINT removed_logs_stage_check CHECK (stage = ANY (ARRAY['records'::text, 'versions'::text, 'snapshots'::text, 'delayed'::text, 'states'::text, 'rows'::text]))
 ) WITH (vacuum_truncate=off);
 
 -- When retention must next check each partition, so that idle partitions cost nothing. A partition that is being
@@ -2055,11 +2057,14 @@ CREATE TABLE schedule_definitions (
   missed_runs bigint NOT NULL DEFAULT 0,
   -- Why the run at next_run_at could not be published.
   error text,
+  -- The time from which due_at was computed; see wake_schedules().
+  planned_at timestamp with time zone NOT NULL DEFAULT now(),
   CONSTRAINT schedule_definitions_pkey PRIMARY KEY (name),
   CONSTRAINT schedule_definitions_roles_check CHECK (cardinality(roles) > 0),
   CONSTRAINT schedule_definitions_topic_id_fkey FOREIGN KEY (topic_id) REFERENCES topic_definitions(topic_id) ON DELETE CASCADE
 );
 CREATE INDEX schedule_definitions_due ON schedule_definitions (due_at);
+CREATE INDEX schedule_definitions_planned ON schedule_definitions (planned_at);
 
 -- Applied role, function, view and grant files. They are applied again when one of them changes.
 CREATE TABLE schema_files (

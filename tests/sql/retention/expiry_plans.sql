@@ -41,7 +41,7 @@ SELECT pg_temp.is_linear('srwv_transaction_writes', 'SELECT expire_srwv_transact
 INSERT INTO latest_producers SELECT 5, 0, 1, n, n::text::bytea FROM generate_series(1, 3000) n;
 ANALYZE latest_producers;
 DELETE FROM latest_producers;
-SELECT pg_temp.is_linear('latest_producers', 'SELECT remove_partition_rows(4, 0)',
+SELECT pg_temp.is_linear('latest_producers', $$SELECT remove_log_rows('latest_producers', 4, NULL)$$,
                          $$INSERT INTO latest_producers SELECT 4, 0, 1, n, n::text::bytea$$);
 
 SELECT create_topic('t', 1, '{"cleanup.policy": "compact,delete"}') \g /dev/null

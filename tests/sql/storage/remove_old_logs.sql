@@ -1,6 +1,7 @@
 -- remove_old_logs(): removes all rows of a deleted log, in steps, and leaves other logs intact.
 BEGIN;
 \ir ../helpers.sql
+\ir ../cost_helpers.sql
 SELECT no_plan();
 
 SELECT is((SELECT (r.done, r.more)::text FROM remove_old_logs() r), '(0,f)',
@@ -82,5 +83,34 @@ SELECT is((SELECT count(*) FROM removed_logs), 0::bigint, 'the_log_is_then_forgo
 INSERT INTO removed_logs (log_id, partition_count) VALUES (999999, 2), (999998, 0);
 SELECT is((SELECT r.removed FROM pg_temp.remove_everything() r), 0::bigint, 'a_log_without_rows_causes_no_error');
 SELECT is((SELECT count(*) FROM removed_logs), 0::bigint, 'a_log_without_rows_is_removed_too');
+
+-- This transaction keeps the index entries of the rows that it deletes, as an old snapshot does.
+INSERT INTO removed_logs (log_id, partition_count, stage) VALUES (1000, 1, 'states');
+INSERT INTO latest_keys SELECT 1000, 0, 1, n, convert_to('k' || n, 'UTF8') FROM generate_series(1, 10000) n;
+SELECT cmp_ok(pg_temp.reads('latest_keys', 'SELECT pg_temp.remove_everything()'), '<=', 30000,
+              'a_chunk_does_not_pass_the_rows_of_earlier_chunks');
+SELECT is_empty('SELECT FROM latest_keys WHERE log_id = 1000', 'and_skips_none');
+
+INSERT INTO removed_logs (log_id, partition_count, stage) VALUES (1000, 2, 'states');
+INSERT INTO high_watermarks (log_id, partition, version, high_watermark) SELECT 1000, n % 2, n / 4, n FROM generate_series(1, 1200) n;
+INSERT INTO retention_schedule (log_id, partition, due_at) SELECT 1000, 0, now() + n * interval '1 us' FROM generate_series(1, 1200) n;
+INSERT INTO remote_objects (key, state, log_id, partition, base_offset, end_offset, blocks)
+SELECT n::text, 'stored', 1000, n % 2, n, n + 1, '{}' FROM generate_series(1, 1200) n;
+SELECT is((pg_temp.remove_everything()).removed, 3600::bigint, 'chunks_continue_across_partitions_and_with_any_type_of_key');
+
+-- Each chunk of the first log takes a whole step.
+INSERT INTO removed_logs (log_id, partition_count, stage) VALUES (1001, 1000, 'states'), (1002, 0, 'states');
+INSERT INTO partition_states (log_id, partition) SELECT 1001, p FROM generate_series(0, 999) p;
+CREATE FUNCTION pg_temp.wait() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.02); RETURN OLD; END';
+CREATE TRIGGER wait BEFORE DELETE ON partition_states FOR EACH ROW EXECUTE FUNCTION pg_temp.wait();
+DO $$
+BEGIN
+  FOR _ IN 1 .. 100 LOOP
+    PERFORM remove_old_logs();
+    EXIT WHEN NOT EXISTS (SELECT FROM removed_logs WHERE log_id = 1002);
+  END LOOP;
+END
+$$;
+SELECT results_eq('SELECT log_id::int FROM removed_logs', ARRAY[1001], 'a_small_log_does_not_wait_for_a_large_one');
 SELECT * FROM finish();
 ROLLBACK;

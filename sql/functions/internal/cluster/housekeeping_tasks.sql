@@ -28,7 +28,7 @@ BEGIN
   RETURN QUERY
   SELECT t.*, s
     FROM housekeeping_settings s, segment_roll_ms(s) AS roll_ms, LATERAL (VALUES
-    ('removed_logs', s.removal_check_interval_ms, '{may_be_late}'::text[], 'remove_old_logs()', NULL),
+    ('removed_logs', s.removal_check_interval_ms, '{may_be_late}'::text[], 'remove_old_logs()', 'pgcursus.removed_log'),
     ('retention', s.log_retention_check_interval_ms, '{bounds_queues,counts_removed}',
      format('retain_logs($1.log_retention_hours, $1.log_retention_bytes, $1.log_segment_bytes, %s)', roll_ms), NULL),
     ('storage_tables', s.removal_check_interval_ms, '{may_be_late,counts_removed}',

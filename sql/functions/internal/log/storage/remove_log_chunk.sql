@@ -15,6 +15,11 @@ AS $$
 #print_strict_params off
 DECLARE
   _after_partition int := _log.partition + 1;
+  -- The tables of the last stage. A log's position is an index into this list, so add new ones at the end.
+  _tables CONSTANT regclass[] := '{
+    retention_schedule, cleaner_states, queue_holds, queue_positions, queue_deliveries, queue_changes, producer_states,
+    latest_keys, latest_producers, log_segments, stable_offset_floors, log_epoch_ends, high_watermarks, record_ids,
+    job_outcomes, dropped_records, lost_offsets, redriven_records, redrive_progress, nack_retries}'::text[]::regclass[];
 BEGIN
   next := _log;
   CASE _log.stage
@@ -51,18 +56,30 @@ BEGIN
     IF removed = 0 THEN
       next.stage := 'states';
       next.partition := 0;
+      next.position := 0;
     END IF;
 
-  ELSE
+  WHEN 'states' THEN
     -- Delete the row that retention and compaction lock first. That waits for a running step and prevents new ones.
     DELETE FROM partition_states p WHERE p.log_id = _log.log_id AND p.partition = _log.partition;
     GET DIAGNOSTICS removed = ROW_COUNT;
     IF removed = 0 THEN
-      removed := remove_partition_rows(_log.log_id, _log.partition);
+      SELECT c.retired, c.reached INTO removed, next.position
+        FROM retire_log_objects(_log.log_id, _log.partition, _log.position) c;
     END IF;
     IF removed = 0 THEN
       next.partition := _after_partition;
       IF _after_partition >= _log.partition_count THEN
+        next.stage := 'rows';
+      END IF;
+    END IF;
+
+  WHEN 'rows' THEN
+    SELECT c.removed, c.last_key INTO removed, next.row_key
+      FROM remove_log_rows(_tables[_log.position + 1], _log.log_id, _log.row_key) c;
+    IF next.row_key IS NULL THEN
+      next.position := _log.position + 1;
+      IF next.position = cardinality(_tables) THEN
         next.stage := NULL;
       END IF;
     END IF;

@@ -6,7 +6,8 @@
 -- Tables:    removed_logs, storage_tables (written), topic_definitions (read), and as remove_log_chunk().
 --
 -- A step runs for about 20 ms plus at most one chunk, so that it does not delay appends. It commits asynchronously:
--- work lost in a crash is repeated. A concurrent caller takes another log.
+-- work lost in a crash is repeated. The logs take turns, so that a large one does not delay the others. A concurrent caller
+-- takes another log.
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_old_logs()
 RETURNS TABLE (done bigint, more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
@@ -17,12 +18,17 @@ AS $$
 #print_strict_params off
 DECLARE
   _deadline pg_catalog.timestamptz := clock_timestamp() + interval '20 ms';
+  _previous CONSTANT bigint := coalesce(nullif(current_setting('pgcursus.removed_log', true), '')::bigint, 0);
   _log      pgcursus_internal.removed_logs;
   _removed  bigint;
 BEGIN
   done := 0;
-  SELECT r.* INTO _log FROM removed_logs r ORDER BY r.log_id LIMIT 1 FOR UPDATE SKIP LOCKED;
+  SELECT r.* INTO _log FROM removed_logs r WHERE r.log_id > _previous ORDER BY r.log_id LIMIT 1 FOR UPDATE SKIP LOCKED;
   IF NOT FOUND THEN
+    SELECT r.* INTO _log FROM removed_logs r WHERE r.log_id <= _previous ORDER BY r.log_id LIMIT 1 FOR UPDATE SKIP LOCKED;
+  END IF;
+  PERFORM set_config('pgcursus.removed_log', coalesce(_log.log_id::text, ''), false);
+  IF _log.log_id IS NULL THEN
     more := false;
     RETURN NEXT;
     RETURN;
@@ -34,7 +40,7 @@ BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);
   LOOP
     SELECT c.removed, (c.next).* INTO _removed, _log.log_id, _log.removed_at, _log.stage,
-           _log.partition_count, _log.partition, _log.position, _log.stream_key
+           _log.partition_count, _log.partition, _log.position, _log.stream_key, _log.row_key
       FROM remove_log_chunk(_log) c;
     done := done + _removed;
     EXIT WHEN _log.stage IS NULL OR clock_timestamp() > _deadline;
@@ -46,8 +52,8 @@ BEGIN
     PERFORM reassess_storage_tables(_log.log_id);
   ELSE
     UPDATE removed_logs r
-       SET (stage, partition, position, stream_key) =
-           (_log.stage, _log.partition, _log.position, _log.stream_key)
+       SET (stage, partition, position, stream_key, row_key) =
+           (_log.stage, _log.partition, _log.position, _log.stream_key, _log.row_key)
      WHERE r.log_id = _log.log_id;
     more := true;
   END IF;
