@@ -10,6 +10,7 @@ import pytest
 from harness import DUE_TIMES_CHANGED, ROOT, SLOWNESS, metric_of, migrate, sql, wait_until
 
 THIS_YEAR = "date_trunc('year', now(), 'UTC')"
+HOUR, DAY = 3600, 86400
 
 
 def create(dsn, count):
@@ -143,3 +144,50 @@ def test_the_examples_of_the_guide_work(database):
     [next_run_at] = created[1]
     assert created[2][:2] == ["sales-report", next_run_at]
     assert (deleted, stuck) == ([["t"]], [])
+
+
+class WrongClock:
+    """A database without a broker, whose clock begins at 00:30 UTC."""
+
+    def __init__(self, cluster):
+        self.clock, self.dsn = cluster.clock, cluster.create_database()
+        [[seconds]] = sql(self.dsn, "SELECT extract(epoch FROM date_trunc('day', now(), 'UTC') + '24:30' - now())")
+        self.clock.advance(float(seconds))
+        sql(self.dsn, "SELECT pgcursus.create_topic('t', 1)")
+
+    def schedule(self, cron):
+        sql(self.dsn, f"SELECT pgcursus.schedule('s', 't', '{cron}')")
+
+    def runs_after(self, seconds):
+        """Moves the clock, and returns the number of runs that the relay then publishes."""
+        self.clock.advance(seconds)
+        steps = sql(self.dsn, "SELECT record_count FROM pgcursus_internal.deliver_due_records();" * 10)
+        return sum(int(count) for [count] in steps)
+
+
+@pytest.fixture
+def wrong_clock(make_cluster):
+    return WrongClock(make_cluster(movable_clock=True))
+
+
+def test_a_schedule_runs_again_after_a_clock_that_was_ahead_is_corrected(wrong_clock):
+    wrong_clock.schedule("@hourly")
+    assert [wrong_clock.runs_after(s) for s in (30 * DAY, -30 * DAY, HOUR, HOUR)] == [1, 0, 1, 1]
+
+
+def test_so_does_one_that_was_created_or_replaced_around_that_time(wrong_clock):
+    wrong_clock.runs_after(30 * DAY)
+    wrong_clock.schedule("@hourly")
+    assert [wrong_clock.runs_after(s) for s in (-30 * DAY, HOUR, 30 * DAY, -30 * DAY)] == [0, 1, 1, 0]
+    wrong_clock.schedule("15 * * * *")
+    assert [wrong_clock.runs_after(s) for s in (0, HOUR)] == [0, 1]
+
+
+def test_a_corrected_clock_does_not_repeat_the_last_run(wrong_clock):
+    wrong_clock.schedule("0 2 * * *")
+    assert [wrong_clock.runs_after(s) for s in (2 * HOUR, -2 * HOUR, 2 * HOUR, DAY)] == [1, 0, 0, 1]
+
+
+def test_a_clock_that_is_set_back_by_a_few_minutes_repeats_no_run(wrong_clock):
+    wrong_clock.schedule("* * * * *")
+    assert [wrong_clock.runs_after(s) for s in (300, -300, 120, 300)] == [1, 0, 0, 1]

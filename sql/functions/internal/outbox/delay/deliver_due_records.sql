@@ -4,8 +4,8 @@
 -- Returns:   record_count  the number of records moved, including the runs of schedules;
 --            wait_us       microseconds until the next call has work, at most 5 s; 0 if more records are due.
 -- Errors:    none.
--- Tables:    delivery_progress (written), delayed_records (locked), and as update_delayed_counts(), move_delayed_records()
---            and run_due_schedules().
+-- Tables:    delivery_progress (written), delayed_records (locked), and as update_delayed_counts(), move_delayed_records(),
+--            wake_schedules() and run_due_schedules().
 --
 -- The delete and the insert share a transaction, so each record moves once. A step moves at most half of what
 -- relay_outbox_records() takes, which leaves room for other publishers. It skips records that an open transaction has
@@ -44,6 +44,10 @@ BEGIN
   _old := delivery_position();
   _counted := update_delayed_counts(_old);
   _new := _counted.progress;
+  IF wake_schedules(_now) THEN
+    _new.floor_at := least(_new.floor_at, _now);
+    _new.floor_id := 0;
+  END IF;
   SELECT n.* INTO _next FROM next_due(_new, _now + _max_wait) n;
   _next_at := _next.due_at;
 
@@ -72,8 +76,9 @@ BEGIN
 
   _new.floor_at := least(_next.due_at, _now);
   _new.floor_id := CASE WHEN _next.due_at <= _now THEN _next.id ELSE 0 END;
-  -- Without any work, the floor still has to pass the records that were cancelled earlier.
-  IF _counted.change_count > 0 OR record_count > 0 OR _new.floor_at > _old.floor_at + interval '1 minute' THEN
+  -- Without any work, the floor still has to pass the records that were cancelled earlier, and to follow a clock back.
+  IF _counted.change_count > 0 OR record_count > 0
+     OR _new.floor_at NOT BETWEEN _old.floor_at AND _old.floor_at + interval '1 minute' THEN
     DELETE FROM delivery_progress p WHERE p.version = _old.version;
     INSERT INTO delivery_progress VALUES (_old.version + 1, _new.horizon, _new.floor_at, _new.floor_id);
   END IF;

@@ -1,6 +1,6 @@
 -- run_schedule: inserts the latest due run of a schedule into the outbox, and advances the schedule past it.
 --
--- Arguments: _schedule  a locked row whose next_run_at is not later than _now.
+-- Arguments: _schedule  a locked row that is due. If its next_run_at is later than _now, wake_schedules() has made it due.
 -- Returns:   whether a record was published.
 -- Errors:    none. An error is stored in the row, which is retried a minute later.
 -- Tables:    schedule_definitions (written), and as schedule_topic() and enqueue_records().
@@ -20,8 +20,18 @@ DECLARE
   _next_at timestamptz;
   _id      bigint;
 BEGIN
-  _topic := schedule_topic(_schedule);
   _cron := parse_cron(_schedule.cron);
+  IF _schedule.next_run_at > _now THEN
+    _next_at := next_cron_run(_cron, _schedule.time_zone, _now);
+    IF _next_at = _schedule.last_run_at THEN  -- it was published early
+      _next_at := next_cron_run(_cron, _schedule.time_zone, _next_at);
+    END IF;
+    UPDATE schedule_definitions s SET (next_run_at, due_at, error) = (_next_at, _next_at, NULL) WHERE s.name = _schedule.name;
+    RAISE WARNING 'the clock was set back: schedule "%" runs next at %', _schedule.name, _next_at USING ERRCODE = '01PC2';
+    RETURN false;
+  END IF;
+
+  _topic := schedule_topic(_schedule);
   SELECT count(*), coalesce(max(r), _schedule.next_run_at) INTO _missed, _run_at
     FROM cron_runs(_cron, _schedule.time_zone, _schedule.next_run_at, _until) r;
   _next_at := next_cron_run(_cron, _schedule.time_zone, _until);
@@ -34,7 +44,7 @@ BEGIN
   END IF;
   UPDATE schedule_definitions s
      SET next_run_at = _next_at, due_at = greatest(_next_at, s.due_at),  -- never below the floor in delivery_progress
-         missed_runs = s.missed_runs + _missed, error = NULL,
+         planned_at = _now, missed_runs = s.missed_runs + _missed, error = NULL,
          last_run_at = CASE WHEN _id IS NULL THEN s.last_run_at ELSE _run_at END, last_id = coalesce(_id, s.last_id)
    WHERE s.name = _schedule.name;
   IF _missed > 0 THEN
@@ -43,7 +53,9 @@ BEGIN
   END IF;
   RETURN _id IS NOT NULL;
 EXCEPTION WHEN OTHERS THEN
-  UPDATE schedule_definitions s SET due_at = _now + interval '1 minute', error = SQLERRM WHERE s.name = _schedule.name;
+  UPDATE schedule_definitions s
+     SET due_at = _now + interval '1 minute', planned_at = _now, error = SQLERRM
+   WHERE s.name = _schedule.name;
   IF _schedule.error IS DISTINCT FROM SQLERRM THEN
     RAISE WARNING 'schedule "%" cannot publish: %', _schedule.name, SQLERRM USING ERRCODE = '01PC2';
   END IF;

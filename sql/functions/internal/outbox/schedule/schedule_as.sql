@@ -44,17 +44,18 @@ BEGIN
       HINT = 'Remove schedules with unschedule(), or raise the broker setting max_schedules.';
   END IF;
 
-  -- A run that is already due stays due. After a clock was set back, last_run_at can be in the future.
+  -- A run that is already due stays due. After a clock was set back, last_run_at can be in the future; see wake_schedules().
+  _new.planned_at := greatest(_now, _old.last_run_at);
   _new.next_run_at := CASE WHEN _old.next_run_at <= _now THEN _old.next_run_at
-                           ELSE next_cron_run(_fields, _time_zone, greatest(_now, _old.last_run_at)) END;
+                           ELSE next_cron_run(_fields, _time_zone, _new.planned_at) END;
   INSERT INTO schedule_definitions (
-    name, topic_id, cron, time_zone, key, payload, event_type, headers, roles, next_run_at, due_at)
+    name, topic_id, cron, time_zone, key, payload, event_type, headers, roles, next_run_at, due_at, planned_at)
   VALUES (_name, _found.topic_id, _cron, _time_zone, _key, _payload, _event_type, _headers, _caller.roles,
-          _new.next_run_at, _new.next_run_at)
+          _new.next_run_at, _new.next_run_at, _new.planned_at)
       ON CONFLICT (name) DO UPDATE
-     SET (topic_id, cron, time_zone, key, payload, event_type, headers, roles, next_run_at, due_at, error) =
+     SET (topic_id, cron, time_zone, key, payload, event_type, headers, roles, next_run_at, due_at, planned_at, error) =
          (excluded.topic_id, excluded.cron, excluded.time_zone, excluded.key, excluded.payload, excluded.event_type,
-          excluded.headers, excluded.roles, excluded.next_run_at, excluded.due_at, NULL);
+          excluded.headers, excluded.roles, excluded.next_run_at, excluded.due_at, excluded.planned_at, NULL);
   PERFORM audit(CASE WHEN _old.name IS NULL THEN 'create_schedule' ELSE 'alter_schedule' END, 'schedule', _name,
                 jsonb_build_object('topic', _topic, 'cron', _cron, 'time_zone', _time_zone));
   PERFORM count_delayed_records(_found.log_id, 0, _new.next_run_at);
