@@ -19,7 +19,8 @@ BEGIN
    WHERE e.bucket_id = _bucket_id AND e.revision > _from AND e.revision <= _upto AND e.operation = kv_operation('put')
      AND NOT EXISTS (SELECT
                        FROM kv_entries n
-                      WHERE n.bucket_id = _bucket_id AND n.key = e.key AND n.revision > e.revision);
+                      WHERE n.bucket_id = _bucket_id AND n.key = e.key AND n.revision > e.revision
+                     OFFSET 0);  -- one lookup for each entry
   GET DIAGNOSTICS _deleted = ROW_COUNT;
   PERFORM nextval('unnotified_writes') WHERE _deleted > 0;
   RETURN _deleted;

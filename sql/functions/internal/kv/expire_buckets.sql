@@ -13,6 +13,8 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 SET enable_hashjoin = off SET enable_mergejoin = off
 AS $$
 DECLARE
+  _max_count  CONSTANT int := 200;
+  _count      int := 0;
   _bucket     pg_catalog.record;
   _timeout_ms int := 100;
   _expired    bigint;
@@ -28,7 +30,7 @@ BEGIN
       JOIN kv_buckets b USING (bucket_id)
      WHERE u.expires_at <= clock_timestamp()
      ORDER BY u.expires_at
-     LIMIT 200
+     LIMIT _max_count
        FOR UPDATE OF u SKIP LOCKED
   LOOP
     EXIT WHEN done >= 1000;
@@ -54,8 +56,8 @@ BEGIN
                            ORDER BY e.revision
                           OFFSET 1
                            LIMIT 1) + _bucket.deletes_stay);
-    more := more OR (_expired, _forgotten, _expires_at)
-                    <> (_bucket.expired_revision, _bucket.forgotten_revision, _bucket.expires_at);
+    _count := _count + 1;
+    more := more OR _count = _max_count OR (_expired, _forgotten) <> (_bucket.expired_revision, _bucket.forgotten_revision);
     UPDATE kv_cleaner_states u
        SET expired_revision = _expired, forgotten_revision = _forgotten, expires_at = _expires_at
      WHERE u.bucket_id = _bucket.bucket_id;
