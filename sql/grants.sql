@@ -64,7 +64,7 @@ WITH administrative (names) AS (VALUES ('
 -- Called by the public views.
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.group_state, pgcursus_internal.count_live_members, pgcursus_internal.visible_members'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.partition_end, pgcursus_internal.check_storage_snapshot'),
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.count_deliveries'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.count_deliveries, pgcursus_internal.sum_batch_bytes'),
 
 -- Leader epochs and high watermarks.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '

@@ -5,6 +5,9 @@
 --
 -- local_bytes is the partition's size in PostgreSQL: what retention has measured, plus the rows appended since. Their
 -- size is the difference of two positions. Only rows without a position are added up.
+--
+-- generate_series() only raises the estimated number of rows, so that the planner reads one from the index. If ANALYZE has
+-- seen empty storage tables, it would otherwise sort all rows of the partition.
 CREATE OR REPLACE VIEW pgcursus_internal.current_log_ends AS
 SELECT p.log_id,
        p.partition,
@@ -36,22 +39,22 @@ SELECT p.log_id,
        p.remote_bytes,
        coalesce(u.closed_bytes + u.active_bytes, 0)
        + CASE WHEN m.measured_offset >= e.end_offset THEN 0
-              ELSE coalesce((SELECT l.end_position - b.end_position + b.byte_count
-                               FROM pgcursus_internal.record_batches b
-                              WHERE b.log_id = p.log_id AND b.partition = p.partition AND b.base_offset >= m.measured_offset
-                              ORDER BY b.base_offset
-                              LIMIT 1),
-                            (SELECT sum(b.byte_count)
-                               FROM pgcursus_internal.record_batches b
-                              WHERE b.log_id = p.log_id AND b.partition = p.partition AND b.base_offset >= m.measured_offset),
-                            0) END AS local_bytes
+              ELSE coalesce((SELECT l.end_position - f.start_position
+                               FROM (SELECT b.end_position - b.byte_count AS start_position, generate_series(1, 100)
+                                       FROM pgcursus_internal.record_batches b
+                                      WHERE b.log_id = p.log_id AND b.partition = p.partition
+                                        AND b.base_offset >= m.measured_offset
+                                      ORDER BY b.base_offset
+                                      LIMIT 1) f),
+                            pgcursus_internal.sum_batch_bytes(p.log_id, p.partition, m.measured_offset)) END AS local_bytes
   FROM pgcursus_internal.partition_states p
   LEFT JOIN pgcursus_internal.cleaner_states u USING (log_id, partition)
  CROSS JOIN LATERAL (SELECT coalesce(u.measured_offset, p.earliest_offset) AS measured_offset) m
   LEFT JOIN LATERAL (
     SELECT b.last_offset,
            b.appended_at + coalesce(b.append_delays[b.record_count], 0) * interval '1 microsecond' AS appended_at,
-           b.end_position
+           b.end_position,
+           generate_series(1, 100)
       FROM pgcursus_internal.record_batches b
      WHERE b.log_id = p.log_id AND b.partition = p.partition
      ORDER BY b.base_offset DESC

@@ -1,5 +1,7 @@
 -- delayed: the records that wait for their delivery time, in the topics that the role may read.
 --
+-- The rows of a topic are in the order of deliver_at, so a LIMIT returns the next ones. An ORDER BY reads all of them.
+--
 -- Columns:
 --   topic            topic name
 --   id               identifies the record in cancel_delayed(); orders records with the same deliver_at
@@ -24,18 +26,22 @@ SELECT t.name AS topic,
        c.payload,
        c.event_type,
        c.metadata,
-       pgcursus_internal.other_headers(d.headers, d.event_type, d.schema_version, d.aggregate_version, d.metadata) AS headers,
+       CASE WHEN d.headers IS NOT NULL
+            THEN pgcursus_internal.other_headers(d.headers, d.event_type, d.schema_version, d.aggregate_version, d.metadata)
+       END AS headers,
        c.idempotency_key,
        pgcursus.text_of(c.key) AS key_text,
        pgcursus.text_of(c.payload) AS payload_text
   FROM pgcursus_internal.topic_definitions t
- -- OFFSET 0 keeps the caller's conditions from being applied before the access check.
+ -- The LIMIT keeps the caller's conditions from being applied before the access check. The planner does not know that it
+ -- is NULL, and so takes the order from the index instead of sorting.
  CROSS JOIN LATERAL (
     SELECT r.*
       FROM pgcursus_internal.delayed_records r
      WHERE r.log_id = t.log_id AND r.deliver_at >= (SELECT pgcursus_internal.earliest_due_time())
        AND r.partition >= 0  -- selects the index
        AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
-    OFFSET 0) d
+     ORDER BY r.deliver_at
+     LIMIT (SELECT NULL::bigint)) d
  -- This hides the statistics of the content from the planner. Its estimates would reveal values.
  CROSS JOIN LATERAL (SELECT d.key, d.payload, d.event_type, d.metadata, d.idempotency_key OFFSET 0) c;

@@ -12,7 +12,7 @@ SELECT g.name AS "group",
        done.committed_at
   FROM pgcursus_internal.group_definitions g
   CROSS JOIN LATERAL (
-    -- The owners are looked up once per group, and only if the query uses them. OFFSET 0 keeps it that way.
+    -- The owners are looked up once per group, and only if the query uses them. The LIMIT keeps it that way.
     SELECT t.topic, n.partition,
            (SELECT jsonb_object_agg(a.topic || '/' || o.partition, m.member)
               FROM pgcursus_internal.visible_members((SELECT pgcursus_internal.caller_ticket()), g.name) m,
@@ -20,11 +20,12 @@ SELECT g.name AS "group",
                    jsonb_array_elements_text(a.partitions) AS o (partition)
              WHERE g.selector <> 'queue') ->> (t.topic || '/' || n.partition) AS member
       FROM unnest(g.topics, g.partition_counts) AS t (topic, partitions)
-     CROSS JOIN LATERAL generate_series(0, t.partitions - 1) AS n (partition)
-    OFFSET 0) x
+     -- The array and the LIMIT lower the planner's estimate from 10,000 rows per group to 10. PostgreSQL would otherwise
+     -- compile the query (JIT), which takes far longer than running it.
+     CROSS JOIN LATERAL unnest(ARRAY(SELECT generate_series(0, t.partitions - 1))) AS n (partition)
+     LIMIT (SELECT NULL::bigint)) x
   JOIN pgcursus_internal.topic_definitions t ON t.name = x.topic
-  -- LIMIT forces one index lookup per partition. The planner expects thousands of partitions per group and would
-  -- otherwise scan the table for each group.
+  -- LIMIT forces one index lookup per partition. The planner might otherwise scan the table for each group.
  CROSS JOIN LATERAL (
     SELECT s.*
       FROM pgcursus_internal.current_log_ends s

@@ -20,7 +20,8 @@ SELECT b.name AS bucket,
        pgcursus.text_of(c.value) AS value_text,
        pgcursus.json_of(c.value) AS value_json
   FROM pgcursus_internal.kv_buckets b
-  JOIN pgcursus_internal.kv_entries e USING (bucket_id)
+  -- Unlike an equality, a range selects the index, even if the statistics are dominated by one large bucket.
+  JOIN pgcursus_internal.kv_entries e ON e.bucket_id BETWEEN b.bucket_id AND b.bucket_id
  CROSS JOIN LATERAL (  -- prevents a leak; see records.sql
    SELECT CASE WHEN b.bucket_id = e.bucket_id THEN coalesce(e.whole_key, e.key) END AS key,
           CASE WHEN b.bucket_id = e.bucket_id THEN e.value END AS value) c
@@ -29,4 +30,5 @@ SELECT b.name AS bucket,
    AND (b.ttl IS NULL OR e.created_at > statement_timestamp() - b.ttl)
    AND NOT EXISTS (SELECT
                      FROM pgcursus_internal.kv_entries n
-                    WHERE n.bucket_id = e.bucket_id AND n.key = e.key AND n.revision > e.revision);
+                    WHERE n.bucket_id = e.bucket_id AND n.key = e.key AND n.revision > e.revision
+                   OFFSET 0);  -- one lookup for each entry

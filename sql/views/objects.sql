@@ -15,5 +15,6 @@ SELECT s.name AS store,
        v.content_type,
        v.touched_at AS created_at
   FROM pgcursus_internal.object_stores s
-  JOIN pgcursus_internal.object_versions v USING (store_id)
+  -- Unlike a plain equality, these select the index, even if the statistics are dominated by one large store.
+  JOIN pgcursus_internal.object_versions v ON v.store_id = ANY (ARRAY[s.store_id]) AND v.store_id BETWEEN s.store_id AND s.store_id
  WHERE pgcursus_internal.is_authorized(current_user, 'read_store', 'store', s.name) AND v.state = 'current';

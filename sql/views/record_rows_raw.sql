@@ -46,6 +46,9 @@ WITH retained AS NOT MATERIALIZED (
       SELECT x.*
         FROM pgcursus_internal.record_rows x
        WHERE x.log_id = t.log_id AND x.partition = p.partition
+         -- After an ANALYZE, the planner would expect an average topic. It would then compile the query (JIT), which takes
+         -- seconds even for a small one. These ranges keep the estimate as low as it is without statistics.
+         AND x.log_id BETWEEN t.log_id AND t.log_id AND x.partition BETWEEN p.partition AND p.partition
          AND x.last_offset >= p.earliest_offset AND x."offset" >= p.earliest_offset
        ORDER BY x.log_id) r
    CROSS JOIN LATERAL (

@@ -52,6 +52,7 @@ SELECT r.headers ->> '__dlq.errors.group' AS "group",
     SELECT x.*
       FROM pgcursus_internal.record_rows x
      WHERE x.log_id = t.log_id AND x.partition = 0 AND x.base_offset >= p.earliest_offset
+       AND x.log_id BETWEEN t.log_id AND t.log_id AND x.partition BETWEEN p.partition AND p.partition  -- see raw_records
        AND x.is_committed
        AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
     OFFSET 0) r

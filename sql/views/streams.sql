@@ -1,7 +1,8 @@
 -- streams: the event streams of all topics, one row per aggregate at its current version.
 --
--- A condition on topic uses an index; use read_stream() for a single aggregate. A key of 1,000 bytes or more is shown
--- in full only while its last event is retained. Topics that the role may not read are omitted.
+-- A query reads the stream index of each selected topic, and looks up only the events and snapshots of the streams that it
+-- returns. read_stream() finds one aggregate without that scan. A key of 1,000 bytes or more is shown in full only while
+-- its last event is retained. Topics that the role may not read are omitted.
 --
 -- Columns:
 --   topic             topic name
@@ -18,24 +19,35 @@ SELECT t.name AS topic,
        k.aggregate,
        v.version,
        v.partition,
-       b.appended_at AS last_event_at,
-       s.version AS snapshot_version,
-       s.saved_at AS snapshot_at,
+       (SELECT b.appended_at
+          FROM pgcursus_internal.record_batches b
+         WHERE b.log_id = t.log_id AND b.partition = v.partition AND b.base_offset = r.base_offset AND b.record_count > 0
+         LIMIT 1) AS last_event_at,
+       (SELECT s.version FROM pgcursus_internal.stream_snapshots s
+         WHERE s.log_id = t.log_id AND s.stream_key = v.stream_key) AS snapshot_version,
+       (SELECT s.saved_at FROM pgcursus_internal.stream_snapshots s
+         WHERE s.log_id = t.log_id AND s.stream_key = v.stream_key) AS snapshot_at,
        t.log_id,
        pgcursus.text_of(k.aggregate) AS aggregate_text
   FROM pgcursus_internal.topic_definitions t
-  JOIN (SELECT DISTINCT ON (l.log_id, l.stream_key) l.*
-          FROM pgcursus_internal.stream_versions l
-         ORDER BY l.log_id, l.stream_key, l.version DESC) v USING (log_id)
-  LEFT JOIN pgcursus_internal.record_batches b
-    ON b.log_id = v.log_id AND b.partition = v.partition AND b.base_offset = v.base_offset
-   AND b.record_count > 0
-   AND b.base_offset >= (SELECT p.earliest_offset FROM pgcursus_internal.partition_states p
-                          WHERE p.log_id = v.log_id AND p.partition = v.partition)
-  LEFT JOIN pgcursus_internal.stream_snapshots s ON s.log_id = v.log_id AND s.stream_key = v.stream_key
- -- The CASE keeps the caller's conditions from being applied before the access check.
+ -- The LIMIT keeps the caller's conditions from being applied before the access check, and hides the statistics of the
+ -- keys. Together with the range, it selects the index and keeps the estimate low; see raw_records.
  CROSS JOIN LATERAL (
-    SELECT CASE WHEN t.log_id = v.log_id
-                THEN coalesce(b.keys[v.record_offset - v.base_offset + 1], v.stream_key) END AS aggregate) k
- WHERE pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
-   AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);
+    SELECT DISTINCT ON (l.stream_key) l.stream_key, l.version, l.partition, l.base_offset, l.record_offset
+      FROM pgcursus_internal.stream_versions l
+     WHERE l.log_id = t.log_id AND l.log_id BETWEEN t.log_id AND t.log_id
+       AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
+     ORDER BY l.stream_key DESC, l.version DESC
+     LIMIT (SELECT NULL::bigint)) v
+ CROSS JOIN LATERAL (  -- NULL if retention has removed the event
+    SELECT (SELECT v.base_offset
+              FROM pgcursus_internal.partition_states p
+             WHERE p.log_id = t.log_id AND p.partition = v.partition AND p.earliest_offset <= v.base_offset) AS base_offset) r
+ CROSS JOIN LATERAL (  -- short_key() has shortened a long key
+    SELECT CASE WHEN octet_length(v.stream_key) < 1000 THEN v.stream_key
+                ELSE coalesce((SELECT b.keys[v.record_offset - v.base_offset + 1]
+                                 FROM pgcursus_internal.record_batches b
+                                WHERE b.log_id = t.log_id AND b.partition = v.partition AND b.base_offset = r.base_offset
+                                  AND b.record_count > 0
+                                LIMIT 1), v.stream_key) END AS aggregate) k
+ WHERE t.event_sourcing AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);
