@@ -1,7 +1,7 @@
 """PostgreSQL clusters for tests: quick to create, and not durable.
 
 Running initdb and installing the schema take two seconds of CPU, so both happen once, in a template cluster. Tests get
-copies of that cluster and of its migrated database.
+copies of that cluster and of its migrated database. The template has the counters of an old installation.
 """
 
 import atexit
@@ -21,6 +21,18 @@ from harness import dsn_with, sql
 
 MIGRATED = "template_migrated"
 
+# The template's transaction IDs wrap around after a few tests. An ID must advance by less than 2^31 between two freezes.
+FIRST_XID = 2**32 - 300
+XID_HOPS = (FIRST_XID // 3, 2 * FIRST_XID // 3, FIRST_XID)
+# Epoch 5 of transaction IDs, OIDs that do not fit a signed integer, and a WAL position of 20 TB.
+OLD_COUNTERS = ("--epoch=5", "--next-oid=3000000000", "--next-wal-file=000000010000140000000001")
+# Each kind of ID gets its own range, above 2^32 or near its maximum. The planner learns that the tables are empty.
+AGE_SCHEMA = """
+SELECT setval(c.oid, least(2 ^ 32 + 1e8 * row_number() OVER (ORDER BY c.relname), s.seqmax - 1e7)::bigint)
+  FROM pg_class c JOIN pg_sequence s ON s.seqrelid = c.oid
+ WHERE c.relnamespace = 'pgcursus_internal'::regnamespace AND c.relname ~ '_(ids|seq)$';
+VACUUM ANALYZE;
+"""
 # The values that an installation of the schema chooses at random.
 NEW_IDENTITY = """
 UPDATE pgcursus_internal.cluster_identity SET id = DEFAULT;
@@ -164,6 +176,28 @@ def end_run():
         subprocess.run(["rm", "-rf", run_directory()])
 
 
+def age_cluster(cluster):
+    """Restarts a new cluster with the transaction IDs, OIDs and WAL position of an old one."""
+    data = cluster.directory / "data"
+    databases = sql(cluster.dsn, "SELECT datname FROM pg_database")
+    programs = subprocess.check_output([cluster.tool, "programs", cluster.directory], text=True).strip()
+
+    def run_as_server(*command, script=""):
+        done = subprocess.run([cluster.tool, "exec", *command], input=script, capture_output=True, text=True)
+        if done.returncode:
+            raise RuntimeError(f"{command}: {done.stdout}{done.stderr}")
+
+    cluster.stop()
+    for xid in XID_HOPS:
+        run_as_server(f"{programs}/pg_resetwal", *OLD_COUNTERS, f"--next-transaction-id={xid}", data)
+        # The server expects the ID's segment of pg_xact, which has two bits for each of 2^20 transactions.
+        run_as_server("truncate", "--size=256K", data / "pg_xact" / f"{xid >> 20:04X}")
+        for [name] in databases:  # single-user mode can open template0
+            single_user = [f"{programs}/postgres", "--single", "-D", data, "-c", "exit_on_error=on", name]
+            run_as_server(*single_user, script="VACUUM FREEZE")
+    cluster.start()
+
+
 def template_data():
     """Returns the data directory of the template cluster, which the first caller of a run creates."""
     template, unfinished = run_directory() / "template", run_directory() / "template.unfinished"
@@ -173,8 +207,10 @@ def template_data():
             shutil.rmtree(unfinished, ignore_errors=True)
             cluster = Cluster(unfinished, is_new=True)
             try:
+                age_cluster(cluster)
                 sql(cluster.dsn, f"CREATE DATABASE {MIGRATED} STRATEGY file_copy")
                 harness.migrate(dsn_with(cluster.dsn, dbname=MIGRATED))
+                sql(dsn_with(cluster.dsn, dbname=MIGRATED), AGE_SCHEMA)
                 line_coverage.collect(unfinished, MIGRATED)
                 # Autovacuum skips a database without activity, and nothing else may connect while it is copied.
                 sql(cluster.dsn, f"ALTER DATABASE {MIGRATED} IS_TEMPLATE true ALLOW_CONNECTIONS false")

@@ -189,6 +189,7 @@ def test_the_holder_of_an_unused_transactional_id_is_named_when_a_broker_waits(s
 
 @pytest.mark.parametrize("key, end", [(1, ""), (1, "PREPARE TRANSACTION 'p'"), (3, "")])
 def test_a_migrator_names_the_holder_of_its_lock(site, key, end):
+    sql(site.dsn, "ALTER SEQUENCE pgcursus_internal.log_ids RESTART")  # only a sequence that is behind needs the lock
     sql(site.dsn, "UPDATE pgcursus_internal.schema_files SET checksum = 'old'")
     holder = site.session("guest", f"BEGIN; SELECT pg_advisory_xact_lock_shared(1885823843, {key}); {end}")
     command = [BUILD / "pgcursusd", "migrate", "--database", site.dsn, "--migration-wait-ms", "1"]

@@ -7,7 +7,7 @@ order.
 from sessions import Session, create_topic, equal, finish, ok, psql, wait_until_blocked
 
 psql(create_topic("t", "_partitions => 2") + ";" + create_topic("u", "_partitions => 1"))
-RELAY = "SELECT partition, record_count, is_held FROM relay_outbox_records() ORDER BY 1"
+RELAY = "SELECT partition, record_count, is_held FROM relay_outbox_records() ORDER BY 1, log_id"
 LOG = (
     "SELECT string_agg(convert_from(payload, 'UTF8'), ' ' ORDER BY \"offset\") FROM records"
     " WHERE topic = '{}' AND partition = 0"

@@ -86,7 +86,9 @@ INSERT INTO newest_batches (log_id, partition, base_offset, last_offset, appende
 SELECT -7, 0, n * 2000, n * 2000, now(), 1, 1, 0, false, '{x}', NULL, ARRAY[1000 + n % 3], 1000 + n % 3, 1002
   FROM generate_series(0, 9999) n;
 INSERT INTO partition_states (log_id, partition) VALUES (-7, 0);
-ANALYZE record_batches;
+SET LOCAL enable_seqscan = off;  -- as in the entry points that call it
+SET LOCAL enable_bitmapscan = off;
+DISCARD PLANS;
 SELECT cmp_ok(pg_temp.buffers($$SELECT offset_at_timestamp(-7, 0, 2000)$$), '<', 7000,
               'batches_that_cannot_contain_the_timestamp_are_skipped');
 SELECT * FROM finish();

@@ -96,7 +96,7 @@ SELECT ok((SELECT done > 0 FROM trim_offset_commits()), 'offsets_of_deleted_logs
 SELECT is((SELECT count(*) FROM offset_commits), 0::bigint, 'no_offset_commit_is_left');
 -- More rows than one step processes.
 INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
-SELECT g.group_id, 1, p, o FROM group_definitions g, generate_series(0, 2) p, generate_series(1, 3000) o
+SELECT g.group_id, t.log_id, p, o FROM group_definitions g, topic_definition('t') t, generate_series(0, 2) p, generate_series(1, 3000) o
  WHERE g.name = 'g';
 SELECT is(trim_offset_commits()::text, r, 'a_pass_takes_several_steps_and_remembers_where_it_is')
   FROM unnest('{"(3998,t)","(3998,t)","(1001,f)"}'::text[]) r;

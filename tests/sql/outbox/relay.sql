@@ -45,7 +45,8 @@ SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'nothing_stays_behin
 -- After a restore, the stored transaction ids belong to another history, even if the system identifier is the same.
 CREATE FUNCTION pg_temp.insert_foreign(_first int) RETURNS void LANGUAGE sql AS $$
   SELECT pgcursus.publish('u', n, n) FROM generate_series(_first, _first + 1) n;
-  UPDATE pgcursus_internal.outbox_records SET xid = CASE id % 2 WHEN 0 THEN '3' ELSE '9000000000' END::xid8;
+  UPDATE pgcursus_internal.outbox_records
+     SET xid = CASE id % 2 WHEN 0 THEN 3 ELSE pg_current_xact_id()::text::bigint + 9000000000 END::text::xid8;
   UPDATE pgcursus_internal.outbox_progress
      SET (server_started_at, seen, backlog_since) = (pg_postmaster_start_time(), pg_current_snapshot(), NULL),
          position = (SELECT min(o.id) - 1 FROM pgcursus_internal.outbox_records o);
@@ -54,7 +55,7 @@ SELECT pg_temp.insert_foreign(10) \g /dev/null
 UPDATE outbox_progress SET server_started_at = server_started_at - interval '1 day';
 SELECT is(pg_temp.relay(), 2::bigint, 'a_snapshot_from_before_the_server_started_is_not_used');
 SELECT pg_temp.insert_foreign(12) \g /dev/null
-UPDATE outbox_progress SET seen = '8000000000:8000000000:';
+UPDATE outbox_progress SET seen = format('%1$s:%1$s:', pg_current_xact_id()::text::bigint + 8000000000)::pg_snapshot;
 SELECT is(pg_temp.relay(), 2::bigint, 'a_snapshot_from_the_future_is_not_used');
 SELECT pg_temp.insert_foreign(14) \g /dev/null
 UPDATE outbox_records SET staged_at = now() - interval '1 hour';

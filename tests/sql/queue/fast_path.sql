@@ -24,7 +24,7 @@ CREATE FUNCTION pg_temp.prolong() RETURNS void LANGUAGE sql AS $$
   UPDATE queue_positions SET window_until = 'infinity' WHERE window_until < 'infinity'
 $$;
 -- Takes all records, _size at a time. A limit on leased records disables the fast path.
-CREATE TEMP TABLE had OF pgcursus.queued_record;
+CREATE TEMP TABLE had (LIKE pgcursus.queued_record, n serial);
 CREATE FUNCTION pg_temp.drain(_group text, _size int, _bytes bigint, _configs jsonb) RETURNS text LANGUAGE plpgsql AS $$
 BEGIN
   INSERT INTO group_configs VALUES (_group, _configs);
@@ -34,7 +34,8 @@ BEGIN
     EXIT WHEN NOT FOUND;
     PERFORM pg_temp.prolong();
   END LOOP;
-  RETURN (SELECT array_agg((h."offset", h.key, h.payload, h."timestamp", h.event_type, h.metadata, h.headers)) FROM had h);
+  RETURN (SELECT array_agg((h."offset", h.key, h.payload, h."timestamp", h.event_type, h.metadata, h.headers) ORDER BY h.n)
+            FROM had h);
 END
 $$;
 SELECT array_agg((r."offset", r.key, r.payload, r."timestamp", r.event_type, r.metadata, r.headers) ORDER BY r."offset")::text

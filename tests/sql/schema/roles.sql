@@ -3,6 +3,7 @@ BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
 SELECT count(*) FROM pg_temp.create_topic('t', 1) \g /dev/null
+SELECT log_id FROM topic_definition('t') \gset
 CREATE ROLE some_outsider;
 GRANT USAGE ON SCHEMA public TO some_outsider, pgcursus_broker, pgcursus_reader, pgcursus_writer;
 
@@ -26,10 +27,10 @@ $$;
 
 SELECT is(pg_temp.permitted_roles($$SELECT * FROM pgcursus_internal.topic_definition('t')$$), 'broker',
           'only_brokers_call_the_protocol_s_functions');
-SELECT is(pg_temp.permitted_roles($$SELECT * FROM pgcursus_internal.fetch_batches(1, 0, 0, 1, 1)$$), 'broker',
+SELECT is(pg_temp.permitted_roles(format('SELECT * FROM pgcursus_internal.fetch_batches(%s, 0, 0, 1, 1)', :log_id)), 'broker',
           'only_brokers_fetch');
-SELECT is(pg_temp.permitted_roles($$SELECT pgcursus_internal.append(1, NULL, 0, 1, 1, false, false, 1, false, NULL, NULL,
-  NULL, NULL, '{a}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)$$), 'broker',
+SELECT is(pg_temp.permitted_roles(format($$SELECT pgcursus_internal.append(%s, NULL, 0, 1, 1, false, false, 1, false, NULL, NULL,
+  NULL, NULL, '{a}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)$$, :log_id)), 'broker',
           'only_brokers_append');
 SELECT is(pg_temp.permitted_roles($$SELECT pgcursus_internal.check_standbys()$$), 'broker', 'only_brokers_may_check_standbys');
 SELECT is(pg_temp.permitted_roles($$SELECT pgcursus_internal.save_topic('u', 'upsert')$$), 'broker', 'only_brokers_create_topics');
