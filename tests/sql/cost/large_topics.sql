@@ -33,8 +33,10 @@ INSERT INTO queries VALUES
   ('open_transactions', $$SELECT * FROM transactions WHERE NOT is_final ORDER BY age DESC$$);
 INSERT INTO queries SELECT v, 'SELECT * FROM ' || v FROM unnest('{topics,partitions,groups,members,group_lag,queues}'::text[]) v;
 ANALYZE;
-SET enable_seqscan = off;  -- a scan of an empty storage table would cost nothing
+-- The costlier of two plans counts, because a scan of an empty table is free, and plans differ in their access checks.
 UPDATE queries SET buffers = pg_temp.buffers(query);
+SET enable_seqscan = off;
+UPDATE queries SET buffers = greatest(buffers, pg_temp.buffers(query));
 RESET enable_seqscan;
 
 \set rows 20000
