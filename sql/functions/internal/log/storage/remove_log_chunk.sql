@@ -77,7 +77,8 @@ BEGIN
   WHEN 'rows' THEN
     SELECT c.removed, c.last_key INTO removed, next.row_key
       FROM remove_log_rows(_tables[_log.position + 1], _log.log_id, _log.row_key) c;
-    IF next.row_key IS NULL THEN
+    -- A chunk skips a row that another session updates meanwhile, so the last search begins at the start again.
+    IF removed = 0 AND _log.row_key IS NULL THEN
       next.position := _log.position + 1;
       IF next.position = cardinality(_tables) THEN
         next.stage := NULL;

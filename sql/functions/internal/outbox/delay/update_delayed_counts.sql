@@ -46,7 +46,8 @@ BEGIN
     SELECT DISTINCT d.log_id, 'delayed', 0
       FROM changes d
      WHERE d.change > 0 AND NOT EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = d.log_id)
-        ON CONFLICT (log_id) DO UPDATE SET (stage, position) = ('delayed', 0) WHERE r.stage IN ('delayed', 'states')
+        ON CONFLICT (log_id) DO UPDATE SET (stage, position, row_key) = ('delayed', 0, NULL)
+     WHERE r.stage IN ('delayed', 'states', 'rows')
   ), replaced AS (
     DELETE FROM delayed_counts c USING totals t WHERE c.log_id = t.log_id AND c.version = t.version
   )
