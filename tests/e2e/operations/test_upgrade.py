@@ -271,6 +271,30 @@ def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster
     wait_until(lambda: not sql(database, "TABLE public.mails"), what="the connector to use its old gateway")
 
 
+def test_an_upgrade_rewrites_no_records_and_frees_those_that_had_moved(start_broker, cluster):
+    """Up to 0.3.0, moved rows stayed in record_batches, which was never truncated."""
+    database = restore(cluster, ROOT / "tests/vectors/schema-0.3.0.sql.xz")
+    sql(
+        database,
+        """SELECT pgcursus.create_topic('old', 1, '{"retention.ms": -1}');
+           SELECT pgcursus.publish_now('old', payload => string_agg(sha256(int4send(n)), '')) FROM generate_series(1, 200000) n;
+           WITH moved AS (DELETE FROM pgcursus_internal.newest_batches RETURNING *)
+           INSERT INTO pgcursus_internal.record_batches TABLE moved""",
+    )
+    versions = "SELECT tableoid, ctid, xmin FROM pgcursus_internal.record_batches ORDER BY 1, 2"
+    before = sql(database, versions)
+    assert migrate(BROKER, database)[0] == 0
+    assert sql(database, versions) == before
+
+    others = "SELECT topic, partition, \"offset\", md5(payload) FROM pgcursus.raw_records WHERE topic <> 'old'"
+    records = {tuple(row) for row in sql(database, others)}
+    sql(database, "SELECT pgcursus.drop_topic('old')")
+    start_broker(database, storage_table_bytes=1 << 20, removal_check_interval_ms=100, **populated.NO_EXPIRY)
+    files = "SELECT sum(pgcursus_internal.storage_table_size(table_number)) FROM pgcursus_internal.storage_tables"
+    wait_until(lambda: int(sql(database, files)[0][0]) < 4 << 20, what="the truncation")
+    assert records <= {tuple(row) for row in sql(database, others)}
+
+
 @pytest.mark.parametrize("dump", RELEASE_DUMPS, ids=lambda dump: dump.name)
 def test_an_upgrade_keeps_the_grants_and_views_on_the_functions_that_read(make_cluster, dump):
     database = restore(make_cluster(), dump)
