@@ -147,6 +147,7 @@ def test_the_space_of_old_records_returns_within_a_day(site, removal, large_reco
     site.assert_retained_records_are_present("small")
 
 
+@pytest.mark.slow
 def test_a_busy_topic_with_the_default_retention_expires_by_truncation_alone(site):
     site.create_topic("history", FOREVER)
     for _ in range(8):
@@ -176,6 +177,7 @@ def test_permanent_records_are_copied_once_although_others_outlive_their_table_t
     assert max(site.copies.values()) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("configs, copies", [(FOREVER, 1), ({}, 0), ({"cleanup.policy": "compact"}, 0)])
 def test_small_rows_move_only_to_be_merged_for_a_long_life(site, configs, copies):
     site.create_topic("t", configs)
@@ -187,6 +189,7 @@ def test_small_rows_move_only_to_be_merged_for_a_long_life(site, configs, copies
     assert site.value("SELECT count(*) FROM records") == 5000
 
 
+@pytest.mark.slow
 def test_a_few_large_rows_among_many_small_ones_are_not_mistaken_for_free_space(site):
     site.create_topic("small", retention(HOUR))
     site.create_topic("large", {})
@@ -242,6 +245,7 @@ def test_a_removed_record_is_in_no_dump_after_a_week(site, place, erasure):
     site.assert_retained_records_are_present("history")
 
 
+@pytest.mark.slow
 def test_a_record_that_expires_in_an_active_topic_is_erased_within_the_shorter_delay(site):
     site.run("UPDATE housekeeping_settings SET max_erasure_delay_ms = %s", DAY * 1000)
     site.create_topic("history", FOREVER)
@@ -255,6 +259,7 @@ def test_a_record_that_expires_in_an_active_topic_is_erased_within_the_shorter_d
     site.assert_retained_records_are_present("people", 2 * DAY)
 
 
+@pytest.mark.slow
 def test_doctor_names_the_snapshot_that_delays_an_erasure(site, start_broker):
     def findings():
         lines = cli_command.run(broker, "doctor", "--json")[1].splitlines()
