@@ -94,9 +94,10 @@ BEGIN
 
   INSERT INTO pgcursus_internal.topic_defaults DEFAULT VALUES;
   INSERT INTO pgcursus_internal.log_removals DEFAULT VALUES;
-  INSERT INTO pgcursus_internal.storage_tables (table_number) SELECT generate_series(0, 8);
+  INSERT INTO pgcursus_internal.storage_tables (table_number) SELECT generate_series(1, 8);
   UPDATE pgcursus_internal.storage_tables SET (state, opened_at, due_at) = ('newest', now() - interval '1 day', now())
    WHERE table_number = (SELECT pgcursus_internal.newest_batches_table());
+  INSERT INTO pgcursus_internal.storage_tables (table_number) VALUES (0);  -- last: the functions of 0.3.0 do not know it
   INSERT INTO pgcursus_internal.log_epochs (epoch) VALUES (0);
   INSERT INTO pgcursus_internal.log_epoch_marker DEFAULT VALUES;
   INSERT INTO pgcursus_internal.housekeeping_progress (task)

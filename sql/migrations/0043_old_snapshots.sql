@@ -7,7 +7,7 @@ ALTER TABLE pgcursus_internal.storage_tables
   ADD COLUMN move_until timestamptz;
 
 COMMENT ON COLUMN pgcursus_internal.storage_tables.move_xid IS
-  'A transaction ID (xid8) from the start of the current period of a move or an erasure; see may_delete_batches().';
+  'A transaction ID (xid8) from the start of the move''s current period; see may_move_batches().';
 COMMENT ON COLUMN pgcursus_internal.storage_tables.move_checked_at IS 'When that period began.';
 COMMENT ON COLUMN pgcursus_internal.storage_tables.move_until IS 'When it ends.';
 

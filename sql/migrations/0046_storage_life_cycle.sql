@@ -64,6 +64,8 @@ COMMENT ON COLUMN pgcursus_internal.storage_tables.lifetime IS
   'The kind of moved rows that belong in it: permanent or expiring. NULL: none; see destination_table().';
 COMMENT ON COLUMN pgcursus_internal.storage_tables.move_ended_at IS 'When the last attempt to move its rows out ended.';
 COMMENT ON COLUMN pgcursus_internal.storage_tables.move_failures IS 'The number of attempts that failed on a full disk.';
+COMMENT ON COLUMN pgcursus_internal.storage_tables.move_xid IS
+  'A transaction ID (xid8) from the start of the current period of a move or an erasure; see may_delete_batches().';
 
 -- The first assessment of record_batches releases it if it has no rows left.
 INSERT INTO pgcursus_internal.storage_tables (table_number) VALUES (0) ON CONFLICT DO NOTHING;
@@ -74,7 +76,8 @@ UPDATE pgcursus_internal.storage_tables
 UPDATE pgcursus_internal.storage_tables SET (due_at, needed_bytes) = (now(), NULL) WHERE state IN ('newest', 'closed');
 UPDATE pgcursus_internal.storage_tables SET clean_at = opened_at WHERE table_number > 0 AND opened_at IS NOT NULL;
 
-DROP FUNCTION IF EXISTS pgcursus_internal.assess_storage_table, pgcursus_internal.free_disk_space,
-  pgcursus_internal.maintain_storage_tables, pgcursus_internal.may_move_batches, pgcursus_internal.newest_table_excess,
-  pgcursus_internal.reclaim_storage, pgcursus_internal.remove_record_batches, pgcursus_internal.sample_table,
-  pgcursus_internal.storage_table_live_bytes, pgcursus_internal.storage_table_partitions;
+DROP FUNCTION IF EXISTS
+  pgcursus_internal.assess_storage_table, pgcursus_internal.free_disk_space, pgcursus_internal.is_disk_full,
+  pgcursus_internal.maintain_storage_tables, pgcursus_internal.may_move_batches, pgcursus_internal.move_batches,
+  pgcursus_internal.newest_table_excess, pgcursus_internal.reclaim_storage, pgcursus_internal.remove_record_batches,
+  pgcursus_internal.sample_table, pgcursus_internal.storage_table_live_bytes, pgcursus_internal.storage_table_partitions;

@@ -6,7 +6,8 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.table_file_sizes()
 RETURNS TABLE (relation regclass, bytes bigint, is_rotated boolean)
 LANGUAGE sql VOLATILE
 AS $$
-  SELECT c.oid::regclass, pg_total_relation_size(c.oid), c.oid IN (SELECT storage_table(s.table_number) FROM storage_tables s)
+  SELECT c.oid::regclass, pg_total_relation_size(c.oid),
+         c.oid IN (SELECT pgcursus_internal.storage_table(s.table_number) FROM pgcursus_internal.storage_tables s)
     FROM pg_class c
    WHERE c.relnamespace = 'pgcursus_internal'::regnamespace AND c.relkind = 'r'
 $$;
