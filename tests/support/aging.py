@@ -68,13 +68,26 @@ class Installation:
         for key, payload in zip(keys, payloads):
             self.published[topic].append((self.clock.offset, key, hashlib.md5(payload).hexdigest()))
 
-    def append_small_rows(self, topic, count):
-        """What a producer leaves in an empty topic if it sends one record of 100 bytes at a time."""
-        self.run(
+    def append_small_rows(self, topic, count, size=100, first_offset=0):
+        """What a producer leaves that sends one record at a time. The topic has no other records."""
+        self.session.execute(
             """INSERT INTO newest_batches (log_id, partition, base_offset, last_offset, appended_at, record_count, byte_count,
                                            kind, idempotent, keys, payloads, max_timestamp, peak_timestamp, end_position)
-               SELECT log_id, 0, n, n, clock_timestamp() + n * interval '1 us', 1, 100, 0, false, ARRAY[int4send(n)],
-                      ARRAY[repeat('x', 96)::bytea], 1, 1, n * 100 + 100
+               SELECT log_id, 0, n, n, clock_timestamp() + n * interval '1 us', 1, %(size)s::int, 0, false, ARRAY[int4send(n)],
+                      ARRAY[repeat('x', %(size)s::int - 4)::bytea], 1, 1, (n + 1) * %(size)s::int
+                 FROM topic_definitions, generate_series(%(first)s::int, %(last)s::int) n
+                WHERE name = %(topic)s""",
+            dict(topic=topic, size=size, first=first_offset, last=first_offset + count - 1),
+        )
+
+    def append_from_many_producers(self, topic, count):
+        """Small rows that cannot be merged, and whose producer IDs make the index larger than the table."""
+        self.run(
+            """INSERT INTO newest_batches (log_id, partition, base_offset, last_offset, appended_at, record_count, byte_count,
+                                           kind, idempotent, producer_id, producer_epoch, first_sequence, last_sequence,
+                                           payloads, max_timestamp, peak_timestamp, end_position)
+               SELECT log_id, 0, n, n, clock_timestamp(), 1, 1, 0, true, rpad((n %% 20)::text, 240, md5((n %% 20)::text)), 0,
+                      n / 20, n / 20, '{x}', 1, 1, n + 1
                  FROM topic_definitions, generate_series(0, %s::int - 1) n
                 WHERE name = %s""",
             count,

@@ -161,6 +161,38 @@ def test_removing_an_old_topic_frees_a_full_disk(primary, small_database, scratc
         site.assert_retained_records_are_present("orders")
 
 
+def test_moves_that_fail_leave_room_for_a_truncation(primary, small_database, scratch):
+    """The removed rows have left heap pages, and the retained ones need TOAST pages."""
+    disk = scratch / "small-disk"
+    subprocess.run(["mount", "-o", "remount,size=64m", disk], check=True)
+    subprocess.run([BROKER, "migrate", "--database", small_database], check=True, capture_output=True)
+    with Installation(small_database, primary.clock) as site:
+        warnings = []
+        site.session.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
+        site.create_topic("small", {"retention.ms": -1})
+        site.create_topic("large", {"retention.ms": -1})
+        for round in range(3):
+            site.append_small_rows("small", 2500, size=1500, first_offset=2500 * round)
+            site.publish("large", 48)
+            site.run("SELECT rotate_storage_table(0, true)")
+        site.run("CHECKPOINT")
+        (disk / "other data").write_bytes(bytes(shutil.disk_usage(disk).free))
+
+        def wait_for(condition, what):
+            def step():
+                with contextlib.suppress(psycopg.errors.DiskFull):
+                    site.let_pass(61)
+                return condition()
+
+            wait_until(step, every=0.2, what=what)
+
+        site.run("SELECT drop_topic('small')")
+        wait_for(lambda: sum("could not move" in warning for warning in warnings) >= 6, "failed moves")
+        site.assert_retained_records_are_present("large")
+        site.run("SELECT drop_topic('large')")
+        wait_for(lambda: shutil.disk_usage(disk).free > 12 * MIB, "free space")
+
+
 def test_a_full_disk_shows_in_health_console_metrics_and_cli(small_database, start_broker):
     broker = start_broker(small_database)
     with broker.client() as client:

@@ -190,6 +190,31 @@ def test_small_rows_move_only_to_be_merged_for_a_long_life(site, configs, copies
 
 
 @pytest.mark.slow
+def test_rows_that_fill_their_files_poorly_do_not_move_again_and_again(site):
+    site.create_topic("t", FOREVER)
+    site.append_from_many_producers("t", 5000)
+    for _ in range(4):
+        site.count_copies("t")
+        site.let_pass(HOUR)
+    assert max(site.copies.values()) <= 1
+
+
+@pytest.mark.slow
+def test_the_limit_on_files_also_holds_for_records_that_fill_their_pages_poorly(site):
+    site.table_bytes = MIB // 4
+    site.run("UPDATE housekeeping_settings SET storage_table_bytes = %s", site.table_bytes)
+    site.create_topic("deleted", FOREVER)
+    site.create_topic("kept", FOREVER)
+    for _ in range(4):
+        site.publish("deleted", 130, size=2100)
+        site.publish("kept", 280, size=2100)
+        site.let_pass(HOUR)
+    site.run("SELECT drop_topic('deleted')")
+    site.let_pass(DAY)
+    assert has_small_files(site)
+
+
+@pytest.mark.slow
 def test_a_few_large_rows_among_many_small_ones_are_not_mistaken_for_free_space(site):
     site.create_topic("small", retention(HOUR))
     site.create_topic("large", {})

@@ -95,8 +95,16 @@ SELECT pg_temp.retained(_hours => 0, _roll_ms => 0), pg_temp.rotated(1000000) \g
 SELECT is(pg_temp.table_states(), '2 newest', 'a_clock_that_steps_back_does_not_keep_it');
 
 -- The last check before a truncation.
+SELECT count(*) FROM pg_temp.create_topic('events', 1, _event_sourcing => true) \g /dev/null
+SELECT append_stream('events', 'k', n, 'e', 'x') FROM generate_series(1, 3) n \g /dev/null
 SELECT pg_temp.append('long', '{d}'), rotate_storage_table(0, true) \g /dev/null
 SELECT begin_storage_step(2, 'expired'), pg_temp.rotated(1000000) \g /dev/null
 SELECT is(pg_temp.places('long'), 't_2', 'a_table_with_a_retained_row_is_not_released');
+SELECT is((SELECT count(*) FROM read_stream('events', 'k')), 3::bigint, 'its_events_stay_in_the_index');
+
+-- An assessment ignores the position that other work has left.
+UPDATE storage_tables SET (log_id, due_at) = (9e18, '-infinity') WHERE table_number = 2;
+SELECT assess_storage_table(s, '7 days') FROM storage_tables s WHERE s.table_number = 2 \g /dev/null
+SELECT is((SELECT state FROM storage_tables WHERE table_number = 2), 'closed', 'an_assessment_begins_at_the_first_partition');
 SELECT * FROM finish();
 ROLLBACK;

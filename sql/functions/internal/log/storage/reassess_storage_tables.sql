@@ -3,7 +3,7 @@
 -- Arguments: _log_id.
 -- Returns:   nothing.
 -- Errors:    none.
--- Tables:    storage_tables (written), the storage tables (read).
+-- Tables:    housekeeping_progress (locked), storage_tables (written), the storage tables (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.reassess_storage_tables(_log_id bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -13,6 +13,7 @@ DECLARE
   _number   int;
   _has_rows boolean;
 BEGIN
+  PERFORM FROM housekeeping_progress p WHERE p.task = 'storage_tables' FOR UPDATE;  -- as maintain_storage_tables()
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that a regclass is quoted
   FOR _number IN SELECT s.table_number FROM storage_tables s WHERE s.state = 'closed' LOOP
     EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s b WHERE b.log_id = $1)', storage_table(_number)) INTO _has_rows USING _log_id;

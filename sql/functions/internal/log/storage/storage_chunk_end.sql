@@ -3,7 +3,7 @@
 -- Arguments: _storage  the number of the table; _log_id, _partition;
 --            _from  the least base offset; _to  the rows end below this offset; NULL: no limit.
 -- Returns:   the offset after the chunk, which has at least one row and ends at 500 rows, or with the row that reaches
---            2 MiB; NULL if there is no such row.
+--            2 MiB, or 256 kB while the disk reserve is released; NULL if there is no such row.
 -- Errors:    none.
 -- Tables:    the storage table (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.storage_chunk_end(
@@ -13,7 +13,8 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _end bigint;
+  _max_bytes CONSTANT int := CASE WHEN to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN 262144 ELSE 2097152 END;
+  _end       bigint;
 BEGIN
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that a regclass is quoted
   EXECUTE format($sql$
@@ -26,9 +27,9 @@ BEGIN
              WHERE b.log_id = $1 AND b.partition = $2 AND b.base_offset >= $3 AND b.base_offset < $4
              ORDER BY b.base_offset
              LIMIT 500) c
-     WHERE c.bytes - c.byte_count < 2097152 AND c.last_offset < $4$sql$, storage_table(_storage))
+     WHERE c.bytes - c.byte_count < $5 AND c.last_offset < $4$sql$, storage_table(_storage))
     INTO _end
-    USING _log_id, _partition, _from, coalesce(_to, 9223372036854775807);
+    USING _log_id, _partition, _from, coalesce(_to, 9223372036854775807), _max_bytes;
   RETURN _end;
 END
 $$;

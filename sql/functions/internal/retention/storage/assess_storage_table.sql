@@ -21,6 +21,9 @@ BEGIN
   IF _storage.step IS DISTINCT FROM 'assess' THEN
     _storage.step := 'assess';
     _storage.step_began_at := _now;
+    _storage.log_id := 0;
+    _storage.partition := 0;
+    _storage.next_offset := 0;
     _storage.has_retained_rows := false;
     _storage.has_removed_rows := false;
     _storage.partial_fingerprint := 0;
@@ -54,8 +57,6 @@ BEGIN
   END IF;
   _storage.fingerprint := _storage.partial_fingerprint;
   _storage.step := NULL;
-  _storage.log_id := 0;
-  _storage.partition := 0;
   -- With many partitions the pause is longer, or assessments would leave no time for the other steps.
   _pause := greatest(least((_now - _storage.closed_at) / 16, _erasure_delay / 32), (_now - _storage.step_began_at) * 16);
   _storage.due_at := _now + least(greatest(_pause, interval '1 second'), interval '1 hour');

@@ -6,8 +6,8 @@
 -- Errors:    none.
 -- Tables:    storage_tables (read).
 --
--- There are two reasons to copy rows. Either the table has lost a third of its size, so the copy is at most twice what was
--- removed. Or appends need the table. Its rows then go to a larger one, so that this happens to them only a few times.
+-- There are two reasons to copy rows. Either the table has lost at least a quarter of its size, so the copy is at most three
+-- times what was removed. Or appends need the table. Its rows then go to a larger one, so this happens to them only a few times.
 CREATE OR REPLACE FUNCTION pgcursus_internal.is_worth_emptying(
   _storage pgcursus_internal.storage_tables, _table_bytes bigint, _retention_delay interval, _erasure_delay interval)
 RETURNS boolean
@@ -30,10 +30,13 @@ BEGIN
     IF _storage.needed_bytes = _storage.permanent_bytes
        OR _storage.needed_since <= _now - greatest(_age / 4, _retention_delay)
        OR _storage.needed_bytes <= _storage.byte_count / 64 AND _age < interval '1 day'
-       OR _storage.has_removed_rows AND _storage.clean_at < _now - _erasure_delay * 0.625  -- before erase_batches() begins
-       OR _closed.file_bytes > _closed.needed_bytes * 1.6 + _table_bytes * 0.75 THEN  -- leaves a margin for the newest table
+       OR _storage.has_removed_rows AND _storage.clean_at < _now - _erasure_delay * 0.625 THEN  -- before erase_batches() begins
       RETURN true;
     END IF;
+  END IF;
+  -- With the newest table, the files are to stay below twice the retained data and two tables of the minimum size.
+  IF _storage.needed_bytes <= _storage.byte_count * 3 / 4 AND _closed.file_bytes > _closed.needed_bytes * 1.6 + _table_bytes * 0.75 THEN
+    RETURN true;
   END IF;
 
   IF _closed.destinations > 4 AND _closed.of_this_kind > 1 THEN

@@ -61,10 +61,11 @@ BEGIN
   END IF;
 
   -- Partly filled pages can take a quarter of a file, and a move would not gain that space. More than that was left by
-  -- deletions that deleted_bytes does not count, such as those of compaction.
+  -- deletions that deleted_bytes does not count, such as those of compaction. Indexes are left out of this test, because
+  -- their fill cannot be predicted, and a table that fails it without deletions would move for ever.
   _file_bytes := storage_table_size(_storage.table_number);
   _storage.byte_count := greatest(_storage.row_bytes, least(_storage.row_bytes + _storage.deleted_bytes, _file_bytes));
-  IF _storage.byte_count < (_file_bytes - 131072) * 2 / 3 THEN  -- a table with one row has files of that size
+  IF _storage.byte_count < (pg_table_size(_table) - 131072) * 2 / 3 THEN  -- a table with one row has files of that size
     _storage.byte_count := _file_bytes;
   END IF;
   _storage.is_measured := true;

@@ -4,7 +4,7 @@
 --              The caller has locked that partition's row in partition_states;
 --            _end  the end of the range; _destination  from destination_table(); _is_permanent  as partition_lifetime().
 -- Returns:   the number of rows deleted from the source.
--- Errors:    none.
+-- Errors:    disk_full.
 -- Tables:    both storage tables, storage_tables (written), and as merge_batches().
 --
 -- Every snapshot sees a record in exactly one of the two tables.
@@ -29,6 +29,12 @@ BEGIN
     $sql$, _source, row_size_expression(_source))
     INTO _batches, _bytes
     USING _storage.log_id, _storage.partition, _storage.next_offset, _end;
+  -- The destination may grow although it has free pages. A failed insert would keep that space, and TRUNCATE needs some.
+  IF to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
+    IF is_disk_full(_bytes * 5 / 4 + 393216) THEN
+      RAISE disk_full USING MESSAGE = 'the disk reserve is too small';
+    END IF;
+  END IF;
   EXECUTE format('INSERT INTO %s SELECT m.* FROM merge_batches($1) m', storage_table(_destination)) USING _batches;
 
   -- These sizes hold until the next measurements.

@@ -47,7 +47,7 @@ BEGIN
     PERFORM release_disk_reserve();  -- autovacuum fails unless it can create the visibility map
   ELSIF to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
     -- No more space is going to be freed soon, so a smaller reserve will do: appends may reuse the free pages.
-    FOREACH _eighths IN ARRAY ARRAY[8, 7, 6, 4, 2, 0] LOOP
+    FOREACH _eighths IN ARRAY ARRAY[8, 7, 6, 4, 2, 1, 0] LOOP
       EXIT WHEN create_disk_reserve(disk_reserve_target() * _eighths / 8);
     END LOOP;
   END IF;
