@@ -213,7 +213,7 @@ def test_publishing_resumes_after_a_topic_is_deleted(database, start_broker, kep
     with unlimited.client() as client:
         for topic in "kept", "deleted":
             client.call("CREATE", topic=topic, partitions=1)
-        assert all(publish(client, topic, 10000) for topic in topics)
+        assert all(publish(client, topic, 7900) for topic in topics)  # each fills a page
     unlimited.stop()
     with start_broker(database, **SETTINGS).client() as client:
         wait_for(lambda: is_rejecting(database), "the limit")

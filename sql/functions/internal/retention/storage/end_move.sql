@@ -9,7 +9,7 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  PERFORM begin_storage_step(_storage, 'closed');
+  PERFORM begin_storage_step(_storage, 'closed', 'retain');  -- that step comes first, so no other move begins before the truncation
   UPDATE storage_tables s
      SET (move_ended_at, fingerprint, measure_at) = (clock_timestamp(), NULL, clock_timestamp()),
          move_failures = CASE WHEN _has_failed THEN s.move_failures + 1 ELSE s.move_failures END

@@ -43,7 +43,8 @@ BEGIN
     RETURN true;
   END IF;
   -- Without an empty table, the newest keeps growing. The volume moved stays below the volume appended meanwhile.
-  IF _storage.table_number > 0 AND next_storage_table() IS NULL THEN
+  -- The only table of its kind stays, or its rows would be mixed with others and move again.
+  IF _storage.table_number > 0 AND _closed.of_this_kind <> 1 AND next_storage_table() IS NULL THEN
     RETURN _storage.needed_bytes <= storage_table_size(newest_batches_table()) - rotation_size(_table_bytes);
   END IF;
   RETURN false;
