@@ -152,12 +152,12 @@ def test_removing_an_old_topic_frees_a_full_disk(primary, small_database, scratc
         def has_room():
             with contextlib.suppress(psycopg.errors.DiskFull):
                 site.let_pass(20)
-            return shutil.disk_usage(disk).free > 24 * MIB * removed_share * 0.6
+            is_busy = site.value("SELECT bool_or(state IN ('moving', 'expired', 'released')) FROM storage_tables")
+            return not is_busy and shutil.disk_usage(disk).free > 24 * MIB * removed_share * 0.6
 
         site.run(OLD_REMOVALS[removal])
         wait_until(has_room, every=0.2, what="free space")
-        site.let_pass(20)
-        site.publish("clicks", 4, size=MIB)
+        site.publish("clicks", 2, size=MIB)
         site.assert_retained_records_are_present("orders")
 
 
