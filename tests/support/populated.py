@@ -251,6 +251,7 @@ def populate(broker):
         "delayed_count_changes",
         "skipped_outbox_records",
         "job_state_cleanups",
+        "compaction_queue",
         "queue_changes",
     }
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
