@@ -408,7 +408,7 @@ const struct config_setting config_settings[] = {
            "max_erasure_delay_ms, unless the topic sets segment.ms."),
     NUMBER(NULL, max_erasure_delay_ms, "604800000", 10000, MAX_MS,
            "Time after which a deleted or expired record is in no table, and so in no new dump. "
-           "Below about half of the retention time, rows are deleted individually, which costs WAL."),
+           "Below a third of the retention time, more rows are deleted one by one."),
     NUMBER(NULL, storage_table_bytes, "268435456", 1, INT64_MAX,
            "Minimum size of the current storage table before appends rotate to the next one."),
     NUMBER(NULL, max_storage_bytes, "0", 0, INT64_MAX,
