@@ -11,7 +11,8 @@
 --
 -- A merged row keeps the invariants of record_batches: it lies in one measured segment and one peak_timestamp block,
 -- and has at most one idempotent producer, with consecutive sequences. Transactional rows are not merged, nor are those
--- of event-sourced and compacted topics, which access single records, nor packed rows.
+-- of event-sourced and compacted topics, which access single records, nor packed rows. A row is merged only once, because
+-- join_batches() gives all records of a row that row's append time.
 CREATE OR REPLACE FUNCTION pgcursus_internal.merge_batches(_batches pgcursus_internal.record_batches[])
 RETURNS SETOF pgcursus_internal.record_batches
 LANGUAGE plpgsql STABLE STRICT
@@ -49,7 +50,7 @@ BEGIN
                             THEN _next.byte_count + pg_column_size(ROW(_next.headers[:], _next.metadata[:], _next.event_types[:])) END);
     _is_mergeable := _bytes <= _small_bytes AND _next.last_offset < _measured AND _next.record_count > 0
                AND _next.kind = batch_kind('data') AND _next.transaction_id IS NULL AND _next.offset_deltas IS NULL
-               AND _next.peak_timestamp IS NOT NULL AND _next.packed IS NULL;
+               AND _next.peak_timestamp IS NOT NULL AND _next.packed IS NULL AND _next.append_delays IS NULL;
     IF _run IS NOT NULL AND (
          _was_mergeable AND _is_mergeable AND _run_bytes + _bytes <= _max_bytes
          AND _next.base_offset = _last.last_offset + 1 AND _next.base_offset <> ALL (_boundaries)
