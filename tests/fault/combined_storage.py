@@ -88,7 +88,7 @@ def continue_after(session, number, seconds):
 def unfinished_move(cluster, random, coverage, event):
     """A table's rows are partly moved throughout the block, if a closed table has any."""
     with cluster.connect() as session:
-        number = begin_move(session, random, coverage, pause=60)
+        number = begin_move(session, random, coverage, pause=600)
         session.execute("SELECT pgcursus_internal.force_synchronous_commit()")
     standby_reads = cluster.count_standby_reads()
     yield
