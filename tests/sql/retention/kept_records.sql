@@ -1,4 +1,4 @@
--- The doctor reports the data that outlasts its deletion or expiry by design.
+-- The doctor reports the data that remains after its deletion or expiry by design.
 BEGIN;
 \ir ../helpers.sql
 \ir ../queue_helpers.sql

@@ -1,4 +1,4 @@
--- check_kept_records: the findings of check_installation() about data that outlasts its deletion or expiry by design.
+-- check_kept_records: the findings of check_installation() about data that remains after its deletion or expiry by design.
 --
 -- Tables:    transaction_states, transaction_partitions, redriven_records, cleaner_states, latest_producers, latest_keys,
 --            group_definitions, topic_definitions, partition_states (read).
