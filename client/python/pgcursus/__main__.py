@@ -1,3 +1,3 @@
-from .command import main
+from ._command import main
 
 main()

@@ -169,7 +169,7 @@ def test_the_package_has_the_schema_and_correct_type_hints(project):
     project.append(
         "wrong.py",
         """
-        import pgcursus.command
+        import pgcursus._command
         @pgcursus.Queue('q').task(timeout=1)
         def send(to: str) -> None: ...
         send.using(delay=1).enqueue(None, to='ann')

@@ -16,12 +16,12 @@ import time
 
 import psycopg
 
-import pgcursus.runner
-import pgcursus.supervisor
-import pgcursus.worker
+import pgcursus._runner
+import pgcursus._supervisor
+import pgcursus._worker
 
-pgcursus.worker.ERROR_PAUSE_SECONDS = pgcursus.supervisor.START_PAUSE_SECONDS = 0.2
-pgcursus.supervisor.CANCEL_SECONDS = 2
+pgcursus._worker.ERROR_PAUSE_SECONDS = pgcursus._supervisor.START_PAUSE_SECONDS = 0.2
+pgcursus._supervisor.CANCEL_SECONDS = 2
 
 
 class Queue(pgcursus.Queue):
@@ -274,7 +274,7 @@ def close_loop():
 def close_loop_and_channel():
     """The worker's next message cannot be sent, but the process is still there for a while."""
     close_loop.function()
-    for runner in filter(lambda value: type(value) is pgcursus.runner.Runner, gc.get_objects()):
+    for runner in filter(lambda value: type(value) is pgcursus._runner.Runner, gc.get_objects()):
         runner.worker.shutdown(socket.SHUT_RD)
     atexit.register(time.sleep, 1)
 

@@ -8,8 +8,8 @@ from typing import Any, TypeVar
 from django.apps import apps as registry  # the submodule apps.py takes that name
 from django.utils.module_loading import module_has_submodule
 
-from ..queue import Queue
-from ..task import Policy, Task
+from .._queue import Queue
+from .._task import Policy, Task
 
 T = TypeVar("T")
 
@@ -24,7 +24,9 @@ def load_queues() -> list[Queue]:
             for part in pkgutil.iter_modules(getattr(module, "__path__", [])):
                 if not part.name.startswith(("test", "conftest", "__")):
                     importlib.import_module(f"{module.__name__}.{part.name}")
-    backends = [backend for backend in tasks.task_backends.all() if isinstance(backend, Backend)]
+    backends = [
+        backend for backend in tasks.task_backends.all() if isinstance(backend, Backend)
+    ]
     return [queue for backend in backends for queue in backend.job_queues.values()]
 
 
@@ -47,7 +49,9 @@ def schedule(cron: str, **options: Any) -> Callable[[T], T]:
 
         if not hasattr(task, "get_backend"):
             raise TypeError(f"{task!r} is not a task: put @schedule above @task")
-        if isinstance(backend := task.get_backend(), Backend):  # the settings of a test may have another
+        if isinstance(
+            backend := task.get_backend(), Backend
+        ):  # the settings of a test may have another
             queue = backend.job_queues[task.queue_name]
             queue.schedule(cron, **options)(queue.wrap(task))
         return task

@@ -7,7 +7,7 @@ from django.core.management import call_command
 from django.db import connection, transaction
 
 import pgcursus
-from pgcursus.database import query
+from pgcursus._database import query
 from pgcursus.django import as_task, options
 from pgcursus.django.backend import InvalidTask, signals, tasks
 
