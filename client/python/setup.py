@@ -10,9 +10,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 
 if not (HERE / "PKG-INFO").exists():
-    (HERE / "pgcursus/schema.sql").write_bytes(
-        subprocess.check_output([ROOT / "tools/schema-script", ROOT / "sql"])
-    )
+    (HERE / "pgcursus/schema.sql").write_bytes(subprocess.check_output([ROOT / "tools/schema-script", ROOT / "sql"]))
     shutil.copy(ROOT / "LICENSE", HERE)
 
 setuptools.setup()

@@ -25,9 +25,7 @@ class Receiver:
         self.source, self.buffer, self.is_closed = source, bytearray(), False
         self.poller = select.poll()
         self.poller.register(source, select.POLLIN)
-        self.was_reset = (
-            False  # the other end has closed without reading all of our messages
-        )
+        self.was_reset = False  # the other end has closed without reading all of our messages
 
     def receive(self) -> list[tuple[Any, ...]]:
         """Returns the messages that have arrived, without waiting."""
@@ -38,9 +36,7 @@ class Receiver:
         except ConnectionError:
             self.is_closed = self.was_reset = True
         messages = []
-        while len(self.buffer) >= (
-            end := LENGTH_BYTES + int.from_bytes(self.buffer[:LENGTH_BYTES], "big")
-        ):
+        while len(self.buffer) >= (end := LENGTH_BYTES + int.from_bytes(self.buffer[:LENGTH_BYTES], "big")):
             messages.append(pickle.loads(self.buffer[LENGTH_BYTES:end]))
             del self.buffer[:end]
         return messages

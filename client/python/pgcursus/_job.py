@@ -9,32 +9,19 @@ from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta, timezone
 from typing import Any, Literal, TypeAlias
 
-from ._database import (
-    AsyncDatabase,
-    Call,
-    Database,
-    Duration,
-    interval,
-    query,
-    query_async,
-    seconds,
-)
+from ._database import AsyncDatabase, Call, Database, Duration, interval, query, query_async, seconds
 
 log = logging.getLogger("pgcursus")
 
 MAX_ERROR_CHARACTERS = 4000  # what retry() and reject() keep
 MAX_DELAY_SECONDS = 365 * 86400  # what retry() and postpone() accept
 
-Headers: TypeAlias = dict[
-    str, str | bytes | None
-]  # bytes: not text that PostgreSQL can store
+Headers: TypeAlias = dict[str, str | bytes | None]  # bytes: not text that PostgreSQL can store
 
 
 def bounded(delay: Duration) -> timedelta:
     """A delay is often computed, for example from a Retry-After time that has passed."""
-    return timedelta(
-        seconds=min(seconds(delay), MAX_DELAY_SECONDS) if seconds(delay) > 0 else 0
-    )
+    return timedelta(seconds=min(seconds(delay), MAX_DELAY_SECONDS) if seconds(delay) > 0 else 0)
 
 
 class PermanentError(Exception):
@@ -73,16 +60,7 @@ class NewJob:
 
 @dataclasses.dataclass(frozen=True)
 class JobStatus:
-    state: Literal[
-        "scheduled",
-        "waiting",
-        "running",
-        "retrying",
-        "completed",
-        "dead",
-        "cancelled",
-        "unknown",
-    ]
+    state: Literal["scheduled", "waiting", "running", "retrying", "completed", "dead", "cancelled", "unknown"]
     attempts: int | None
     error: str | None  # of the last failed attempt
     until: datetime | None  # when the delay, lease or backoff ends
@@ -105,18 +83,14 @@ class Job:
         return JobStatus(*query(db, STATUS, self.group, self.topic, self.id)[0])
 
     async def status_async(self, db: AsyncDatabase) -> JobStatus:
-        return JobStatus(
-            *(await query_async(db, STATUS, self.group, self.topic, self.id))[0]
-        )
+        return JobStatus(*(await query_async(db, STATUS, self.group, self.topic, self.id))[0])
 
     def cancel(self, db: Database) -> bool:
         """Returns True if the job will not run once the transaction commits. A running job cannot be cancelled."""
         return bool(query(db, CANCEL, self.group, self.topic, self.id)[0][0])
 
     async def cancel_async(self, db: AsyncDatabase) -> bool:
-        return bool(
-            (await query_async(db, CANCEL, self.group, self.topic, self.id))[0][0]
-        )
+        return bool((await query_async(db, CANCEL, self.group, self.topic, self.id))[0][0])
 
 
 @dataclasses.dataclass
@@ -131,28 +105,18 @@ class RunningJob(Job):
     headers: Headers
     receipt: str
     is_acknowledged: bool = False
-    _report: Callable[[bool], object] = dataclasses.field(
-        default=bool, repr=False, compare=False
-    )
+    _report: Callable[[bool], object] = dataclasses.field(default=bool, repr=False, compare=False)
 
     def __str__(self) -> str:
-        task = (
-            self.task
-            if self.task is None or self.task.isprintable()
-            else repr(self.task)
-        )
-        return (
-            f"job {self.id} ({task!s:.200}, queue {self.topic}, attempt {self.attempt})"
-        )
+        task = self.task if self.task is None or self.task.isprintable() else repr(self.task)
+        return f"job {self.id} ({task!s:.200}, queue {self.topic}, attempt {self.attempt})"
 
     @property
     def scheduled_at(self) -> datetime | None:
         """The time of this run in the schedule of a recurring job. None for other jobs."""
         try:
             milliseconds = int(self.headers.get("cursus-scheduled-at") or "")
-            return datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(
-                milliseconds=milliseconds
-            )
+            return datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(milliseconds=milliseconds)
         except (ValueError, OverflowError):
             return None
 
@@ -190,19 +154,13 @@ def current_job() -> RunningJob:
     try:
         return running_job.get()
     except LookupError:
-        raise RuntimeError(
-            "no job is running: the task was not called by a worker or by run_jobs()"
-        ) from None
+        raise RuntimeError("no job is running: the task was not called by a worker or by run_jobs()") from None
 
 
 def describe(error: BaseException) -> str:
     """The message comes first, because lists of jobs show only the beginning."""
-    text = "".join(
-        traceback.format_exception_only(error) + traceback.format_exception(error)
-    )
-    text = (
-        text.replace("\0", "\\0").encode(errors="backslashreplace").decode()
-    )  # valid as PostgreSQL text
+    text = "".join(traceback.format_exception_only(error) + traceback.format_exception(error))
+    text = text.replace("\0", "\\0").encode(errors="backslashreplace").decode()  # valid as PostgreSQL text
     return text[:MAX_ERROR_CHARACTERS]
 
 
@@ -220,44 +178,22 @@ class Outcome:
         if error is None:
             return cls(None if job.is_acknowledged else "acknowledge")
         cause: Any = error
-        while type(cause).__name__.endswith(
-            "ExceptionGroup"
-        ):  # from a TaskGroup; the first error has ended it
+        while type(cause).__name__.endswith("ExceptionGroup"):  # from a TaskGroup; the first error has ended it
             cause = cause.exceptions[0]
         if isinstance(cause, Postpone):
             return cls("postpone", delay=cause.delay)
-        action: Literal["reject", "retry"] = (
-            "reject" if isinstance(cause, PermanentError) else "retry"
-        )
-        return cls(
-            action,
-            describe(error),
-            cause.delay if isinstance(cause, RetryError) else None,
-        )
+        action: Literal["reject", "retry"] = "reject" if isinstance(cause, PermanentError) else "retry"
+        return cls(action, describe(error), cause.delay if isinstance(cause, RetryError) else None)
 
     def call(self, job: RunningJob, backoff: float | None = None) -> Call:
         """The statement that settles the job. `backoff` is the task's, in seconds; None: the queue's."""
         delay = interval(backoff if self.delay is None else self.delay)
         if self.action == "retry":
-            limit = (
-                job.max_attempts
-                if self.may_be_last
-                else max(job.max_attempts, job.attempt + 1)
-            )
-            return (
-                "SELECT pgcursus.retry(%s, %s::interval, %s, %s::int)",
-                job.receipt,
-                delay,
-                self.error,
-                limit,
-            )
+            limit = job.max_attempts if self.may_be_last else max(job.max_attempts, job.attempt + 1)
+            return ("SELECT pgcursus.retry(%s, %s::interval, %s, %s::int)", job.receipt, delay, self.error, limit)
         if self.action == "postpone":
             return "SELECT pgcursus.postpone(%s, %s::interval)", job.receipt, delay
         if self.action == "reject":
-            return (
-                "SELECT pgcursus.reject(%s::text, reason => %s::text)",
-                job.receipt,
-                self.error,
-            )
+            return ("SELECT pgcursus.reject(%s::text, reason => %s::text)", job.receipt, self.error)
         assert self.action
         return f"SELECT pgcursus.{self.action}(%s::text)", job.receipt

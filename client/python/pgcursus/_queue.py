@@ -12,41 +12,19 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from datetime import timedelta
 from typing import Any, ParamSpec, TypeVar, overload
 
-from ._database import (
-    AsyncDatabase,
-    Call,
-    Database,
-    Duration,
-    Row,
-    interval,
-    query,
-    query_async,
-    seconds,
-)
-from ._job import (
-    MAX_DELAY_SECONDS,
-    Job,
-    NewJob,
-    Outcome,
-    PermanentError,
-    RunningJob,
-    running_job,
-)
+from ._database import AsyncDatabase, Call, Database, Duration, Row, interval, query, query_async, seconds
+from ._job import MAX_DELAY_SECONDS, Job, NewJob, Outcome, PermanentError, RunningJob, running_job
 from ._task import Policy, Task, importable_name
 
 P = ParamSpec("P")
 R = TypeVar("R")
 
-DEFAULT_MAX_ATTEMPTS = (
-    12  # with the default backoff, the last one comes after about 35 minutes
-)
+DEFAULT_MAX_ATTEMPTS = 12  # with the default backoff, the last one comes after about 35 minutes
 
 CREATE_TOPIC = "SELECT pgcursus.create_topic(%s, settings => %s::text::jsonb, if_not_exists => true)"
 CONFIGURE = """SELECT pgcursus.configure_queue(%s, topic => %s, max_attempts => %s, backoff => %s, max_backoff => %s,
                                                ordered => %s)"""
-SCHEDULE = (
-    "SELECT pgcursus.schedule(%s, %s, %s, %s, payload => %s::text, event_type => %s)"
-)
+SCHEDULE = "SELECT pgcursus.schedule(%s, %s, %s, %s, payload => %s::text, event_type => %s)"
 SCHEDULES = "SELECT name FROM pgcursus.schedules WHERE starts_with(name, %s)"
 PUBLISH = """
     SELECT pgcursus.publish(%s, key => j.key, payload => j.payload, event_type => j.task, headers => j.headers,
@@ -60,21 +38,13 @@ TAKE = """
 
 
 def text_of(value: object) -> str:
-    return (
-        value.decode() if isinstance(value, bytes) else str(value)
-    )  # the key of current_job() is bytes
+    return value.decode() if isinstance(value, bytes) else str(value)  # the key of current_job() is bytes
 
 
 def encode_header(name: str, value: object) -> object:
     if not isinstance(value, (str, bytes, type(None))):
-        raise TypeError(
-            f'invalid value for header "{name}": expected str, bytes or None, not {type(value).__name__}'
-        )
-    return (
-        {"base64": base64.b64encode(value).decode()}
-        if isinstance(value, bytes)
-        else value
-    )
+        raise TypeError(f'invalid value for header "{name}": expected str, bytes or None, not {type(value).__name__}')
+    return {"base64": base64.b64encode(value).decode()} if isinstance(value, bytes) else value
 
 
 class Queue:
@@ -97,58 +67,28 @@ class Queue:
         backoff: Duration | None = None,
         max_backoff: Duration | None = None,
         ordered: bool | None = None,
-        lifespan: Callable[
-            [], AbstractContextManager[Any] | AbstractAsyncContextManager[Any]
-        ] = contextlib.nullcontext,
-        around_enqueue: Callable[
-            [list[NewJob]], AbstractContextManager[Any]
-        ] = contextlib.nullcontext,
-        around_job: Callable[
-            [RunningJob], AbstractContextManager[Any]
-        ] = contextlib.nullcontext,
+        lifespan: Callable[[], AbstractContextManager[Any] | AbstractAsyncContextManager[Any]] = contextlib.nullcontext,
+        around_enqueue: Callable[[list[NewJob]], AbstractContextManager[Any]] = contextlib.nullcontext,
+        around_job: Callable[[RunningJob], AbstractContextManager[Any]] = contextlib.nullcontext,
     ) -> None:
         Policy(timeout or 0, max_attempts, backoff, max_backoff)  # validates them
         self.name, self.group, self.timeout = name, group or name, timeout
-        self.max_attempts, self.backoff, self.max_backoff, self.ordered = (
-            max_attempts,
-            backoff,
-            max_backoff,
-            ordered,
-        )
-        self.lifespan, self.around_enqueue, self.around_job = (
-            lifespan,
-            around_enqueue,
-            around_job,
-        )
+        self.max_attempts, self.backoff, self.max_backoff, self.ordered = (max_attempts, backoff, max_backoff, ordered)
+        self.lifespan, self.around_enqueue, self.around_job = (lifespan, around_enqueue, around_job)
         self.tasks: dict[str, Task[..., Any]] = {}
         self.schedules: dict[str, Call] = {}  # the statements that store them, by name
 
     def create(self, db: Database) -> None:
         """Creates the topic for this group alone if it is missing, and stores the queue's settings and schedules."""
-        is_new = not query(
-            db, "SELECT 1 FROM pgcursus.topics WHERE topic = %s", self.name
-        )
-        has_policy = query(
-            db, 'SELECT 1 FROM pgcursus.queue_configs WHERE "group" = %s', self.group
-        )
+        is_new = not query(db, "SELECT 1 FROM pgcursus.topics WHERE topic = %s", self.name)
+        has_policy = query(db, 'SELECT 1 FROM pgcursus.queue_configs WHERE "group" = %s', self.group)
         if is_new:
             settings = json.dumps({"pgcursus.declared.queues": [self.group]})
             query(db, CREATE_TOPIC, self.name, settings)
-        topic = (
-            self.name if is_new else None
-        )  # with an old topic, it would restart a deleted queue and repeat its jobs
+        topic = self.name if is_new else None  # with an old topic, it would restart a deleted queue and repeat its jobs
         attempts = self.max_attempts or (None if has_policy else DEFAULT_MAX_ATTEMPTS)
         backoff, max_backoff = interval(self.backoff), interval(self.max_backoff)
-        query(
-            db,
-            CONFIGURE,
-            self.group,
-            topic,
-            attempts,
-            backoff,
-            max_backoff,
-            self.ordered,
-        )
+        query(db, CONFIGURE, self.group, topic, attempts, backoff, max_backoff, self.ordered)
         for (name,) in query(db, SCHEDULES, self.schedule_prefix):
             if name not in self.schedules:
                 query(db, "SELECT pgcursus.unschedule(%s)", name)
@@ -172,38 +112,24 @@ class Queue:
     ) -> Callable[[Callable[P, R]], Task[P, R]]:
         ...
 
-    def task(
-        self, function: Any = None, /, *, name: str | None = None, **limits: Any
-    ) -> Any:
+    def task(self, function: Any = None, /, *, name: str | None = None, **limits: Any) -> Any:
         """A decorator that declares a task. `name` defaults to the function's module and name."""
         policy = Policy(**limits)
 
         def declare(function: Callable[P, R]) -> Task[P, R]:
             task = Task(self, name or importable_name(function), function, policy)
             if task.name in self.tasks:
-                raise ValueError(
-                    f'queue "{self.name}" already has a task "{task.name}"'
-                )
+                raise ValueError(f'queue "{self.name}" already has a task "{task.name}"')
             for parameter in inspect.signature(function).parameters.values():
-                if parameter.kind in (
-                    parameter.POSITIONAL_ONLY,
-                    parameter.VAR_POSITIONAL,
-                ):
-                    raise TypeError(
-                        f'parameter "{parameter}" of task "{task.name}" cannot be passed by name'
-                    )
+                if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
+                    raise TypeError(f'parameter "{parameter}" of task "{task.name}" cannot be passed by name')
             self.tasks[task.name] = task
             return task
 
         return declare(function) if function else declare
 
     def schedule(
-        self,
-        cron: str,
-        *,
-        time_zone: str = "UTC",
-        arguments: Mapping[str, Any] | None = None,
-        name: str | None = None,
+        self, cron: str, *, time_zone: str = "UTC", arguments: Mapping[str, Any] | None = None, name: str | None = None
     ) -> Callable[[Callable[P, R]], Task[P, R]]:
         """A decorator for a task or a function, which runs with `arguments` at the times of a cron expression.
 
@@ -214,26 +140,12 @@ class Queue:
             task = function if isinstance(function, Task) else self.task(function)
             full_name = self.schedule_prefix + task.name + (f":{name}" if name else "")
             if task.queue is not self:
-                raise ValueError(
-                    f'task "{task.name}" belongs to queue "{task.queue.name}", not to "{self.name}"'
-                )
+                raise ValueError(f'task "{task.name}" belongs to queue "{task.queue.name}", not to "{self.name}"')
             if full_name in self.schedules:
-                raise ValueError(
-                    f'schedule "{full_name}" is declared twice: give each schedule of a task a name'
-                )
-            if not task.name.startswith(
-                "__main__."
-            ):  # only a module that a worker can import declares schedules
+                raise ValueError(f'schedule "{full_name}" is declared twice: give each schedule of a task a name')
+            if not task.name.startswith("__main__."):  # only a module that a worker can import declares schedules
                 job = task.prepare(**arguments or {})
-                self.schedules[full_name] = (
-                    SCHEDULE,
-                    full_name,
-                    self.name,
-                    cron,
-                    time_zone,
-                    job.payload,
-                    job.task,
-                )
+                self.schedules[full_name] = (SCHEDULE, full_name, self.name, cron, time_zone, job.payload, job.task)
             return task
 
         return declare
@@ -244,9 +156,7 @@ class Queue:
         with self.around_enqueue(jobs):
             return [self.job(id) for id, in query(db, *self.publish(jobs))]
 
-    async def enqueue_many_async(
-        self, db: AsyncDatabase, jobs: Iterable[NewJob]
-    ) -> list[Job]:
+    async def enqueue_many_async(self, db: AsyncDatabase, jobs: Iterable[NewJob]) -> list[Job]:
         jobs = list(jobs)
         with self.around_enqueue(jobs):
             return [self.job(id) for id, in await query_async(db, *self.publish(jobs))]
@@ -263,53 +173,25 @@ class Queue:
     def publish(self, jobs: list[NewJob]) -> Call:
         def encode(job: NewJob) -> dict[str, Any]:
             if job.topic != self.name:
-                raise ValueError(
-                    f'task "{job.task}" belongs to queue "{job.topic}", not to "{self.name}"'
-                )
-            headers = {
-                name: encode_header(name, value) for name, value in job.headers.items()
-            }
-            return vars(job) | {
-                "headers": headers or None,
-                "delay": job.delay.total_seconds() if job.delay else None,
-            }
+                raise ValueError(f'task "{job.task}" belongs to queue "{job.topic}", not to "{self.name}"')
+            headers = {name: encode_header(name, value) for name, value in job.headers.items()}
+            return vars(job) | {"headers": headers or None, "delay": job.delay.total_seconds() if job.delay else None}
 
-        return (
-            PUBLISH,
-            self.name,
-            json.dumps([encode(job) for job in jobs], default=text_of),
-        )
+        return (PUBLISH, self.name, json.dumps([encode(job) for job in jobs], default=text_of))
 
-    def take(
-        self, count: int, lease: timedelta | None = None, is_concurrent: bool = False
-    ) -> Call:
+    def take(self, count: int, lease: timedelta | None = None, is_concurrent: bool = False) -> Call:
         """The statement whose rows running_job() converts."""
         return TAKE, self.group, self.name, count, lease, is_concurrent
 
     def running_job(self, row: Row) -> RunningJob:
         id, task, attempt, max_attempts, key, payload, headers, receipt = row
         limit = self.policy_of(task).max_attempts or max_attempts
-        key, payload = (
-            None if value is None else bytes(value) for value in (key, payload)
-        )
+        key, payload = (None if value is None else bytes(value) for value in (key, payload))
         headers = {
-            name: base64.b64decode(value["base64"])
-            if isinstance(value, dict)
-            else value
+            name: base64.b64decode(value["base64"]) if isinstance(value, dict) else value
             for name, value in json.loads(headers or "{}").items()
         }
-        return RunningJob(
-            self.group,
-            self.name,
-            id,
-            task,
-            attempt,
-            limit,
-            key,
-            payload,
-            headers,
-            receipt,
-        )
+        return RunningJob(self.group, self.name, id, task, attempt, limit, key, payload, headers, receipt)
 
     def find_task(self, name: str | None) -> Task[..., Any] | None:
         return self.tasks.get(name or "")
@@ -322,48 +204,28 @@ class Queue:
         if policy.backoff is None and policy.max_backoff is None:
             return outcome.call(job)
         # The curve of the queue's backoff: it doubles, with up to a quarter of jitter.
-        first = next(
-            seconds(value)
-            for value in (policy.backoff, self.backoff, 1)
-            if value is not None
-        )
-        cap = next(
-            seconds(v)
-            for v in (policy.max_backoff, self.max_backoff, max(3600, first))
-            if v is not None
-        )
-        delay = min(
-            first * 2 ** min(job.attempt - 1, 62), max(first, cap * 0.8)
-        ) * random.uniform(1, 1.25)
+        first = next(seconds(value) for value in (policy.backoff, self.backoff, 1) if value is not None)
+        cap = next(seconds(v) for v in (policy.max_backoff, self.max_backoff, max(3600, first)) if v is not None)
+        delay = min(first * 2 ** min(job.attempt - 1, 62), max(first, cap * 0.8)) * random.uniform(1, 1.25)
         return outcome.call(job, min(delay, cap, MAX_DELAY_SECONDS))
 
     def decode(self, job: RunningJob) -> dict[str, Any]:
         try:
             arguments = json.loads(job.payload or b"{}")
         except (ValueError, RecursionError) as error:
-            raise PermanentError(
-                f"invalid job: the payload is not JSON: {error}"
-            ) from None
+            raise PermanentError(f"invalid job: the payload is not JSON: {error}") from None
         if not isinstance(arguments, dict):
             raise PermanentError("invalid job: the payload is not a JSON object")
         return arguments
 
     @contextlib.contextmanager
-    def running(
-        self, job: RunningJob
-    ) -> Iterator[tuple[Task[..., Any], dict[str, Any]]]:
+    def running(self, job: RunningJob) -> Iterator[tuple[Task[..., Any], dict[str, Any]]]:
         """Surrounds an attempt, and yields its task and arguments."""
         if not job.task:
-            raise PermanentError(
-                "invalid job: the record has no event type, which names the task"
-            )
+            raise PermanentError("invalid job: the record has no event type, which names the task")
         arguments, task = self.decode(job), self.find_task(job.task)
-        if (
-            task is None
-        ):  # not permanent: during a deployment, a newer worker may know it
-            raise LookupError(
-                f'queue "{self.name}" has no task {json.dumps(job.task[:200], ensure_ascii=False)}'
-            )
+        if task is None:  # not permanent: during a deployment, a newer worker may know it
+            raise LookupError(f'queue "{self.name}" has no task {json.dumps(job.task[:200], ensure_ascii=False)}')
         token = running_job.set(job)
         try:
             with self.around_job(job):

@@ -29,9 +29,7 @@ from ._job import Outcome, RunningJob, log
 from ._queue import Queue
 from ._task import event_loop
 
-CANCEL_REQUEST_CODE = (
-    80877102  # https://www.postgresql.org/docs/current/protocol-message-formats.html
-)
+CANCEL_REQUEST_CODE = 80877102  # https://www.postgresql.org/docs/current/protocol-message-formats.html
 
 
 class Attempt:
@@ -42,47 +40,29 @@ class Attempt:
     def __init__(self) -> None:
         self.interruption: Outcome | None = None
         self.tasks: weakref.WeakSet[asyncio.Task[Any]] = weakref.WeakSet()
-        self.processes: list[
-            Callable[[], bool]
-        ] = []  # each tells whether one is still running
+        self.processes: list[Callable[[], bool]] = []  # each tells whether one is still running
 
     def run(self, function: Callable[..., Any], *arguments: Any) -> Any:
         return function(*arguments)  # has_threads() finds this frame
 
     def has_threads(self) -> bool:
         """The threads of anyio belong to no executor, but they have entered the job's context."""
-        frames = [
-            frame
-            for top in sys._current_frames().values()
-            for frame, _ in traceback.walk_stack(top)
-        ]
-        values = [
-            value
-            for frame in frames
-            if frame.f_code.co_name == "run"
-            for value in list(frame.f_locals.values())
-        ]
+        frames = [frame for top in sys._current_frames().values() for frame, _ in traceback.walk_stack(top)]
+        values = [value for frame in frames if frame.f_code.co_name == "run" for value in list(frame.f_locals.values())]
         try:
             for value in values:
-                if (
-                    type(value) is contextvars.Context
-                    and value.get(current_attempt) is self
-                ):
+                if type(value) is contextvars.Context and value.get(current_attempt) is self:
                     value.run(int)
         except RuntimeError:  # it is entered
             return True
         return any(value is self for value in values)
 
     def has_work(self) -> bool:
-        others = [not task.done() for task in self.tasks] + [
-            is_running() for is_running in self.processes
-        ]
+        others = [not task.done() for task in self.tasks] + [is_running() for is_running in self.processes]
         return (self.interruption is not None and any(others)) or self.has_threads()
 
 
-current_attempt: contextvars.ContextVar[Attempt] = contextvars.ContextVar(
-    "current_attempt"
-)
+current_attempt: contextvars.ContextVar[Attempt] = contextvars.ContextVar("current_attempt")
 
 
 def track_work(loop: Any) -> None:
@@ -90,9 +70,7 @@ def track_work(loop: Any) -> None:
     create_task, run_in_executor = loop.create_task, loop.run_in_executor
 
     def tracked_task(*arguments: Any, **options: Any) -> Any:
-        current_attempt.get(Attempt()).tasks.add(
-            task := create_task(*arguments, **options)
-        )
+        current_attempt.get(Attempt()).tasks.add(task := create_task(*arguments, **options))
         return task
 
     def tracked_call(executor: Any, func: Any, *arguments: Any) -> Any:
@@ -105,9 +83,7 @@ def track_work(loop: Any) -> None:
 
     async def tracked_process(start: Any, *arguments: Any, **options: Any) -> Any:
         transport, protocol = await start(*arguments, **options)
-        current_attempt.get(Attempt()).processes.append(
-            lambda: transport.get_returncode() is None
-        )
+        current_attempt.get(Attempt()).processes.append(lambda: transport.get_returncode() is None)
         return transport, protocol
 
     loop.create_task, loop.run_in_executor = tracked_task, tracked_call
@@ -118,15 +94,9 @@ def track_work(loop: Any) -> None:
 class Runner:
     def __init__(self, queues: list[Queue], worker: socket.socket) -> None:
         self.queues = {queue.name: queue for queue in queues}
-        self.worker, self.receiver, self.send_lock = (
-            worker,
-            _channel.Receiver(worker),
-            threading.Lock(),
-        )
+        self.worker, self.receiver, self.send_lock = (worker, _channel.Receiver(worker), threading.Lock())
         self.loop = event_loop()
-        self.functions: asyncio.Queue[
-            RunningJob | None
-        ] = asyncio.Queue()  # None ends the process
+        self.functions: asyncio.Queue[RunningJob | None] = asyncio.Queue()  # None ends the process
         self.attempts: dict[str, Attempt] = {}  # by receipt
         self.is_closed, self.pid = asyncio.Event(), os.getpid()
 
@@ -137,9 +107,7 @@ class Runner:
         lifespan = self.loop.create_task(self.live())
         lifespan.add_done_callback(lambda _: self.functions.put_nowait(None))
         while True:
-            asyncio.set_event_loop(
-                self.loop
-            )  # a function may have called asyncio.run()
+            asyncio.set_event_loop(self.loop)  # a function may have called asyncio.run()
             job = self.loop.run_until_complete(self.functions.get())
             if job is None:
                 return lifespan.result()
@@ -152,12 +120,8 @@ class Runner:
 
     async def live(self) -> None:
         async with contextlib.AsyncExitStack() as stack:
-            for lifespan in dict.fromkeys(
-                queue.lifespan for queue in self.queues.values()
-            ):
-                if isinstance(
-                    context := lifespan(), contextlib.AbstractAsyncContextManager
-                ):
+            for lifespan in dict.fromkeys(queue.lifespan for queue in self.queues.values()):
+                if isinstance(context := lifespan(), contextlib.AbstractAsyncContextManager):
                     await stack.enter_async_context(context)
                 else:
                     stack.enter_context(context)
@@ -165,9 +129,7 @@ class Runner:
             await self.is_closed.wait()
 
     def send(self, *message: object) -> None:
-        with self.send_lock, contextlib.suppress(
-            ConnectionError
-        ):  # without a worker, the lifeline ends the process
+        with self.send_lock, contextlib.suppress(ConnectionError):  # without a worker, the lifeline ends the process
             self.worker.sendall(_channel.encode(*message))
 
     def receive(self) -> None:
@@ -176,9 +138,7 @@ class Runner:
                 self.start(subject, is_coroutine=value)
             elif attempt := self.attempts.get(subject):
                 attempt.interruption = value
-                self.loop.call_soon(
-                    attempt.task.cancel
-                )  # after its first step, or it would not report
+                self.loop.call_soon(attempt.task.cancel)  # after its first step, or it would not report
         if self.receiver.is_closed:
             self.loop.remove_reader(self.worker)
             self.is_closed.set()
@@ -187,9 +147,7 @@ class Runner:
         job._report = functools.partial(self.send, "acknowledged", job.receipt)
         if is_coroutine:
             attempt = self.attempts[job.receipt] = Attempt()
-            attempt.task = self.loop.create_task(
-                self.run_coroutine(job, attempt), name=str(job)
-            )
+            attempt.task = self.loop.create_task(self.run_coroutine(job, attempt), name=str(job))
         else:
             self.functions.put_nowait(job)
 
@@ -235,21 +193,13 @@ def cancel_on_asyncpg(connection: Any) -> None:
 
 def cancel_statements() -> None:
     """Sends a cancel request for each connection of this process, wherever the application keeps it."""
-    names = (
-        ("psycopg", "BaseConnection"),
-        ("psycopg2.extensions", "connection"),
-        ("asyncpg", "Connection"),
-    )
+    names = (("psycopg", "BaseConnection"), ("psycopg2.extensions", "connection"), ("asyncpg", "Connection"))
     classes = {getattr(sys.modules.get(module), name, None) for module, name in names}
     gc.unfreeze()
     for value in gc.get_objects():
         with contextlib.suppress(Exception):
-            if classes.intersection(
-                type(value).__mro__
-            ):  # isinstance() would evaluate lazy objects
-                cancel_on_asyncpg(value) if hasattr(
-                    value, "fetchrow"
-                ) else value.cancel()
+            if classes.intersection(type(value).__mro__):  # isinstance() would evaluate lazy objects
+                cancel_on_asyncpg(value) if hasattr(value, "fetchrow") else value.cancel()
 
 
 def die_with(lifeline: socket.socket) -> None:
@@ -277,29 +227,16 @@ def die_with(lifeline: socket.socket) -> None:
 
 def serve(queues: list[Queue], descriptors: str) -> None:
     """The main function of the process. `descriptors` is the value of SLOT_VARIABLE."""
-    worker, lifeline = (
-        socket.socket(fileno=int(number)) for number in descriptors.split(",")
-    )
+    worker, lifeline = (socket.socket(fileno=int(number)) for number in descriptors.split(","))
     for end in worker, lifeline:
         end.set_inheritable(False)
-        end.setblocking(
-            True
-        )  # whatever the application has passed to socket.setdefaulttimeout()
-    for number in (
-        signal.SIGTERM,
-        signal.SIGINT,
-    ):  # systemd signals all processes, but the worker decides
+        end.setblocking(True)  # whatever the application has passed to socket.setdefaulttimeout()
+    for number in (signal.SIGTERM, signal.SIGINT):  # systemd signals all processes, but the worker decides
         signal.signal(number, lambda *_: None)
     # A task must still be able to terminate the processes that it forks.
-    os.register_at_fork(
-        after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    )
+    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)  # a kill would discard the buffer
-    if (
-        "gevent.monkey" not in sys.modules
-    ):  # the copy of a greenlet's process would continue the task
-        threading.Thread(
-            target=die_with, args=[lifeline], name="pgcursus-lifeline", daemon=True
-        ).start()
+    if "gevent.monkey" not in sys.modules:  # the copy of a greenlet's process would continue the task
+        threading.Thread(target=die_with, args=[lifeline], name="pgcursus-lifeline", daemon=True).start()
     Runner(queues, worker).run()

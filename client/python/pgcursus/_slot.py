@@ -24,66 +24,35 @@ EXIT_SECONDS = 5  # for a process without jobs to leave its lifespan and exit
 
 def initial_state() -> tuple[str, dict[str, str]]:
     """The directory and the environment at the start. A script such as manage.py may change them before this import."""
-    script = getattr(
-        sys.modules["__main__"], "__file__", ""
-    )  # the argument, joined to that directory
+    script = getattr(sys.modules["__main__"], "__file__", "")  # the argument, joined to that directory
     is_relative = sys.argv[0] in sys.orig_argv and script.endswith(os.sep + sys.argv[0])
     variables = {}
-    with contextlib.suppress(OSError), open(
-        "/proc/self/environ", "rb"
-    ) as file:  # setproctitle() may have erased it
-        variables = dict(
-            entry.partition("=")[::2]
-            for entry in os.fsdecode(file.read()).split("\0")
-            if "=" in entry
-        )
-    return script.removesuffix(
-        sys.argv[0]
-    ) if is_relative else os.getcwd(), variables or dict(os.environ)
+    with contextlib.suppress(OSError), open("/proc/self/environ", "rb") as file:  # setproctitle() may have erased it
+        variables = dict(entry.partition("=")[::2] for entry in os.fsdecode(file.read()).split("\0") if "=" in entry)
+    return script.removesuffix(sys.argv[0]) if is_relative else os.getcwd(), variables or dict(os.environ)
 
 
-COMMAND, (DIRECTORY, ENVIRONMENT) = [
-    sys.executable,
-    *sys.orig_argv[1:],
-], initial_state()
+COMMAND, (DIRECTORY, ENVIRONMENT) = [sys.executable, *sys.orig_argv[1:]], initial_state()
 
 
 class Slot:
-    def __init__(
-        self,
-        guard: subprocess.Popen[bytes],
-        on_readable: Callable[[], None],
-        start_timeout: float,
-    ) -> None:
+    def __init__(self, guard: subprocess.Popen[bytes], on_readable: Callable[[], None], start_timeout: float) -> None:
         self.loop, self.guard = asyncio.get_running_loop(), guard
         self.socket, their_socket = socket.socketpair()
-        (
-            self.lifeline,
-            their_lifeline,
-        ) = socket.socketpair()  # the process kills itself when this is closed
+        (self.lifeline, their_lifeline) = socket.socketpair()  # the process kills itself when this is closed
         with their_socket, their_lifeline:
             descriptors = their_socket.fileno(), their_lifeline.fileno()
-            options: dict[str, Any] = {
-                "stdin": subprocess.DEVNULL,
-                "pass_fds": descriptors,
-                "start_new_session": True,
-            }
+            options: dict[str, Any] = {"stdin": subprocess.DEVNULL, "pass_fds": descriptors, "start_new_session": True}
             environment = ENVIRONMENT | {SLOT_VARIABLE: "%d,%d" % descriptors}
-            self.process = subprocess.Popen(
-                COMMAND, cwd=DIRECTORY, env=environment, **options
-            )
+            self.process = subprocess.Popen(COMMAND, cwd=DIRECTORY, env=environment, **options)
         self.deadline: float | None = None
         self.set_deadline(math.inf)
         self.socket.setblocking(False)
         self.receiver, self.unsent = _channel.Receiver(self.socket), bytearray()
         self.loop.add_reader(self.socket, on_readable)
-        self.is_ready = (
-            self.is_killed
-        ) = self.is_closed = self.has_run_coroutines = self.has_send_failed = False
+        self.is_ready = self.is_killed = self.is_closed = self.has_run_coroutines = self.has_send_failed = False
         self.job_count = 0
-        self.kill_at = (
-            time.monotonic() + start_timeout
-        )  # if the process has not started, or not ended by itself
+        self.kill_at = time.monotonic() + start_timeout  # if the process has not started, or not ended by itself
 
     def send(self, *message: object) -> None:
         self.unsent += _channel.encode(*message)
@@ -94,9 +63,7 @@ class Slot:
         try:
             del self.unsent[: self.socket.send(self.unsent)]
         except OSError as error:
-            if not isinstance(
-                error, BlockingIOError
-            ):  # the process is ending, which has_ended() notices
+            if not isinstance(error, BlockingIOError):  # the process is ending, which has_ended() notices
                 self.unsent.clear()
                 self.has_send_failed = True
         if self.unsent:
@@ -114,17 +81,13 @@ class Slot:
         """The watchdog kills the session at `deadline`, or when the worker ends. None: it has ended."""
         if deadline != self.deadline and self.guard.stdin:
             self.deadline = deadline
-            with contextlib.suppress(
-                BrokenPipeError
-            ):  # Worker.check_progress() reports that
+            with contextlib.suppress(BrokenPipeError):  # Worker.check_progress() reports that
                 self.guard.stdin.write(f"{self.process.pid} {deadline}\n".encode())
 
     def close(self) -> None:
         """Lets a process without jobs exit."""
         if not self.is_closed:
-            self.is_closed, self.kill_at = True, time.monotonic() + (
-                EXIT_SECONDS if self.is_ready else 0
-            )
+            self.is_closed, self.kill_at = True, time.monotonic() + (EXIT_SECONDS if self.is_ready else 0)
             self.socket.shutdown(socket.SHUT_WR)
 
     def kill(self) -> None:
@@ -137,9 +100,7 @@ class Slot:
     def has_ended(self) -> bool:
         if time.monotonic() >= self.kill_at:
             _watchdog.kill_session(self.process.pid)
-        return (
-            self.process.poll() is not None
-        )  # not the socket's end: a process that a task has forked may hold it
+        return self.process.poll() is not None  # not the socket's end: a process that a task has forked may hold it
 
     def remove(self) -> None:
         _watchdog.kill_session(self.process.pid)

@@ -36,23 +36,12 @@ class Policy:
 
     def __post_init__(self) -> None:
         for name in "timeout", "backoff", "max_backoff":
-            value, kind = (
-                getattr(self, name),
-                "positive" if name == "timeout" else "non-negative",
-            )
-            is_duration = (
-                isinstance(value, (int, float, timedelta)) and seconds(value) >= 0
-            )
+            value, kind = (getattr(self, name), "positive" if name == "timeout" else "non-negative")
+            is_duration = isinstance(value, (int, float, timedelta)) and seconds(value) >= 0
             if value is not None and not (is_duration and (value or name != "timeout")):
-                raise ValueError(
-                    f"invalid {name} {value!r}: expected a {kind} number of seconds or a timedelta"
-                )
-        if self.max_attempts is not None and not (
-            type(self.max_attempts) is int and 1 <= self.max_attempts <= 10000
-        ):
-            raise ValueError(
-                f"invalid max_attempts {self.max_attempts!r}: expected an integer from 1 to 10000"
-            )
+                raise ValueError(f"invalid {name} {value!r}: expected a {kind} number of seconds or a timedelta")
+        if self.max_attempts is not None and not (type(self.max_attempts) is int and 1 <= self.max_attempts <= 10000):
+            raise ValueError(f"invalid max_attempts {self.max_attempts!r}: expected an integer from 1 to 10000")
 
 
 @functools.cache
@@ -60,9 +49,7 @@ def event_loop() -> asyncio.AbstractEventLoop:
     """The loop of this process for all its lifetime, because pools and clients stay bound to their first loop."""
     with warnings.catch_warnings(), contextlib.suppress(RuntimeError):
         warnings.simplefilter("ignore", DeprecationWarning)
-        if not (
-            loop := asyncio.get_event_loop()
-        ).is_closed():  # the application may have used it during its import
+        if not (loop := asyncio.get_event_loop()).is_closed():  # the application may have used it during its import
             return loop
     return asyncio.new_event_loop()
 
@@ -77,16 +64,8 @@ async def finish_call(result: Any) -> Any:
 
 
 def finish_call_now(result: Any) -> Any:
-    is_unfinished = (
-        inspect.isawaitable(result)
-        or inspect.isgenerator(result)
-        or inspect.isasyncgen(result)
-    )
-    return (
-        event_loop().run_until_complete(finish_call(result))
-        if is_unfinished
-        else result
-    )
+    is_unfinished = inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result)
+    return event_loop().run_until_complete(finish_call(result)) if is_unfinished else result
 
 
 def importable_name(function: Any) -> str:
@@ -98,11 +77,7 @@ def importable_name(function: Any) -> str:
         folder, names = file.parent, [file.stem]
         while (folder / "__init__.py").exists():
             folder, names = folder.parent, [folder.name, *names]
-        module = (
-            ".".join(names)
-            if file.suffix == ".py" and folder.samefile(".")
-            else "__main__"
-        )
+        module = ".".join(names) if file.suffix == ".py" and folder.samefile(".") else "__main__"
         module = main.__spec__.name if main.__spec__ else module  # python -m
     return f"{module}.{function.__qualname__}"
 
@@ -142,56 +117,31 @@ class Task(Generic[P, R]):
         changes = {name: value for name, value in changes.items() if value is not None}
         if at is not None or delay is not None:
             changes |= {"at": at, "after": interval(delay)}
-        return dataclasses.replace(
-            self, headers={**self.headers, **(headers or {})}, **changes
-        )
+        return dataclasses.replace(self, headers={**self.headers, **(headers or {})}, **changes)
 
     def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> NewJob:
         """Returns a job for Queue.enqueue_many(). Raises TypeError unless the arguments fit and are JSON."""
-        payload, headers = json.dumps(self.encode(args, kwargs), allow_nan=False), dict(
-            self.headers
-        )
-        return NewJob(
-            self.queue.name,
-            self.name,
-            payload,
-            headers,
-            self.key,
-            self.idempotency_key,
-            self.at,
-            self.after,
-        )
+        payload, headers = json.dumps(self.encode(args, kwargs), allow_nan=False), dict(self.headers)
+        return NewJob(self.queue.name, self.name, payload, headers, self.key, self.idempotency_key, self.at, self.after)
 
     def enqueue(self, db: Database, /, *args: P.args, **kwargs: P.kwargs) -> Job:
         """Adds a job in the current transaction of `db`. Raises TypeError unless the arguments fit and are JSON."""
-        return self.queue.enqueue_many(
-            self.checked(db), [self.prepare(*args, **kwargs)]
-        )[0]
+        return self.queue.enqueue_many(self.checked(db), [self.prepare(*args, **kwargs)])[0]
 
-    async def enqueue_async(
-        self, db: AsyncDatabase, /, *args: P.args, **kwargs: P.kwargs
-    ) -> Job:
-        return (
-            await self.queue.enqueue_many_async(
-                self.checked(db), [self.prepare(*args, **kwargs)]
-            )
-        )[0]
+    async def enqueue_async(self, db: AsyncDatabase, /, *args: P.args, **kwargs: P.kwargs) -> Job:
+        return (await self.queue.enqueue_many_async(self.checked(db), [self.prepare(*args, **kwargs)]))[0]
 
     # The remaining methods are internal to the package.
 
     def checked(self, db: Any) -> Any:
         """A forgotten connection would otherwise be reported as a missing argument of the task."""
         if isinstance(db, (str, int, float, list, dict)):
-            raise TypeError(
-                f'expected a connection as the first argument for "{self.name}", not {type(db).__name__}'
-            )
+            raise TypeError(f'expected a connection as the first argument for "{self.name}", not {type(db).__name__}')
         return db
 
     def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         if self.name.startswith("__main__."):
-            raise ValueError(
-                f'no worker can know task "{self.name}": import it from a module, or give it a name'
-            )
+            raise ValueError(f'no worker can know task "{self.name}": import it from a module, or give it a name')
         signature = inspect.signature(self.function)
         signature.bind(*args, **kwargs)
         return dict(zip(signature.parameters, args)) | kwargs

@@ -32,11 +32,7 @@ def main() -> None:
     while True:
         wait = min([*deadlines.values(), time.monotonic() + 1]) - time.monotonic()
         if not select.select([sys.stdin], [], [], max(0, wait))[0]:
-            for leader in [
-                leader
-                for leader, deadline in deadlines.items()
-                if deadline <= time.monotonic()
-            ]:
+            for leader in [leader for leader, deadline in deadlines.items() if deadline <= time.monotonic()]:
                 kill_session(leader)
                 deadlines[leader] = math.inf
         elif data := os.read(sys.stdin.fileno(), 65536):
@@ -47,11 +43,7 @@ def main() -> None:
                     deadlines[int(name)] = float(value)
         else:
             break
-    time.sleep(
-        max(
-            0, min(GRACE_SECONDS, min(deadlines.values(), default=0) - time.monotonic())
-        )
-    )
+    time.sleep(max(0, min(GRACE_SECONDS, min(deadlines.values(), default=0) - time.monotonic())))
     for leader in deadlines:
         kill_session(leader)
 

@@ -7,15 +7,7 @@ from typing import Any
 
 import pytest
 
-from ._database import (
-    AsyncDatabase,
-    Database,
-    Duration,
-    Row,
-    interval,
-    query,
-    query_async,
-)
+from ._database import AsyncDatabase, Database, Duration, Row, interval, query, query_async
 from ._job import Outcome, RunningJob
 from ._queue import Queue
 
@@ -34,10 +26,7 @@ class AsyncJobRunner:
         """
         done: list[RunningJob] = []
         while True:
-            await self.query(
-                "SELECT pgcursus.relay_outbox(clock_timestamp() + %s::interval)",
-                interval(after),
-            )
+            await self.query("SELECT pgcursus.relay_outbox(clock_timestamp() + %s::interval)", interval(after))
             for queue in self.queues:
                 if rows := await self.query(*queue.take(1)):
                     break
@@ -47,14 +36,8 @@ class AsyncJobRunner:
             try:
                 await self.run(queue, job)
             except Exception as error:
-                with contextlib.suppress(
-                    Exception
-                ):  # the task's error may have aborted the transaction
-                    await self.query(
-                        *queue.settle(
-                            job, dataclasses.replace(Outcome.of(job, error), delay=0)
-                        )
-                    )
+                with contextlib.suppress(Exception):  # the task's error may have aborted the transaction
+                    await self.query(*queue.settle(job, dataclasses.replace(Outcome.of(job, error), delay=0)))
                 raise
             if not job.is_acknowledged:
                 await self.query(*queue.settle(job, Outcome("acknowledge")))
@@ -90,9 +73,7 @@ def run_jobs(pgcursus_db: Database, pgcursus_queues: list[Queue]) -> JobRunner:
 
 
 @pytest.fixture
-def run_jobs_async(
-    pgcursus_db: AsyncDatabase, pgcursus_queues: list[Queue]
-) -> AsyncJobRunner:
+def run_jobs_async(pgcursus_db: AsyncDatabase, pgcursus_queues: list[Queue]) -> AsyncJobRunner:
     """`await run_jobs_async(after=0)` is run_jobs for a test with an asynchronous connection."""
     return AsyncJobRunner(pgcursus_db, pgcursus_queues)
 
@@ -105,9 +86,7 @@ class DjangoFixtures:
 
         query(connection, "SELECT pgcursus.set_test_database()")
         yield connection
-        if (
-            not connection.in_atomic_block
-        ):  # the test has committed, and Django empties only its own tables
+        if not connection.in_atomic_block:  # the test has committed, and Django empties only its own tables
             query(connection, "SELECT pgcursus.reset_topics()")
 
 
@@ -115,17 +94,11 @@ class OtherFixtures:
     @pytest.fixture
     def pgcursus_db(self) -> Database:
         """The test's connection to a test database. Override it."""
-        pytest.fail(
-            "run_jobs needs pytest-django, or your own fixtures pgcursus_db and pgcursus_queues"
-        )
+        pytest.fail("run_jobs needs pytest-django, or your own fixtures pgcursus_db and pgcursus_queues")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.pluginmanager.register(
-        DjangoFixtures()
-        if config.pluginmanager.hasplugin("django")
-        else OtherFixtures()
-    )
+    config.pluginmanager.register(DjangoFixtures() if config.pluginmanager.hasplugin("django") else OtherFixtures())
 
 
 @pytest.fixture

@@ -24,9 +24,7 @@ def load_queues() -> list[Queue]:
             for part in pkgutil.iter_modules(getattr(module, "__path__", [])):
                 if not part.name.startswith(("test", "conftest", "__")):
                     importlib.import_module(f"{module.__name__}.{part.name}")
-    backends = [
-        backend for backend in tasks.task_backends.all() if isinstance(backend, Backend)
-    ]
+    backends = [backend for backend in tasks.task_backends.all() if isinstance(backend, Backend)]
     return [queue for backend in backends for queue in backend.job_queues.values()]
 
 
@@ -49,9 +47,7 @@ def schedule(cron: str, **options: Any) -> Callable[[T], T]:
 
         if not hasattr(task, "get_backend"):
             raise TypeError(f"{task!r} is not a task: put @schedule above @task")
-        if isinstance(
-            backend := task.get_backend(), Backend
-        ):  # the settings of a test may have another
+        if isinstance(backend := task.get_backend(), Backend):  # the settings of a test may have another
             queue = backend.job_queues[task.queue_name]
             queue.schedule(cron, **options)(queue.wrap(task))
         return task

@@ -45,21 +45,11 @@ class Backend(BaseTaskBackend):
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)
-        names = params.get(
-            "QUEUES", [tasks.DEFAULT_TASK_QUEUE_NAME]
-        )  # self.queues has lost their order
+        names = params.get("QUEUES", [tasks.DEFAULT_TASK_QUEUE_NAME])  # self.queues has lost their order
         if not names:
-            raise ImproperlyConfigured(
-                f'QUEUES of task backend "{alias}" must name at least one queue'
-            )
-        hooks = {
-            name: lazy_hook(path)
-            for name in HOOKS
-            if isinstance(path := self.options.get(name), str)
-        }
-        self.job_queues = {
-            name: DjangoQueue(alias, name, **self.options | hooks) for name in names
-        }
+            raise ImproperlyConfigured(f'QUEUES of task backend "{alias}" must name at least one queue')
+        hooks = {name: lazy_hook(path) for name in HOOKS if isinstance(path := self.options.get(name), str)}
+        self.job_queues = {name: DjangoQueue(alias, name, **self.options | hooks) for name in names}
 
     def as_task(self, task: Any) -> Task[..., Any]:
         self.validate_task(task)
@@ -70,20 +60,12 @@ class Backend(BaseTaskBackend):
                 "assign the result of using() to a global variable in the module of the task"
             )
         at = task.run_after
-        return declared.using(
-            at=timezone.make_aware(at) if at and timezone.is_naive(at) else at
-        )
+        return declared.using(at=timezone.make_aware(at) if at and timezone.is_naive(at) else at)
 
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
         job = self.as_task(task).enqueue(connection, *args, **kwargs)
         arguments = normalize_json({"args": args, "kwargs": kwargs})
-        result = task_result(
-            task,
-            job.id,
-            arguments,
-            status=base.TaskResultStatus.READY,
-            enqueued_at=timezone.now(),
-        )
+        result = task_result(task, job.id, arguments, status=base.TaskResultStatus.READY, enqueued_at=timezone.now())
         signals.task_enqueued.send(type(self), task_result=result)
         return result
 
@@ -106,28 +88,16 @@ class DjangoQueue(Queue):
     def find_task(self, name: str | None) -> Task[..., Any] | None:
         """The name comes from a record, so it must not import a module, or select a task of another queue."""
         if name and name not in self.tasks:
-            for value in list(
-                getattr(
-                    sys.modules.get(name.rpartition(".")[0]), "__dict__", {}
-                ).values()
-            ):
-                is_task = issubclass(
-                    type(value), base.Task
-                )  # isinstance() would evaluate lazy objects
-                if is_task and (value.module_path, value.backend, value.queue_name) == (
-                    name,
-                    self.alias,
-                    self.name,
-                ):
+            for value in list(getattr(sys.modules.get(name.rpartition(".")[0]), "__dict__", {}).values()):
+                is_task = issubclass(type(value), base.Task)  # isinstance() would evaluate lazy objects
+                if is_task and (value.module_path, value.backend, value.queue_name) == (name, self.alias, self.name):
                     self.tasks[name] = self.wrap(value)
         return super().find_task(name)
 
     def decode(self, job: RunningJob) -> dict[str, Any]:
         arguments = {"args": [], "kwargs": {}} | super().decode(job)
         if [type(value) for value in arguments.values()] != [list, dict]:
-            raise PermanentError(
-                'invalid job: the payload of a task of Django is {"args": [...], "kwargs": {...}}'
-            )
+            raise PermanentError('invalid job: the payload of a task of Django is {"args": [...], "kwargs": {...}}')
         return arguments
 
     def run(self, job: RunningJob) -> None:
@@ -145,9 +115,7 @@ class DjangoQueue(Queue):
             try:
                 await super().run_async(job)
             finally:
-                await sync_to_async(
-                    lambda: connection.in_atomic_block or connections.close_all()
-                )()
+                await sync_to_async(lambda: connection.in_atomic_block or connections.close_all())()
 
 
 def clean_connections() -> None:
@@ -157,9 +125,7 @@ def clean_connections() -> None:
     for each in connections.all(initialized_only=True):
         if each.in_atomic_block:
             del connections[each.alias]
-            raise RuntimeError(
-                f'the task has left an atomic block open on database "{each.alias}"'
-            )
+            raise RuntimeError(f'the task has left an atomic block open on database "{each.alias}"')
 
 
 @dataclasses.dataclass(frozen=True)
@@ -176,22 +142,16 @@ class DjangoTask(Task[..., Any]):
     def run(self, arguments: dict[str, Any]) -> None:
         result, context = self.start(arguments)
         try:
-            value = finish_call_now(
-                self.declaration.call(*context, *result.args, **result.kwargs)
-            )
+            value = finish_call_now(self.declaration.call(*context, *result.args, **result.kwargs))
         except BaseException as error:
             finish(result, None, error)
             raise
         finish(result, value, None)
 
     async def run_async(self, arguments: dict[str, Any]) -> None:
-        result, context = await sync_to_async(self.start)(
-            arguments
-        )  # signal receivers may use the database
+        result, context = await sync_to_async(self.start)(arguments)  # signal receivers may use the database
         try:
-            value = await finish_call(
-                self.declaration.acall(*context, *result.args, **result.kwargs)
-            )
+            value = await finish_call(self.declaration.acall(*context, *result.args, **result.kwargs))
         except BaseException as error:
             await sync_to_async(finish)(result, None, error)
             raise
@@ -201,56 +161,25 @@ class DjangoTask(Task[..., Any]):
         """Returns the TaskResult, and the arguments that precede the job's own."""
         job, now = current_job(), timezone.now()
         # Django counts the attempts by the list of workers.
-        fields = {
-            "started_at": now,
-            "last_attempted_at": now,
-            "worker_ids": [""] * job.attempt,
-        }
-        result = task_result(
-            self.declaration,
-            job.id,
-            arguments,
-            status=base.TaskResultStatus.RUNNING,
-            **fields,
-        )
+        fields = {"started_at": now, "last_attempted_at": now, "worker_ids": [""] * job.attempt}
+        result = task_result(self.declaration, job.id, arguments, status=base.TaskResultStatus.RUNNING, **fields)
         signals.task_started.send(Backend, task_result=result)
-        return (
-            result,
-            [base.TaskContext(task_result=result)]
-            if self.declaration.takes_context
-            else [],
-        )
+        return (result, [base.TaskContext(task_result=result)] if self.declaration.takes_context else [])
 
 
 def finish(result: Any, value: Any, error: BaseException | None) -> None:
-    if (
-        Outcome.of(current_job(), error).action == "postpone"
-    ):  # the job has not finished
+    if Outcome.of(current_job(), error).action == "postpone":  # the job has not finished
         return
-    status = (
-        base.TaskResultStatus.SUCCESSFUL
-        if error is None
-        else base.TaskResultStatus.FAILED
-    )
+    status = base.TaskResultStatus.SUCCESSFUL if error is None else base.TaskResultStatus.FAILED
     if error is not None:
         path = f"{type(error).__module__}.{type(error).__qualname__}"
-        result.errors.append(
-            base.TaskError(exception_class_path=path, traceback=describe(error))
-        )
-    for name, field in {
-        "status": status,
-        "finished_at": timezone.now(),
-        "_return_value": value,
-    }.items():
+        result.errors.append(base.TaskError(exception_class_path=path, traceback=describe(error)))
+    for name, field in {"status": status, "finished_at": timezone.now(), "_return_value": value}.items():
         object.__setattr__(result, name, field)  # a TaskResult is frozen
     signals.task_finished.send(Backend, task_result=result)
 
 
 def task_result(task: Any, id: int, arguments: dict[str, Any], **fields: Any) -> Any:
-    times = dict.fromkeys(
-        ["enqueued_at", "started_at", "last_attempted_at", "finished_at"]
-    )
+    times = dict.fromkeys(["enqueued_at", "started_at", "last_attempted_at", "finished_at"])
     fields = times | {"errors": [], "worker_ids": []} | fields
-    return base.TaskResult(
-        task=task, id=str(id), backend=task.backend, **arguments, **fields
-    )
+    return base.TaskResult(task=task, id=str(id), backend=task.backend, **arguments, **fields)

@@ -16,11 +16,7 @@ from pgcursus.django import load_queues
 def connect() -> Any:
     """Lets the database backend connect, so that its credentials and the application's signal receivers apply."""
     wrapper = connections.create_connection(DEFAULT_DB_ALIAS)
-    options = {
-        name: value
-        for name, value in wrapper.settings_dict["OPTIONS"].items()
-        if name != "pool"
-    }
+    options = {name: value for name, value in wrapper.settings_dict["OPTIONS"].items() if name != "pool"}
     wrapper.settings_dict = wrapper.settings_dict | {"OPTIONS": DEFAULTS | options}
     wrapper.connect()
     return wrapper.connection
@@ -30,17 +26,8 @@ class Command(BaseCommand):
     help = "Runs the tasks of the pgcursus backends until SIGTERM or SIGINT."
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument(
-            "modules",
-            nargs="*",
-            metavar="MODULE",
-            help="a further module that declares tasks",
-        )
-        parser.add_argument(
-            "--database",
-            metavar="DSN",
-            help="a connection string or URL (the default database)",
-        )
+        parser.add_argument("modules", nargs="*", metavar="MODULE", help="a further module that declares tasks")
+        parser.add_argument("--database", metavar="DSN", help="a connection string or URL (the default database)")
         add_worker_arguments(parser)
 
     def handle(self, *_: Any, **arguments: Any) -> None:
@@ -50,9 +37,7 @@ class Command(BaseCommand):
             for module in arguments["modules"]:
                 importlib.import_module(module)
             if not (queues := load_queues()):
-                raise CommandError(
-                    'the setting TASKS has no queue with the backend "pgcursus.django.backend.Backend"'
-                )
+                raise CommandError('the setting TASKS has no queue with the backend "pgcursus.django.backend.Backend"')
             connections.close_all()
             return queues
 
