@@ -1,8 +1,8 @@
 """The worker's own connections, and the ways to specify them. No message here contains a password."""
 
 import asyncio
+import dataclasses
 import functools
-import math
 import pkgutil
 import re
 import threading
@@ -10,7 +10,7 @@ import time
 import urllib.parse
 from collections.abc import Callable
 from concurrent.futures import Future
-from queue import Queue
+from queue import SimpleQueue
 from typing import Any, TypeAlias
 
 import psycopg
@@ -18,31 +18,45 @@ from psycopg.conninfo import conninfo_to_dict
 from psycopg.errors import ReadOnlySqlTransaction
 from psycopg.rows import tuple_row
 
-from ._database import Row
+from ._database import Call, Row
 from ._job import log
 
 Connector: TypeAlias = Callable[[], psycopg.Connection[Any]]  # connects with the credentials that are valid now
 
 # Without these, a server that has disappeared would block a connection for many minutes.
-DEFAULTS: dict[str, Any] = {"connect_timeout": 5, "keepalives_idle": 10, "tcp_user_timeout": 15000}
-DEFAULTS |= {"fallback_application_name": "pgcursus worker", "client_encoding": "utf8"}
+DEFAULTS: dict[str, Any] = {
+    "connect_timeout": 5,
+    "keepalives_idle": 10,
+    "tcp_user_timeout": 15000,
+    "fallback_application_name": "pgcursus worker",
+    "client_encoding": "utf8",
+}
 # The parameters of a URL for asyncpg, and those of libpq that replace them.
-ASYNCPG_PARAMETERS = {"ssl": "sslmode", "database": "dbname", "timeout": "connect_timeout"}
-ASYNCPG_PARAMETERS |= dict.fromkeys(["command_timeout", "statement_cache_size", "prepared_statement_cache_size"], "")
+RENAMED_PARAMETERS = {"ssl": "sslmode", "database": "dbname", "timeout": "connect_timeout"}
+IGNORED_PARAMETERS = {"command_timeout", "statement_cache_size", "prepared_statement_cache_size"}
 INVALID_DSN = "invalid connection string (not shown, because it may contain a password)"
+LOCK_TIMEOUT_MS = 500
+
+URL = re.compile(
+    r"""postgres(?:ql)?(?:\+\w+)?://                  # SQLAlchemy names its driver
+        (?:(?P<user>[^:/?\[]*)
+           (?::(?P<password>(?:(?!\?\w+=).)*))?@)?   # up to the last @ before the parameters
+        (?P<rest>.*)""",
+    re.VERBOSE | re.DOTALL,
+)
 
 
 def parse_dsn(dsn: str) -> dict[str, Any]:
     """Accepts a connection string or URI of libpq, or a URL of SQLAlchemy. Raises ValueError."""
-    credentials: dict[str, str] = {}
-    # libpq would take a part of a password with an unquoted @ or / for the host, and show that in its errors.
-    if url := re.fullmatch(r"(?s)postgres(?:ql)?(?:\+\w+)?://(?:([^:/?\[]*)(?::((?:(?!\?\w+=).)*))?@)?(.*)", dsn):
-        user, password, rest = url.groups()
-        address, _, options = rest.partition("?")
-        pairs = [pair.partition("=")[::2] for pair in options.split("&") if pair]
-        options = "&".join(f"{new}={value}" for name, value in pairs if (new := ASYNCPG_PARAMETERS.get(name, name)))
-        dsn = f"postgresql://{address}?{options}"
-        credentials = {k: urllib.parse.unquote(v) for k, v in {"user": user, "password": password}.items() if v}
+    credentials = {}
+    url = URL.fullmatch(dsn)
+    if url is not None:
+        # libpq would take a part of a password with an unquoted @ or / for the host, and show that in its errors.
+        for name in "user", "password":
+            if url[name]:
+                credentials[name] = urllib.parse.unquote(url[name])
+        address, _, options = url["rest"].partition("?")
+        dsn = f"postgresql://{address}?{options_for_libpq(options)}"
     try:
         parameters = DEFAULTS | credentials | conninfo_to_dict(dsn)
     except (psycopg.ProgrammingError, UnicodeError):
@@ -50,6 +64,16 @@ def parse_dsn(dsn: str) -> dict[str, Any]:
     if not re.fullmatch(r"[\d,]*", str(parameters.get("port", ""))):
         raise ValueError(INVALID_DSN)
     return parameters
+
+
+def options_for_libpq(options: str) -> str:
+    """Translates the query string of a URL."""
+    pairs = []
+    for pair in options.split("&"):
+        name, _, value = pair.partition("=")
+        if name and name not in IGNORED_PARAMETERS:
+            pairs.append(f"{RENAMED_PARAMETERS.get(name, name)}={value}")
+    return "&".join(pairs)
 
 
 def connector(source: str) -> Connector:
@@ -84,31 +108,41 @@ class Connection:
     """Every statement commits by itself and leaves no session state, so it may go through a transaction pooler."""
 
     def __init__(self, connect: Connector) -> None:
-        self.connect = connect
-        self.db: psycopg.Connection[Any] | None = None
-        self.sent_at, self.is_waiting = (0.0, False)  # for the last statement, on the monotonic clock
+        self.sent_at = time.monotonic()  # of the last statement
+        self._connect = connect
+        self._db: psycopg.Connection[Any] | None = None
+        self._is_waiting = False
+
+    @property
+    def is_open(self) -> bool:
+        return self._db is not None
+
+    @property
+    def unanswered_since(self) -> float | None:
+        return self.sent_at if self._is_waiting else None
 
     def open(self) -> psycopg.Connection[Any]:
-        if self.db is None:
+        if self._db is None:
             try:
-                self.db = self.connect()
-                self.db.commit()  # the application may have prepared the session
-                self.db.autocommit = True
-                self.db.add_notice_handler(lambda notice: log.warning("PostgreSQL: %s", notice.message_primary))
+                self._db = self._connect()
+                self._db.commit()  # the application may have prepared the session
+                self._db.autocommit = True
+                self._db.add_notice_handler(lambda notice: log.warning("PostgreSQL: %s", notice.message_primary))
             except Exception as error:
                 self.close()
                 raise Unavailable(redacted(error)) from None
-        return self.db
+        return self._db
 
-    def query(self, statement: Any, *parameters: object, lock_timeout_ms: int = 500) -> list[Row]:
-        """Raises Unavailable, or psycopg.Error if the call was rejected."""
+    def query(self, call: Call, lock_timeout_ms: int = LOCK_TIMEOUT_MS) -> list[Row]:
+        """Returns the rows of the last statement. Raises Unavailable, or psycopg.Error if the call was rejected."""
         db = self.open()
         settings = f"""SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = 10000;
                        SET LOCAL lock_timeout = {lock_timeout_ms};"""
-        self.sent_at, self.is_waiting = time.monotonic(), True
+        self.sent_at = time.monotonic()
+        self._is_waiting = True
         try:
             with psycopg.ClientCursor(db, row_factory=tuple_row) as cursor:
-                cursor.execute(settings + statement, parameters or None)
+                cursor.execute(settings + call.statement, call.parameters or None)
                 while cursor.nextset():
                     pass
                 return cursor.fetchall() if cursor.description else []
@@ -118,37 +152,57 @@ class Connection:
                 raise Unavailable(str(error).strip()) from None
             raise
         finally:
-            self.is_waiting = False
+            self._is_waiting = False
 
     def close(self) -> None:
-        db, self.db = self.db, None
+        db = self._db
+        self._db = None
         if db is not None:
             db.close()
+
+
+@dataclasses.dataclass(frozen=True)
+class Request:
+    call: Call
+    lock_timeout_ms: int
+    result: Future[list[Row]]
 
 
 class ThreadedConnection:
     """A Connection for a coroutine. Its thread does not keep the process alive, so nothing waits for the database."""
 
     def __init__(self, connect: Connector) -> None:
-        self.connection = Connection(connect)
-        self.requests: Queue[tuple[Callable[[], Any], Future[Any]]] = Queue()
-        self.unanswered_since = math.inf  # on the monotonic clock
-        threading.Thread(target=self.serve, name="pgcursus-queues", daemon=True).start()
+        self.unanswered_since: float | None = None  # on the monotonic clock, also across failed attempts to connect
+        self._connection = Connection(connect)
+        self._requests: SimpleQueue[Request] = SimpleQueue()
+        threading.Thread(target=self._serve, name="pgcursus-queues", daemon=True).start()
 
-    def serve(self) -> None:
-        for function, future in iter(self.requests.get, None):
-            if future.set_running_or_notify_cancel():
-                try:
-                    future.set_result(function())
-                except Exception as error:
-                    future.set_exception(error)
+    @property
+    def sent_at(self) -> float:
+        """When the last statement was sent."""
+        return self._connection.sent_at
 
-    async def query(self, *call: Any, **options: Any) -> list[Row]:
-        self.unanswered_since = min(self.unanswered_since, time.monotonic())
-        future: Future[list[Row]] = Future()
-        self.requests.put((functools.partial(self.connection.query, *call, **options), future))
+    async def query(self, call: Call, lock_timeout_ms: int = LOCK_TIMEOUT_MS) -> list[Row]:
+        if self.unanswered_since is None:
+            self.unanswered_since = time.monotonic()
+        request = Request(call, lock_timeout_ms, Future())
+        self._requests.put(request)
         try:
-            return await asyncio.wrap_future(future)
+            return await asyncio.wrap_future(request.result)
         finally:
-            if future.done() and self.connection.db:
-                self.unanswered_since = math.inf
+            if request.result.done() and self._connection.is_open:
+                self.unanswered_since = None
+
+    def close(self) -> None:
+        """Leaves the connection open if the thread may still be using it."""
+        if self.unanswered_since is None:
+            self._connection.close()
+
+    def _serve(self) -> None:
+        while True:
+            request = self._requests.get()
+            if request.result.set_running_or_notify_cancel():
+                try:
+                    request.result.set_result(self._connection.query(request.call, request.lock_timeout_ms))
+                except Exception as error:
+                    request.result.set_exception(error)

@@ -4,9 +4,10 @@ Statements have `%s` placeholders, which are translated for the driver. Paramete
 drivers convert alike, so JSON travels as text.
 """
 
-import importlib.resources
+import dataclasses
+import importlib
 import inspect
-import re
+from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any, TypeAlias
 
@@ -19,11 +20,22 @@ Database: TypeAlias = Any
 AsyncDatabase: TypeAlias = Any
 Duration: TypeAlias = float | timedelta  # a number is in seconds
 Row: TypeAlias = tuple[Any, ...]
-Call: TypeAlias = tuple[Any, ...]  # a statement, followed by its parameters
+
+
+@dataclasses.dataclass(frozen=True)
+class Call:
+    statement: str
+    parameters: Sequence[object] = ()
+
+    def then(self, other: "Call") -> "Call":
+        """Both statements in one transaction. Only the worker's own connections can run the result."""
+        return Call(f"{self.statement}; {other.statement}", [*self.parameters, *other.parameters])
 
 
 def interval(duration: Duration | None) -> timedelta | None:
-    return duration if duration is None or isinstance(duration, timedelta) else timedelta(seconds=duration)
+    if duration is None or isinstance(duration, timedelta):
+        return duration
+    return timedelta(seconds=duration)
 
 
 def seconds(duration: Duration) -> float:
@@ -51,18 +63,32 @@ def query(db: Database, statement: str, *parameters: object) -> list[Row]:
     if hasattr(db, "get_bind"):  # an SQLAlchemy Session
         db = db.connection()
     if hasattr(db, "exec_driver_sql"):  # an SQLAlchemy Connection
-        if parameters:
-            text = importlib.import_module("sqlalchemy").text(numbered(statement, "(:p{})"))
-            result = db.execute(text, {f"p{number}": value for number, value in enumerate(parameters, 1)})
-        else:
-            result = db.exec_driver_sql(statement, execution_options={"no_parameters": True})
-        return [tuple(row) for row in result] if result.returns_rows else []
+        return query_sqlalchemy(db, statement, parameters)
     if not hasattr(db, "cursor"):  # the message omits the value, which may be a URL with a password
         raise TypeError(f"expected a connection or a session as the first argument, not {type(db).__name__}")
-    with db.cursor(row_factory=tuple_row) if isinstance(db, psycopg.Connection) else db.cursor() as cursor:
-        cursor.execute(for_cursor(cursor, statement) if parameters else statement, parameters or None)
+    return query_cursor(db, statement, parameters)
+
+
+def query_sqlalchemy(connection: Any, statement: str, parameters: Sequence[object]) -> list[Row]:
+    if parameters:
+        text = importlib.import_module("sqlalchemy").text(numbered(statement, "(:p{})"))
+        result = connection.execute(text, {f"p{number}": value for number, value in enumerate(parameters, 1)})
+    else:
+        result = connection.exec_driver_sql(statement, execution_options={"no_parameters": True})
+    return [tuple(row) for row in result] if result.returns_rows else []
+
+
+def query_cursor(connection: Any, statement: str, parameters: Sequence[object]) -> list[Row]:
+    """For the DB-API (PEP 249): psycopg, psycopg2 and Django."""
+    is_psycopg = isinstance(connection, psycopg.Connection)
+    options = {"row_factory": tuple_row} if is_psycopg else {}
+    with connection.cursor(**options) as cursor:
+        if parameters:
+            cursor.execute(for_cursor(cursor, statement), parameters)
+        else:
+            cursor.execute(statement, None)
         rows = cursor.fetchall() if cursor.description else []
-        return [tuple(row.values() if isinstance(row, dict) else row) for row in rows]
+    return [tuple(row.values()) if isinstance(row, dict) else tuple(row) for row in rows]
 
 
 async def query_async(db: AsyncDatabase, statement: str, *parameters: object) -> list[Row]:
@@ -82,30 +108,3 @@ async def query_async(db: AsyncDatabase, statement: str, *parameters: object) ->
         connection = await db.connection() if hasattr(db, "get_bind") else db
         rows = await connection.run_sync(query, statement, *parameters)
     return rows
-
-
-def has_schema(db: Database) -> bool:
-    return bool(query(db, "SELECT 1 FROM pg_catalog.pg_namespace WHERE nspname = 'pgcursus_internal'"))
-
-
-def install_schema(db: Database) -> None:
-    """Installs the SQL schema, or upgrades an older one. Either needs its owner, or the owner of the database.
-
-    A newer schema stays as it is, because it keeps the functions that this package calls. An upgrade fails while
-    brokers of the older version are running.
-    """
-    file = importlib.resources.files("pgcursus").joinpath("schema.sql")
-    if not file.is_file() and has_schema(db):  # in a source tree, the file appears when the package is built
-        return
-    script = file.read_text("utf-8")
-    installed = query(  # every role can read the definition of this view
-        db,
-        """SELECT pg_catalog.pg_get_viewdef(c.oid), pg_catalog.pg_has_role(c.relowner, 'USAGE')
-             FROM pg_catalog.pg_class c
-             JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
-            WHERE n.nspname = 'pgcursus_internal' AND c.relname = 'applied_migrations'""",
-    )
-    history, is_owner = installed[0] if installed else ("", False)
-    ours, theirs = (max(map(int, re.findall(r"migrations/(\d+)_", text)), default=0) for text in (script, history))
-    if ours > theirs or (ours == theirs and is_owner):  # the script also repairs a restored or copied database
-        query(db, script)

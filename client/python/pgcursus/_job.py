@@ -4,16 +4,14 @@ import contextlib
 import contextvars
 import dataclasses
 import logging
-import traceback
 from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta, timezone
-from typing import Any, Literal, TypeAlias
+from typing import Literal, TypeAlias
 
-from ._database import AsyncDatabase, Call, Database, Duration, interval, query, query_async, seconds
+from ._database import AsyncDatabase, Database, Duration, query, query_async, seconds
 
 log = logging.getLogger("pgcursus")
 
-MAX_ERROR_CHARACTERS = 4000  # what retry() and reject() keep
 MAX_DELAY_SECONDS = 365 * 86400  # what retry() and postpone() accept
 
 Headers: TypeAlias = dict[str, str | bytes | None]  # bytes: not text that PostgreSQL can store
@@ -21,7 +19,9 @@ Headers: TypeAlias = dict[str, str | bytes | None]  # bytes: not text that Postg
 
 def bounded(delay: Duration) -> timedelta:
     """A delay is often computed, for example from a Retry-After time that has passed."""
-    return timedelta(seconds=min(seconds(delay), MAX_DELAY_SECONDS) if seconds(delay) > 0 else 0)
+    if seconds(delay) > 0:
+        return timedelta(seconds=min(seconds(delay), MAX_DELAY_SECONDS))
+    return timedelta(0)
 
 
 class PermanentError(Exception):
@@ -105,11 +105,14 @@ class RunningJob(Job):
     headers: Headers
     receipt: str
     is_acknowledged: bool = False
-    _report: Callable[[bool], object] = dataclasses.field(default=bool, repr=False, compare=False)
+    # Tells the worker about each change of is_acknowledged.
+    _on_acknowledgement: Callable[[bool], None] | None = dataclasses.field(default=None, repr=False, compare=False)
 
     def __str__(self) -> str:
-        task = self.task if self.task is None or self.task.isprintable() else repr(self.task)
-        return f"job {self.id} ({task!s:.200}, queue {self.topic}, attempt {self.attempt})"
+        task = str(self.task)
+        if not task.isprintable():
+            task = repr(task)
+        return f"job {self.id} ({task:.200}, queue {self.topic}, attempt {self.attempt})"
 
     @property
     def scheduled_at(self) -> datetime | None:
@@ -135,15 +138,19 @@ class RunningJob(Job):
     @contextlib.contextmanager
     def _acknowledging(self) -> Iterator[None]:
         """Tells the worker first, because it would take the end of the lease for its loss."""
-        before, self.is_acknowledged = self.is_acknowledged, True
-        self._report(True)
+        was_acknowledged = self.is_acknowledged
+        self._set_acknowledged(True)
         try:
             yield
         except BaseException:
-            self.is_acknowledged = before
+            self._set_acknowledged(was_acknowledged)
             raise
-        finally:
-            self._report(self.is_acknowledged)
+        self._set_acknowledged(True)  # again, so that the worker knows when the statement has ended
+
+    def _set_acknowledged(self, is_acknowledged: bool) -> None:
+        self.is_acknowledged = is_acknowledged
+        if self._on_acknowledgement is not None:
+            self._on_acknowledgement(is_acknowledged)
 
 
 running_job: contextvars.ContextVar[RunningJob] = contextvars.ContextVar("running_job")
@@ -155,45 +162,3 @@ def current_job() -> RunningJob:
         return running_job.get()
     except LookupError:
         raise RuntimeError("no job is running: the task was not called by a worker or by run_jobs()") from None
-
-
-def describe(error: BaseException) -> str:
-    """The message comes first, because lists of jobs show only the beginning."""
-    text = "".join(traceback.format_exception_only(error) + traceback.format_exception(error))
-    text = text.replace("\0", "\\0").encode(errors="backslashreplace").decode()  # valid as PostgreSQL text
-    return text[:MAX_ERROR_CHARACTERS]
-
-
-@dataclasses.dataclass(frozen=True)
-class Outcome:
-    """How an attempt ended. `action` names the SQL function that settles it, or is None if the task has done so."""
-
-    action: Literal["acknowledge", "release", "postpone", "retry", "reject"] | None
-    error: str | None = None
-    delay: Duration | None = None
-    may_be_last: bool = True  # False: another job may have caused the failure, so it must not dead-letter this one
-
-    @classmethod
-    def of(cls, job: RunningJob, error: BaseException | None) -> "Outcome":
-        if error is None:
-            return cls(None if job.is_acknowledged else "acknowledge")
-        cause: Any = error
-        while type(cause).__name__.endswith("ExceptionGroup"):  # from a TaskGroup; the first error has ended it
-            cause = cause.exceptions[0]
-        if isinstance(cause, Postpone):
-            return cls("postpone", delay=cause.delay)
-        action: Literal["reject", "retry"] = "reject" if isinstance(cause, PermanentError) else "retry"
-        return cls(action, describe(error), cause.delay if isinstance(cause, RetryError) else None)
-
-    def call(self, job: RunningJob, backoff: float | None = None) -> Call:
-        """The statement that settles the job. `backoff` is the task's, in seconds; None: the queue's."""
-        delay = interval(backoff if self.delay is None else self.delay)
-        if self.action == "retry":
-            limit = job.max_attempts if self.may_be_last else max(job.max_attempts, job.attempt + 1)
-            return ("SELECT pgcursus.retry(%s, %s::interval, %s, %s::int)", job.receipt, delay, self.error, limit)
-        if self.action == "postpone":
-            return "SELECT pgcursus.postpone(%s, %s::interval)", job.receipt, delay
-        if self.action == "reject":
-            return ("SELECT pgcursus.reject(%s::text, reason => %s::text)", job.receipt, self.error)
-        assert self.action
-        return f"SELECT pgcursus.{self.action}(%s::text)", job.receipt

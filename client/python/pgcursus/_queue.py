@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import dataclasses
 import inspect
 import json
 import random
@@ -13,13 +14,16 @@ from datetime import timedelta
 from typing import Any, ParamSpec, TypeVar, overload
 
 from ._database import AsyncDatabase, Call, Database, Duration, Row, interval, query, query_async, seconds
-from ._job import MAX_DELAY_SECONDS, Job, NewJob, Outcome, PermanentError, RunningJob, running_job
+from ._job import MAX_DELAY_SECONDS, Headers, Job, NewJob, PermanentError, RunningJob, running_job
+from ._outcome import Outcome
 from ._task import Policy, Task, importable_name
 
 P = ParamSpec("P")
 R = TypeVar("R")
 
 DEFAULT_MAX_ATTEMPTS = 12  # with the default backoff, the last one comes after about 35 minutes
+DEFAULT_BACKOFF_SECONDS = 1
+DEFAULT_MAX_BACKOFF_SECONDS = 3600
 
 CREATE_TOPIC = "SELECT pgcursus.create_topic(%s, settings => %s::text::jsonb, if_not_exists => true)"
 CONFIGURE = """SELECT pgcursus.configure_queue(%s, topic => %s, max_attempts => %s, backoff => %s, max_backoff => %s,
@@ -44,7 +48,22 @@ def text_of(value: object) -> str:
 def encode_header(name: str, value: object) -> object:
     if not isinstance(value, (str, bytes, type(None))):
         raise TypeError(f'invalid value for header "{name}": expected str, bytes or None, not {type(value).__name__}')
-    return {"base64": base64.b64encode(value).decode()} if isinstance(value, bytes) else value
+    if isinstance(value, bytes):
+        return {"base64": base64.b64encode(value).decode()}
+    return value
+
+
+def decode_headers(text: str | None) -> Headers:
+    """Converts the column `headers` of take()."""
+    headers = {}
+    for name, value in json.loads(text or "{}").items():
+        headers[name] = base64.b64decode(value["base64"]) if isinstance(value, dict) else value
+    return headers
+
+
+def first_duration(*durations: Duration | None) -> float:
+    """The first that is not None, in seconds."""
+    return next(seconds(duration) for duration in durations if duration is not None)
 
 
 class Queue:
@@ -72,11 +91,18 @@ class Queue:
         around_job: Callable[[RunningJob], AbstractContextManager[Any]] = contextlib.nullcontext,
     ) -> None:
         Policy(timeout or 0, max_attempts, backoff, max_backoff)  # validates them
-        self.name, self.group, self.timeout = name, group or name, timeout
-        self.max_attempts, self.backoff, self.max_backoff, self.ordered = (max_attempts, backoff, max_backoff, ordered)
-        self.lifespan, self.around_enqueue, self.around_job = (lifespan, around_enqueue, around_job)
+        self.name = name
+        self.group = group or name
+        self.timeout = timeout
+        self.max_attempts = max_attempts
+        self.backoff = backoff
+        self.max_backoff = max_backoff
+        self.ordered = ordered
+        self.lifespan = lifespan
+        self.around_enqueue = around_enqueue
+        self.around_job = around_job
         self.tasks: dict[str, Task[..., Any]] = {}
-        self.schedules: dict[str, Call] = {}  # the statements that store them, by name
+        self._schedules: dict[str, Call] = {}  # the statements that store them, by name
 
     def create(self, db: Database) -> None:
         """Creates the topic for this group alone if it is missing, and stores the queue's settings and schedules."""
@@ -86,14 +112,24 @@ class Queue:
             settings = json.dumps({"pgcursus.declared.queues": [self.group]})
             query(db, CREATE_TOPIC, self.name, settings)
         topic = self.name if is_new else None  # with an old topic, it would restart a deleted queue and repeat its jobs
-        attempts = self.max_attempts or (None if has_policy else DEFAULT_MAX_ATTEMPTS)
-        backoff, max_backoff = interval(self.backoff), interval(self.max_backoff)
-        query(db, CONFIGURE, self.group, topic, attempts, backoff, max_backoff, self.ordered)
-        for (name,) in query(db, SCHEDULES, self.schedule_prefix):
-            if name not in self.schedules:
+        max_attempts = self.max_attempts
+        if max_attempts is None and not has_policy:
+            max_attempts = DEFAULT_MAX_ATTEMPTS
+        query(
+            db,
+            CONFIGURE,
+            self.group,
+            topic,
+            max_attempts,
+            interval(self.backoff),
+            interval(self.max_backoff),
+            self.ordered,
+        )
+        for (name,) in query(db, SCHEDULES, self._schedule_prefix):
+            if name not in self._schedules:
                 query(db, "SELECT pgcursus.unschedule(%s)", name)
-        for call in self.schedules.values():
-            query(db, *call)
+        for call in self._schedules.values():
+            query(db, call.statement, *call.parameters)
 
     @overload
     def task(self, function: Callable[P, R], /) -> Task[P, R]:
@@ -138,14 +174,17 @@ class Queue:
 
         def declare(function: Any) -> Any:
             task = function if isinstance(function, Task) else self.task(function)
-            full_name = self.schedule_prefix + task.name + (f":{name}" if name else "")
+            full_name = self._schedule_prefix + task.name
+            if name:
+                full_name += f":{name}"
             if task.queue is not self:
                 raise ValueError(f'task "{task.name}" belongs to queue "{task.queue.name}", not to "{self.name}"')
-            if full_name in self.schedules:
+            if full_name in self._schedules:
                 raise ValueError(f'schedule "{full_name}" is declared twice: give each schedule of a task a name')
             if not task.name.startswith("__main__."):  # only a module that a worker can import declares schedules
-                job = task.prepare(**arguments or {})
-                self.schedules[full_name] = (SCHEDULE, full_name, self.name, cron, time_zone, job.payload, job.task)
+                job = task.prepare(**(arguments or {}))
+                parameters = [full_name, self.name, cron, time_zone, job.payload, job.task]
+                self._schedules[full_name] = Call(SCHEDULE, parameters)
             return task
 
         return declare
@@ -154,62 +193,79 @@ class Queue:
         """Adds jobs from Task.prepare() with one statement, in this order and in the current transaction of `db`."""
         jobs = list(jobs)
         with self.around_enqueue(jobs):
-            return [self.job(id) for id, in query(db, *self.publish(jobs))]
+            return [self.job(id) for (id,) in query(db, PUBLISH, self.name, self._encode(jobs))]
 
     async def enqueue_many_async(self, db: AsyncDatabase, jobs: Iterable[NewJob]) -> list[Job]:
         jobs = list(jobs)
         with self.around_enqueue(jobs):
-            return [self.job(id) for id, in await query_async(db, *self.publish(jobs))]
+            return [self.job(id) for (id,) in await query_async(db, PUBLISH, self.name, self._encode(jobs))]
 
     def job(self, id: int) -> Job:
+        """Returns the handle for a stored `Job.id`."""
         return Job(self.group, self.name, id)
 
-    # The remaining methods are internal to the package.
-
     @property
-    def schedule_prefix(self) -> str:
+    def _schedule_prefix(self) -> str:
         return f"python:{self.group}:{self.name}:"
 
-    def publish(self, jobs: list[NewJob]) -> Call:
-        def encode(job: NewJob) -> dict[str, Any]:
+    # ---- jobs in the database
+
+    def _encode(self, jobs: list[NewJob]) -> str:
+        """The JSON array that PUBLISH reads."""
+        records = []
+        for job in jobs:
             if job.topic != self.name:
                 raise ValueError(f'task "{job.task}" belongs to queue "{job.topic}", not to "{self.name}"')
             headers = {name: encode_header(name, value) for name, value in job.headers.items()}
-            return vars(job) | {"headers": headers or None, "delay": job.delay.total_seconds() if job.delay else None}
+            delay = job.delay.total_seconds() if job.delay else None
+            records.append(vars(job) | {"headers": headers or None, "delay": delay})
+        return json.dumps(records, default=text_of)
 
-        return (PUBLISH, self.name, json.dumps([encode(job) for job in jobs], default=text_of))
+    def _take(self, count: int, lease: timedelta | None = None, is_concurrent: bool = False) -> Call:
+        """The statement whose rows _running_job() converts."""
+        return Call(TAKE, [self.group, self.name, count, lease, is_concurrent])
 
-    def take(self, count: int, lease: timedelta | None = None, is_concurrent: bool = False) -> Call:
-        """The statement whose rows running_job() converts."""
-        return TAKE, self.group, self.name, count, lease, is_concurrent
-
-    def running_job(self, row: Row) -> RunningJob:
+    def _running_job(self, row: Row) -> RunningJob:
         id, task, attempt, max_attempts, key, payload, headers, receipt = row
-        limit = self.policy_of(task).max_attempts or max_attempts
-        key, payload = (None if value is None else bytes(value) for value in (key, payload))
-        headers = {
-            name: base64.b64decode(value["base64"]) if isinstance(value, dict) else value
-            for name, value in json.loads(headers or "{}").items()
-        }
-        return RunningJob(self.group, self.name, id, task, attempt, limit, key, payload, headers, receipt)
+        return RunningJob(
+            group=self.group,
+            topic=self.name,
+            id=id,
+            task=task,
+            attempt=attempt,
+            max_attempts=self._policy_of(task).max_attempts or max_attempts,
+            key=None if key is None else bytes(key),  # psycopg2 returns a memoryview
+            payload=None if payload is None else bytes(payload),
+            headers=decode_headers(headers),
+            receipt=receipt,
+        )
 
-    def find_task(self, name: str | None) -> Task[..., Any] | None:
+    def _settle(self, job: RunningJob, outcome: Outcome) -> Call:
+        if outcome.delay is None:
+            outcome = dataclasses.replace(outcome, delay=self._backoff_of_task(job))
+        return outcome.call(job)
+
+    def _backoff_of_task(self, job: RunningJob) -> float | None:
+        """None unless the task has its own. Like the queue's, it doubles, and has up to a quarter of jitter."""
+        policy = self._policy_of(job.task)
+        if policy.backoff is None and policy.max_backoff is None:
+            return None
+        first = first_duration(policy.backoff, self.backoff, DEFAULT_BACKOFF_SECONDS)
+        cap = first_duration(policy.max_backoff, self.max_backoff, max(DEFAULT_MAX_BACKOFF_SECONDS, first))
+        doubled = first * 2.0 ** min(job.attempt - 1, 62)
+        without_jitter = min(doubled, max(first, cap * 0.8))  # so that the cap leaves room for the jitter
+        return min(without_jitter * random.uniform(1, 1.25), cap, MAX_DELAY_SECONDS)
+
+    # ---- running a job
+
+    def _find_task(self, name: str | None) -> Task[..., Any] | None:
         return self.tasks.get(name or "")
 
-    def policy_of(self, name: str | None) -> Policy:
-        return task.policy if (task := self.find_task(name)) else Policy()
+    def _policy_of(self, name: str | None) -> Policy:
+        task = self._find_task(name)
+        return Policy() if task is None else task.policy
 
-    def settle(self, job: RunningJob, outcome: Outcome) -> Call:
-        policy = self.policy_of(job.task)
-        if policy.backoff is None and policy.max_backoff is None:
-            return outcome.call(job)
-        # The curve of the queue's backoff: it doubles, with up to a quarter of jitter.
-        first = next(seconds(value) for value in (policy.backoff, self.backoff, 1) if value is not None)
-        cap = next(seconds(v) for v in (policy.max_backoff, self.max_backoff, max(3600, first)) if v is not None)
-        delay = min(first * 2 ** min(job.attempt - 1, 62), max(first, cap * 0.8)) * random.uniform(1, 1.25)
-        return outcome.call(job, min(delay, cap, MAX_DELAY_SECONDS))
-
-    def decode(self, job: RunningJob) -> dict[str, Any]:
+    def _decode(self, job: RunningJob) -> dict[str, Any]:
         try:
             arguments = json.loads(job.payload or b"{}")
         except (ValueError, RecursionError) as error:
@@ -219,11 +275,12 @@ class Queue:
         return arguments
 
     @contextlib.contextmanager
-    def running(self, job: RunningJob) -> Iterator[tuple[Task[..., Any], dict[str, Any]]]:
+    def _running(self, job: RunningJob) -> Iterator[tuple[Task[..., Any], dict[str, Any]]]:
         """Surrounds an attempt, and yields its task and arguments."""
         if not job.task:
             raise PermanentError("invalid job: the record has no event type, which names the task")
-        arguments, task = self.decode(job), self.find_task(job.task)
+        arguments = self._decode(job)
+        task = self._find_task(job.task)
         if task is None:  # not permanent: during a deployment, a newer worker may know it
             raise LookupError(f'queue "{self.name}" has no task {json.dumps(job.task[:200], ensure_ascii=False)}')
         token = running_job.set(job)
@@ -233,11 +290,11 @@ class Queue:
         finally:
             running_job.reset(token)
 
-    def run(self, job: RunningJob) -> None:
+    def _run(self, job: RunningJob) -> None:
         """Runs a job in this thread, and raises its error."""
-        with self.running(job) as (task, arguments):
-            task.run(arguments)
+        with self._running(job) as (task, arguments):
+            task._run(arguments)
 
-    async def run_async(self, job: RunningJob) -> None:
-        with self.running(job) as (task, arguments):
-            await task.run_async(arguments)
+    async def _run_async(self, job: RunningJob) -> None:
+        with self._running(job) as (task, arguments):
+            await task._run_async(arguments)

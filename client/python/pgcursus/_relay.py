@@ -4,7 +4,7 @@ That work is all in pgcursus.maintain(), which also chooses one of the workers f
 """
 
 import contextlib
-import math
+import enum
 import selectors
 import socket
 import threading
@@ -17,138 +17,202 @@ from psycopg import sql
 from psycopg.errors import InsufficientPrivilege, InvalidSchemaName, LockNotAvailable, UndefinedFunction
 
 from ._connection import Connection, Connector, Unavailable
+from ._database import Call
 from ._job import log
 from ._queue import SCHEDULES, Queue
 
 RECONNECT_SECONDS = 1
 CHECK_SECONDS = 5  # between attempts to listen, and between checks for a relay by a worker that may not be one
+LOCKED_SECONDS = 0.1  # after maintain() has met a lock
+MAX_POLL_SECONDS = 1  # between calls of maintain() by a relay that cannot listen
+
 MAINTAIN = "SELECT relay, extract(epoch FROM wait)::float8, channel, relayed, warning FROM pgcursus.maintain(%s)"
+STOP_MAINTAINING = "SELECT FROM pgcursus.maintain(%s, stop => true)"
 PRIVILEGE = """SELECT has_function_privilege('pgcursus.maintain(text, boolean)', 'EXECUTE'), pgcursus.relay_status(),
                       quote_ident(current_user)"""
 SETUP_HINT = 'run "python -m pgcursus setup", or Django\'s "migrate"'
-RELAYS = {"self": "no broker is running: this worker", "other": "another worker", "broker": "a broker"}
+
+
+class Relayer(enum.Enum):
+    """The values of the column `relay` of maintain()."""
+
+    BROKER = "broker"
+    THIS_WORKER = "self"
+    OTHER_WORKER = "other"
+
+
+RELAYER_NAMES = {
+    Relayer.BROKER: "a broker",
+    Relayer.THIS_WORKER: "no broker is running: this worker",
+    Relayer.OTHER_WORKER: "another worker",
+}
 
 
 class Relay(threading.Thread):
-    """Calls `wake` from its thread when a queue may have new jobs. Behind a pooler, it polls every `interval`."""
+    """Calls `wake` from its thread when a queue may have new jobs. Behind a pooler, it polls instead of listening."""
 
     def __init__(
-        self, connect: Connector, may_be_pooled: bool, queues: list[Queue], interval: float, wake: Callable[[], None]
+        self,
+        connect: Connector,
+        *,
+        may_be_pooled: bool,
+        queues: list[Queue],
+        poll_interval: float,
+        wake: Callable[[], None],
     ) -> None:
         super().__init__(name="pgcursus-relay", daemon=True)
-        self.connection, self.may_be_pooled = Connection(connect), may_be_pooled
-        self.queues, self.interval, self.wake = queues, interval, wake
-        self.stop_sender, self.stop_receiver = socket.socketpair()
-        self.is_stopping = self.may_maintain = False
-        self.id, self.relay = (str(uuid.uuid4()), "broker")  # the argument of maintain(), and its last result
-        self.channel: str | None = None  # on which publishers notify the relay
-        self.maintain_at = 0.0
         self.problem: str | None = None  # why new jobs do not reach the queues
+        self._connection = Connection(connect)
+        self._may_be_pooled = may_be_pooled
+        self._queues = queues
+        self._poll_interval = poll_interval
+        self._wake = wake
+        self._stop_sender, self._stop_receiver = socket.socketpair()
+        self._is_stopping = False
+        self._is_pooled = False
+        self._may_maintain = False
+        self._worker_id = str(uuid.uuid4())
+        self._relayer = Relayer.BROKER
+        self._relay_channel: str | None = None  # on which publishers notify the relay
+        self._is_notified = False  # on that channel, since the last call of maintain() began
+        self._maintain_at = time.monotonic()
+
+    @property
+    def unanswered_since(self) -> float | None:
+        return self._connection.unanswered_since
 
     def stop(self) -> None:
-        self.is_stopping = True
-        self.stop_sender.close()
+        self._is_stopping = True
+        self._stop_sender.close()
         self.join(1)
 
     def run(self) -> None:
-        while not self.is_stopping:
+        while not self._is_stopping:
             try:
-                self.serve()
+                self._serve()
             except Exception as error:
-                self.report(f"cannot listen for jobs or relay them: {error}")
-                self.connection.close()
+                self._report(f"cannot listen for jobs or relay them: {error}")
+                self._connection.close()
                 time.sleep(RECONNECT_SECONDS)
-        with contextlib.suppress(Unavailable, psycopg.Error):
-            if self.relay == "self" and self.connection.db:
-                self.connection.query("SELECT FROM pgcursus.maintain(%s, stop => true)", self.id)
-        self.connection.close()
+        if self._relayer is Relayer.THIS_WORKER and self._connection.is_open:
+            with contextlib.suppress(Unavailable, psycopg.Error):
+                self._connection.query(Call(STOP_MAINTAINING, [self._worker_id]))
+        self._connection.close()
 
-    def report(self, problem: str | None) -> None:
-        if problem and problem != self.problem:
+    def _report(self, problem: str | None) -> None:
+        if problem is not None and problem != self.problem:
             log.warning("%s", problem)
         self.problem = problem
 
-    def serve(self) -> None:
-        db = self.connection.open()
-        db.add_notify_handler(lambda notification: self.notice(notification.channel))
-        # A pooler reports a process ID of its own. In transaction mode, LISTEN would stay behind in its pool.
-        is_pooled = self.may_be_pooled and self.connection.query("SELECT pg_backend_pid()") != [(db.info.backend_pid,)]
-        if is_pooled:
+    def _serve(self) -> None:
+        """Works on one connection, until that fails or the worker stops."""
+        db = self._connection.open()
+        db.add_notify_handler(lambda notification: self._handle_notification(notification.channel))
+        self._is_pooled = self._may_be_pooled and self._detect_pooler()
+        if self._is_pooled:
             log.info("connected through a pooler: polling for jobs, because --listen-database is not set")
-        unheard = [] if is_pooled else self.queues
-        self.channel, self.maintain_at, listen_at = None, 0, 0.0
+        unheard = [] if self._is_pooled else self._queues
+        listen_at = time.monotonic()
+        self._relay_channel = None
+        self._maintain_at = time.monotonic()
         with selectors.DefaultSelector() as selector:
             selector.register(db.fileno(), selectors.EVENT_READ)
-            selector.register(self.stop_receiver, selectors.EVENT_READ)
-            while not self.is_stopping:
+            selector.register(self._stop_receiver, selectors.EVENT_READ)
+            while not self._is_stopping:
                 if unheard and time.monotonic() >= listen_at:
-                    unheard = [queue for queue in unheard if not self.listen(queue)]
+                    unheard = [queue for queue in unheard if not self._listen(queue)]
                     listen_at = time.monotonic() + CHECK_SECONDS
-                if time.monotonic() >= self.maintain_at:
-                    self.maintain(is_pooled)
-                if selector.select(max(0, min(self.maintain_at - time.monotonic(), CHECK_SECONDS))):
+                if self._seconds_until_maintenance() == 0:
+                    self._maintain()
+                if selector.select(min(self._seconds_until_maintenance(), CHECK_SECONDS)):
                     db.pgconn.consume_input()
                     for notification in iter(db.pgconn.notifies, None):
-                        self.notice(notification.relname.decode())
+                        self._handle_notification(notification.relname.decode())
 
-    def notice(self, channel: str) -> None:
-        if channel == self.channel:
-            self.maintain_at = 0
+    def _detect_pooler(self) -> bool:
+        """A pooler reports a process ID of its own. In transaction mode, LISTEN would stay behind in its pool."""
+        [(pid,)] = self._connection.query(Call("SELECT pg_backend_pid()"))
+        return bool(pid != self._connection.open().info.backend_pid)
+
+    # ---- listening
+
+    def _handle_notification(self, channel: str) -> None:
+        if channel == self._relay_channel:
+            self._is_notified = True
         else:
-            self.wake()
+            self._wake()
 
-    def listen(self, queue: Queue) -> bool:
+    def _listen(self, queue: Queue) -> bool:
         """Only saves time: without it, polling finds every job, and reports what is wrong with the queue."""
         try:
-            self.connection.query("SELECT pgcursus.listen(%s)", queue.name)
-            stored = self.connection.query(SCHEDULES, queue.schedule_prefix) if queue.schedules else []
+            self._connection.query(Call("SELECT pgcursus.listen(%s)", [queue.name]))
+            rows = self._connection.query(Call(SCHEDULES, [queue._schedule_prefix])) if queue._schedules else []
         except psycopg.Error:
             return False
-        for name in queue.schedules.keys() - {name for name, in stored}:
+        stored = {name for (name,) in rows}
+        for name in queue._schedules.keys() - stored:
             log.warning('schedule "%s" is declared, but not stored: %s', name, SETUP_HINT)
-        self.wake()
+        self._wake()
         return True
 
-    def maintain(self, is_pooled: bool) -> None:
-        self.maintain_at = math.inf  # unless a notification arrives meanwhile
+    # ---- standing in for a broker
+
+    def _seconds_until_maintenance(self) -> float:
+        if self._is_notified:
+            return 0
+        return max(0, self._maintain_at - time.monotonic())
+
+    def _maintain(self) -> None:
+        self._is_notified = False
         wait: float = CHECK_SECONDS
         try:
-            if self.may_maintain or self.check_privilege():
-                wait = self.step(is_pooled)
+            if not self._may_maintain:
+                self._check_privilege()
+            if self._may_maintain:
+                wait = self._call_maintain()
         except LockNotAvailable:
-            wait = 0.1
+            wait = LOCKED_SECONDS
         except (InvalidSchemaName, UndefinedFunction):
-            self.report(f"the schema pgcursus is missing or older than this package: {SETUP_HINT}")
+            self._report(f"the schema pgcursus is missing or older than this package: {SETUP_HINT}")
         except psycopg.Error as error:
-            self.may_maintain, wait = (not isinstance(error, InsufficientPrivilege), RECONNECT_SECONDS)
-            self.report(f"jobs are waiting, because no broker is running and relaying them failed: {error}")
-        self.maintain_at = min(self.maintain_at, time.monotonic() + wait)
+            self._may_maintain = not isinstance(error, InsufficientPrivilege)
+            wait = RECONNECT_SECONDS
+            self._report(f"jobs are waiting, because no broker is running and relaying them failed: {error}")
+        self._maintain_at = time.monotonic() + wait
 
-    def check_privilege(self) -> bool:
-        [(self.may_maintain, relay, role)] = self.connection.query(PRIVILEGE)
-        problem = (
+    def _check_privilege(self) -> None:
+        [(may_maintain, relay_status, role)] = self._connection.query(Call(PRIVILEGE))
+        self._may_maintain = may_maintain
+        if may_maintain or relay_status != "none":
+            self._report(None)
+            return
+        self._report(
             f"new jobs are waiting, because no broker is running and role {role} may not relay them: start a broker, "
             f'or run "GRANT EXECUTE ON FUNCTION pgcursus.maintain TO {role}" as the owner of the schema'
         )
-        self.report(problem if relay == "none" and not self.may_maintain else None)
-        return bool(self.may_maintain)
 
-    def step(self, is_pooled: bool) -> float:
-        """Returns the seconds until the next step."""
-        [(relay, wait, channel, relayed, warning)] = self.connection.query(MAINTAIN, self.id)
-        self.report(None)
-        if relayed:
-            self.wake()
+    def _call_maintain(self) -> float:
+        """Returns the seconds until the next call."""
+        [(relayer, wait, channel, relayed, warning)] = self._connection.query(Call(MAINTAIN, [self._worker_id]))
+        self._report(None)
+        if relayed > 0:
+            self._wake()
         if warning:
             log.warning("%s", warning)
-        if relay != self.relay:
-            self.relay = relay
-            log.info("%s relays jobs and does the housekeeping", RELAYS[relay])
-        if is_pooled:
-            return float(min(wait, self.interval, 1) if relay == "self" else wait)
-        if channel != self.channel:
-            for command, name in ("UNLISTEN", self.channel), ("LISTEN", channel):
-                if name:
-                    self.connection.query(f"{command} {sql.Identifier(name).as_string(self.connection.open())}")
-            self.channel, wait = channel, 0
+        if Relayer(relayer) is not self._relayer:
+            self._relayer = Relayer(relayer)
+            log.info("%s relays jobs and does the housekeeping", RELAYER_NAMES[self._relayer])
+        if self._is_pooled and self._relayer is Relayer.THIS_WORKER:
+            return min(float(wait), self._poll_interval, MAX_POLL_SECONDS)
+        if not self._is_pooled and channel != self._relay_channel:
+            self._change_relay_channel(channel)
+            return 0  # for the records that were published before LISTEN
         return float(wait)
+
+    def _change_relay_channel(self, channel: str | None) -> None:
+        db = self._connection.open()
+        if self._relay_channel is not None:
+            self._connection.query(Call(f"UNLISTEN {sql.Identifier(self._relay_channel).as_string(db)}"))
+        if channel is not None:
+            self._connection.query(Call(f"LISTEN {sql.Identifier(channel).as_string(db)}"))
+        self._relay_channel = channel

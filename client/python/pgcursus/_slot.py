@@ -7,105 +7,160 @@ run_worker() then finds SLOT_VARIABLE, and continues in _runner.py.
 
 import asyncio
 import contextlib
-import math
+import enum
 import os
 import socket
 import subprocess
 import sys
 import time
 from collections.abc import Callable
-from typing import Any
 
-from . import _channel, _watchdog
+from . import _channel
+from ._delivery import Delivery
+from ._watchdog import GRACE_SECONDS, Watchdog, kill_session
 
 SLOT_VARIABLE = "PGCURSUS_SLOT"  # the descriptors of the channel and of the lifeline
 EXIT_SECONDS = 5  # for a process without jobs to leave its lifespan and exit
 
 
-def initial_state() -> tuple[str, dict[str, str]]:
-    """The directory and the environment at the start. A script such as manage.py may change them before this import."""
-    script = getattr(sys.modules["__main__"], "__file__", "")  # the argument, joined to that directory
-    is_relative = sys.argv[0] in sys.orig_argv and script.endswith(os.sep + sys.argv[0])
+def initial_directory() -> str:
+    """A script such as manage.py may change the directory before it imports this module."""
+    script: str = getattr(sys.modules["__main__"], "__file__", "")  # the argument, joined to the initial directory
+    if sys.argv[0] in sys.orig_argv and script.endswith(os.sep + sys.argv[0]):
+        return script.removesuffix(sys.argv[0])
+    return os.getcwd()
+
+
+def initial_environment() -> dict[str, str]:
+    """A script may also change the environment."""
     variables = {}
-    with contextlib.suppress(OSError), open("/proc/self/environ", "rb") as file:  # setproctitle() may have erased it
-        variables = dict(entry.partition("=")[::2] for entry in os.fsdecode(file.read()).split("\0") if "=" in entry)
-    return script.removesuffix(sys.argv[0]) if is_relative else os.getcwd(), variables or dict(os.environ)
+    with contextlib.suppress(OSError), open("/proc/self/environ", "rb") as file:
+        for entry in os.fsdecode(file.read()).split("\0"):
+            name, separator, value = entry.partition("=")
+            if separator:
+                variables[name] = value
+    return variables or dict(os.environ)  # setproctitle() may have erased the original
 
 
-COMMAND, (DIRECTORY, ENVIRONMENT) = [sys.executable, *sys.orig_argv[1:]], initial_state()
+COMMAND = [sys.executable, *sys.orig_argv[1:]]
+DIRECTORY = initial_directory()
+ENVIRONMENT = initial_environment()
+
+
+class SlotState(enum.Enum):
+    STARTING = enum.auto()  # it is loading the application
+    READY = enum.auto()  # it accepts jobs
+    DRAINING = enum.auto()  # it finishes its jobs, and gets no others
+    EXITING = enum.auto()  # it has no jobs, and is leaving its lifespan
+    KILLED = enum.auto()
 
 
 class Slot:
-    def __init__(self, guard: subprocess.Popen[bytes], on_readable: Callable[[], None], start_timeout: float) -> None:
-        self.loop, self.guard = asyncio.get_running_loop(), guard
-        self.socket, their_socket = socket.socketpair()
-        (self.lifeline, their_lifeline) = socket.socketpair()  # the process kills itself when this is closed
-        with their_socket, their_lifeline:
-            descriptors = their_socket.fileno(), their_lifeline.fileno()
-            options: dict[str, Any] = {"stdin": subprocess.DEVNULL, "pass_fds": descriptors, "start_new_session": True}
-            environment = ENVIRONMENT | {SLOT_VARIABLE: "%d,%d" % descriptors}
-            self.process = subprocess.Popen(COMMAND, cwd=DIRECTORY, env=environment, **options)
-        self.deadline: float | None = None
-        self.set_deadline(math.inf)
-        self.socket.setblocking(False)
-        self.receiver, self.unsent = _channel.Receiver(self.socket), bytearray()
-        self.loop.add_reader(self.socket, on_readable)
-        self.is_ready = self.is_killed = self.is_closed = self.has_run_coroutines = self.has_send_failed = False
+    def __init__(self, watchdog: Watchdog, on_readable: Callable[[], None], start_timeout: float) -> None:
+        self.state = SlotState.STARTING
+        self.deliveries: dict[str, Delivery] = {}  # by receipt
         self.job_count = 0
-        self.kill_at = time.monotonic() + start_timeout  # if the process has not started, or not ended by itself
+        self.was_ready = False
+        self.has_run_coroutines = False
+        self._watchdog = watchdog
+        self._loop = asyncio.get_running_loop()
+        self._kill_at: float | None = time.monotonic() + start_timeout  # the end of STARTING, EXITING or KILLED
+        self._unsent = bytearray()
+        self._has_send_failed = False
 
-    def send(self, *message: object) -> None:
-        self.unsent += _channel.encode(*message)
-        self.flush()
+        self._socket, their_socket = socket.socketpair()
+        (self._lifeline, their_lifeline) = socket.socketpair()  # the process kills itself when this is closed
+        with their_socket, their_lifeline:
+            self.process = start_process([their_socket.fileno(), their_lifeline.fileno()])
+        watchdog.watch(self.process.pid, deadline=None)
+        self._socket.setblocking(False)
+        self.receiver = _channel.Receiver(self._socket)
+        self._loop.add_reader(self._socket, on_readable)
 
-    def flush(self) -> None:
+    @property
+    def is_open(self) -> bool:
+        """Whether the process accepts jobs, or will once it has started."""
+        return self.state in (SlotState.STARTING, SlotState.READY)
+
+    # ---- messages
+
+    def send(self, message: _channel.Message) -> bool:
+        """Returns False if the process is ending, and has not received the message."""
+        self._unsent += _channel.encode(message)
+        self._flush()
+        return not self._has_send_failed
+
+    def _flush(self) -> None:
         """Never waits, because a task may be blocking the loop of the process."""
         try:
-            del self.unsent[: self.socket.send(self.unsent)]
-        except OSError as error:
-            if not isinstance(error, BlockingIOError):  # the process is ending, which has_ended() notices
-                self.unsent.clear()
-                self.has_send_failed = True
-        if self.unsent:
-            self.loop.add_writer(self.socket, self.flush)
+            sent = self._socket.send(self._unsent)
+            del self._unsent[:sent]
+        except BlockingIOError:
+            pass
+        except OSError:  # the process is ending, which has_ended() notices
+            self._unsent.clear()
+            self._has_send_failed = True
+            self.drain()
+        if self._unsent:
+            self._loop.add_writer(self._socket, self._flush)
         else:
-            self.loop.remove_writer(self.socket)
+            self._loop.remove_writer(self._socket)
 
-    def receive(self) -> list[tuple[Any, ...]]:
+    def receive(self) -> list[_channel.Message]:
         messages = self.receiver.receive()
         if self.receiver.is_closed:
-            self.loop.remove_reader(self.socket)
+            self._loop.remove_reader(self._socket)
         return messages
 
-    def set_deadline(self, deadline: float | None) -> None:
-        """The watchdog kills the session at `deadline`, or when the worker ends. None: it has ended."""
-        if deadline != self.deadline and self.guard.stdin:
-            self.deadline = deadline
-            with contextlib.suppress(BrokenPipeError):  # Worker.check_progress() reports that
-                self.guard.stdin.write(f"{self.process.pid} {deadline}\n".encode())
+    # ---- changes of the state
+
+    def set_ready(self) -> None:
+        self.was_ready = True
+        if self.state is SlotState.STARTING:
+            self.state = SlotState.READY
+            self._kill_at = None
+
+    def drain(self) -> None:
+        if self.state is SlotState.READY:
+            self.state = SlotState.DRAINING
 
     def close(self) -> None:
         """Lets a process without jobs exit."""
-        if not self.is_closed:
-            self.is_closed, self.kill_at = True, time.monotonic() + (EXIT_SECONDS if self.is_ready else 0)
-            self.socket.shutdown(socket.SHUT_WR)
+        if self.state in (SlotState.EXITING, SlotState.KILLED):
+            return
+        grace = EXIT_SECONDS if self.was_ready else 0
+        self.state = SlotState.EXITING
+        self._kill_at = time.monotonic() + grace
+        self._socket.shutdown(socket.SHUT_WR)
 
     def kill(self) -> None:
         """Ends the process, those that its tasks have started, and their statements."""
-        if not self.is_killed:
-            self.is_killed = self.is_closed = True
-            self.kill_at = time.monotonic() + _watchdog.GRACE_SECONDS
-            self.lifeline.close()
+        if self.state is SlotState.KILLED:
+            return
+        self.state = SlotState.KILLED
+        self._kill_at = time.monotonic() + GRACE_SECONDS
+        self._lifeline.close()
 
     def has_ended(self) -> bool:
-        if time.monotonic() >= self.kill_at:
-            _watchdog.kill_session(self.process.pid)
+        if self._kill_at is not None and time.monotonic() >= self._kill_at:
+            kill_session(self.process.pid)
         return self.process.poll() is not None  # not the socket's end: a process that a task has forked may hold it
 
     def remove(self) -> None:
-        _watchdog.kill_session(self.process.pid)
-        self.set_deadline(None)
-        self.loop.remove_reader(self.socket)
-        self.loop.remove_writer(self.socket)
-        self.socket.close()
-        self.lifeline.close()
+        kill_session(self.process.pid)
+        self._watchdog.forget(self.process.pid)
+        self._loop.remove_reader(self._socket)
+        self._loop.remove_writer(self._socket)
+        self._socket.close()
+        self._lifeline.close()
+
+
+def start_process(descriptors: list[int]) -> subprocess.Popen[bytes]:
+    return subprocess.Popen(
+        COMMAND,
+        cwd=DIRECTORY,
+        env=ENVIRONMENT | {SLOT_VARIABLE: ",".join(map(str, descriptors))},
+        stdin=subprocess.DEVNULL,
+        pass_fds=descriptors,
+        start_new_session=True,
+    )

@@ -10,6 +10,7 @@ import inspect
 import json
 import pathlib
 import sys
+import types
 import warnings
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
@@ -35,13 +36,17 @@ class Policy:
     max_backoff: Duration | None = None
 
     def __post_init__(self) -> None:
-        for name in "timeout", "backoff", "max_backoff":
-            value, kind = (getattr(self, name), "positive" if name == "timeout" else "non-negative")
-            is_duration = isinstance(value, (int, float, timedelta)) and seconds(value) >= 0
-            if value is not None and not (is_duration and (value or name != "timeout")):
-                raise ValueError(f"invalid {name} {value!r}: expected a {kind} number of seconds or a timedelta")
+        if self.timeout is not None and not (is_duration(self.timeout) and seconds(self.timeout) > 0):
+            raise ValueError(f"invalid timeout {self.timeout!r}: expected a positive number of seconds or a timedelta")
+        for name, value in ("backoff", self.backoff), ("max_backoff", self.max_backoff):
+            if value is not None and not (is_duration(value) and seconds(value) >= 0):
+                raise ValueError(f"invalid {name} {value!r}: expected a non-negative number of seconds or a timedelta")
         if self.max_attempts is not None and not (type(self.max_attempts) is int and 1 <= self.max_attempts <= 10000):
             raise ValueError(f"invalid max_attempts {self.max_attempts!r}: expected an integer from 1 to 10000")
+
+
+def is_duration(value: object) -> bool:
+    return isinstance(value, (int, float, timedelta))
 
 
 @functools.cache
@@ -49,7 +54,8 @@ def event_loop() -> asyncio.AbstractEventLoop:
     """The loop of this process for all its lifetime, because pools and clients stay bound to their first loop."""
     with warnings.catch_warnings(), contextlib.suppress(RuntimeError):
         warnings.simplefilter("ignore", DeprecationWarning)
-        if not (loop := asyncio.get_event_loop()).is_closed():  # the application may have used it during its import
+        loop = asyncio.get_event_loop()  # the application may have used it during its import
+        if not loop.is_closed():
             return loop
     return asyncio.new_event_loop()
 
@@ -64,22 +70,33 @@ async def finish_call(result: Any) -> Any:
 
 
 def finish_call_now(result: Any) -> Any:
-    is_unfinished = inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result)
-    return event_loop().run_until_complete(finish_call(result)) if is_unfinished else result
+    """As finish_call(), outside the event loop."""
+    if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
+        return event_loop().run_until_complete(finish_call(result))
+    return result
 
 
 def importable_name(function: Any) -> str:
-    """The name under which a worker knows a function. For a script, it begins with `__main__` if that is ambiguous."""
+    """The name under which a worker knows a function."""
     module = function.__module__
     if module in ("__main__", "__mp_main__"):
-        main = sys.modules[module]
-        file = pathlib.Path(getattr(main, "__file__", "")).absolute()
-        folder, names = file.parent, [file.stem]
-        while (folder / "__init__.py").exists():
-            folder, names = folder.parent, [folder.name, *names]
-        module = ".".join(names) if file.suffix == ".py" and folder.samefile(".") else "__main__"
-        module = main.__spec__.name if main.__spec__ else module  # python -m
+        module = importable_name_of_script(sys.modules[module])
     return f"{module}.{function.__qualname__}"
+
+
+def importable_name_of_script(script: types.ModuleType) -> str:
+    """Returns `__main__` unless the script can be imported from the current directory."""
+    if script.__spec__ is not None:  # python -m
+        return script.__spec__.name
+    file = pathlib.Path(getattr(script, "__file__", "")).absolute()
+    names = [file.stem]
+    folder = file.parent
+    while (folder / "__init__.py").exists():
+        names.insert(0, folder.name)
+        folder = folder.parent
+    if file.suffix == ".py" and folder.samefile("."):
+        return ".".join(names)
+    return "__main__"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -113,33 +130,45 @@ class Task(Generic[P, R]):
             raise ValueError("at and delay cannot be used together")
         if at is not None and at.utcoffset() is None:
             raise ValueError(f'time "{at}" has no time zone')
-        changes: dict[str, Any] = {"key": key, "idempotency_key": idempotency_key}
-        changes = {name: value for name, value in changes.items() if value is not None}
+        task = dataclasses.replace(self, headers={**self.headers, **(headers or {})})
+        if key is not None:
+            task = dataclasses.replace(task, key=key)
+        if idempotency_key is not None:
+            task = dataclasses.replace(task, idempotency_key=idempotency_key)
         if at is not None or delay is not None:
-            changes |= {"at": at, "after": interval(delay)}
-        return dataclasses.replace(self, headers={**self.headers, **(headers or {})}, **changes)
+            task = dataclasses.replace(task, at=at, after=interval(delay))
+        return task
 
     def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> NewJob:
         """Returns a job for Queue.enqueue_many(). Raises TypeError unless the arguments fit and are JSON."""
-        payload, headers = json.dumps(self.encode(args, kwargs), allow_nan=False), dict(self.headers)
-        return NewJob(self.queue.name, self.name, payload, headers, self.key, self.idempotency_key, self.at, self.after)
+        return NewJob(
+            topic=self.queue.name,
+            task=self.name,
+            payload=json.dumps(self._encode(args, kwargs), allow_nan=False),
+            headers=dict(self.headers),
+            key=self.key,
+            idempotency_key=self.idempotency_key,
+            at=self.at,
+            delay=self.after,
+        )
 
     def enqueue(self, db: Database, /, *args: P.args, **kwargs: P.kwargs) -> Job:
         """Adds a job in the current transaction of `db`. Raises TypeError unless the arguments fit and are JSON."""
-        return self.queue.enqueue_many(self.checked(db), [self.prepare(*args, **kwargs)])[0]
+        self._check_connection(db)
+        [job] = self.queue.enqueue_many(db, [self.prepare(*args, **kwargs)])
+        return job
 
     async def enqueue_async(self, db: AsyncDatabase, /, *args: P.args, **kwargs: P.kwargs) -> Job:
-        return (await self.queue.enqueue_many_async(self.checked(db), [self.prepare(*args, **kwargs)]))[0]
+        self._check_connection(db)
+        [job] = await self.queue.enqueue_many_async(db, [self.prepare(*args, **kwargs)])
+        return job
 
-    # The remaining methods are internal to the package.
-
-    def checked(self, db: Any) -> Any:
+    def _check_connection(self, db: object) -> None:
         """A forgotten connection would otherwise be reported as a missing argument of the task."""
         if isinstance(db, (str, int, float, list, dict)):
             raise TypeError(f'expected a connection as the first argument for "{self.name}", not {type(db).__name__}')
-        return db
 
-    def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+    def _encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         if self.name.startswith("__main__."):
             raise ValueError(f'no worker can know task "{self.name}": import it from a module, or give it a name')
         signature = inspect.signature(self.function)
@@ -147,11 +176,11 @@ class Task(Generic[P, R]):
         return dict(zip(signature.parameters, args)) | kwargs
 
     @property
-    def is_coroutine(self) -> bool:
+    def _is_coroutine(self) -> bool:
         return inspect.iscoroutinefunction(self.function)
 
-    def run(self: Task[..., Any], arguments: dict[str, Any]) -> None:
+    def _run(self: Task[..., Any], arguments: dict[str, Any]) -> None:
         finish_call_now(self.function(**arguments))
 
-    async def run_async(self: Task[..., Any], arguments: dict[str, Any]) -> None:
+    async def _run_async(self: Task[..., Any], arguments: dict[str, Any]) -> None:
         await finish_call(self.function(**arguments))

@@ -1,261 +1,331 @@
 """The worker: takes jobs, extends their leases and settles them, while a Supervisor runs them.
 
 Both share one event loop, and the statements run in a thread. Timeouts, signals and the ends of leases therefore do not
-depend on the database. Times are on the monotonic clock.
+depend on the database. Times are on the monotonic clock. docs/internals/python-worker.md describes the whole.
 """
 
 import asyncio
 import contextlib
-import math
 import os
 import signal
 import time
-from argparse import Namespace
 from datetime import timedelta
 
 import psycopg
 from psycopg.errors import InvalidSchemaName, ObjectNotInPrerequisiteState, UndefinedFunction, UndefinedObject
 
 from ._connection import Connector, ThreadedConnection, Unavailable
-from ._database import Row
+from ._database import Call, Row
+from ._delivery import Delivery, Isolation, Lease, Settlement
 from ._job import log
+from ._options import WorkerOptions
+from ._outcome import Action
 from ._queue import Queue
 from ._relay import RECONNECT_SECONDS, SETUP_HINT, Relay
-from ._supervisor import Delivery, Supervisor
+from ._supervisor import Supervisor
 
 TICK_SECONDS = 0.1  # the precision of all timers
 ERROR_PAUSE_SECONDS = 5  # after take() has failed for a queue
+SLOW_TAKE_SECONDS = 0.4  # a take() that lasts longer has waited for a lock
+SLOW_ANSWER_SECONDS = 1  # a statement that lasts longer counts as a lack of progress
+SETTLE_RETRY_SECONDS = 1
 SETTLE_SECONDS = 2  # at the shutdown, for the database to answer after the last job has ended
-ACKNOWLEDGE = "SELECT pgcursus.acknowledge(VARIADIC %s::text[]);"
+
+ACKNOWLEDGE = "SELECT pgcursus.acknowledge(VARIADIC %s::text[])"
 EXTEND = "SELECT pgcursus.extend(%s, VARIADIC %s::text[])"
+ISOLATE = "SELECT pgcursus.isolate(%s)"
 
 
 class Worker:
-    """Runs the jobs of `queues`, of which the first has the highest priority. `options` are those of the command line."""
+    """Runs the jobs of `queues`, of which the first has the highest priority."""
 
-    def __init__(self, queues: list[Queue], options: Namespace, connect: Connector, listen: Connector | None) -> None:
-        self.queues, self.options, self.lease = (queues, options, timedelta(seconds=options.lease))
-        self.loop = asyncio.get_running_loop()
-        self.db = ThreadedConnection(connect)
-        self.relay = Relay(listen or connect, listen is None, queues, options.poll_interval, self.wake_from_thread)
-        self.jobs = Supervisor(options, self.step)
-        self.may_have_work = asyncio.Event()  # for serve_database()
-        self.poll_at, self.paused_until = 0.0, dict.fromkeys(queues, 0.0)
-        self.failing: set[Queue] = set()
-        self.healthy_at, self.exit_status = time.monotonic(), 0
+    def __init__(
+        self, queues: list[Queue], options: WorkerOptions, connect: Connector, listen: Connector | None
+    ) -> None:
+        self._queues = queues
+        self._options = options
+        self._lease = timedelta(seconds=options.lease)
+        self._loop = asyncio.get_running_loop()
+        self._db = ThreadedConnection(connect)
+        self._relay = Relay(
+            listen or connect,
+            may_be_pooled=listen is None,
+            queues=queues,
+            poll_interval=options.poll_interval,
+            wake=self._wake_from_thread,
+        )
+        self._supervisor = Supervisor(options, self._step)
+        self._may_have_work = asyncio.Event()  # for _serve_database()
+        self._poll_at = time.monotonic()  # the next take()
+        self._paused_until: dict[Queue, float] = {}
+        self._failing: set[Queue] = set()  # the queues whose last take() has failed
+        self._healthy_at = time.monotonic()
+        self._exit_status = 0
 
     async def run(self) -> int:
         """Works until SIGTERM or SIGINT, or until it can make no progress. Returns the exit status."""
         for number in signal.SIGTERM, signal.SIGINT:
-            self.loop.add_signal_handler(number, self.stop)
-        log.info("worker started for queues %s", ", ".join(queue.name for queue in self.queues))
-        self.relay.start()
-        database = asyncio.create_task(self.serve_database())
+            self._loop.add_signal_handler(number, self._handle_signal)
+        log.info("worker started for queues %s", ", ".join(queue.name for queue in self._queues))
+        self._relay.start()
+        database = asyncio.create_task(self._serve_database())
         try:
-            while not self.jobs.is_stopping or self.jobs.running:
-                await self.tick(database)
-                self.check_progress()
-            self.jobs.stop_at = max(self.jobs.stop_at if self.jobs.ended else 0, time.monotonic() + SETTLE_SECONDS)
-            while (self.jobs.ended or self.db.unanswered_since < math.inf) and time.monotonic() < self.jobs.stop_at:
-                await self.tick(database)
-            for delivery in self.jobs.ended:
-                log.error("could not settle %s: it runs again when its lease expires", delivery.job)
+            while not self._supervisor.is_stopping or self._supervisor.slots:
+                await self._tick(database)
+                self._check_progress()
+            await self._wait_for_settlements(database)
         finally:
-            self.relay.stop()
-            if self.db.unanswered_since == math.inf:
-                self.db.connection.close()
-        return self.exit_status
+            self._relay.stop()
+            self._db.close()
+        return self._exit_status
 
-    async def tick(self, database: asyncio.Task[None]) -> None:
-        self.step()
-        await asyncio.sleep(min(TICK_SECONDS, self.jobs.margin / 2))
+    async def _tick(self, database: asyncio.Task[None]) -> None:
+        self._step()
+        await asyncio.sleep(min(TICK_SECONDS, self._supervisor.margins.watchdog / 2))
         if database.done():
             database.result()  # raises its error
         if os.getpid() == 1:
-            self.jobs.reap_orphans()
+            self._supervisor.reap_orphans()
 
-    def step(self) -> None:
-        self.jobs.step()
-        self.may_have_work.set()
+    def _step(self) -> None:
+        self._supervisor.step()
+        self._may_have_work.set()
 
-    def wake(self) -> None:
-        self.poll_at = 0
-        self.may_have_work.set()
+    def _wake(self) -> None:
+        """Causes a take() as soon as the worker has room for a job."""
+        self._poll_at = time.monotonic()
+        self._may_have_work.set()
 
-    def wake_from_thread(self) -> None:
+    def _wake_from_thread(self) -> None:
         with contextlib.suppress(RuntimeError):  # the worker has stopped
-            self.loop.call_soon_threadsafe(self.wake)
+            self._loop.call_soon_threadsafe(self._wake)
 
-    def stop(self) -> None:
+    # ---- stopping
+
+    def _handle_signal(self) -> None:
         """The first signal lets running jobs finish, and the second interrupts them."""
-        if not self.jobs.is_stopping:
-            log.info("worker is stopping")
-        self.jobs.stop_at = 0 if self.jobs.is_stopping else time.monotonic() + self.options.shutdown_timeout
-        self.step()
-
-    def check_progress(self) -> None:
-        now, is_busy = time.monotonic(), any(self.jobs.running.values())
-        relay_since = self.relay.connection.sent_at if self.relay.connection.is_waiting else now
-        if now - min(self.db.unanswered_since, relay_since) > 1:
-            problem: str | None = "the database is unavailable or does not answer"
-        elif self.jobs.watchdog.poll() is not None:
-            problem = "the watchdog process has ended"
-        elif is_busy:
-            problem = None
-        elif not self.jobs.can_run_jobs():
-            problem = "no process has loaded the application"
-        elif self.failing == set(self.queues):
-            problem = "no queue can be read"
+        if self._supervisor.is_stopping:
+            self._supervisor.stop_at = time.monotonic()
         else:
-            problem = self.relay.problem
+            log.info("worker is stopping")
+            self._supervisor.stop_at = time.monotonic() + self._options.shutdown_timeout
+        self._step()
+
+    async def _wait_for_settlements(self, database: asyncio.Task[None]) -> None:
+        """Outcomes that the database has not stored may use the rest of the shutdown timeout."""
+        supervisor = self._supervisor
+        assert supervisor.stop_at is not None
+        earliest = time.monotonic() + SETTLE_SECONDS
+        supervisor.stop_at = max(supervisor.stop_at, earliest) if supervisor.ended else earliest
+        while (supervisor.ended or self._db.unanswered_since is not None) and time.monotonic() < supervisor.stop_at:
+            await self._tick(database)
+        for settlement in supervisor.ended:
+            log.error("could not settle %s: it runs again when its lease expires", settlement.delivery.job)
+
+    def _check_progress(self) -> None:
+        now = time.monotonic()
+        problem = self._find_problem(now)
         if problem is None:
-            self.healthy_at = now
-        elif now - self.healthy_at > self.options.stall_timeout and not is_busy and not self.jobs.is_stopping:
-            log.critical("worker is exiting after %g s without progress: %s", self.options.stall_timeout, problem)
-            self.jobs.stop_at, self.exit_status = 0, 1
+            self._healthy_at = now
+        elif self._supervisor.running_jobs() or self._supervisor.is_stopping:
+            return
+        elif now - self._healthy_at > self._options.stall_timeout:
+            log.critical("worker is exiting after %g s without progress: %s", self._options.stall_timeout, problem)
+            self._supervisor.stop_at = now
+            self._exit_status = 1
+
+    def _find_problem(self, now: float) -> str | None:
+        for since in self._db.unanswered_since, self._relay.unanswered_since:
+            if since is not None and now - since > SLOW_ANSWER_SECONDS:
+                return "the database is unavailable or does not answer"
+        if self._supervisor.watchdog.process.poll() is not None:
+            return "the watchdog process has ended"
+        if self._supervisor.running_jobs():
+            return None
+        if not self._supervisor.can_run_jobs():
+            return "no process has loaded the application"
+        if self._failing == set(self._queues):
+            return "no queue can be read"
+        return self._relay.problem
 
     # ---- the database
 
-    async def serve_database(self) -> None:
+    async def _serve_database(self) -> None:
         while True:
-            await self.may_have_work.wait()
-            self.may_have_work.clear()
+            await self._may_have_work.wait()
+            self._may_have_work.clear()
             try:
-                await self.extend_leases()
-                await self.settle_jobs()
-                await self.isolate_job()
-                await self.take_jobs()
+                await self._extend_leases()
+                await self._settle_jobs()
+                await self._isolate_job()
+                await self._take_jobs()
             except Unavailable as error:
                 log.warning("database error, reconnecting: %s", error)
-                await asyncio.sleep(min(RECONNECT_SECONDS, self.options.lease / 10))
+                await asyncio.sleep(min(RECONNECT_SECONDS, self._options.lease / 10))
 
-    def note_lease(self, delivery: Delivery) -> None:
-        """The database began the lease after the statement was sent, so it ends later than this."""
-        delivery.lease_ends_at = self.db.connection.sent_at + self.options.lease
-        delivery.extend_at = self.db.connection.sent_at + self.options.lease / 3
+    # ---- leases
 
-    async def extend_leases(self) -> None:
-        now, held = time.monotonic(), self.jobs.waiting + self.jobs.running_jobs()
-        if all(now < delivery.extend_at for delivery in held):
+    def _new_lease(self) -> Lease:
+        """The lease that the last statement has begun."""
+        return Lease.requested_at(self._db.sent_at, self._options.lease)
+
+    async def _extend_leases(self) -> None:
+        """Once a lease is due, those that are nearly due share its statement."""
+        now = time.monotonic()
+        held = self._supervisor.held_jobs()
+        if not any(delivery.lease.is_due(now) for delivery in held):
             return
-        due = [delivery for delivery in held if now + self.options.lease / 6 >= delivery.extend_at]
-        together = [delivery for delivery in due if not delivery.acknowledged_at]
-        if len(together) > 1:
-            with contextlib.suppress(psycopg.Error):
-                await self.db.query(EXTEND, self.lease, [each.job.receipt for each in together], lock_timeout_ms=100)
-                for delivery in together:
-                    self.note_lease(delivery)
-                due = [delivery for delivery in due if delivery not in together]
-        for delivery in sorted(due, key=lambda delivery: delivery.acknowledged_at):
-            await self.extend_lease(delivery)
+        due = [delivery for delivery in held if delivery.lease.is_due(now + self._options.lease / 6)]
+        acknowledged = [delivery for delivery in due if delivery.is_acknowledged]
+        others = [delivery for delivery in due if not delivery.is_acknowledged]
+        if len(others) > 1 and await self._extend_together(others):
+            others = []
+        for delivery in others + acknowledged:
+            await self._extend_lease(delivery)
 
-    async def extend_lease(self, delivery: Delivery) -> None:
+    async def _extend_together(self, deliveries: list[Delivery]) -> bool:
+        receipts = [delivery.job.receipt for delivery in deliveries]
         try:
-            # A task's acknowledgement locks the job until it commits, which must not delay the other leases.
-            wait_ms = 1 if delivery.acknowledged_at else 100
-            await self.db.query(EXTEND, self.lease, [delivery.job.receipt], lock_timeout_ms=wait_ms)
-            self.note_lease(delivery)
-            if delivery.acknowledged_at < self.db.connection.sent_at:  # it was rolled back
-                delivery.acknowledged_at = 0
+            await self._db.query(Call(EXTEND, [self._lease, receipts]), lock_timeout_ms=100)
+        except psycopg.Error:
+            return False
+        for delivery in deliveries:
+            delivery.lease = self._new_lease()
+        return True
+
+    async def _extend_lease(self, delivery: Delivery) -> None:
+        # A task's acknowledgement locks the job until it commits, which must not delay the other leases.
+        lock_timeout_ms = 1 if delivery.is_acknowledged else 100
+        try:
+            await self._db.query(Call(EXTEND, [self._lease, [delivery.job.receipt]]), lock_timeout_ms)
         except ObjectNotInPrerequisiteState:
-            self.note_loss(delivery)
+            self._supervisor.note_lost_lease(delivery)
+            self._step()
         except psycopg.Error as error:
-            if not delivery.acknowledged_at:
+            if not delivery.is_acknowledged:
                 log.warning("could not extend the lease of %s: %s", delivery.job, error)
-            delivery.extend_at = time.monotonic() + self.options.lease / 10
+            delivery.lease.extend_at = time.monotonic() + self._options.lease / 10
+        else:
+            delivery.lease = self._new_lease()
+            if delivery.acknowledged_at is not None and delivery.acknowledged_at < self._db.sent_at:
+                delivery.acknowledged_at = None  # it was rolled back
 
-    def note_loss(self, delivery: Delivery) -> None:
-        """The supervisor ends the job, unless its own acknowledgement is the cause."""
-        margins = 3 if delivery.is_coroutine or delivery in self.jobs.waiting else 2
-        delivery.lease_ends_at = min(delivery.lease_ends_at, time.monotonic() + margins * self.jobs.margin)
-        delivery.extend_at = math.inf
-        self.step()
+    # ---- settling
 
-    async def settle_jobs(self) -> None:
-        due = [delivery for delivery in self.jobs.ended if time.monotonic() >= delivery.settle_at]
-        completed = [delivery for delivery in due if delivery.outcome.action == "acknowledge"]
-        if completed:
-            # One transaction completes the jobs and takes their successors. After an error, each is tried separately.
-            queue, count = self.queues[0], self.capacity() * (time.monotonic() >= self.paused_until[self.queues[0]])
-            take, *parameters = queue.take(count, self.lease, is_concurrent=True) if count else ["SELECT WHERE false"]
-            with contextlib.suppress(psycopg.Error):
-                rows = await self.db.query(ACKNOWLEDGE + take, [each.job.receipt for each in completed], *parameters)
-                self.jobs.ended = [delivery for delivery in self.jobs.ended if delivery not in completed]
-                due, self.poll_at = [delivery for delivery in due if delivery not in completed], 0
-                if count:
-                    self.accept(queue, rows)
-        for delivery in due:
-            await self.settle_job(delivery)
-            await self.extend_leases()
+    async def _settle_jobs(self) -> None:
+        due = [settlement for settlement in self._supervisor.ended if time.monotonic() >= settlement.due_at]
+        completed = [settlement for settlement in due if settlement.outcome.action is Action.ACKNOWLEDGE]
+        if completed and await self._acknowledge_and_take(completed):
+            due = [settlement for settlement in due if settlement.outcome.action is not Action.ACKNOWLEDGE]
+        for settlement in due:
+            await self._settle_job(settlement)
+            await self._extend_leases()
 
-    async def settle_job(self, delivery: Delivery) -> None:
-        job, outcome = delivery.job, delivery.outcome
+    async def _acknowledge_and_take(self, completed: list[Settlement]) -> bool:
+        """One transaction completes the jobs and takes their successors. After an error, each is tried separately."""
+        queue = self._queues[0]
+        count = 0 if self._is_paused(queue) else self._capacity()
+        call = Call(ACKNOWLEDGE, [[settlement.delivery.job.receipt for settlement in completed]])
+        if count > 0:
+            call = call.then(queue._take(count, self._lease, is_concurrent=True))
         try:
-            if outcome.action:
-                await self.db.query(*delivery.queue.settle(job, outcome))
+            rows = await self._db.query(call)
+        except psycopg.Error:
+            return False
+        for settlement in completed:
+            self._supervisor.ended.remove(settlement)
+        self._poll_at = time.monotonic()
+        if count > 0:
+            self._accept(queue, rows)
+        return True
+
+    async def _settle_job(self, settlement: Settlement) -> None:
+        delivery = settlement.delivery
+        action = settlement.outcome.action
+        try:
+            if action is not Action.NONE:
+                await self._db.query(delivery.queue._settle(delivery.job, settlement.outcome))
         except psycopg.Error as error:
-            log.warning("could not %s %s: %s", outcome.action, job, error)
-            if not isinstance(error, ObjectNotInPrerequisiteState) and time.monotonic() < delivery.lease_ends_at:
-                delivery.settle_at = time.monotonic() + 1
+            log.warning("could not %s %s: %s", action.value, delivery.job, error)
+            has_lease = time.monotonic() < delivery.lease.ends_at
+            if has_lease and not isinstance(error, ObjectNotInPrerequisiteState):
+                settlement.due_at = time.monotonic() + SETTLE_RETRY_SECONDS
                 return
-        self.jobs.ended.remove(delivery)
-        self.poll_at = 0  # the next job of its key may be available now
+        self._supervisor.ended.remove(settlement)
+        self._poll_at = time.monotonic()  # the next job of its key may be available now
 
-    async def isolate_job(self) -> None:
+    # ---- taking
+
+    async def _isolate_job(self) -> None:
         """Lets a job that must run alone start, after all others have ended."""
-        waiting = self.jobs.waiting
-        if any(self.jobs.running.values()) or any(each.is_isolated or not each.runs_alone for each in waiting):
+        waiting = self._supervisor.waiting
+        if not waiting or self._supervisor.running_jobs():
             return
-        for delivery in waiting[:1]:
-            try:
-                await self.db.query("SELECT pgcursus.isolate(%s)", delivery.job.receipt)
-                delivery.is_isolated = True
-                self.step()
-            except psycopg.Error as error:
-                log.warning("could not start %s: %s", delivery.job, error)
-                self.note_loss(delivery)
-
-    def capacity(self) -> int:
-        held = self.jobs.waiting + self.jobs.running_jobs()
-        if self.jobs.is_stopping or not self.jobs.can_run_jobs() or any(delivery.runs_alone for delivery in held):
-            return 0
-        return int(self.options.concurrency) - len(held)
-
-    async def take_jobs(self) -> None:
-        if time.monotonic() < self.poll_at or not self.capacity():
+        if any(delivery.isolation is not Isolation.WANTED for delivery in waiting):
             return
-        self.poll_at = time.monotonic() + self.options.poll_interval
-        for queue in self.queues:
-            if time.monotonic() >= self.paused_until[queue] and (count := self.capacity()):
-                if await self.take(queue, count):
-                    return self.wake()  # a short batch does not mean that the queue is empty
-                await self.extend_leases()
-
-    async def take(self, queue: Queue, count: int) -> bool:
+        delivery = waiting[0]
         try:
-            rows = await self.db.query(*queue.take(count, self.lease, is_concurrent=True))
+            await self._db.query(Call(ISOLATE, [delivery.job.receipt]))
+            delivery.isolation = Isolation.DECLARED
         except psycopg.Error as error:
-            is_missing = isinstance(error, (InvalidSchemaName, UndefinedObject, UndefinedFunction))
-            log.error('could not take jobs from queue "%s": %s%s', queue.name, error, f"\n{SETUP_HINT}" * is_missing)
-            self.failing.add(queue)
-            self.pause(queue)
+            log.warning("could not start %s: %s", delivery.job, error)
+            self._supervisor.note_lost_lease(delivery)
+        self._step()
+
+    def _capacity(self) -> int:
+        """The number of jobs that the worker can take now."""
+        if self._supervisor.is_stopping or not self._supervisor.can_run_jobs():
+            return 0
+        held = self._supervisor.held_jobs()
+        if any(delivery.isolation is not Isolation.NOT_NEEDED for delivery in held):
+            return 0
+        return self._options.concurrency - len(held)
+
+    async def _take_jobs(self) -> None:
+        if time.monotonic() < self._poll_at or self._capacity() == 0:
+            return
+        self._poll_at = time.monotonic() + self._options.poll_interval
+        for queue in self._queues:
+            count = 0 if self._is_paused(queue) else self._capacity()
+            if count == 0:
+                continue
+            if await self._take(queue, count):
+                self._wake()  # a short batch does not mean that the queue is empty
+                return
+            await self._extend_leases()
+
+    async def _take(self, queue: Queue, count: int) -> bool:
+        """Returns whether it has received a job."""
+        try:
+            rows = await self._db.query(queue._take(count, self._lease, is_concurrent=True))
+        except psycopg.Error as error:
+            message = str(error)
+            if isinstance(error, (InvalidSchemaName, UndefinedObject, UndefinedFunction)):
+                message += f"\n{SETUP_HINT}"
+            log.error('could not take jobs from queue "%s": %s', queue.name, message)
+            self._failing.add(queue)
+            self._pause(queue)
             return False
         except Unavailable:
-            self.poll_at = 0
+            self._poll_at = time.monotonic()
             raise
-        return self.accept(queue, rows)
-
-    def accept(self, queue: Queue, rows: list[Row]) -> bool:
-        self.failing.discard(queue)
-        if not rows and len(self.queues) > 1 and time.monotonic() - self.db.connection.sent_at > 0.4:
-            self.pause(queue)  # it has waited for a lock, which must not throttle the other queues
-        for row in rows:
-            self.jobs.waiting.append(Delivery(queue, queue.running_job(row), self.options.concurrency > 1))
-            self.note_lease(self.jobs.waiting[-1])
-            self.healthy_at = time.monotonic()
-        self.jobs.step()
+        self._accept(queue, rows)
         return bool(rows)
 
-    def pause(self, queue: Queue) -> None:
-        self.paused_until[queue] = time.monotonic() + ERROR_PAUSE_SECONDS
-        self.loop.call_later(ERROR_PAUSE_SECONDS + TICK_SECONDS, self.wake)
+    def _accept(self, queue: Queue, rows: list[Row]) -> None:
+        now = time.monotonic()
+        self._failing.discard(queue)
+        if rows:
+            self._healthy_at = now
+        elif len(self._queues) > 1 and now - self._db.sent_at > SLOW_TAKE_SECONDS:
+            self._pause(queue)  # a lock on one queue must not throttle the others
+        for row in rows:
+            self._supervisor.waiting.append(Delivery(queue, queue._running_job(row), self._new_lease(), self._options))
+        self._supervisor.step()
+
+    def _pause(self, queue: Queue) -> None:
+        self._paused_until[queue] = time.monotonic() + ERROR_PAUSE_SECONDS
+        self._loop.call_later(ERROR_PAUSE_SECONDS + TICK_SECONDS, self._wake)
+
+    def _is_paused(self, queue: Queue) -> bool:
+        return queue in self._paused_until and time.monotonic() < self._paused_until[queue]

@@ -7,9 +7,12 @@ from typing import Any
 
 import pytest
 
-from ._database import AsyncDatabase, Database, Duration, Row, interval, query, query_async
-from ._job import Outcome, RunningJob
+from ._database import AsyncDatabase, Call, Database, Duration, Row, interval, query, query_async
+from ._job import RunningJob
+from ._outcome import Action, Outcome
 from ._queue import Queue
+
+_RELAY = "SELECT pgcursus.relay_outbox(clock_timestamp() + %s::interval)"
 
 
 @dataclasses.dataclass
@@ -26,28 +29,37 @@ class AsyncJobRunner:
         """
         done: list[RunningJob] = []
         while True:
-            await self.query("SELECT pgcursus.relay_outbox(clock_timestamp() + %s::interval)", interval(after))
-            for queue in self.queues:
-                if rows := await self.query(*queue.take(1)):
-                    break
-            else:
+            await self._query(Call(_RELAY, [interval(after)]))
+            job = await self._run_next_job()
+            if job is None:
                 return done
-            job = queue.running_job(rows[0])
-            try:
-                await self.run(queue, job)
-            except Exception as error:
-                with contextlib.suppress(Exception):  # the task's error may have aborted the transaction
-                    await self.query(*queue.settle(job, dataclasses.replace(Outcome.of(job, error), delay=0)))
-                raise
-            if not job.is_acknowledged:
-                await self.query(*queue.settle(job, Outcome("acknowledge")))
             done.append(job)
 
-    async def query(self, *call: Any) -> list[Row]:
-        return await query_async(self.db, *call)
+    async def _run_next_job(self) -> RunningJob | None:
+        for queue in self.queues:
+            rows = await self._query(queue._take(1))
+            if rows:
+                job = queue._running_job(rows[0])
+                await self._run_and_settle(queue, job)
+                return job
+        return None
 
-    async def run(self, queue: Queue, job: RunningJob) -> None:
-        await queue.run_async(job)
+    async def _run_and_settle(self, queue: Queue, job: RunningJob) -> None:
+        try:
+            await self._run(queue, job)
+        except Exception as error:
+            without_backoff = dataclasses.replace(Outcome.of_error(error), delay=0)
+            with contextlib.suppress(Exception):  # the task's error may have aborted the transaction
+                await self._query(queue._settle(job, without_backoff))
+            raise
+        if not job.is_acknowledged:
+            await self._query(queue._settle(job, Outcome(Action.ACKNOWLEDGE)))
+
+    async def _query(self, call: Call) -> list[Row]:
+        return await query_async(self.db, call.statement, *call.parameters)
+
+    async def _run(self, queue: Queue, job: RunningJob) -> None:
+        await queue._run_async(job)
 
 
 class JobRunner(AsyncJobRunner):
@@ -59,11 +71,11 @@ class JobRunner(AsyncJobRunner):
         except StopIteration as end:
             return end.value
 
-    async def query(self, *call: Any) -> list[Row]:
-        return query(self.db, *call)
+    async def _query(self, call: Call) -> list[Row]:
+        return query(self.db, call.statement, *call.parameters)
 
-    async def run(self, queue: Queue, job: RunningJob) -> None:
-        queue.run(job)
+    async def _run(self, queue: Queue, job: RunningJob) -> None:
+        queue._run(job)
 
 
 @pytest.fixture
@@ -78,7 +90,7 @@ def run_jobs_async(pgcursus_db: AsyncDatabase, pgcursus_queues: list[Queue]) -> 
     return AsyncJobRunner(pgcursus_db, pgcursus_queues)
 
 
-class DjangoFixtures:
+class _DjangoFixtures:
     @pytest.fixture
     def pgcursus_db(self, db: None) -> Iterator[Database]:
         """Django's connection. pytest-django creates a test database only if `db` is among a test's arguments."""
@@ -90,7 +102,7 @@ class DjangoFixtures:
             query(connection, "SELECT pgcursus.reset_topics()")
 
 
-class OtherFixtures:
+class _OtherFixtures:
     @pytest.fixture
     def pgcursus_db(self) -> Database:
         """The test's connection to a test database. Override it."""
@@ -98,7 +110,8 @@ class OtherFixtures:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.pluginmanager.register(DjangoFixtures() if config.pluginmanager.hasplugin("django") else OtherFixtures())
+    has_django = config.pluginmanager.hasplugin("django")
+    config.pluginmanager.register(_DjangoFixtures() if has_django else _OtherFixtures())
 
 
 @pytest.fixture

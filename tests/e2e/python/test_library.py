@@ -144,7 +144,7 @@ def test_an_application_role_can_set_up_what_an_administrator_has_created(db, ds
         (lambda db: queue.task(lambda *names: None), "cannot be passed by name"),
         (lambda db: queue.task(max_attempts=0), "invalid max_attempts 0"),
         (lambda db: queue.task(backoff=-1), "invalid backoff -1"),
-        (lambda db: queue.task(name="generator")(lambda: (yield)).run({}), "is a generator"),
+        (lambda db: queue.task(name="generator")(lambda: (yield))._run({}), "is a generator"),
         (lambda db: queue.schedule("@daily")(send), "missing a required argument: 'to'"),
         (lambda db: send.using(headers={"n": 1}).enqueue(db, "ann"), 'invalid value for header "n"'),
         (lambda db: pgcursus.Queue("other").enqueue_many(db, [send.prepare("ann")]), 'belongs to queue "mails"'),

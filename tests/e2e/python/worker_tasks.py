@@ -25,11 +25,11 @@ pgcursus._supervisor.CANCEL_SECONDS = 2
 
 
 class Queue(pgcursus.Queue):
-    def take(self, *arguments, **options):
+    def _take(self, *arguments, **options):
         if self is main and os.path.exists("stop-while-taking"):
             signal.raise_signal(signal.SIGTERM)
             os.unlink("stop-while-taking")
-        return super().take(*arguments, **options)
+        return super()._take(*arguments, **options)
 
 
 @contextlib.asynccontextmanager
@@ -275,7 +275,7 @@ def close_loop_and_channel():
     """The worker's next message cannot be sent, but the process is still there for a while."""
     close_loop.function()
     for runner in filter(lambda value: type(value) is pgcursus._runner.Runner, gc.get_objects()):
-        runner.worker.shutdown(socket.SHUT_RD)
+        runner._worker.shutdown(socket.SHUT_RD)
     atexit.register(time.sleep, 1)
 
 

@@ -25,7 +25,7 @@ def load_queues() -> list[Queue]:
                 if not part.name.startswith(("test", "conftest", "__")):
                     importlib.import_module(f"{module.__name__}.{part.name}")
     backends = [backend for backend in tasks.task_backends.all() if isinstance(backend, Backend)]
-    return [queue for backend in backends for queue in backend.job_queues.values()]
+    return [queue for backend in backends for queue in backend._job_queues.values()]
 
 
 def options(**limits: Any) -> Callable[[T], T]:
@@ -47,9 +47,10 @@ def schedule(cron: str, **options: Any) -> Callable[[T], T]:
 
         if not hasattr(task, "get_backend"):
             raise TypeError(f"{task!r} is not a task: put @schedule above @task")
-        if isinstance(backend := task.get_backend(), Backend):  # the settings of a test may have another
-            queue = backend.job_queues[task.queue_name]
-            queue.schedule(cron, **options)(queue.wrap(task))
+        backend = task.get_backend()
+        if isinstance(backend, Backend):  # the settings of a test may have another
+            queue = backend._job_queues[task.queue_name]
+            queue.schedule(cron, **options)(queue._wrap(task))
         return task
 
     return declare
@@ -59,6 +60,7 @@ def as_task(task: Any) -> Task[..., Any]:
     """Returns a task of Django as a pgcursus.Task, for the options of using() and for prepare()."""
     from .backend import Backend
 
-    if not isinstance(backend := task.get_backend(), Backend):
+    backend = task.get_backend()
+    if not isinstance(backend, Backend):
         raise TypeError(f'task "{task.module_path}" does not use a backend of pgcursus')
-    return backend.as_task(task)
+    return backend._as_task(task)

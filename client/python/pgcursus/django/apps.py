@@ -4,7 +4,7 @@ from django.apps import AppConfig
 from django.db import DEFAULT_DB_ALIAS, connection
 from django.db.models.signals import post_migrate, pre_migrate
 
-from .._database import has_schema, install_schema
+from .._schema import has_schema, install_schema
 from . import load_queues
 
 

@@ -15,7 +15,8 @@ from django.utils import timezone
 from django.utils.module_loading import import_string
 
 from .._database import Call
-from .._job import Outcome, PermanentError, RunningJob, current_job, describe
+from .._job import PermanentError, Postpone, RunningJob, current_job
+from .._outcome import describe, first_error
 from .._queue import Queue
 from .._task import Policy, Task, finish_call, finish_call_now
 
@@ -30,11 +31,11 @@ else:
     from django.tasks.backends.base import BaseTaskBackend
     from django.utils.json import normalize_json
 
-InvalidTask = getattr(exceptions, "InvalidTask", None) or exceptions.InvalidTaskError
-HOOKS = "lifespan", "around_enqueue", "around_job"
+_InvalidTask = getattr(exceptions, "InvalidTask", None) or exceptions.InvalidTaskError
+_HOOKS = "lifespan", "around_enqueue", "around_job"
 
 # By backend and queue. Django creates a backend for each thread.
-schedules: dict[tuple[str, str], dict[str, Call]] = collections.defaultdict(dict)
+_schedules: dict[tuple[str, str], dict[str, Call]] = collections.defaultdict(dict)
 
 
 class Backend(BaseTaskBackend):
@@ -48,77 +49,94 @@ class Backend(BaseTaskBackend):
         names = params.get("QUEUES", [tasks.DEFAULT_TASK_QUEUE_NAME])  # self.queues has lost their order
         if not names:
             raise ImproperlyConfigured(f'QUEUES of task backend "{alias}" must name at least one queue')
-        hooks = {name: lazy_hook(path) for name in HOOKS if isinstance(path := self.options.get(name), str)}
-        self.job_queues = {name: DjangoQueue(alias, name, **self.options | hooks) for name in names}
+        options = dict(self.options)
+        for hook in _HOOKS:
+            if isinstance(options.get(hook), str):
+                options[hook] = _lazy_hook(options[hook])
+        self._job_queues = {name: _DjangoQueue(alias, name, **options) for name in names}
 
-    def as_task(self, task: Any) -> Task[..., Any]:
+    def _as_task(self, task: Any) -> Task[..., Any]:
         self.validate_task(task)
-        declared = self.job_queues[task.queue_name].find_task(task.module_path)
+        declared = self._job_queues[task.queue_name]._find_task(task.module_path)
         if declared is None:
-            raise InvalidTask(
+            raise _InvalidTask(
                 f'task "{task.module_path}" is not declared for queue "{task.queue_name}" of backend "{self.alias}": '
                 "assign the result of using() to a global variable in the module of the task"
             )
         at = task.run_after
-        return declared.using(at=timezone.make_aware(at) if at and timezone.is_naive(at) else at)
+        if at is not None and timezone.is_naive(at):
+            at = timezone.make_aware(at)
+        return declared.using(at=at)
 
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
-        job = self.as_task(task).enqueue(connection, *args, **kwargs)
+        job = self._as_task(task).enqueue(connection, *args, **kwargs)
         arguments = normalize_json({"args": args, "kwargs": kwargs})
-        result = task_result(task, job.id, arguments, status=base.TaskResultStatus.READY, enqueued_at=timezone.now())
+        result = _task_result(task, job.id, arguments, status=base.TaskResultStatus.READY, enqueued_at=timezone.now())
         signals.task_enqueued.send(type(self), task_result=result)
         return result
 
 
 @functools.cache
-def lazy_hook(path: str) -> Any:
+def _lazy_hook(path: str) -> Any:
     """The function is imported when it is called, because its module may itself declare tasks."""
     return lambda *arguments: import_string(path)(*arguments)
 
 
-class DjangoQueue(Queue):
+class _DjangoQueue(Queue):
     def __init__(self, alias: str, name: str, **options: Any) -> None:
         super().__init__(name, **options)
-        self.alias, self.schedules = alias, schedules[alias, name]
+        self.alias = alias
+        self._schedules = _schedules[alias, name]
 
-    def wrap(self, task: Any) -> Task[..., Any]:
+    def _wrap(self, task: Any) -> Task[..., Any]:
         policy = getattr(task.func, "pgcursus_policy", Policy())
-        return DjangoTask(self, task.module_path, task.func, policy, declaration=task)
+        return _DjangoTask(self, task.module_path, task.func, policy, declaration=task)
 
-    def find_task(self, name: str | None) -> Task[..., Any] | None:
+    def _find_task(self, name: str | None) -> Task[..., Any] | None:
         """The name comes from a record, so it must not import a module, or select a task of another queue."""
         if name and name not in self.tasks:
-            for value in list(getattr(sys.modules.get(name.rpartition(".")[0]), "__dict__", {}).values()):
-                is_task = issubclass(type(value), base.Task)  # isinstance() would evaluate lazy objects
-                if is_task and (value.module_path, value.backend, value.queue_name) == (name, self.alias, self.name):
-                    self.tasks[name] = self.wrap(value)
-        return super().find_task(name)
+            module = sys.modules.get(name.rpartition(".")[0])
+            for value in list(getattr(module, "__dict__", {}).values()):
+                if self._is_declaration(value, name):
+                    self.tasks[name] = self._wrap(value)
+        return super()._find_task(name)
 
-    def decode(self, job: RunningJob) -> dict[str, Any]:
-        arguments = {"args": [], "kwargs": {}} | super().decode(job)
+    def _is_declaration(self, value: Any, name: str) -> bool:
+        """Whether a global variable declares the task `name` for this queue."""
+        if not issubclass(type(value), base.Task):  # isinstance() would evaluate lazy objects
+            return False
+        return bool(value.module_path == name and value.backend == self.alias and value.queue_name == self.name)
+
+    def _decode(self, job: RunningJob) -> dict[str, Any]:
+        arguments = {"args": [], "kwargs": {}} | super()._decode(job)
         if [type(value) for value in arguments.values()] != [list, dict]:
             raise PermanentError('invalid job: the payload of a task of Django is {"args": [...], "kwargs": {...}}')
         return arguments
 
-    def run(self, job: RunningJob) -> None:
+    def _run(self, job: RunningJob) -> None:
         if connection.in_atomic_block:  # the transaction of a test
-            return super().run(job)
-        clean_connections()
+            return super()._run(job)
+        _clean_connections()
         try:
-            super().run(job)
+            super()._run(job)
         finally:
-            clean_connections()
+            _clean_connections()
 
-    async def run_async(self, job: RunningJob) -> None:
+    async def _run_async(self, job: RunningJob) -> None:
         # As for a request under ASGI, the job's synchronous calls have a thread, and so a connection, of their own.
         async with ThreadSensitiveContext():
             try:
-                await super().run_async(job)
+                await super()._run_async(job)
             finally:
-                await sync_to_async(lambda: connection.in_atomic_block or connections.close_all())()
+                await sync_to_async(_close_connections)()
 
 
-def clean_connections() -> None:
+def _close_connections() -> None:
+    if not connection.in_atomic_block:  # the transaction of a test
+        connections.close_all()
+
+
+def _clean_connections() -> None:
     """Does what Django does around a request. A transaction that is still open would swallow all later writes."""
     reset_queries()
     close_old_connections()
@@ -129,46 +147,54 @@ def clean_connections() -> None:
 
 
 @dataclasses.dataclass(frozen=True)
-class DjangoTask(Task[..., Any]):
+class _DjangoTask(Task[..., Any]):
     declaration: Any = None  # Django's Task
 
     @property
-    def is_coroutine(self) -> bool:
+    def _is_coroutine(self) -> bool:
         return bool(iscoroutinefunction(self.function))
 
-    def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+    def _encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         return normalize_json({"args": args, "kwargs": kwargs})
 
-    def run(self, arguments: dict[str, Any]) -> None:
-        result, context = self.start(arguments)
+    def _run(self, arguments: dict[str, Any]) -> None:
+        result, context = self._start(arguments)
         try:
             value = finish_call_now(self.declaration.call(*context, *result.args, **result.kwargs))
         except BaseException as error:
-            finish(result, None, error)
+            _finish(result, None, error)
             raise
-        finish(result, value, None)
+        _finish(result, value, None)
 
-    async def run_async(self, arguments: dict[str, Any]) -> None:
-        result, context = await sync_to_async(self.start)(arguments)  # signal receivers may use the database
+    async def _run_async(self, arguments: dict[str, Any]) -> None:
+        result, context = await sync_to_async(self._start)(arguments)  # signal receivers may use the database
         try:
             value = await finish_call(self.declaration.acall(*context, *result.args, **result.kwargs))
         except BaseException as error:
-            await sync_to_async(finish)(result, None, error)
+            await sync_to_async(_finish)(result, None, error)
             raise
-        await sync_to_async(finish)(result, value, None)
+        await sync_to_async(_finish)(result, value, None)
 
-    def start(self, arguments: dict[str, Any]) -> tuple[Any, list[Any]]:
+    def _start(self, arguments: dict[str, Any]) -> tuple[Any, list[Any]]:
         """Returns the TaskResult, and the arguments that precede the job's own."""
-        job, now = current_job(), timezone.now()
-        # Django counts the attempts by the list of workers.
-        fields = {"started_at": now, "last_attempted_at": now, "worker_ids": [""] * job.attempt}
-        result = task_result(self.declaration, job.id, arguments, status=base.TaskResultStatus.RUNNING, **fields)
+        job = current_job()
+        now = timezone.now()
+        result = _task_result(
+            self.declaration,
+            job.id,
+            arguments,
+            status=base.TaskResultStatus.RUNNING,
+            started_at=now,
+            last_attempted_at=now,
+            worker_ids=[""] * job.attempt,  # Django counts the attempts by this list
+        )
         signals.task_started.send(Backend, task_result=result)
-        return (result, [base.TaskContext(task_result=result)] if self.declaration.takes_context else [])
+        context = [base.TaskContext(task_result=result)] if self.declaration.takes_context else []
+        return result, context
 
 
-def finish(result: Any, value: Any, error: BaseException | None) -> None:
-    if Outcome.of(current_job(), error).action == "postpone":  # the job has not finished
+def _finish(result: Any, value: Any, error: BaseException | None) -> None:
+    if error is not None and isinstance(first_error(error), Postpone):  # the job has not finished
         return
     status = base.TaskResultStatus.SUCCESSFUL if error is None else base.TaskResultStatus.FAILED
     if error is not None:
@@ -179,7 +205,13 @@ def finish(result: Any, value: Any, error: BaseException | None) -> None:
     signals.task_finished.send(Backend, task_result=result)
 
 
-def task_result(task: Any, id: int, arguments: dict[str, Any], **fields: Any) -> Any:
-    times = dict.fromkeys(["enqueued_at", "started_at", "last_attempted_at", "finished_at"])
-    fields = times | {"errors": [], "worker_ids": []} | fields
-    return base.TaskResult(task=task, id=str(id), backend=task.backend, **arguments, **fields)
+def _task_result(task: Any, id: int, arguments: dict[str, Any], **fields: Any) -> Any:
+    defaults: dict[str, Any] = {
+        "enqueued_at": None,
+        "started_at": None,
+        "last_attempted_at": None,
+        "finished_at": None,
+        "errors": [],
+        "worker_ids": [],
+    }
+    return base.TaskResult(task=task, id=str(id), backend=task.backend, **arguments, **(defaults | fields))

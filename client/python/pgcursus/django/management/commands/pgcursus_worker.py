@@ -8,8 +8,9 @@ from django.db import DEFAULT_DB_ALIAS, connections
 from django.urls import get_resolver
 
 from pgcursus import Queue
-from pgcursus._command import add_worker_arguments, run_worker
+from pgcursus._command import run_worker
 from pgcursus._connection import DEFAULTS
+from pgcursus._options import WorkerOptions, add_worker_arguments
 from pgcursus.django import load_queues
 
 
@@ -36,9 +37,10 @@ class Command(BaseCommand):
                 get_resolver().url_patterns  # imports the views, and so the tasks that they enqueue
             for module in arguments["modules"]:
                 importlib.import_module(module)
-            if not (queues := load_queues()):
+            queues = load_queues()
+            if not queues:
                 raise CommandError('the setting TASKS has no queue with the backend "pgcursus.django.backend.Backend"')
             connections.close_all()
             return queues
 
-        run_worker(load, arguments, connect)
+        run_worker(load, WorkerOptions.from_arguments(arguments), connect)
