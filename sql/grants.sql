@@ -64,7 +64,7 @@ WITH administrative (names) AS (VALUES ('
 -- Called by the public views.
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.group_state, pgcursus_internal.count_live_members, pgcursus_internal.visible_members'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.partition_end, pgcursus_internal.check_storage_snapshot'),
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.count_deliveries, pgcursus_internal.sum_batch_bytes'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.count_jobs, pgcursus_internal.sum_batch_bytes'),
 
 -- Leader epochs and high watermarks.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
@@ -221,9 +221,11 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.share_member_release, pgcursus_internal.fetch_redriven_records,
   pgcursus_internal.queue_worker_acquire, pgcursus_internal.queue_worker_settle
 '),
-('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.dead_letters, pgcursus.jobs, pgcursus.queue_configs'),
+('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.dead_letters, pgcursus.jobs, pgcursus.queue_backlogs, pgcursus.queue_configs'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus.job_status, pgcursus_internal.job_status_as, pgcursus_internal.show_queue_configs, pgcursus_internal.visible_jobs,
+  pgcursus.list_jobs, pgcursus_internal.list_jobs_as, pgcursus.describe_job, pgcursus_internal.describe_job_as,
+  pgcursus_internal.visible_backlogs, pgcursus_internal.visible_unrelayed_letters,
   pgcursus_internal.dead_letter_id, pgcursus_internal.is_dead_letter
 '),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '

@@ -12,7 +12,8 @@
 --   earliest_offset  log start offset
 --   end_offset       log end offset: the offset of the next record
 --   stable_offset    last stable offset, where read_committed consumers stop
---   lag              upper bound on the number of unread records. For a queue, of unacknowledged records
+--   lag              upper bound on the number of unread records. For a queue, the sum of waiting, taken and delayed
+--                    in the view queues, which includes jobs that have no offset yet
 --   committed_at     time of the offset commit
 CREATE OR REPLACE VIEW pgcursus.group_lag WITH (security_barrier) AS
 SELECT v.*

@@ -1,13 +1,14 @@
 -- jobs: the unsettled jobs of each work queue, in the topics that the role may read.
 --
 -- It reads the records, so select a group and a topic. A condition on state that excludes waiting skips the backlog. The
--- view queues counts jobs, and job_status() finds one by its ID, at a cost that does not depend on the backlog.
+-- view queue_backlogs counts jobs without decoding them, list_jobs() returns them in pages, and describe_job() finds one by
+-- its ID.
 --
 -- Columns:
 --   group         queue name
 --   topic         topic name
 --   id            the result of publish(); negative for a record that was written otherwise
---   state         scheduled, waiting, running or retrying
+--   state         scheduled, waiting, running or retrying. A delayed job is waiting as soon as it is due
 --   attempts      number of deliveries so far, including a running one
 --   error         the last error that a worker reported
 --   until         when the job's delay, lease or backoff ends

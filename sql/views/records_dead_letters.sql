@@ -10,7 +10,7 @@
 --   offset              source offset
 --   attempts            number of deliveries; 0 if no worker received the job before retention removed it
 --   error               the last error that a worker reported, or else the reason for dead-lettering
---   failed_at           time when the dead letter was appended
+--   failed_at           time when the dead letter was appended; until then, when the job failed
 --   key                 record key
 --   payload             record value
 --   timestamp           record timestamp
@@ -18,7 +18,7 @@
 --   metadata            metadata set by the producer
 --   headers             the record's own headers
 --   dead_letter_topic   topic that stores the dead letter
---   dead_letter_offset  offset in that topic
+--   dead_letter_offset  offset in that topic; NULL while the dead letter is in the outbox
 --   id                  job ID, as in take()
 --   key_text            the key as text; NULL if it is not UTF-8 text
 --   payload_text        the payload as text; NULL if it is not UTF-8 text
@@ -49,12 +49,15 @@ SELECT r.headers ->> '__dlq.errors.group' AS "group",
   JOIN pgcursus_internal.partition_states p ON p.log_id = t.log_id AND p.partition = 0
  -- OFFSET 0 keeps the caller's conditions from being applied before the access check.
  CROSS JOIN LATERAL (
-    SELECT x.*
+    SELECT x."offset", x.appended_at, x.key, x.payload, x."timestamp", x.event_type, x.metadata, x.headers, x.header_block,
+           x.stored_schema_version, x.aggregate_version, x.event_id, x.payload_digest
       FROM pgcursus_internal.record_rows x
      WHERE x.log_id = t.log_id AND x.partition = 0 AND x.base_offset >= p.earliest_offset
        AND x.log_id BETWEEN t.log_id AND t.log_id AND x.partition BETWEEN p.partition AND p.partition  -- see raw_records
        AND x.is_committed
        AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
+     UNION ALL
+    SELECT NULL, o.* FROM pgcursus_internal.visible_unrelayed_letters((SELECT pgcursus_internal.caller_ticket()), t.name) o
     OFFSET 0) r
  WHERE right(t.name, 4) = '.dlq' AND r.headers ? '__dlq.errors.group'
    AND pgcursus_internal.is_dead_letter(

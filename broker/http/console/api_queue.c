@@ -25,10 +25,10 @@ static CONTROL_STATEMENT(pause_queue, .base.sql = "SELECT pgcursus_internal.paus
 static CONTROL_STATEMENT(resume_queue, .base.sql = "SELECT pgcursus_internal.pause_queue($1,false)",
                          .base.types = {DB_TEXT}, .is_repeatable = true, .is_exclusive = true,
                          .audit = {"alter_group_configs", "group", 1});
-static CONTROL_STATEMENT(show_jobs,
-                         .base.sql = "SELECT * FROM pgcursus_internal.show_jobs($1,$2,$3,$4,$5)",
-                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4, DB_INT4},
-                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    show_jobs, .base.sql = "SELECT * FROM pgcursus_internal.show_jobs($1,$2,$3,$4,$5,$6,$7)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4, DB_INT4},
+    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(show_job,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_job($1,$2,$3,$4,$5)",
                          .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_INT4},
@@ -49,9 +49,9 @@ static CONTROL_STATEMENT(find_dead_letter_topic,
                          .is_read_only = true);
 static CONTROL_STATEMENT(
     show_dead_letters,
-    .base.sql = "SELECT * FROM pgcursus_internal.show_dead_letters($1,$2,$3,$4,$5)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_INT4, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
-    .is_read_only = true);
+    .base.sql = "SELECT * FROM pgcursus_internal.show_dead_letters($1,$2,$3,$4,$5,$6)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT4, DB_INT4},
+    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(
     redrive_dead_letters,
     .base.sql =
@@ -197,11 +197,11 @@ static void check_dead_letter_topic(struct api_call *call, bool is_optional,
 }
 
 static void query_dead_letters(struct api_call *call, struct db_value dead_letter_topic) {
-  request_query(
-      &call->request, &show_dead_letters,
-      DB_VALUES(call->values[PARAMETER_GROUP], dead_letter_topic, call->values[PARAMETER_BEFORE],
-                db_number(api_number(call, "limit")), db_number(DEAD_LETTER_CHARACTERS)),
-      api_respond_row);
+  request_query(&call->request, &show_dead_letters,
+                DB_VALUES(call->values[PARAMETER_GROUP], dead_letter_topic,
+                          db_text(api_text(call, "task")), call->values[PARAMETER_BEFORE],
+                          db_number(api_number(call, "limit")), db_number(DEAD_LETTER_CHARACTERS)),
+                api_respond_row);
 }
 
 static void list_dead_letters(struct api_call *call) {
@@ -257,8 +257,9 @@ static void list_jobs(struct api_call *call) {
   request_query(
       &call->request, &show_jobs,
       DB_VALUES(call->values[PARAMETER_GROUP], call->values[PARAMETER_TOPIC], db_text(state),
+                db_text(api_text(call, "task")), db_text(api_text(call, "page")),
                 db_number(api_number(call, "limit")), db_number(LISTED_JOB_CHARACTERS)),
-      respond_jobs);
+      api_respond_row);
 }
 
 static void on_job(struct request *request, const struct control_result *result) {
@@ -299,6 +300,8 @@ static void change_jobs(struct api_call *call) {
 #define CONTINUATION                                                                  \
   OPTIONAL("before", "`continue_before` from the previous response", .type = DB_INT8, \
            .maximum = INT64_MAX)
+#define TASK \
+  OPTIONAL("task", "Only the jobs with this event type, which is the task of a Python job")
 #define QUEUE_AND_TOPIC \
   REQUIRED("group", "Queue name"), REQUIRED("topic", "A topic that the queue consumes")
 
@@ -315,7 +318,8 @@ const struct api_route queue_routes[] = {
          "`scheduled`, `waiting`, `running` and `retrying`. As in the metrics, `waiting` is the "
          "number available to workers, including retries that are due, `in_flight` the number "
          "leased, and `delayed` the number in a backoff. `dead_letters` is a lower bound if "
-         "`has_more_dead_letters`. `is_end` is as for groups."},
+         "`has_more_dead_letters`. `oldest_waiting_at` is as in the view `queues`. `is_end` is as "
+         "for groups."},
     {"GET",
      "/queues/{group}",
      {OPERATION_DESCRIBE_GROUP, OPERATION_DESCRIBE_GROUP_CONFIGS},
@@ -341,9 +345,9 @@ const struct api_route queue_routes[] = {
     {"GET",
      "/queues/{group}/topics/{topic}/jobs",
      {OPERATION_CONSUME},
-     "Lists unsettled jobs. If there are more than `limit`, delivered jobs take precedence, and "
-     "scheduled ones come last.",
-     {QUEUE_AND_TOPIC, OPTIONAL("state", "`scheduled`, `waiting`, `running` or `retrying`"),
+     "Lists unsettled jobs. Delivered jobs come first, and delayed ones last.",
+     {QUEUE_AND_TOPIC, OPTIONAL("state", "`scheduled`, `waiting`, `running` or `retrying`"), TASK,
+      OPTIONAL("page", "`next_page` from the previous response"),
       OPTIONAL("limit", "Maximum number of results", .type = DB_INT4, .minimum = 1, .maximum = 1000,
                .otherwise = 100, .has_default = true)},
      .reads_records = true,
@@ -355,7 +359,8 @@ const struct api_route queue_routes[] = {
          "delay, "
          "lease or backoff), `partition`, `offset`, the `member` that holds it, `is_redriven`, "
          "`timestamp`, "
-         "`event_type`, `payload_bytes`, and the first 256 characters of its `key` and `payload`."},
+         "`event_type`, `payload_bytes`, and the first 256 characters of its `key` and `payload`; "
+         "and `next_page`, which is `null` on the last page. An earlier page may be empty."},
     {"GET",
      "/queues/{group}/topics/{topic}/jobs/{id}",
      {OPERATION_CONSUME},
@@ -396,6 +401,7 @@ const struct api_route queue_routes[] = {
      "Lists the dead letters that have not been redriven or discarded, newest first. The client "
      "must also be allowed to read the dead-letter topic.",
      {QUEUE_AND_TOPIC, OPTIONAL("before", "`older` from the previous response", .type = DB_INT8),
+      TASK,
       OPTIONAL("limit", "Maximum number of results", .type = DB_INT4, .minimum = 1, .maximum = 200,
                .otherwise = 50, .has_default = true)},
      .reads_records = true,

@@ -84,7 +84,7 @@ SELECT set_eq($$SELECT proname::text FROM entry_points WHERE proargnames[1] IS D
   'other_headers', 'unpack_records', 'fail_unsupported_codec',
   'check_storage_snapshot', 'registered_brokers', 'relay_outbox', 'relay_status', 'dead_letter_id', 'is_dead_letter',
   -- These serve the views.
-  'is_authorized', 'partition_end', 'group_state', 'count_live_members', 'count_deliveries', 'earliest_due_time',
+  'is_authorized', 'partition_end', 'group_state', 'count_live_members', 'count_jobs', 'earliest_due_time',
   'sum_batch_bytes',
   -- These act for the owner of a table or function.
   'publish_rows', 'check_connector_step'

@@ -71,10 +71,14 @@ def queue_calls(queue):
         "postpone": Call("postpone('$1', '1 hour')", taken, f"SELECT cancel_job({names}, $2)"),
         "reject": Call("reject('$1')", taken, RELAY),
         "job_status": Call(f"job_status({names}, $2)", taken, acknowledged),
+        "describe_job": Call(f"describe_job({names}, $2)", taken, acknowledged),
+        "list_jobs": Call(f"list_jobs({names})"),
+        "list_dead_jobs": Call(f"list_jobs({names}, 'dead', max_jobs => 1)", f"{taken} WHERE reject(receipt) > 0"),
         "cancel_a_waiting_job": Call(f"WHERE cancel_job({names}, $1)", added, finished),
         "cancel_a_retrying_job": Call(f"WHERE cancel_job({names}, $1)", retrying, finished),
         "run_job_now": Call(f"WHERE run_job_now({names}, $1)", retrying, finished),
         "view_queues": Call(f"* FROM queues WHERE topic = '{queue}'"),
+        "view_queue_backlogs": Call(f"* FROM queue_backlogs WHERE \"group\" = '{queue}'"),
         "view_jobs": Call(f"* FROM jobs WHERE topic = '{queue}' AND \"group\" = '{queue}'"),
         "view_group_lag": Call(f"* FROM group_lag WHERE topic = '{queue}'"),
     }
@@ -320,7 +324,7 @@ BROKER_CALLS = {
     "broker_stats": Call("count(*) FROM broker_stats()"),
     "show_queues": Call("* FROM show_queues('{plain}', NULL, NULL, true, 0, 100)"),
     "show_queue": Call("* FROM show_queue('plain')"),
-    "show_jobs": Call("* FROM show_jobs('plain', 'plain', NULL, 100, 100)"),
+    "show_jobs": Call("* FROM show_jobs('plain', 'plain', NULL, NULL, NULL, 100, 100)"),
     "show_job": Call(
         "* FROM show_job('plain', 'plain', $1, 'plain.dlq', 100)", "CALL add_job('plain')", "CALL finish_jobs('plain')"
     ),

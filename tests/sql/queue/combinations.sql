@@ -36,7 +36,7 @@ SELECT create_topic('own.dlq') \g /dev/null
 SELECT append_record(o.log_id, 0, r.key, r.payload, NULL, NULL, NULL, r.headers)
   FROM topic_definition('t.dlq') t, stored_records(t.log_id, 0, '{[0,1)}') r, topic_definition('own.dlq') o \g /dev/null
 SELECT is_empty('TABLE dead_letters', 'the_view_shows_neither_forged_dead_letters_nor_copies_in_another_topic');
-SELECT is(dead_letters::text, '[]', 'nor_does_the_console') FROM show_dead_letters('g', 't.dlq', NULL, 10, 10);
+SELECT is(dead_letters::text, '[]', 'nor_does_the_console') FROM show_dead_letters('g', 't.dlq', NULL, NULL, 10, 10);
 
 -- The dead letter is the only other copy of a redriven job.
 SELECT create_topic('r') \g /dev/null

@@ -61,7 +61,7 @@ SELECT pg_temp.take('p', 'p'), retry(pg_temp.receipt('p', 'j1'), '0', 'busy'), p
 SELECT postpone(pg_temp.receipt('p', n), '1 h') FROM unnest('{j1,k1,l1}'::text[]) n \g /dev/null
 SELECT is(pg_temp.status('p', 'p', 'j1 k1'), 'scheduled/1/busy scheduled/0', 'a_postponed_job_keeps_its_attempts_and_its_error');
 SELECT is(count(*), 3::bigint, 'the_view_jobs_shows_it') FROM jobs WHERE "group" = 'p' AND state = 'scheduled' AND until > now() + '59 min';
-SELECT is(job_counts(waiting, in_flight, delayed, retrying, scheduled)::jsonb, '{"scheduled": 3, "waiting": 1, "running": 0, "retrying": 0}',
+SELECT is(job_counts(scheduled, waiting, running, retrying)::jsonb, '{"scheduled": 3, "waiting": 1, "running": 0, "retrying": 0}',
           'and_the_console_counts_it') FROM queue_backlog('p');
 SELECT is(pg_temp.take('p', 'p'), '', 'it_blocks_its_key');
 SELECT ok(cancel_job('p', 'p', pg_temp.id('k1')), 'it_can_be_cancelled');

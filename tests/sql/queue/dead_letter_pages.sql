@@ -18,17 +18,17 @@ CREATE FUNCTION pg_temp.write_letters(_count int, VARIADIC _groups text[]) RETUR
 $$;
 CREATE FUNCTION pg_temp.page(_before bigint) RETURNS text LANGUAGE sql AS $$
   SELECT format('%s older %s', ARRAY(SELECT l ->> 'dead_letter_offset' FROM json_array_elements(p.dead_letters) l), p.older)
-    FROM show_dead_letters('q', 't.dlq', _before, 2, 10) p
+    FROM show_dead_letters('q', 't.dlq', NULL, _before, 2, 10) p
 $$;
 
 SELECT pg_temp.write_letters(2, 'q'), pg_temp.write_letters(1, 'qq'), pg_temp.write_letters(1, 'q', 'other'),
        pg_temp.write_letters(1, 'other', 'q') \g /dev/null
-SELECT is(dead_letter_offsets('q', 't.dlq', NULL)::text, '("{[0,2),[4,5)}",)', 'the_last_failure_names_the_queue');
+SELECT is(dead_letter_offsets('q', (topic_definition('t.dlq')).log_id, NULL, 100)::text, '("{[0,2),[4,5)}",)', 'the_last_failure_names_the_queue');
 SELECT results_eq($$SELECT dead_letter_offset FROM dead_letters WHERE "group" = 'q' ORDER BY 1$$,
                   'VALUES (0::bigint), (1), (4)', 'the_view_agrees');
 SELECT is(pg_temp.page(NULL), '{4,1} older 1', 'pages_start_with_the_newest');
 SELECT is(pg_temp.page(1), '{0} older ', 'a_page_can_start_inside_a_batch');
-SELECT is(pg_temp.page(-1), '{} older ', 'nothing_precedes_the_start');
+SELECT is(pg_temp.page(0), '{} older ', 'nothing_precedes_the_start');
 SELECT is(change_dead_letters('q', 't', 't.dlq', 'redrive', NULL, NULL, true)::text, '(0,3,)', 'letters_without_an_offset_are_skipped');
 
 SELECT pg_temp.write_letters(5000, 'other'), pg_temp.write_letters(5002, 'other') \g /dev/null

@@ -8,7 +8,7 @@ SELECT pg_temp.create_topic(t, 1) FROM unnest('{t,big}'::text[]) t \g /dev/null
 SELECT configure_queue(g, topic => 't') FROM unnest('{g,other}'::text[]) g \g /dev/null
 
 CREATE FUNCTION pg_temp.listed(_state text, _max_count int DEFAULT 100) RETURNS text LANGUAGE sql AS $$
-  SELECT string_agg(j.payload #>> '{}', ' ') FROM show_jobs('g', 't', _state, _max_count, 10) j
+  SELECT string_agg(j ->> 'payload', ' ') FROM show_jobs('g', 't', _state, NULL, NULL, _max_count, 10) p, json_array_elements(p.jobs) j
 $$;
 CREATE FUNCTION pg_temp.shown(_names text, _letters text DEFAULT NULL) RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(concat_ws('/', j.state, j.payload #>> '{}'), ' ')
@@ -52,7 +52,7 @@ CREATE FUNCTION pg_temp.grow(_batches int) RETURNS void LANGUAGE sql AS $$
 $$;
 CREATE FUNCTION pg_temp.cost() RETURNS int LANGUAGE sql AS $$
   SELECT pg_temp.buffers($q$SELECT count(*) FROM unnest('{NULL,scheduled,waiting,running,retrying}'::text[]) s,
-                                                 show_jobs('b', 'big', s, 10, 10)$q$)
+                                                 show_jobs('b', 'big', s, NULL, NULL, 10, 10)$q$)
 $$;
 SELECT pg_temp.grow(20) \g /dev/null
 SELECT pg_temp.cost() AS small \gset

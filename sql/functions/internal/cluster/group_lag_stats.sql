@@ -1,8 +1,7 @@
 -- group_lag_stats: returns consumer lag per group and partition, for metrics.
 --
 -- Arguments: _max_count  the maximum number of rows; those with the highest lag are kept.
--- Returns:   waits_seconds  the age of the first unread record, or 0. A queue's job that is running or in a backoff does not
---                           count, and waits from the end of its lease or backoff;
+-- Returns:   waits_seconds  the age of the first unread record, or 0. For a queue, that of oldest_waiting_at in the view queues;
 --            total          the number of rows without the limit;
 --            held_seconds   how long a queue's unsettled jobs have held back retention or compaction, or 0;
 --            is_unattended  whether records are waiting although the group has no member and has made no progress for two
@@ -21,10 +20,13 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
+  WITH queue_partitions AS MATERIALIZED (
+    SELECT e."group", e.topic, e.partition, e.taken, e.delayed, e.oldest_waiting_at FROM every_queue e WHERE e.waiting + e.taken + e.delayed > 0
+  )
   SELECT l."group", l.topic, l.partition, l.lag,
          coalesce(extract(epoch FROM clock_timestamp() - least(
            (SELECT b.appended_at FROM append_time_at(t.log_id, l.partition, u.first_unread) b WHERE u.first_unread IS NOT NULL),
-           j.retry_at))::float8, 0),
+           q.oldest_waiting_at))::float8, 0),
          l.total,
          coalesce((SELECT extract(epoch FROM clock_timestamp() - min(h.held_since))::float8
                      FROM queue_holds h
@@ -32,23 +34,18 @@ AS $$
                     WHERE h.log_id = t.log_id AND h.partition = l.partition AND d.name = l."group"), 0),
          CASE WHEN NOT s.is_stalled OR bool_or(q.taken > 0) OVER (PARTITION BY l."group") THEN false
               ELSE NOT EXISTS (SELECT FROM group_definitions d, live_members(d.group_id) WHERE d.name = l."group")
-                   AND coalesce(q.has_available, true)
+                   -- In an ordered queue, the waiting jobs may have the key of a job in a backoff.
+                   AND (coalesce(q.delayed, 0) = 0 OR (SELECT NOT p.is_ordered FROM queue_policy(l."group") p))
          END
     FROM (SELECT g.*, count(*) OVER () AS total, max(g.committed_at) OVER (PARTITION BY g."group") AS active_at
             FROM every_group_lag g
            ORDER BY g.lag DESC, g."group", g.topic, g.partition
            LIMIT _max_count) l
     JOIN topic_definitions t ON t.name = l.topic
-    LEFT JOIN LATERAL (  -- a queue's first job without a lease or backoff, and the earliest lease or backoff that has ended
-      SELECT coalesce(a.first_waiting, p.next_offset) AS next_offset, a.retry_at
-        FROM group_definitions g
-       CROSS JOIN LATERAL queue_position(g.group_id, t.log_id, l.partition) p
-       CROSS JOIN LATERAL count_deliveries(p.group_id, p.log_id, p.partition, l.earliest_offset) a
-       WHERE l.lag > 0 AND g.name = l."group"
-      OFFSET 0) j ON true
-   CROSS JOIN LATERAL greatest(coalesce(j.next_offset, l.committed), l.earliest_offset) AS f (from_offset)
+    LEFT JOIN queue_partitions q ON q."group" = l."group" AND q.topic = l.topic AND q.partition = l.partition
+   CROSS JOIN LATERAL greatest(l.committed, l.earliest_offset) AS f (from_offset)
    CROSS JOIN LATERAL (
-      SELECT CASE WHEN l.lag = 0 THEN NULL
+      SELECT CASE WHEN l.lag = 0 OR q."group" IS NOT NULL THEN NULL
                   WHEN f.from_offset < (SELECT p.earliest_offset FROM partition_states p
                                          WHERE p.log_id = t.log_id AND p.partition = l.partition) THEN f.from_offset
                   ELSE (SELECT greatest(b.base_offset, f.from_offset)
@@ -62,14 +59,8 @@ AS $$
                          LIMIT 1) END
       OFFSET 0) u (first_unread)
    CROSS JOIN LATERAL (
-      SELECT (u.first_unread IS NOT NULL OR j.retry_at IS NOT NULL)
+      SELECT (u.first_unread IS NOT NULL OR q.oldest_waiting_at IS NOT NULL)
              AND (l.active_at > clock_timestamp() - interval '2 minutes') IS NOT TRUE
       OFFSET 0) s (is_stalled)
-    LEFT JOIN LATERAL (  -- in an ordered queue, the waiting jobs may have the key of a job in a backoff
-      SELECT e.taken,
-             e.waiting > 0 AND (e.delayed = 0 OR (SELECT NOT p.is_ordered FROM queue_policy(e."group") p)) AS has_available
-        FROM every_queue e
-       WHERE s.is_stalled AND e."group" = l."group" AND e.topic = l.topic AND e.partition = l.partition
-      OFFSET 0) q ON true
    ORDER BY l."group", l.topic, l.partition
 $$;

@@ -21,7 +21,7 @@ AS $$
          b.*, (SELECT count(*) FROM every_group)
     FROM (SELECT a."group", a.type, a.state, a.members FROM every_group a ORDER BY a."group" LIMIT _max_count) g
    CROSS JOIN LATERAL (
-      SELECT sum(t.waiting)::bigint, sum(t.in_flight)::bigint, sum(t.delayed)::bigint, sum(t.dead_letters)::bigint,
+      SELECT sum(t.available)::bigint, sum(t.running)::bigint, sum(t.delayed)::bigint, sum(t.dead_letters)::bigint,
              bool_or(t.has_more_dead_letters)
         FROM queue_backlog(g."group") t
        WHERE g.type = 'share') b

@@ -1,19 +1,9 @@
--- prefix_to_json: like bytes_to_json(), but reads only the first _max_bytes of a value that may be very large.
---
--- The cut does not split a UTF-8 character, which would make text look like binary data.
+-- prefix_to_json: like bytes_to_json(), but reads only the utf8_prefix() of a value that may be very large.
 CREATE OR REPLACE FUNCTION pgcursus_internal.prefix_to_json(_bytes bytea, _max_bytes int)
 RETURNS json
 LANGUAGE plpgsql IMMUTABLE STRICT
 AS $$
-DECLARE
-  _head   CONSTANT bytea := substr(_bytes, 1, _max_bytes + 1);
-  _length int := _max_bytes;
 BEGIN
-  IF octet_length(_head) > _max_bytes THEN
-    WHILE _length > _max_bytes - 3 AND get_byte(_head, _length) & 192 = 128 LOOP  -- a continuation byte
-      _length := _length - 1;
-    END LOOP;
-  END IF;
-  RETURN pgcursus_internal.bytes_to_json(substr(_head, 1, _length), _length);
+  RETURN pgcursus_internal.bytes_to_json(pgcursus_internal.utf8_prefix(_bytes, _max_bytes), _max_bytes);
 END
 $$;

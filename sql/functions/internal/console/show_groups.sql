@@ -24,7 +24,7 @@ AS $$
    CROSS JOIN LATERAL (
       SELECT coalesce(sum(p.lag), 0)::bigint AS lag, max(p.committed_at) AS committed_at,
              coalesce(sum(least(p.committed, p.end_offset)) FILTER (WHERE p.committed > 0), 0)::bigint AS committed,
-             min(CASE WHEN p.lag > 0
+             min(CASE WHEN p.lag > 0 AND greatest(p.committed, p.earliest_offset) < p.end_offset  -- a queue's lag includes the outbox
                       THEN (SELECT b.appended_at
                               FROM append_time_at(t.log_id, p.partition, greatest(p.committed, p.earliest_offset)) b) END) AS oldest_unread_at
         FROM every_group_lag p

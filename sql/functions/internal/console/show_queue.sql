@@ -15,8 +15,9 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
   SELECT g.name, p.is_paused, p.is_ordered, to_json(g.topics),
          (SELECT coalesce(json_agg(b ORDER BY b.topic COLLATE "C"), '[]')
-            FROM (SELECT t.topic, t.waiting, t.in_flight, t.delayed, t.scheduled, t.dead_letters, t.has_more_dead_letters,
-                         t.held_since, job_counts(t.waiting, t.in_flight, t.delayed, t.retrying, t.scheduled) AS states
+            FROM (SELECT t.topic, t.available AS waiting, t.running AS in_flight, t.delayed, t.scheduled, t.dead_letters,
+                         t.has_more_dead_letters, t.held_since, t.oldest_waiting_at,
+                         job_counts(t.scheduled, t.waiting, t.running, t.retrying) AS states
                     FROM queue_backlog(_group) t) b),
          (SELECT coalesce(json_agg(to_jsonb(m) - 'group' ORDER BY m.member COLLATE "C"), '[]')
             FROM every_member m

@@ -27,7 +27,7 @@ BEGIN
          AND _job.state = 'cancelled' AND _may_write AND NOT o.releases_key;
       PERFORM force_synchronous_commit();
       RETURN _job.state = 'cancelled';
-    ELSIF _job.state = 'scheduled' AND _job."offset" IS NULL THEN
+    ELSIF _job."offset" IS NULL AND EXISTS (SELECT FROM delayed_records d WHERE d.id = _id) THEN
       PERFORM FROM delayed_records d WHERE d.id = _id FOR SHARE;
       EXIT WHEN FOUND;
     ELSIF _job."offset" IS NULL THEN

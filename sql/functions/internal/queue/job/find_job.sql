@@ -42,9 +42,9 @@ BEGIN
   ELSIF _record.state IN ('cancelled', 'duplicate') THEN
     SELECT 'cancelled', 0, 'dropped as a duplicate of job ' || _record.duplicate_of INTO _job.state, _job.attempts, _job.error;
   ELSIF _record.state IN ('delayed', 'pending') THEN
-    SELECT CASE _record.state WHEN 'delayed' THEN 'scheduled' ELSE 'waiting' END, 0,
-           'has the idempotency key of job ' || _record.duplicate_of, _record.deliver_at
-      INTO _job.state, _job.attempts, _job.error, _job.until;
+    _job.until := CASE WHEN _record.deliver_at > clock_timestamp() THEN _record.deliver_at END;
+    SELECT CASE WHEN _job.until IS NULL THEN 'waiting' ELSE 'scheduled' END, 0, 'has the idempotency key of job ' || _record.duplicate_of
+      INTO _job.state, _job.attempts, _job.error;
   ELSIF _outcome.outcome IS NULL
         AND (_job."offset" IS NULL OR _position.skipped @> _job."offset"
              OR isempty((visible_offsets(_log_id, _job.partition, _job."offset", _job."offset" + 1, 1, 1)).offsets)) THEN

@@ -44,11 +44,17 @@ AS $$
             FROM pgcursus_internal.partition_states p, pgcursus_internal.unrelayed_records(_log_id, p.partition) o
            WHERE p.log_id = _log_id
            UNION ALL
+          SELECT d.id, 'waiting', NULL, d.partition, d.key, d.payload, d.created_at, d.staged_at, d.event_type,
+                 d.metadata, d.headers, d.schema_version, d.aggregate_version
+            FROM pgcursus_internal.delayed_records d
+           WHERE d.log_id = _log_id AND d.partition >= 0  -- selects the index
+             AND d.deliver_at BETWEEN (SELECT pgcursus_internal.earliest_due_time()) AND statement_timestamp()
+           UNION ALL
           SELECT d.id, 'scheduled', d.deliver_at, d.partition, d.key, d.payload, d.created_at, d.staged_at, d.event_type,
                  d.metadata, d.headers, d.schema_version, d.aggregate_version
             FROM pgcursus_internal.delayed_records d
            WHERE d.log_id = _log_id AND d.partition >= 0  -- selects the index
-             AND d.deliver_at >= (SELECT pgcursus_internal.earliest_due_time())) r
+             AND d.deliver_at > statement_timestamp()) r
    WHERE r.state = ANY (_parts)
      AND NOT EXISTS (SELECT FROM pgcursus_internal.job_outcomes o
                       WHERE o.log_id = _log_id AND o.job_id = r.id AND o.group_id = _group_id
