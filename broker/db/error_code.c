@@ -25,6 +25,7 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_NOT_A_QUEUE] = "not_a_queue",
     [DB_ERROR_POSITION_LOST] = "position_lost",
     [DB_ERROR_INVALID_RECEIPT] = "invalid_receipt",
+    [DB_ERROR_INVALID_PAGE] = "invalid_page",
     [DB_ERROR_LEASE_LOST] = "lease_lost",
     [DB_ERROR_INVALID_SUBSCRIPTION] = "invalid_subscription",
     [DB_ERROR_TOPIC_NEEDED] = "topic_needed",

@@ -33,6 +33,7 @@ enum db_error_code {
   DB_ERROR_NOT_A_QUEUE,
   DB_ERROR_POSITION_LOST, /* a queue's start offset was deleted */
   DB_ERROR_INVALID_RECEIPT,
+  DB_ERROR_INVALID_PAGE,
   DB_ERROR_LEASE_LOST,
   DB_ERROR_INVALID_SUBSCRIPTION,
   DB_ERROR_TOPIC_NEEDED, /* the request must name the group's topic */

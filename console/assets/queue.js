@@ -46,7 +46,7 @@ function columnsOf(state, deadLetterTopic) {
   const attempts = ['Attempts', 'number optional', (job) => number(job.attempts)];
   const error = ['Last error', 'clipped', (job) => job.error ?? unknown('No error')];
   const next = ['Next', state === 'scheduled' ? 'number' : 'number optional', nextStep];
-  const failed = ['Failed', 'number optional', (job) => h('a', {
+  const failed = ['Failed', 'number optional', (job) => job.dead_letter_offset === null ? ago(job.failed_at) : h('a', {
     href: `/console/records?topic=${part(deadLetterTopic)}&partition=0&at=${job.dead_letter_offset}` }, ago(job.failed_at))];
   return {
     scheduled: [payload, next],
@@ -71,40 +71,49 @@ function jobTable(title, jobs, details, { selected, render, urlOf }, isSelectabl
     hasBoxes && [[box('Select all', ids), h('span', { class: 'unheard' }, 'Selected')], 'choice', (job) => job.id !== null && box(`Select job ${job.id}`, [String(job.id)])],
     ['ID', 'id', (job) => job.id === null ? unknown() : h('a', { href: urlOf(job.id) }, String(job.id))],
     ...details].filter(Boolean);
-  return table(title, columns, jobs.map((job) => ({ key: String(job.dead_letter_offset ?? job.id), cells: columns.map(([, , cell]) => cell(job)) })));
+  return table(title, columns, jobs.map((job) => ({ key: `${job.id}/${job.dead_letter_offset}`, cells: columns.map(([, , cell]) => cell(job)) })));
 }
 
-// The last line of the list. `pageUrl(before)` is the address of another page of dead letters.
-function paging(page, count, before, pageUrl) {
-  if (page.jobs) return page.jobs.length === maxJobs && count > maxJobs && h('p', { class: 'more' }, `Showing ${maxJobs} of ${number(count)}. Find any other job by its ID.`);
-  return (before !== null || page.older !== null) && h('p', { class: 'more' }, h('span', null, before !== null && h('a', { href: pageUrl(null) }, 'Newest')),
-    page.older !== null && h('a', { href: pageUrl(page.older) }, 'Older'));
+// The last line of the list. `from` is where this page starts, or null, and `pageUrl(from)` the address of a page.
+function paging(page, { from, pageUrl }) {
+  const [next, firstText, nextText] = page.jobs ? [page.next_page, 'First', 'Next'] : [page.older, 'Newest', 'Older'];
+  return (from !== null || next !== null) && h('p', { class: 'more' }, h('span', null, from !== null && h('a', { href: pageUrl(null) }, firstText)),
+    next !== null && h('a', { href: pageUrl(next) }, nextText));
 }
 
-function jobsCard(page, backlog, state, list) {
-  const title = `${states[state][0]} jobs`;
+function jobsCard(page, state, list) {
+  const title = `${states[state][0]} jobs${list.task ? ` of ${list.task}` : ''}`;
   if (page.problem) return card(title, null, note(page.problem));
-  const { selected, path, before, onChanged } = list;
+  const { selected, path, task, onChanged } = list;
   const jobs = page.jobs ?? page.dead_letters;
-  const footer = paging(page, countOf(backlog, state), before, list.pageUrl);
-  const takesAll = state === 'dead' && !selected.size;
+  const footer = paging(page, list);
+  const takesAll = state === 'dead' && !selected.size && !task; // "all" would include other tasks
   const buttons = (jobs.length > 0 || footer) && actionButtons(state, path, takesAll ? undefined : [...selected], (verb) => `${verb} ${takesAll ? 'all' : 'selected'}`, onChanged);
   return h('section', { class: 'card jobs', key: 'jobs' },
     h('header', null, h('div', null, h('h2', null, title), selected.size > 0 && muted(`${selected.size} selected; the list is not being updated`)), h('div', { class: 'actions' }, buttons)),
     jobs.length ? jobTable(title, jobs, columnsOf(state, page.dead_letter_topic), list, state !== 'running')
-      : note(footer ? 'This part of the dead-letter topic has no jobs of this queue.' : `No job is ${state}.`),
+      : note(footer ? 'This page has no such jobs.' : `No job${task ? ' of this task' : ''} is ${state}.`),
     footer);
 }
 
-function tools(queue, topic) {
+// `taskUrl(task)` is the address of the list with that filter.
+function tools(queue, topic, task, taskUrl) {
+  const filter = (event) => {
+    event.preventDefault();
+    go(taskUrl(event.target.elements.task.value.trim()));
+  };
   const find = (event) => {
     event.preventDefault();
     go(jobUrl(queue.group, topic, event.target.elements.job.value.trim()));
   };
-  return h('form', { class: 'tools', key: 'tools', onsubmit: find },
+  return h('div', { class: 'tools', key: 'tools' },
     queue.topics.length > 1 && field('Topic', select({ onchange: (event) => go(queueUrl(queue.group, event.target.value)) }, queue.topics.map((name) => [name, name]), topic)),
-    h('input', { class: 'field', name: 'job', required: true, pattern: '\\s*-?[0-9]{1,19}\\s*', title: 'An integer', placeholder: 'Job ID', 'aria-label': 'Job ID', autocomplete: 'off' }),
-    h('button', null, 'Find job'));
+    h('form', { key: 'filter', onsubmit: filter },
+      h('input', { class: 'field', name: 'task', value: task ?? '', title: 'The event type of the jobs', placeholder: 'Task', 'aria-label': 'Task', autocomplete: 'off' }),
+      h('button', null, 'Filter')),
+    h('form', { key: 'find', onsubmit: find },
+      h('input', { class: 'field', name: 'job', required: true, pattern: '\\s*-?[0-9]{1,19}\\s*', title: 'An integer', placeholder: 'Job ID', 'aria-label': 'Job ID', autocomplete: 'off' }),
+      h('button', null, 'Find job')));
 }
 
 function pauseButton({ group: name, is_paused: isPaused }, onDone) {
@@ -141,14 +150,16 @@ const unlessDenied = (response) => response.catch((failure) => {
 
 export function open(view) {
   const name = view.queue;
-  const before = view.query.get('before');
+  const from = view.query.get('from');
+  const task = view.query.get('task');
   const selected = new Set();
   let state = Object.keys(states).find((known) => known === view.query.get('state'));
   let queue, backlog, page, schedules;
 
   function render() {
     const topic = backlog?.topic;
-    const url = (shown, older = null) => `${queueUrl(name, topic)}&state=${shown}${older === null ? '' : `&before=${older}`}`;
+    const url = (shown, shownTask = task) => `${queueUrl(name, topic)}&state=${shown}${shownTask ? `&task=${part(shownTask)}` : ''}`;
+    const pageUrl = (start) => `${url(state)}${start === null ? '' : `&from=${part(start)}`}`;
     const urlOf = (id) => jobUrl(name, topic, id);
     const onChanged = () => {
       selected.clear();
@@ -160,9 +171,9 @@ export function open(view) {
         queue.policy && pauseButton(queue, refresh), { href: '/console/queues', text: 'Queues' }),
       queueTabs(name, 'Jobs'),
       queue.is_paused && h('div', { class: 'notice', key: 'paused' }, h('p', null, h('strong', null, 'This queue is paused.'), ' Workers receive no jobs.')),
-      backlog && [holdNotice(backlog), tools(queue, topic), stateLinks(backlog, state, url)],
+      backlog && [holdNotice(backlog), tools(queue, topic, task, (chosen) => url(state, chosen)), stateLinks(backlog, state, url)],
       h('div', { class: 'grid', key: 'grid' },
-        backlog && jobsCard(page, backlog, state, { selected, render, urlOf, onChanged, before, path: jobsPath(name, topic), pageUrl: (older) => url(state, older) }),
+        backlog && jobsCard(page, state, { selected, render, urlOf, onChanged, task, from, pageUrl, path: jobsPath(name, topic) }),
         schedules?.length > 0 && card('Schedules', null, scheduleTable(schedules, urlOf)),
         membersCard(queue.member_list, 'No share consumer is connected. Workers that use SQL or the REST API are not members.'),
         queue.policy && policyCard(queue.policy)));
@@ -175,7 +186,8 @@ export function open(view) {
       state ??= firstState(counts);
       const path = jobsPath(name, counts.topic);
       const [jobs, recurring] = await Promise.all([
-        state === 'dead' ? view.get(`${path}/dead-letters`, { before, limit: lettersPerPage }) : view.get(`${path}/jobs`, { state, limit: maxJobs }),
+        state === 'dead' ? view.get(`${path}/dead-letters`, { task, before: from, limit: lettersPerPage })
+          : view.get(`${path}/jobs`, { state, task, page: from, limit: maxJobs }),
         view.get('/schedules', { topic: counts.topic })].map(unlessDenied));
       if (counts.topic !== backlog?.topic) selected.clear(); // an ID belongs to one topic
       if (!selected.size) page = jobs; // selected jobs must stay visible

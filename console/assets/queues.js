@@ -7,7 +7,7 @@ import { pollList, queueListTabs, timeLag } from './group_parts.js';
 import { empty, head, pill, table } from './parts.js';
 
 const columns = [['Queue', 'name'], ['Topics', 'wrap optional'], ['Scheduled', 'number optional'], ['Waiting', 'number'], ['Running', 'number optional'],
-  ['Retrying', 'number optional'], ['Dead', 'number'], ['Oldest job', 'number optional']];
+  ['Retrying', 'number optional'], ['Dead', 'number'], ['Longest wait', 'number optional']];
 
 // The broker stops counting in a long dead-letter topic.
 export const deadLetterCount = (row) => `${number(row.dead_letters)}${row.has_more_dead_letters ? '+' : ''}`;
@@ -18,7 +18,7 @@ const rowOf = (queue) => ({
   key: queue.group,
   cells: [[h('a', { href: `/console/queues/${part(queue.group)}` }, queue.group), queueFlags(queue)], queue.topics.join(', '),
     ...['scheduled', 'waiting', 'running', 'retrying'].map((state) => number(queue.states[state])),
-    queue.dead_letters ? pill(deadLetterCount(queue), 'bad') : deadLetterCount(queue), timeLag(queue.oldest_unread_at)],
+    queue.dead_letters ? pill(deadLetterCount(queue), 'bad') : deadLetterCount(queue), timeLag(queue.oldest_waiting_at)],
 });
 
 export function open(view) {

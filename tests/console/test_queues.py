@@ -35,14 +35,14 @@ def mailers(start_broker, database):
               FROM generate_series(0, 39) n""",
     )
     broker = start_broker(database)
-    wait_until(lambda: sql(database, "SELECT sum(waiting) FROM pgcursus.queues") == [["40"]], what="the jobs")
+    wait_until(lambda: sql(database, "SELECT sum(end_offset) FROM pgcursus.partitions") == [["40"]], what="the jobs")
     return broker
 
 
 def reject(broker, count):
     error = "'550 mailbox <user' || \"offset\" || '> is unavailable'"
     sql(broker.dsn, f"SELECT pgcursus.reject(receipt, reason => {error}) {TAKE.format(count)}")
-    letters = "SELECT count(*) FROM pgcursus.dead_letters"
+    letters = "SELECT count(*) FROM pgcursus.dead_letters WHERE dead_letter_offset IS NOT NULL"
     wait_until(lambda: sql(broker.dsn, letters) == [[str(count)]], what="the dead letters")
 
 
@@ -156,6 +156,31 @@ def test_jobs_are_filtered_by_state_and_can_be_retried_and_cancelled(browser, ma
     select(browser, "Select all")
     confirm(browser, "Cancel selected", "Cancel 1 job")
     browser.see("Scheduled\n0", "No job is scheduled")
+
+
+def test_jobs_and_dead_letters_are_filtered_by_task(browser, mailers):
+    publish = (
+        "SELECT pgcursus.publish_now('mails', payload => '{}' || n, event_type => '{}') FROM generate_series(1, {}) n"
+    )
+    sql(mailers.dsn, publish.format("invoice-", "bill & send", 3))
+    reject(mailers, 42)
+    sql(mailers.dsn, publish.format("digest-", "digest", 101))
+    browser.open(mailers, "queues/mailers")
+    browser.see("Dead jobs", "welcome", "Redrive all")
+    browser.fill("Task", "bill & send\n")
+    browser.see("Dead jobs of bill & send", "invoice-1", "invoice-2")
+    assert "welcome" not in browser.text() and "Redrive all" not in browser.text()
+    browser.check_page("queue-task")
+    select(browser, "Select all")
+    confirm(browser, "Discard selected", "Discard 2 jobs")
+    browser.see("No job of this task is dead", "Dead\n40")
+    browser.click("Waiting")
+    browser.see("Waiting jobs of bill & send", "invoice-3")
+    assert "digest" not in browser.text()
+    browser.fill("Task", "digest\n")
+    browser.see("digest-100")
+    browser.click("Next")
+    browser.see("Waiting jobs of digest", "digest-101", "First")
 
 
 def test_a_job_is_found_by_its_id(browser, mailers):

@@ -572,7 +572,7 @@ class Driver:
         assert taken in self.queue.count_range(unsettled, [State.LEASED], began)
         assert delayed in self.queue.count_range(unsettled, [State.BACKOFF, State.POSTPONED], began)
 
-        # The lag includes the cancelled jobs that workers have not passed yet.
+        # The committed offset can be that of a cancelled job that workers have not passed yet.
         [[committed, lag]] = self.query(f"SELECT coalesce(committed, 0), lag FROM group_lag {condition}", partition)
         cancelled = {
             offsets[job.id]
@@ -580,7 +580,7 @@ class Driver:
             if job.partition == partition and job.state is State.CANCELLED and offsets.get(job.id, -1) >= committed
         }
         first_unsettled = offsets[unsettled[0].id] if unsettled else self.log_ends[partition]
-        assert len(unsettled) <= lag <= len(unsettled) + len(cancelled)
+        assert lag == len(unsettled)
         assert committed <= first_unsettled and cancelled.issuperset(range(committed, first_unsettled))
 
     # ---- the run ---------------------------------------------------------------------------------

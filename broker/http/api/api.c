@@ -136,6 +136,8 @@ static const struct {
     {DB_ERROR_OFFSETS_REJECTED, 400, "{reason}."},
     {DB_ERROR_NOT_A_QUEUE, 409, "Group \"{group}\" is a consumer group, not a work queue."},
     {DB_ERROR_POSITION_LOST, 409, "{reason}. Reset its offsets to continue."},
+    {DB_ERROR_INVALID_PAGE, 400,
+     "Invalid page \"{page}\": expected the next_page of a request with the same state."},
     {DB_ERROR_INVALID_RECEIPT, 400,
      "\"{receipt}\" is not a receipt of group \"{group}\" and topic \"{topic}\"."},
     {DB_ERROR_LEASE_LOST, 409,

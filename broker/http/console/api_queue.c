@@ -296,6 +296,7 @@ static void change_jobs(struct api_call *call) {
 
 /* ------------------------------------------------------------------ routes */
 
+#define MAX_POSITION INT64_C(999999999999999999) /* see page_of_jobs() */
 #define JOB_IDS "An array of up to 100 job IDs, as numbers or strings"
 #define CONTINUATION                                                                  \
   OPTIONAL("before", "`continue_before` from the previous response", .type = DB_INT8, \
@@ -400,7 +401,9 @@ const struct api_route queue_routes[] = {
      {OPERATION_CONSUME},
      "Lists the dead letters that have not been redriven or discarded, newest first. The client "
      "must also be allowed to read the dead-letter topic.",
-     {QUEUE_AND_TOPIC, OPTIONAL("before", "`older` from the previous response", .type = DB_INT8),
+     {QUEUE_AND_TOPIC,
+      OPTIONAL("before", "`older` from the previous response", .type = DB_INT8,
+               .minimum = -MAX_POSITION, .maximum = MAX_POSITION),
       TASK,
       OPTIONAL("limit", "Maximum number of results", .type = DB_INT4, .minimum = 1, .maximum = 200,
                .otherwise = 50, .has_default = true)},

@@ -8,7 +8,7 @@
 #include "cli.h"
 #include "groups.h"
 
-enum { DEFAULT_LIMIT = 100, MAX_JOBS = 1000, DEAD_LETTERS_PER_PAGE = 200, IDS_PER_REQUEST = 100 };
+enum { DEFAULT_LIMIT = 100, MAX_LIMIT = 100000, IDS_PER_REQUEST = 100 };
 
 #define BACKLOG_COLUMNS                                                                           \
   {"SCHEDULED", "states.scheduled", TABLE_NUMBER}, {"WAITING", "states.waiting", TABLE_NUMBER},   \
@@ -162,11 +162,20 @@ int cmd_queue_schedules(struct cli *cli, int argc, char **argv) {
 
 /* ---- commands that work topic by topic ------------------------------------------------------- */
 
+/* The responses of a route that returns pages. */
+struct listing {
+  const char *rows; /* the member with the rows */
+  const char *next; /* the member that continues the list; null on the last page */
+  int64_t max_per_page;
+};
+
 struct visit {
   struct cli *cli;
   const char *group, *topic;
   const char *route;
-  const char *state;        /* NULL: any */
+  const char *continuation; /* the route's parameter that continues an earlier response */
+  const struct listing *listing;
+  const char *state, *task; /* NULL: any */
   int64_t limit;            /* of rows per topic */
   char **ids;               /* of the selected jobs */
   int id_count;             /* 0: none were selected */
@@ -175,14 +184,14 @@ struct visit {
   struct json_object *rows; /* the output */
 };
 
-/* Sends the request for the current topic. `before` may be NULL, and `limit` 0. The request has the
+/* Sends the request for the current topic. `from` may be NULL, and `limit` 0. The request has the
  * selected IDs from `first_id` on, as many as fit. */
-static int request_topic(const struct visit *visit, struct json_object *before, int64_t limit,
+static int request_topic(const struct visit *visit, struct json_object *from, int64_t limit,
                          int first_id, struct json_object **response) {
   struct json_object *parameters =
       API_FIELDS({"group", visit->group}, {"topic", visit->topic}, {"state", visit->state},
-                 {"all", visit->selects_all ? "true" : NULL});
-  if (before) json_object_object_add(parameters, "before", json_object_get(before));
+                 {"task", visit->task}, {"all", visit->selects_all ? "true" : NULL});
+  if (from) json_object_object_add(parameters, visit->continuation, json_object_get(from));
   if (limit) json_object_object_add(parameters, "limit", json_object_new_int64(limit));
   if (visit->id_count > 0) {
     struct json_object *ids = json_object_new_array();
@@ -245,30 +254,69 @@ static int visit_topics(struct visit visit, int words, char **argv,
   return status;
 }
 
-static int collect_jobs(const struct visit *visit) {
-  struct json_object *response;
-  int status = request_topic(visit, NULL, visit->limit, 0, &response);
-  if (add_rows(visit, api_member(response, "jobs")) == visit->limit) {
-    cli_notice(visit->cli, "only %" PRId64 " jobs of %s are shown; see --limit", visit->limit,
-               visit->topic);
+/* ---- queue jobs, queue dead-letters and queue job -------------------------------------------- */
+
+#define TASK_OPTION(visit)                                       \
+  {                                                              \
+    0, "task", "TASK", OPTION_TEXT, &(visit).task, 0, 0,         \
+        "Only the jobs of this task, which is their event type." \
   }
-  json_object_put(response);
+
+/* A page can be short or empty without being the last. */
+static int collect_pages(const struct visit *visit) {
+  const struct listing *listing = visit->listing;
+  struct json_object *page = NULL;
+  int64_t left = visit->limit;
+  int status;
+  do {
+    struct json_object *previous = page;
+    status = request_topic(visit, api_member(previous, listing->next),
+                           left < listing->max_per_page ? left : listing->max_per_page, 0, &page);
+    json_object_put(previous);
+    left -= add_rows(visit, api_member(page, listing->rows));
+  } while (left > 0 && api_member(page, listing->next));
+  if (api_member(page, listing->next))
+    cli_notice(visit->cli, "%s may have more jobs; see --limit", visit->topic);
+  json_object_put(page);
   return status;
 }
 
-int cmd_queue_jobs(struct cli *cli, int argc, char **argv) {
+static int list_unsettled_jobs(struct visit visit, int words, char **argv) {
+  static const struct listing listing = {.rows = "jobs", .next = "next_page", .max_per_page = 1000};
   static const struct api_column columns[] = {
       {"TOPIC", "topic", TABLE_TEXT},   {"ID", "id", TABLE_NUMBER},
       {"STATE", "state", TABLE_TEXT},   {"ATTEMPTS", "attempts", TABLE_NUMBER},
-      {"UNTIL", "until", TABLE_TEXT},   {"EVENT TYPE", "event_type", TABLE_TEXT},
+      {"UNTIL", "until", TABLE_TEXT},   {"TASK", "event_type", TABLE_TEXT},
       {"MEMBER", "member", TABLE_TEXT}, {"LAST ERROR", "error", TABLE_FIRST_LINE},
   };
-  struct visit visit = {
-      .cli = cli, .route = "GET /queues/{group}/topics/{topic}/jobs", .limit = DEFAULT_LIMIT};
+  visit.route = "GET /queues/{group}/topics/{topic}/jobs";
+  visit.continuation = "page";
+  visit.listing = &listing;
+  return visit_topics(visit, words, argv, collect_pages, API_COLUMNS(columns));
+}
+
+static int list_dead_letters(struct visit visit, int words, char **argv) {
+  static const struct listing listing = {
+      .rows = "dead_letters", .next = "older", .max_per_page = 200};
+  static const struct api_column columns[] = {
+      {"TOPIC", "topic", TABLE_TEXT},           {"ID", "id", TABLE_NUMBER},
+      {"PARTITION", "partition", TABLE_NUMBER}, {"OFFSET", "offset", TABLE_NUMBER},
+      {"ATTEMPTS", "attempts", TABLE_NUMBER},   {"FAILED AT", "failed_at", TABLE_TEXT},
+      {"TASK", "event_type", TABLE_TEXT},       {"ERROR", "error", TABLE_FIRST_LINE},
+  };
+  visit.route = "GET /queues/{group}/topics/{topic}/dead-letters";
+  visit.continuation = "before";
+  visit.listing = &listing;
+  return visit_topics(visit, words, argv, collect_pages, API_COLUMNS(columns));
+}
+
+int cmd_queue_jobs(struct cli *cli, int argc, char **argv) {
+  struct visit visit = {.cli = cli, .limit = DEFAULT_LIMIT};
   const struct option_spec options[] = {
       {0, "state", "STATE", OPTION_TEXT, &visit.state, 0, 0,
-       "Only jobs that are scheduled, waiting, running or retrying."},
-      {'n', "limit", "N", OPTION_INTEGER, &visit.limit, 1, MAX_JOBS,
+       "Only jobs that are scheduled, waiting, running, retrying or dead."},
+      TASK_OPTION(visit),
+      {'n', "limit", "N", OPTION_INTEGER, &visit.limit, 1, MAX_LIMIT,
        "Show at most N jobs per topic. Default: 100."},
   };
   struct option_usage usage = {
@@ -277,14 +325,45 @@ int cmd_queue_jobs(struct cli *cli, int argc, char **argv) {
       .description =
           "Lists the jobs that are not settled. UNTIL is the end of the delay, lease or backoff. "
           "With --json, each job has its partition and offset, and the first 256 characters of its "
-          "key and payload. For dead jobs, see: pgcursus queue dead-letters",
-      .examples = "  pgcursus queue jobs mailers\n  pgcursus queue jobs mailers --state retrying\n",
+          "key and payload. With --state dead, it is the same as: pgcursus queue dead-letters",
+      .examples =
+          "  pgcursus queue jobs mailers\n  pgcursus queue jobs mailers --state retrying --task "
+          "send_welcome\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
-  return visit_topics(visit, words, argv, collect_jobs, API_COLUMNS(columns));
+  if (visit.state && strcmp(visit.state, "dead") == 0) {
+    visit.state = NULL;
+    return list_dead_letters(visit, words, argv);
+  }
+  return list_unsettled_jobs(visit, words, argv);
+}
+
+int cmd_queue_dead_letters(struct cli *cli, int argc, char **argv) {
+  struct visit visit = {.cli = cli, .limit = DEFAULT_LIMIT};
+  const struct option_spec options[] = {
+      TASK_OPTION(visit),
+      {'n', "limit", "N", OPTION_INTEGER, &visit.limit, 1, MAX_LIMIT,
+       "Show at most N dead letters per topic. Default: 100."},
+  };
+  struct option_usage usage = {
+      .command = "queue dead-letters",
+      .synopsis = "GROUP [TOPIC] [options]",
+      .description =
+          "Lists the failed jobs that have not been redriven or discarded, newest first. With "
+          "--json, "
+          "each has the first 4,096 characters of its key and payload.",
+      .examples =
+          "  pgcursus queue dead-letters mailers\n"
+          "  pgcursus queue dead-letters mailers -n 1000 --json | jq .error | sort | uniq -c\n",
+      .options = options,
+      .option_count = sizeof options / sizeof *options,
+  };
+  int words, status;
+  if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
+  return list_dead_letters(visit, words, argv);
 }
 
 int cmd_queue_job(struct cli *cli, int argc, char **argv) {
@@ -298,7 +377,7 @@ int cmd_queue_job(struct cli *cli, int argc, char **argv) {
       {"PARTITION", "partition", TABLE_NUMBER},
       {"OFFSET", "offset", TABLE_NUMBER},
       {"TIMESTAMP", "timestamp", TABLE_TEXT},
-      {"EVENT TYPE", "event_type", TABLE_TEXT},
+      {"TASK", "event_type", TABLE_TEXT},
       {"METADATA", "metadata", TABLE_TEXT},
       {"HEADERS", "headers", TABLE_TEXT},
       {"KEY", "key", TABLE_TEXT},
@@ -307,20 +386,30 @@ int cmd_queue_job(struct cli *cli, int argc, char **argv) {
   };
   struct option_usage usage = {
       .command = "queue job",
-      .synopsis = "GROUP TOPIC ID",
+      .synopsis = "GROUP [TOPIC] ID",
       .description =
           "Shows a job in any state, with the first 65,536 characters of its key and payload. The "
-          "ID is the result of publish(), and negative for a record that was written otherwise.",
-      .examples = "  pgcursus queue job mailers mails 4711\n",
+          "ID is the result of publish(), and negative for a record that was written otherwise. "
+          "TOPIC may be omitted if the queue has only one.",
+      .examples = "  pgcursus queue job mailers 4711\n  pgcursus queue job mailers mails 4711\n",
       .takes_negative_numbers = true,
   };
   int words, status;
-  if (!cli_parse(cli, usage, argc, argv, 3, 3, &words, &status)) return status;
-  status = check_ids(argv + 2, 1);
+  if (!cli_parse(cli, usage, argc, argv, 2, 3, &words, &status)) return status;
+  status = check_ids(argv + words - 1, 1);
   if (status != EXIT_DONE) return status;
-  struct json_object *job;
-  status = api_request(cli, "GET /queues/{group}/topics/{topic}/jobs/{id}",
-                       API_FIELDS({"group", argv[0]}, {"topic", argv[1]}, {"id", argv[2]}), &job);
+  struct json_object *topics = group_topics(cli, argv[0], words == 3 ? argv[1] : NULL, &status);
+  if (status != EXIT_DONE) return status;
+  struct json_object *job = NULL;
+  if (api_length(topics) > 1) {
+    status = cli_error("queue \"%s\" has several topics: specify one before the job ID", argv[0]);
+  } else {
+    const char *topic = json_object_get_string(json_object_array_get_idx(topics, 0));
+    status = api_request(cli, "GET /queues/{group}/topics/{topic}/jobs/{id}",
+                         API_FIELDS({"group", argv[0]}, {"topic", topic}, {"id", argv[words - 1]}),
+                         &job);
+  }
+  json_object_put(topics);
   if (status != EXIT_DONE) return status;
   status = api_print_object(cli, job, API_COLUMNS(properties));
   json_object_put(job);
@@ -330,7 +419,7 @@ int cmd_queue_job(struct cli *cli, int argc, char **argv) {
 /* ---- queue retry and queue cancel ------------------------------------------------------------ */
 
 static int change_selected_jobs(const struct visit *visit) {
-  int status = EXIT_DONE, failed = 0;
+  int status = EXIT_DONE, failed = 0, dead = 0;
   for (int first = 0; first < visit->id_count && status == EXIT_DONE; first += IDS_PER_REQUEST) {
     struct json_object *response;
     status = request_topic(visit, NULL, 0, first, &response);
@@ -338,11 +427,14 @@ static int change_selected_jobs(const struct visit *visit) {
     json_object_put(response);
   }
   for (size_t i = 0; i < api_length(visit->rows); i++) {
-    failed += !api_flag(json_object_array_get_idx(visit->rows, i), "is_done");
+    struct json_object *row = json_object_array_get_idx(visit->rows, i);
+    failed += !api_flag(row, "is_done");
+    dead += strcmp(group_text(row, "state"), "dead") == 0;
   }
   if (status != EXIT_DONE || failed == 0) return status;
-  (void)cli_error("%d of %zu jobs could not be changed in their state", failed,
-                  api_length(visit->rows));
+  (void)cli_error(
+      "%d of %zu jobs could not be changed in their state%s", failed, api_length(visit->rows),
+      dead ? ". For a dead job, run: pgcursus queue redrive, or pgcursus queue discard" : "");
   return EXIT_REJECTED;
 }
 
@@ -362,8 +454,7 @@ int cmd_queue_retry(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
       .command = "queue retry",
       .description =
-          "Ends the backoff of retrying jobs, so that workers receive them now. Use \"queue "
-          "redrive\" for dead letters. The exit status is "
+          "Ends the backoff of retrying jobs, so that workers receive them now. The exit status is "
           "1 if a job was not in a backoff. For dead jobs, see: pgcursus queue redrive",
       .examples = "  pgcursus queue retry mailers mails 4711\n",
   };
@@ -382,53 +473,6 @@ int cmd_queue_cancel(struct cli *cli, int argc, char **argv) {
 }
 
 /* ---- dead letters ---------------------------------------------------------------------------- */
-
-static int collect_dead_letters(const struct visit *visit) {
-  struct json_object *page = NULL;
-  int64_t left = visit->limit;
-  int status;
-  do {
-    struct json_object *previous = page;
-    status = request_topic(visit, api_member(previous, "older"),
-                           left < DEAD_LETTERS_PER_PAGE ? left : DEAD_LETTERS_PER_PAGE, 0, &page);
-    json_object_put(previous);
-    left -= add_rows(visit, api_member(page, "dead_letters"));
-  } while (left > 0 && api_member(page, "older"));
-  if (api_member(page, "older"))
-    cli_notice(visit->cli, "%s may have older dead letters; see --limit", visit->topic);
-  json_object_put(page);
-  return status;
-}
-
-int cmd_queue_dead_letters(struct cli *cli, int argc, char **argv) {
-  static const struct api_column columns[] = {
-      {"TOPIC", "topic", TABLE_TEXT},           {"ID", "id", TABLE_NUMBER},
-      {"PARTITION", "partition", TABLE_NUMBER}, {"OFFSET", "offset", TABLE_NUMBER},
-      {"ATTEMPTS", "attempts", TABLE_NUMBER},   {"FAILED AT", "failed_at", TABLE_TEXT},
-      {"ERROR", "error", TABLE_FIRST_LINE},
-  };
-  struct visit visit = {.cli = cli,
-                        .route = "GET /queues/{group}/topics/{topic}/dead-letters",
-                        .limit = DEFAULT_LIMIT};
-  const struct option_spec options[] = {{'n', "limit", "N", OPTION_INTEGER, &visit.limit, 1, 100000,
-                                         "Show at most N dead letters per topic. Default: 100."}};
-  struct option_usage usage = {
-      .command = "queue dead-letters",
-      .synopsis = "GROUP [TOPIC] [options]",
-      .description =
-          "Lists the failed jobs that have not been redriven or discarded, newest first. With "
-          "--json, "
-          "each has the first 4,096 characters of its key and payload.",
-      .examples =
-          "  pgcursus queue dead-letters mailers\n"
-          "  pgcursus queue dead-letters mailers -n 1000 --json | jq .error | sort | uniq -c\n",
-      .options = options,
-      .option_count = 1,
-  };
-  int words, status;
-  if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
-  return visit_topics(visit, words, argv, collect_dead_letters, API_COLUMNS(columns));
-}
 
 /* Repeats the request until it has examined all dead letters, and adds to the counts. */
 static int settle_in_steps(const struct visit *visit, int first_id, int64_t *settled,
@@ -485,16 +529,20 @@ int cmd_queue_redrive(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
-  const struct visit visit = {
-      .cli = cli, .route = "POST /queues/{group}/topics/{topic}/redrive", .counted = "redriven"};
+  const struct visit visit = {.cli = cli,
+                              .route = "POST /queues/{group}/topics/{topic}/redrive",
+                              .continuation = "before",
+                              .counted = "redriven"};
   return visit_topics(visit, words, argv, settle_dead_letters, API_COLUMNS(columns));
 }
 
 int cmd_queue_discard(struct cli *cli, int argc, char **argv) {
   static const struct api_column columns[] = {{"TOPIC", "topic", TABLE_TEXT},
                                               {"DISCARDED", "discarded", TABLE_NUMBER}};
-  struct visit visit = {
-      .cli = cli, .route = "POST /queues/{group}/topics/{topic}/discard", .counted = "discarded"};
+  struct visit visit = {.cli = cli,
+                        .route = "POST /queues/{group}/topics/{topic}/discard",
+                        .continuation = "before",
+                        .counted = "discarded"};
   const struct option_spec options[] = {{0, "all", NULL, OPTION_FLAG, &visit.selects_all, 0, 0,
                                          "Discard all dead letters of the queue, or of TOPIC."}};
   struct option_usage usage = {

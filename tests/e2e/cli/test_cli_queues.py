@@ -91,6 +91,27 @@ def test_redrive_returns_all_dead_letters_to_their_own_queue(broker, topic, queu
     assert sql(broker.dsn, audited) == [[str(count)]]
 
 
+def test_jobs_are_selected_by_task_beyond_the_first_page(broker, make_topic, topic, queue):
+    payloads = "array_fill('common'::text, '{10100}')"
+    rare = f"SELECT pgcursus.publish_now('{topic}', payload => 'x', event_type => 'rare')"
+    sql(broker.dsn, rare)
+    sql(broker.dsn, f"SELECT count(*) FROM pgcursus.publish_batch_now('{topic}', NULL::text[], {payloads})")
+    sql(broker.dsn, rare)
+    reject(broker, queue, topic, 3, "bad")
+    [waiting] = rows(broker, "jobs", queue, "--task", "rare")
+    assert (waiting["offset"], waiting["state"]) == (10101, "waiting")
+    [dead] = rows(broker, "jobs", queue, "--task", "rare", "--state", "dead")
+    assert (dead["offset"], dead["state"]) == (0, "dead")
+    assert run(broker, "queue", "dead-letters", queue, "--task", "rare")[1].split()[-2:] == ["rare", "bad"]
+
+    assert rows(broker, "job", queue, dead["id"])[0]["event_type"] == "rare"
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '{make_topic()}')")
+    status, _, errors = run(broker, "queue", "job", queue, dead["id"])
+    assert status == 2 and "has several topics" in errors
+    for parameter in ("jobs?page=x", f"dead-letters?before={2**63 - 1}"):
+        assert Api(broker).request("GET", f"/api/v1/queues/{queue}/topics/{topic}/{parameter}")[0] == 400
+
+
 def test_single_jobs_are_inspected_and_changed_by_their_negative_ids(broker, topic, queue):
     publish(broker, topic, 6)
     reject(broker, queue, topic, 3, "bad")
@@ -145,7 +166,7 @@ def test_wrong_selections_change_nothing(broker, topic, queue):
         (["discard", queue, topic, dead, "--all"], 2, "job IDs, or --all"),
         (["cancel", queue, topic, waiting, 2**63], 2, f'invalid job ID "{2**63}"'),
         (["redrive", queue, topic, waiting], 1, "1 of 1 jobs could not be redriven"),
-        (["retry", queue, topic, dead], 1, "1 of 1 jobs could not be changed"),
+        (["retry", queue, topic, dead], 1, "in their state. For a dead job, run: pgcursus queue redrive"),
         (["job", queue, topic, -(2**63)], 1, f"has no job {-(2**63)}"),
         (["jobs", queue, "--state", "delayed"], 1, "expected scheduled, waiting, running or retrying"),
         (["pause", queue + "x"], 1, f"Did you mean {queue}?"),

@@ -40,7 +40,7 @@ def test_published_delayed_and_recurring_jobs_run_and_failed_ones_become_dead_le
     )
     app.wait_for(app.value(later, app.queue), "completed")
     app.enqueue("fail", how="permanent")
-    wait_until(lambda: app.value("SELECT count(*) FROM pgcursus.dead_letters"))
+    wait_until(lambda: app.value("SELECT count(dead_letter_offset) FROM pgcursus.dead_letters"))
 
 
 def test_a_worker_without_the_grant_says_why_jobs_are_waiting(app):

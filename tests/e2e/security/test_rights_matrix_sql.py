@@ -41,6 +41,8 @@ CALLS = {
     "redrive": ("consume", "'q', 'NAME'"),
     "discard": ("consume", "'q', 'NAME', '{1}'"),
     "job_status": ("consume", "'q', 'NAME', 1"),
+    "describe_job": ("consume", "'q', 'NAME', 1"),
+    "list_jobs": ("consume", "'q', 'NAME'"),
     "cancel_job": ("consume", "'q', 'NAME', 1"),
     "run_job_now": ("consume", "'q', 'NAME', 1"),
     "configure_queue": ("consume", "'new', topic => 'NAME'"),

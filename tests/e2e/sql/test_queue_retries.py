@@ -28,7 +28,7 @@ def publish(dsn, topic, count):
 
 
 def wait_for_letters(dsn, group, count):
-    query = f"""SELECT count(*) FROM pgcursus.dead_letters WHERE "group" = '{group}'"""
+    query = f"""SELECT count(dead_letter_offset) FROM pgcursus.dead_letters WHERE "group" = '{group}'"""
     with SqlSession(dsn) as session:
         wait_until(lambda: session.run(query) == [str(count)], every=0.05, what=f"{count} dead letters")
 

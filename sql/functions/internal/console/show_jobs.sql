@@ -2,7 +2,7 @@
 --
 -- Arguments: _characters  the length to which keys and payloads are truncated; the others as in list_jobs().
 -- Returns:   jobs  a JSON array with columns of the view jobs, and member as in lease_holder(); next_page  as in list_jobs().
--- Errors:    as existing_queue() and page_of_jobs().
+-- Errors:    PC001 invalid_page {page}, and as existing_queue().
 -- Tables:    topic_definitions (read), and as page_of_jobs() and lease_holder().
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_jobs(
   _group text, _topic text, _state text, _event_type text, _page text, _max_count int, _characters int)
@@ -15,7 +15,13 @@ AS $$
 DECLARE
   _queue  CONSTANT pgcursus_internal.group_definitions := existing_queue(_group, _topic);
   _log_id CONSTANT bigint := (SELECT t.log_id FROM topic_definitions t WHERE t.name = _topic);
+  _found  CONSTANT pg_catalog.record := page_of_jobs(
+    _group => _queue, _log_id => _log_id, _letters => NULL, _state => _state, _event_type => _event_type, _max_jobs => _max_count,
+    _page => _page, _max_bytes => 4 * _characters);
 BEGIN
+  IF _found.jobs IS NULL THEN
+    PERFORM raise_error('invalid_page', jsonb_build_object('page', left(_page, 100)));
+  END IF;
   RETURN QUERY
   SELECT (SELECT coalesce(json_agg(json_build_object(
                    'id', j.id, 'state', j.state, 'attempts', j.attempts, 'error', left(j.error, 4096), 'until', j.until,
@@ -23,10 +29,8 @@ BEGIN
                    'timestamp', j."timestamp", 'event_type', left(j.event_type, _characters),
                    'key', bytes_to_json(j.key, _characters), 'payload', bytes_to_json(j.payload, _characters),
                    'payload_bytes', j.payload_bytes) ORDER BY j.ordinality), '[]')
-            FROM unnest(p.jobs) WITH ORDINALITY j
+            FROM unnest(_found.jobs) WITH ORDINALITY j
             LEFT JOIN LATERAL delivery_at(_queue.group_id, _log_id, j.partition, j."offset") d ON true),
-         p.next_page
-    FROM page_of_jobs(_group => _queue, _log_id => _log_id, _letters => NULL, _state => _state, _event_type => _event_type,
-                      _max_jobs => _max_count, _page => _page, _max_bytes => 4 * _characters) p;
+         _found.next_page;
 END
 $$;

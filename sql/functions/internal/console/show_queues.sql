@@ -16,7 +16,7 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
   SELECT g."group", g.members, g.topics, b.available, b.running, b.delayed, b.scheduled, b.dead_letters, b.has_more,
          job_counts(b.scheduled, b.waiting, b.running, b.retrying), p.is_paused, p.is_ordered,
-         least(g.oldest_unread_at, b.oldest_waiting_at), b.oldest_waiting_at, g.total
+         g.oldest_unread_at, b.oldest_waiting_at, g.total
     FROM show_groups(_names, _hidden, _search, _by_name, _skip, _max_count, 'share') WITH ORDINALITY g
    CROSS JOIN LATERAL (
       SELECT coalesce(sum(t.scheduled), 0)::bigint AS scheduled, coalesce(sum(t.waiting), 0)::bigint AS waiting,

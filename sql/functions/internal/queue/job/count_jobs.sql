@@ -45,9 +45,9 @@ BEGIN
        WHERE o.log_id = _log_id AND o.partition = p.partition AND o.record_offset >= p.next_offset
          AND o.group_id = _group_id AND o.outcome = 'cancelled') l
    CROSS JOIN LATERAL (
-      SELECT coalesce(d.first_waiting,
-                      CASE WHEN l.waiting > 0
-                           THEN lower((next_jobs(_group_id, _log_id, p.partition, p.next_offset, p.end_offset, 1, 1)).offsets) END)
+      SELECT coalesce(d.first_waiting, (SELECT lower(n.offsets)
+                                          FROM next_jobs(_group_id, _log_id, p.partition, p.next_offset, p.end_offset, 1, 1) n
+                                         WHERE l.waiting > 0))
       OFFSET 0) AS f (first_waiting);
 END
 $$;

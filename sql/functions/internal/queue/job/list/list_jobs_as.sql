@@ -34,5 +34,9 @@ BEGIN
   SELECT p.* INTO jobs, next_page
     FROM page_of_jobs(_group => _queue, _log_id => _found.log_id, _letters => _letters, _state => _state,
                       _event_type => _event_type, _max_jobs => _max_jobs, _page => _page, _max_bytes => 256) p;
+  IF jobs IS NULL THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid page "%s"', left(_page, 100)),
+      HINT = 'Pass the next_page of a call with the same state.';
+  END IF;
 END
 $$;

@@ -3,7 +3,7 @@
 -- Arguments: _group, _log_id  the queue and its topic;
 --            _letters  the dead-letter topic; NULL if it does not exist;
 --            _max_bytes  the length to which keys and payloads are cut; the others as in list_jobs().
--- Errors:    invalid_parameter_value for a _page that no call with this state returns.
+-- Returns:   as list_jobs(); jobs is NULL if _page is malformed, or belongs to another state.
 -- Tables:    topic_definitions (read), and as the functions scan_*().
 --
 -- The places that store jobs are read one after another, in steps. A step returns rows with a job and the position after
@@ -34,8 +34,7 @@ BEGIN
   IF _page IS NOT NULL THEN
     _places := _places[array_position(_places, _parts[1] COLLATE "default"):];
     IF _places IS NULL THEN
-      RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid page "%s"', left(_page, 100)),
-        HINT = 'Pass the next_page of a call with the same state.';
+      RETURN;
     END IF;
   END IF;
   SELECT t.* INTO _topic FROM topic_definitions t WHERE t.name = _letters;
