@@ -2997,6 +2997,37 @@ CREATE TYPE cron_fields AS (
   is_either_day boolean
 );
 
+-- A job with its record; see list_jobs() and describe_job().
+CREATE TYPE pgcursus.job_details AS (
+  id bigint,
+  -- As in job_state.
+  state text,
+  -- Event type. For a job of the Python package, its task.
+  event_type text,
+  -- As in job_state.
+  attempts integer,
+  -- As in job_state.
+  error text,
+  -- As in job_state.
+  until timestamp with time zone,
+  -- Record timestamp. NULL if the record is no longer stored.
+  "timestamp" timestamp with time zone,
+  -- Dead jobs: as in the view dead_letters.
+  failed_at timestamp with time zone,
+  key bytea,
+  payload bytea,
+  -- Size of the whole payload.
+  payload_bytes integer,
+  -- As in take().
+  headers jsonb,
+  metadata text,
+  partition integer,
+  -- NULL until the record is in the log.
+  "offset" bigint,
+  -- Dead jobs: as in the view dead_letters.
+  dead_letter_offset bigint
+);
+
 -- The result of job_status().
 CREATE TYPE pgcursus.job_state AS (
   id bigint,

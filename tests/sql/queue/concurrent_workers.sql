@@ -4,7 +4,7 @@ BEGIN;
 \ir ../queue_helpers.sql
 SELECT no_plan();
 SET client_min_messages = error;
-SELECT pg_temp.create_topic(t, 1) FROM unnest('{t,w,r,i,m,p}'::text[]) t \g /dev/null
+SELECT pg_temp.create_topic(t, 1) FROM unnest('{t,w,r,i,e,m,p}'::text[]) t \g /dev/null
 CREATE FUNCTION pg_temp.rows(_group text) RETURNS int LANGUAGE sql AS $$
   SELECT count(*) FROM queue_deliveries JOIN group_definitions g USING (group_id) WHERE g.name = _group AND leased_until > now()
 $$;
@@ -45,6 +45,11 @@ SELECT is(pg_temp.status('i', 'i', '_a _b'), 'dead/1/lease expired dead/2/lease 
 SELECT throws_ok($$SELECT isolate(pg_temp.receipt('i', '_a'))$$, '55000', NULL, 'isolate_needs_the_lease');
 SELECT pg_temp.wait(), pg_temp.take('i', 'i', 1) \g /dev/null
 SELECT throws_ok($$SELECT isolate(pg_temp.receipt('i', '_f'))$$, '55000', NULL, 'also_if_the_job_was_not_delivered_again');
+SELECT pg_temp.publish('e', '_w'), relay_outbox(), pg_temp.take('e', 'e', 1, true) \g /dev/null
+SELECT isolate(pg_temp.receipt('e', '_w')), isolate(pg_temp.receipt('e', '_w'), alone => false) \g /dev/null
+SELECT is(pg_temp.status('e', 'e', '_w'), 'running/1', 'withdrawing_an_isolation_keeps_the_lease');
+SELECT pg_temp.wait() \g /dev/null
+SELECT is(pg_temp.take('e', 'e', 1, true), '_w', 'a_job_whose_isolation_was_withdrawn_outlives_its_lease');
 
 -- retry() with max_attempts
 SELECT configure_queue('m', max_attempts => 2), pg_temp.publish('m', '_g _h'), relay_outbox(), pg_temp.take('m', 'm') \g /dev/null

@@ -1,7 +1,7 @@
 -- acknowledge_records: applies a worker's acknowledgements in one partition.
 --
--- Arguments: _firsts, _lasts, _outcomes  offset ranges, each with accept, reject (dead-letter), extend, isolate, skip (a
---              gap), or one of the outcomes that return records, as in split_delivery();
+-- Arguments: _firsts, _lasts, _outcomes  offset ranges, each with accept, reject (dead-letter), extend, isolate,
+--              end_isolation, skip (a gap), or one of the outcomes that return records, as in split_delivery();
 --            _duration_ms  the new lease for extend, counted from now, or the delay for retry and postpone;
 --            _error  the worker's error text, or NULL; _max_attempts  replaces the queue's for retry, unless it is NULL.
 -- Returns:   false, with nothing changed, if the worker no longer holds one of the records.
@@ -28,7 +28,7 @@ DECLARE
 BEGIN
   SELECT coalesce(range_agg(s.r) FILTER (WHERE s.outcome <> 'skip'), '{}') AS held,
          coalesce(range_agg(s.r) FILTER (WHERE s.outcome IN ('accept', 'skip')), '{}') AS done,
-         coalesce(range_agg(s.r) FILTER (WHERE s.outcome IN ('extend', 'isolate')), '{}') AS leased
+         coalesce(range_agg(s.r) FILTER (WHERE s.outcome IN ('extend', 'isolate', 'end_isolation')), '{}') AS leased
     INTO _request
     FROM (SELECT int8range(u.first, u.last, '[]') AS r, u.outcome
             FROM unnest(_firsts, _lasts, _outcomes) AS u (first, last, outcome)) s;

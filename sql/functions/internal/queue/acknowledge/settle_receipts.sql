@@ -21,7 +21,7 @@ BEGIN
   CASE _outcome
     WHEN 'accept' THEN
       _receipts := accept_deliveries(_ticket, _receipts);
-    WHEN 'release', 'reject', 'isolate' THEN
+    WHEN 'release', 'reject', 'isolate', 'end_isolation' THEN
       NULL;
     WHEN 'extend' THEN
       _duration_ms := lease_ms(_duration);

@@ -52,8 +52,8 @@ BEGIN
     _new.first_offset := lower(_run.offsets);
     IF _run.outcome = 'extend' THEN
       _new.leased_until := greatest(_row.leased_until, _now + _duration_ms * interval '1 millisecond');
-    ELSIF _run.outcome = 'isolate' THEN
-      _new.is_rejected := true;
+    ELSIF _run.outcome IN ('isolate', 'end_isolation') THEN
+      _new.is_rejected := _run.outcome = 'isolate';
     ELSIF _run.outcome <> 'keep' THEN
       IF _policy.max_attempts IS NULL THEN
         SELECT p.* INTO _policy FROM group_definitions g, queue_policy(g.name) p WHERE g.group_id = _row.group_id;

@@ -1,0 +1,2 @@
+-- isolate() has a new argument.
+DROP FUNCTION IF EXISTS pgcursus.isolate(text);
