@@ -7,13 +7,14 @@ import asyncio
 import contextvars
 import functools
 import sys
+import time
 import traceback
 import weakref
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from ._outcome import Outcome
+from ._job import log
 
 
 class Attempt:
@@ -22,7 +23,9 @@ class Attempt:
     task: asyncio.Task[None]
 
     def __init__(self) -> None:
-        self.interruption: Outcome | None = None
+        self.is_cancelled = False  # by the worker
+        self.began_at = time.monotonic()
+        self.blocked_seconds = 0.0  # for how long the event loop has been blocked since then
         self.tasks: weakref.WeakSet[asyncio.Task[Any]] = weakref.WeakSet()
         self.processes: list[Callable[[], bool]] = []  # each tells whether one is still running
 
@@ -30,14 +33,21 @@ class Attempt:
         """Calls a function in a thread of an executor. _has_threads() finds this frame."""
         return function(*arguments)
 
+    def was_blocked(self) -> bool:
+        """Whether the loop was blocked for most of the attempt."""
+        return self.blocked_seconds >= (time.monotonic() - self.began_at) / 2
+
     def has_work(self) -> bool:
         """A coroutine that has ended by itself is responsible for its own tasks and processes."""
-        if self.interruption is not None:
+        if self.is_cancelled:
             if any(not task.done() for task in self.tasks):
                 return True
             if any(is_running() for is_running in self.processes):
                 return True
-        return self._has_threads()
+        try:
+            return self._has_threads()
+        except Exception:  # it inspects the variables of other projects, which must not fail a job
+            return False
 
     def _has_threads(self) -> bool:
         """The threads of anyio belong to no executor, but their function run() has entered the job's context."""
@@ -65,7 +75,7 @@ def is_entered(context: contextvars.Context) -> bool:
 
 
 def track_work(loop: Any) -> None:
-    """Makes the loop note the work of each Attempt."""
+    """Makes the loop note the work of each Attempt, by wrapping four of its public methods."""
     create_task = loop.create_task
     run_in_executor = loop.run_in_executor
 
@@ -93,7 +103,12 @@ def track_work(loop: Any) -> None:
             attempt.processes.append(lambda: transport.get_returncode() is None)
         return transport, protocol
 
-    loop.create_task = create_tracked_task
-    loop.run_in_executor = run_tracked_call
-    loop.subprocess_exec = functools.partial(start_tracked_process, loop.subprocess_exec)
-    loop.subprocess_shell = functools.partial(start_tracked_process, loop.subprocess_shell)
+    try:
+        loop.create_task = create_tracked_task
+        loop.run_in_executor = run_tracked_call
+        loop.subprocess_exec = functools.partial(start_tracked_process, loop.subprocess_exec)
+        loop.subprocess_shell = functools.partial(start_tracked_process, loop.subprocess_shell)
+    except AttributeError:
+        log.warning(
+            "cannot wrap the methods of %s, so a job does not wait for the work that it has started", type(loop)
+        )

@@ -1,4 +1,7 @@
-"""The messages between the worker and one of its processes. Each is pickled, and follows its length."""
+"""The messages between the worker and one of its processes. Each is pickled, and follows its length.
+
+docs/internals/python-worker.md explains how a job begins.
+"""
 
 import dataclasses
 import pickle
@@ -8,12 +11,21 @@ from typing import TypeAlias
 
 from ._job import RunningJob
 from ._outcome import Outcome
+from ._traceback import Frame
 
 LENGTH_BYTES = 8
 READ_BYTES = 65536
 
 
 # ---- to the process
+
+
+@dataclasses.dataclass(frozen=True)
+class Offer:
+    """Precedes Run, so that receiving a job is a part of its attempt."""
+
+    receipt: str
+    begin_by: float  # on the monotonic clock. After that, the worker may have released the job
 
 
 @dataclasses.dataclass(frozen=True)
@@ -24,10 +36,9 @@ class Run:
 
 @dataclasses.dataclass(frozen=True)
 class Cancel:
-    """Cancels a coroutine, which then ends with `outcome`."""
+    """Cancels a coroutine."""
 
     receipt: str
-    outcome: Outcome
 
 
 # ---- from the process
@@ -39,6 +50,28 @@ class Ready:
 
 
 @dataclasses.dataclass(frozen=True)
+class Draining:
+    """The process wants no more jobs."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Heartbeat:
+    """The event loop is running. It is sent only while there are coroutines."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Begun:
+    receipt: str
+
+
+@dataclasses.dataclass(frozen=True)
+class Declined:
+    """The process does not run the job. It may have sent Begun."""
+
+    receipt: str
+
+
+@dataclasses.dataclass(frozen=True)
 class Acknowledged:
     """The task is acknowledging its job, or has failed to."""
 
@@ -47,32 +80,68 @@ class Acknowledged:
 
 
 @dataclasses.dataclass(frozen=True)
+class Cancelling:
+    """The response to Cancel. Cancelled follows when the coroutine and its work have ended."""
+
+    receipt: str
+    frames: list[Frame]  # where the coroutine was waiting
+
+
+@dataclasses.dataclass(frozen=True)
+class Cancelled:
+    receipt: str
+    was_blocked: bool  # whether the event loop was blocked for most of the attempt
+
+
+@dataclasses.dataclass(frozen=True)
 class Done:
     receipt: str
     outcome: Outcome
 
 
-Message: TypeAlias = Run | Cancel | Ready | Acknowledged | Done
+Request: TypeAlias = Offer | Run | Cancel
+Report: TypeAlias = Ready | Draining | Heartbeat | Begun | Declined | Acknowledged | Cancelling | Cancelled | Done
 
 
-def encode(message: Message) -> bytes:
+def encode(message: Request | Report) -> bytes:
     data = pickle.dumps(message)
     return len(data).to_bytes(LENGTH_BYTES, "big") + data
 
 
+def read_request(source: socket.socket) -> Request | None:
+    """For the process. Waits for one whole message, and returns None if the worker has closed the channel."""
+    try:
+        length = int.from_bytes(read_exactly(source, LENGTH_BYTES), "big")
+        request: Request = pickle.loads(read_exactly(source, length))
+    except (ConnectionError, EOFError):
+        return None
+    return request
+
+
+def read_exactly(source: socket.socket, length: int) -> bytearray:
+    data = bytearray()
+    while len(data) < length:
+        more = source.recv(min(length - len(data), READ_BYTES))
+        if not more:
+            raise EOFError
+        data += more
+    return data
+
+
 class Receiver:
+    """For the worker, which must not wait for a process."""
+
     def __init__(self, source: socket.socket) -> None:
         self.is_closed = False
-        self.was_reset = False  # the other end has closed without reading all of our messages
         self._source = source
         self._buffer = bytearray()
         self._poller = select.poll()
         self._poller.register(source, select.POLLIN)
 
-    def receive(self) -> list[Message]:
+    def receive(self) -> list[Report]:
         """Returns the messages that have arrived, without waiting."""
         self._fill_buffer()
-        messages: list[Message] = []
+        messages: list[Report] = []
         while True:
             end = LENGTH_BYTES + int.from_bytes(self._buffer[:LENGTH_BYTES], "big")
             if len(self._buffer) < end:
@@ -88,4 +157,3 @@ class Receiver:
                 self.is_closed = not data
         except ConnectionError:
             self.is_closed = True
-            self.was_reset = True

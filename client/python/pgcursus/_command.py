@@ -101,11 +101,13 @@ def load_queues(modules: list[str]) -> list[Queue]:
 def set_up(queues: list[Queue], connect: Connector) -> None:
     try:
         with connect() as db, db.transaction():
-            install_schema(db)
+            changes = install_schema(db)
             for queue in queues:
-                queue.create(db)
+                changes += queue.create(db)
     except Exception as error:
         sys.exit("setup failed: " + redacted(error).partition("\nCONTEXT:")[0])
+    for change in changes:
+        print(change, file=sys.stderr)
     print(f"queues are set up: {', '.join(queue.name for queue in queues)}", file=sys.stderr)
 
 

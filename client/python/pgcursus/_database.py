@@ -66,6 +66,9 @@ def query(db: Database, statement: str, *parameters: object) -> list[Row]:
         return query_sqlalchemy(db, statement, parameters)
     if not hasattr(db, "cursor"):  # the message omits the value, which may be a URL with a password
         raise TypeError(f"expected a connection or a session as the first argument, not {type(db).__name__}")
+    vendor = getattr(db, "vendor", "postgresql")  # of Django's connection
+    if vendor != "postgresql":
+        raise TypeError(f'jobs need PostgreSQL, but database "{db.alias}" uses {vendor}')
     return query_cursor(db, statement, parameters)
 
 

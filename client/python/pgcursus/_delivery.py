@@ -5,12 +5,15 @@ Times are on the monotonic clock. None stands for an event that has not happened
 
 import dataclasses
 import enum
+import time
 
-from ._database import seconds
+from ._database import Row, seconds
 from ._job import RunningJob
 from ._options import WorkerOptions
 from ._outcome import Outcome
 from ._queue import Queue
+
+STRICT_EXTRA_ATTEMPT = 3  # from this extra attempt on, only the timeouts of jobs limit an isolation
 
 
 class Isolation(enum.Enum):
@@ -18,7 +21,9 @@ class Isolation(enum.Enum):
 
     NOT_NEEDED = enum.auto()
     WANTED = enum.auto()  # it waits until the worker's other jobs have ended
+    DECLARING = enum.auto()  # isolate() is running
     DECLARED = enum.auto()  # the database knows that it runs alone
+    GIVEN_UP = enum.auto()  # WANTED or DECLARED has lasted for a lease, so it runs beside other jobs
 
 
 @dataclasses.dataclass
@@ -32,31 +37,62 @@ class Lease:
         """The database begins a lease after the statement was sent."""
         return cls(ends_at=sent_at + duration, extend_at=sent_at + duration / 3)
 
-    def is_due(self, time: float) -> bool:
+    def is_due(self, by: float) -> bool:
         """Whether it must be extended by that time."""
-        return not self.is_lost and time >= self.extend_at
+        return not self.is_lost and self.extend_at <= by
 
 
-@dataclasses.dataclass(frozen=True)
+@dataclasses.dataclass
 class Interruption:
     """The worker is ending an attempt."""
 
     outcome: Outcome
     kill_at: float  # if the attempt has not ended by then
+    is_noticed: bool = False  # the process has responded to the cancellation
 
 
 class Delivery:
-    def __init__(self, queue: Queue, job: RunningJob, lease: Lease, options: WorkerOptions) -> None:
-        task = queue._find_task(job.task)
+    def __init__(self, queue: Queue, row: Row, lease: Lease, options: WorkerOptions) -> None:
+        """`row` is a result of Queue._take()."""
         self.queue = queue
-        self.job = job
+        self.job = queue._running_job(row)
+        self.lacks_payload: bool = row[-1]
         self.lease = lease
-        self.timeout = seconds(queue._policy_of(job.task).timeout or queue.timeout)
+        self.timeout = seconds(queue._policy_of(self.job.task).timeout or queue.timeout)
+        task = queue._find_task(self.job.task)
         self.is_coroutine = task is not None and task._is_coroutine
-        self.isolation = Isolation.WANTED if must_run_alone(job, options) else Isolation.NOT_NEEDED
-        self.started_at: float | None = None
+        self.needs_own_process = not self.is_coroutine
+        self.isolation = Isolation.WANTED if must_run_alone(self.job, options) else Isolation.NOT_NEEDED
+        self.isolation_since = time.monotonic()
+        self.begin_by: float | None = None  # once it is offered to a process
+        self.began_at: float | None = None
+        self.has_shared_process = False  # with another job that had begun
         self.acknowledged_at: float | None = None  # by the task, in a transaction that may still be open
         self.interruption: Interruption | None = None
+
+    @property
+    def has_begun(self) -> bool:
+        return self.began_at is not None
+
+    @property
+    def holds_up_worker(self) -> bool:
+        return self.isolation in (Isolation.WANTED, Isolation.DECLARING, Isolation.DECLARED)
+
+    def as_fault_of_process(self, outcome: Outcome) -> Outcome:
+        """Any job in a process may have crashed it, blocked its loop or used its memory."""
+        if self.has_shared_process:
+            return dataclasses.replace(outcome, may_be_last=False)
+        return outcome
+
+    def set_isolation(self, isolation: Isolation) -> None:
+        self.isolation = isolation
+        self.isolation_since = time.monotonic()
+
+    def is_isolation_overdue(self, options: WorkerOptions) -> bool:
+        """Whether it has kept the worker from running other jobs for a whole lease."""
+        if options.concurrency == 1 or self.job.attempt - self.job.max_attempts >= STRICT_EXTRA_ATTEMPT:
+            return False
+        return self.holds_up_worker and time.monotonic() - self.isolation_since >= options.lease
 
     @property
     def is_acknowledged(self) -> bool:

@@ -112,7 +112,10 @@ class RunningJob(Job):
         task = str(self.task)
         if not task.isprintable():
             task = repr(task)
-        return f"job {self.id} ({task:.200}, queue {self.topic}, attempt {self.attempt})"
+        attempt = f"attempt {self.attempt} of {self.max_attempts}"
+        if self.attempt > self.max_attempts:
+            attempt = f"extra attempt {self.attempt}"
+        return f"job {self.id} ({task:.200}, queue {self.topic}, {attempt})"
 
     @property
     def scheduled_at(self) -> datetime | None:

@@ -20,6 +20,7 @@ class WorkerOptions:
     poll_interval: float = 1
     shutdown_timeout: float = 25
     stall_timeout: float = 60
+    until_empty: bool = False
 
     @classmethod
     def from_arguments(cls, arguments: Mapping[str, Any]) -> "WorkerOptions":
@@ -59,6 +60,7 @@ def add_worker_arguments(parser: argparse.ArgumentParser) -> None:
 
     parser.add_argument("--queues", metavar="NAME,...", help="queues by descending priority (all, as declared)")
     parser.add_argument("--listen-database", metavar="DSN", help="a connection for LISTEN that bypasses a pooler")
+    parser.add_argument("--until-empty", action="store_true", help="exit when no job is available or running")
     add_count(
         "--concurrency",
         defaults.concurrency,

@@ -2,13 +2,10 @@
 
 import dataclasses
 import enum
-import traceback
-from typing import Any
 
 from ._database import Call, Duration, interval
 from ._job import PermanentError, Postpone, RetryError, RunningJob
-
-MAX_ERROR_CHARACTERS = 4000  # what retry() and reject() keep
+from ._traceback import describe, first_member
 
 
 class Action(enum.Enum):
@@ -27,7 +24,8 @@ class Outcome:
     action: Action
     error: str | None = None
     delay: Duration | None = None  # None: the queue's backoff
-    may_be_last: bool = True  # False: another job may have caused the failure, so it must not dead-letter this one
+    is_out_of_memory: bool = False
+    may_be_last: bool = True  # False: something else may have caused the failure, so it must not dead-letter the job
 
     @classmethod
     def of_success(cls, job: RunningJob) -> "Outcome":
@@ -42,7 +40,13 @@ class Outcome:
             return cls(Action.REJECT, describe(error))
         if isinstance(cause, RetryError):
             return cls(Action.RETRY, describe(error), cause.delay)
-        return cls(Action.RETRY, describe(error))
+        return cls(Action.RETRY, describe(error), is_out_of_memory=isinstance(cause, MemoryError))
+
+    def is_fatal(self, job: RunningJob) -> bool:
+        """Whether it makes the job a dead letter."""
+        if self.action is Action.RETRY:
+            return job.attempt >= self._max_attempts(job)
+        return self.action is Action.REJECT
 
     def call(self, job: RunningJob) -> Call:
         """The statement that settles the job."""
@@ -65,16 +69,6 @@ class Outcome:
 
 
 def first_error(error: BaseException) -> BaseException:
-    """Unwraps the ExceptionGroup of a TaskGroup, which its first error has ended. Python 3.10 has it as a backport."""
-    cause: Any = error
-    while type(cause).__name__.endswith("ExceptionGroup"):
-        cause = cause.exceptions[0]
-    assert isinstance(cause, BaseException)
-    return cause
-
-
-def describe(error: BaseException) -> str:
-    """The message comes first, because lists of jobs show only the beginning."""
-    text = "".join(traceback.format_exception_only(error) + traceback.format_exception(error))
-    text = text.replace("\0", "\\0").encode(errors="backslashreplace").decode()  # valid as PostgreSQL text
-    return text[:MAX_ERROR_CHARACTERS]
+    """Unwraps the ExceptionGroups of TaskGroups."""
+    member = first_member(error)
+    return error if member is None else first_error(member)

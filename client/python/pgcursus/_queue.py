@@ -13,7 +13,8 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from datetime import timedelta
 from typing import Any, ParamSpec, TypeVar, overload
 
-from ._database import AsyncDatabase, Call, Database, Duration, Row, interval, query, query_async, seconds
+from ._database import AsyncDatabase, Call, Database, Duration, Row, query, query_async, seconds
+from ._declaration import DEFAULT_BACKOFF_SECONDS, DEFAULT_MAX_BACKOFF_SECONDS, Schedule, store
 from ._job import MAX_DELAY_SECONDS, Headers, Job, NewJob, PermanentError, RunningJob, running_job
 from ._outcome import Outcome
 from ._task import Policy, Task, importable_name
@@ -21,15 +22,8 @@ from ._task import Policy, Task, importable_name
 P = ParamSpec("P")
 R = TypeVar("R")
 
-DEFAULT_MAX_ATTEMPTS = 12  # with the default backoff, the last one comes after about 35 minutes
-DEFAULT_BACKOFF_SECONDS = 1
-DEFAULT_MAX_BACKOFF_SECONDS = 3600
+LARGE_PAYLOAD_BYTES = 1024 * 1024
 
-CREATE_TOPIC = "SELECT pgcursus.create_topic(%s, settings => %s::text::jsonb, if_not_exists => true)"
-CONFIGURE = """SELECT pgcursus.configure_queue(%s, topic => %s, max_attempts => %s, backoff => %s, max_backoff => %s,
-                                               ordered => %s)"""
-SCHEDULE = "SELECT pgcursus.schedule(%s, %s, %s, %s, payload => %s::text, event_type => %s)"
-SCHEDULES = "SELECT name FROM pgcursus.schedules WHERE starts_with(name, %s)"
 PUBLISH = """
     SELECT pgcursus.publish(%s, key => j.key, payload => j.payload, event_type => j.task, headers => j.headers,
                             idempotency_key => j.idempotency_key,
@@ -37,8 +31,10 @@ PUBLISH = """
       FROM json_to_recordset(%s::text::json)
            AS j (task text, payload text, headers jsonb, key text, idempotency_key text, at timestamptz, delay float8)"""
 TAKE = """
-    SELECT id, event_type, delivery, max_attempts, key, payload, headers::text, receipt
-      FROM pgcursus.take(%s, %s, %s::int, %s::interval, concurrent => %s)"""
+    SELECT id, event_type, delivery, max_attempts, key, CASE WHEN NOT is_omitted THEN payload END, headers::text, receipt,
+           is_omitted
+      FROM pgcursus.take(%s, %s, %s::int, %s::interval, concurrent => %s),
+           coalesce(delivery > 1 AND octet_length(payload) > %s::int, false) AS is_omitted"""
 
 
 def text_of(value: object) -> str:
@@ -102,34 +98,14 @@ class Queue:
         self.around_enqueue = around_enqueue
         self.around_job = around_job
         self.tasks: dict[str, Task[..., Any]] = {}
-        self._schedules: dict[str, Call] = {}  # the statements that store them, by name
+        self._schedules: dict[str, Schedule] = {}  # by their names in the database
 
-    def create(self, db: Database) -> None:
-        """Creates the topic for this group alone if it is missing, and stores the queue's settings and schedules."""
-        is_new = not query(db, "SELECT 1 FROM pgcursus.topics WHERE topic = %s", self.name)
-        has_policy = query(db, 'SELECT 1 FROM pgcursus.queue_configs WHERE "group" = %s', self.group)
-        if is_new:
-            settings = json.dumps({"pgcursus.declared.queues": [self.group]})
-            query(db, CREATE_TOPIC, self.name, settings)
-        topic = self.name if is_new else None  # with an old topic, it would restart a deleted queue and repeat its jobs
-        max_attempts = self.max_attempts
-        if max_attempts is None and not has_policy:
-            max_attempts = DEFAULT_MAX_ATTEMPTS
-        query(
-            db,
-            CONFIGURE,
-            self.group,
-            topic,
-            max_attempts,
-            interval(self.backoff),
-            interval(self.max_backoff),
-            self.ordered,
-        )
-        for (name,) in query(db, SCHEDULES, self._schedule_prefix):
-            if name not in self._schedules:
-                query(db, "SELECT pgcursus.unschedule(%s)", name)
-        for call in self._schedules.values():
-            query(db, call.statement, *call.parameters)
+    def create(self, db: Database) -> list[str]:
+        """Creates the topic for this group alone if it is missing, and stores the queue's settings and schedules.
+
+        The result has a sentence for each change, and for each stored setting that differs but is kept.
+        """
+        return store(db, self)
 
     @overload
     def task(self, function: Callable[P, R], /) -> Task[P, R]:
@@ -183,8 +159,7 @@ class Queue:
                 raise ValueError(f'schedule "{full_name}" is declared twice: give each schedule of a task a name')
             if not task.name.startswith("__main__."):  # only a module that a worker can import declares schedules
                 job = task.prepare(**(arguments or {}))
-                parameters = [full_name, self.name, cron, time_zone, job.payload, job.task]
-                self._schedules[full_name] = Call(SCHEDULE, parameters)
+                self._schedules[full_name] = Schedule(cron, time_zone, job.task, job.payload)
             return task
 
         return declare
@@ -221,12 +196,17 @@ class Queue:
             records.append(vars(job) | {"headers": headers or None, "delay": delay})
         return json.dumps(records, default=text_of)
 
-    def _take(self, count: int, lease: timedelta | None = None, is_concurrent: bool = False) -> Call:
-        """The statement whose rows _running_job() converts."""
-        return Call(TAKE, [self.group, self.name, count, lease, is_concurrent])
+    def _take(self, count: int, lease: timedelta | None = None, *, is_worker: bool = False) -> Call:
+        """The statement whose rows _running_job() converts.
+
+        A large payload may have killed a worker in an earlier attempt, before that worker could isolate the job. A
+        worker therefore gets it later, and the last column tells whether it is omitted.
+        """
+        max_payload_bytes = LARGE_PAYLOAD_BYTES if is_worker else None
+        return Call(TAKE, [self.group, self.name, count, lease, is_worker, max_payload_bytes])
 
     def _running_job(self, row: Row) -> RunningJob:
-        id, task, attempt, max_attempts, key, payload, headers, receipt = row
+        id, task, attempt, max_attempts, key, payload, headers, receipt, _ = row
         return RunningJob(
             group=self.group,
             topic=self.name,

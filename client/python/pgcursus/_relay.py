@@ -11,6 +11,7 @@ import threading
 import time
 import uuid
 from collections.abc import Callable
+from typing import Any
 
 import psycopg
 from psycopg import sql
@@ -19,10 +20,12 @@ from psycopg.errors import InsufficientPrivilege, InvalidSchemaName, LockNotAvai
 from ._connection import Connection, Connector, Unavailable
 from ._database import Call
 from ._job import log
-from ._queue import SCHEDULES, Queue
+from ._listener import Listener
+from ._queue import Queue
+from ._schema import SETUP_HINT
 
 RECONNECT_SECONDS = 1
-CHECK_SECONDS = 5  # between attempts to listen, and between checks for a relay by a worker that may not be one
+CHECK_SECONDS = 5  # between checks for a relay by a worker that may not be one
 LOCKED_SECONDS = 0.1  # after maintain() has met a lock
 MAX_POLL_SECONDS = 1  # between calls of maintain() by a relay that cannot listen
 
@@ -30,7 +33,6 @@ MAINTAIN = "SELECT relay, extract(epoch FROM wait)::float8, channel, relayed, wa
 STOP_MAINTAINING = "SELECT FROM pgcursus.maintain(%s, stop => true)"
 PRIVILEGE = """SELECT has_function_privilege('pgcursus.maintain(text, boolean)', 'EXECUTE'), pgcursus.relay_status(),
                       quote_ident(current_user)"""
-SETUP_HINT = 'run "python -m pgcursus setup", or Django\'s "migrate"'
 
 
 class Relayer(enum.Enum):
@@ -49,7 +51,7 @@ RELAYER_NAMES = {
 
 
 class Relay(threading.Thread):
-    """Calls `wake` from its thread when a queue may have new jobs. Behind a pooler, it polls instead of listening."""
+    """Calls `wake` from its thread, as a Listener does. Behind a pooler, it polls instead of listening."""
 
     def __init__(
         self,
@@ -58,16 +60,20 @@ class Relay(threading.Thread):
         may_be_pooled: bool,
         queues: list[Queue],
         poll_interval: float,
-        wake: Callable[[], None],
+        wake: Callable[[Queue, float], None],
     ) -> None:
         super().__init__(name="pgcursus-relay", daemon=True)
         self.problem: str | None = None  # why new jobs do not reach the queues
+        self.is_caught_up = False  # False while maintain() has work that is due
         self._connection = Connection(connect)
         self._may_be_pooled = may_be_pooled
         self._queues = queues
         self._poll_interval = poll_interval
         self._wake = wake
-        self._stop_sender, self._stop_receiver = socket.socketpair()
+        self._listener = Listener(self._connection, [], wake)
+        self._busy_since: float | None = time.monotonic()  # None while the worker has room for a job
+        self._alert_sender, self._alert_receiver = socket.socketpair()  # interrupts the thread's wait
+        self._alert_sender.setblocking(False)
         self._is_stopping = False
         self._is_pooled = False
         self._may_maintain = False
@@ -81,10 +87,20 @@ class Relay(threading.Thread):
     def unanswered_since(self) -> float | None:
         return self._connection.unanswered_since
 
+    def set_busy(self, is_busy: bool) -> None:
+        """Tells the listener whether the worker has run out of room for jobs."""
+        if is_busy != (self._busy_since is not None):
+            self._busy_since = time.monotonic() if is_busy else None
+            self._alert()
+
     def stop(self) -> None:
         self._is_stopping = True
-        self._stop_sender.close()
+        self._alert()
         self.join(1)
+
+    def _alert(self) -> None:
+        with contextlib.suppress(BlockingIOError):  # earlier alerts are still unread
+            self._alert_sender.send(b"!")
 
     def run(self) -> None:
         while not self._is_stopping:
@@ -94,9 +110,11 @@ class Relay(threading.Thread):
                 self._report(f"cannot listen for jobs or relay them: {error}")
                 self._connection.close()
                 time.sleep(RECONNECT_SECONDS)
-        if self._relayer is Relayer.THIS_WORKER and self._connection.is_open:
+        if self._connection.is_open:
             with contextlib.suppress(Unavailable, psycopg.Error):
-                self._connection.query(Call(STOP_MAINTAINING, [self._worker_id]))
+                self._listener.stop()
+                if self._relayer is Relayer.THIS_WORKER:
+                    self._connection.query(Call(STOP_MAINTAINING, [self._worker_id]))
         self._connection.close()
 
     def _report(self, problem: str | None) -> None:
@@ -111,23 +129,22 @@ class Relay(threading.Thread):
         self._is_pooled = self._may_be_pooled and self._detect_pooler()
         if self._is_pooled:
             log.info("connected through a pooler: polling for jobs, because --listen-database is not set")
-        unheard = [] if self._is_pooled else self._queues
-        listen_at = time.monotonic()
+        self._listener = Listener(self._connection, [] if self._is_pooled else self._queues, self._wake)
         self._relay_channel = None
         self._maintain_at = time.monotonic()
         with selectors.DefaultSelector() as selector:
             selector.register(db.fileno(), selectors.EVENT_READ)
-            selector.register(self._stop_receiver, selectors.EVENT_READ)
+            selector.register(self._alert_receiver, selectors.EVENT_READ)
             while not self._is_stopping:
-                if unheard and time.monotonic() >= listen_at:
-                    unheard = [queue for queue in unheard if not self._listen(queue)]
-                    listen_at = time.monotonic() + CHECK_SECONDS
+                self._listener.step(self._busy_since)
                 if self._seconds_until_maintenance() == 0:
                     self._maintain()
-                if selector.select(min(self._seconds_until_maintenance(), CHECK_SECONDS)):
-                    db.pgconn.consume_input()
-                    for notification in iter(db.pgconn.notifies, None):
-                        self._handle_notification(notification.relname.decode())
+                timeout = min(self._seconds_until_maintenance(), self._listener.seconds_until_step(self._busy_since))
+                for event, _ in selector.select(timeout):
+                    if event.fileobj is self._alert_receiver:
+                        self._alert_receiver.recv(4096)
+                    else:
+                        self._read_notifications(db)
 
     def _detect_pooler(self) -> bool:
         """A pooler reports a process ID of its own. In transaction mode, LISTEN would stay behind in its pool."""
@@ -136,24 +153,16 @@ class Relay(threading.Thread):
 
     # ---- listening
 
+    def _read_notifications(self, db: psycopg.Connection[Any]) -> None:
+        db.pgconn.consume_input()
+        for notification in iter(db.pgconn.notifies, None):
+            self._handle_notification(notification.relname.decode())
+
     def _handle_notification(self, channel: str) -> None:
         if channel == self._relay_channel:
             self._is_notified = True
         else:
-            self._wake()
-
-    def _listen(self, queue: Queue) -> bool:
-        """Only saves time: without it, polling finds every job, and reports what is wrong with the queue."""
-        try:
-            self._connection.query(Call("SELECT pgcursus.listen(%s)", [queue.name]))
-            rows = self._connection.query(Call(SCHEDULES, [queue._schedule_prefix])) if queue._schedules else []
-        except psycopg.Error:
-            return False
-        stored = {name for (name,) in rows}
-        for name in queue._schedules.keys() - stored:
-            log.warning('schedule "%s" is declared, but not stored: %s', name, SETUP_HINT)
-        self._wake()
-        return True
+            self._listener.handle(channel)
 
     # ---- standing in for a broker
 
@@ -179,6 +188,7 @@ class Relay(threading.Thread):
             wait = RECONNECT_SECONDS
             self._report(f"jobs are waiting, because no broker is running and relaying them failed: {error}")
         self._maintain_at = time.monotonic() + wait
+        self.is_caught_up = wait > 0
 
     def _check_privilege(self) -> None:
         [(may_maintain, relay_status, role)] = self._connection.query(Call(PRIVILEGE))
@@ -195,8 +205,9 @@ class Relay(threading.Thread):
         """Returns the seconds until the next call."""
         [(relayer, wait, channel, relayed, warning)] = self._connection.query(Call(MAINTAIN, [self._worker_id]))
         self._report(None)
-        if relayed > 0:
-            self._wake()
+        if relayed > 0 and self._is_pooled:
+            for queue in self._queues:
+                self._wake(queue, 0)
         if warning:
             log.warning("%s", warning)
         if Relayer(relayer) is not self._relayer:

@@ -1,9 +1,13 @@
 """Installs and upgrades the SQL schema from the script that the package contains."""
 
+import dataclasses
+import functools
 import importlib.resources
 import re
 
-from ._database import Database, query
+from ._database import Database, Row, query
+
+SETUP_HINT = 'run "python -m pgcursus setup", or Django\'s "migrate"'
 
 # Every role can read the definition of this view, which lists the migrations.
 INSTALLED = """
@@ -22,19 +26,51 @@ def last_migration(text: str) -> int:
     return max((int(number) for number in re.findall(r"migrations/(\d+)_", text)), default=0)
 
 
-def install_schema(db: Database) -> None:
+@dataclasses.dataclass(frozen=True)
+class Installation:
+    migration: int  # the last one that was applied; 0 without a schema
+    is_owner: bool
+
+    @classmethod
+    def of(cls, rows: list[Row]) -> "Installation":
+        """Converts the result of INSTALLED."""
+        if not rows:
+            return cls(migration=0, is_owner=False)
+        [(history, is_owner)] = rows
+        return cls(last_migration(history), is_owner)
+
+
+def packaged_script() -> str | None:
+    """None in a source tree, where the file appears when the package is built."""
+    file = importlib.resources.files("pgcursus").joinpath("schema.sql")
+    return file.read_text("utf-8") if file.is_file() else None
+
+
+@functools.cache
+def packaged_migration() -> int:
+    return last_migration(packaged_script() or "")
+
+
+def install_schema(db: Database) -> list[str]:
     """Installs the SQL schema, or upgrades an older one. Either needs its owner, or the owner of the database.
 
     A newer schema stays as it is, because it keeps the functions that this package calls. An upgrade fails while
-    brokers of the older version are running.
+    brokers of the older version are running. The result has a sentence for each change or remaining difference.
     """
-    file = importlib.resources.files("pgcursus").joinpath("schema.sql")
-    if not file.is_file() and has_schema(db):  # in a source tree, the file appears when the package is built
-        return
-    script = file.read_text("utf-8")
-    rows = query(db, INSTALLED)
-    history, is_owner = rows[0] if rows else ("", False)
-    is_older = last_migration(history) < last_migration(script)
-    is_current = last_migration(history) == last_migration(script)
-    if is_older or (is_current and is_owner):  # the script also repairs a restored or copied database
-        query(db, script)
+    script = packaged_script()
+    if script is None and has_schema(db):
+        return []
+    if script is None:
+        raise FileNotFoundError("the package pgcursus has no schema.sql: install it with pip")
+    installed = Installation.of(query(db, INSTALLED))
+    packaged = packaged_migration()
+    if installed.migration > packaged:
+        return [f"kept the schema, whose migration {installed.migration} is newer than the package's {packaged}"]
+    if installed.migration == packaged:
+        if installed.is_owner:
+            query(db, script)  # repairs a restored or copied database
+        return []
+    query(db, script)
+    if installed.migration == 0:
+        return ["installed the schemas pgcursus and pgcursus_internal"]
+    return [f"upgraded the schema from migration {installed.migration} to {packaged}"]

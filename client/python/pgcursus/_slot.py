@@ -17,9 +17,10 @@ from collections.abc import Callable
 
 from . import _channel
 from ._delivery import Delivery
+from ._stack_dump import StackReader
 from ._watchdog import GRACE_SECONDS, Watchdog, kill_session
 
-SLOT_VARIABLE = "PGCURSUS_SLOT"  # the descriptors of the channel and of the lifeline
+SLOT_VARIABLE = "PGCURSUS_SLOT"  # the descriptors of the channel, the lifeline and the pipe for stacks
 EXIT_SECONDS = 5  # for a process without jobs to leave its lifespan and exit
 
 
@@ -62,19 +63,28 @@ class Slot:
         self.job_count = 0
         self.was_ready = False
         self.has_run_coroutines = False
+        self.is_blocked = False  # its event loop has stopped sending heartbeats
+        self.is_overdue = False  # it was killed because it did not start or exit in time
+        self.heard_at = time.monotonic()  # its last message
         self._watchdog = watchdog
         self._loop = asyncio.get_running_loop()
         self._kill_at: float | None = time.monotonic() + start_timeout  # the end of STARTING, EXITING or KILLED
         self._unsent = bytearray()
-        self._has_send_failed = False
 
         self._socket, their_socket = socket.socketpair()
         (self._lifeline, their_lifeline) = socket.socketpair()  # the process kills itself when this is closed
         with their_socket, their_lifeline:
-            self.process = start_process([their_socket.fileno(), their_lifeline.fileno()])
+            self.stack = StackReader()
+            try:
+                self.process = start_process([their_socket.fileno(), their_lifeline.fileno(), self.stack.their_end])
+            except OSError:
+                self.stack.close()
+                raise
+            finally:
+                os.close(self.stack.their_end)
         watchdog.watch(self.process.pid, deadline=None)
         self._socket.setblocking(False)
-        self.receiver = _channel.Receiver(self._socket)
+        self._receiver = _channel.Receiver(self._socket)
         self._loop.add_reader(self._socket, on_readable)
 
     @property
@@ -84,11 +94,10 @@ class Slot:
 
     # ---- messages
 
-    def send(self, message: _channel.Message) -> bool:
-        """Returns False if the process is ending, and has not received the message."""
-        self._unsent += _channel.encode(message)
+    def send(self, *messages: _channel.Request) -> None:
+        for message in messages:
+            self._unsent += _channel.encode(message)
         self._flush()
-        return not self._has_send_failed
 
     def _flush(self) -> None:
         """Never waits, because a task may be blocking the loop of the process."""
@@ -99,16 +108,19 @@ class Slot:
             pass
         except OSError:  # the process is ending, which has_ended() notices
             self._unsent.clear()
-            self._has_send_failed = True
             self.drain()
         if self._unsent:
             self._loop.add_writer(self._socket, self._flush)
         else:
             self._loop.remove_writer(self._socket)
 
-    def receive(self) -> list[_channel.Message]:
-        messages = self.receiver.receive()
-        if self.receiver.is_closed:
+    def receive(self) -> list[_channel.Report]:
+        messages = self._receiver.receive()
+        if messages:
+            self.heard_at = time.monotonic()
+            self.is_blocked = False
+        if self._receiver.is_closed:
+            self.drain()
             self._loop.remove_reader(self._socket)
         return messages
 
@@ -128,10 +140,14 @@ class Slot:
         """Lets a process without jobs exit."""
         if self.state in (SlotState.EXITING, SlotState.KILLED):
             return
-        grace = EXIT_SECONDS if self.was_ready else 0
+        if self.state is SlotState.STARTING:
+            self.state = SlotState.KILLED
+            self._kill_at = time.monotonic()
+            return
         self.state = SlotState.EXITING
-        self._kill_at = time.monotonic() + grace
-        self._socket.shutdown(socket.SHUT_WR)
+        self._kill_at = time.monotonic() + EXIT_SECONDS
+        with contextlib.suppress(OSError):  # the process has ended
+            self._socket.shutdown(socket.SHUT_WR)
 
     def kill(self) -> None:
         """Ends the process, those that its tasks have started, and their statements."""
@@ -142,15 +158,19 @@ class Slot:
         self._lifeline.close()
 
     def has_ended(self) -> bool:
+        if self.process.poll() is not None:  # not the socket's end: a process that a task has forked may hold it
+            return True
         if self._kill_at is not None and time.monotonic() >= self._kill_at:
+            self.is_overdue = self.state is not SlotState.KILLED
             kill_session(self.process.pid)
-        return self.process.poll() is not None  # not the socket's end: a process that a task has forked may hold it
+        return False
 
     def remove(self) -> None:
         kill_session(self.process.pid)
         self._watchdog.forget(self.process.pid)
         self._loop.remove_reader(self._socket)
         self._loop.remove_writer(self._socket)
+        self.stack.close()
         self._socket.close()
         self._lifeline.close()
 

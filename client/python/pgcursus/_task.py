@@ -49,6 +49,14 @@ def is_duration(value: object) -> bool:
     return isinstance(value, (int, float, timedelta))
 
 
+def is_json(value: object) -> bool:
+    try:
+        json.dumps(value, allow_nan=False)
+    except (TypeError, ValueError):
+        return False
+    return True
+
+
 @functools.cache
 def event_loop() -> asyncio.AbstractEventLoop:
     """The loop of this process for all its lifetime, because pools and clients stay bound to their first loop."""
@@ -113,6 +121,12 @@ class Task(Generic[P, R]):
     idempotency_key: str | None = None
     headers: Headers = dataclasses.field(default_factory=dict, hash=False)
 
+    def __post_init__(self) -> None:
+        """As functools.wraps() does for a decorator, which cannot be used on a frozen object."""
+        for name in "__module__", "__name__", "__qualname__", "__doc__":
+            if hasattr(self.function, name):
+                object.__setattr__(self, name, getattr(self.function, name))
+
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
         return self.function(*args, **kwargs)
 
@@ -144,7 +158,7 @@ class Task(Generic[P, R]):
         return NewJob(
             topic=self.queue.name,
             task=self.name,
-            payload=json.dumps(self._encode(args, kwargs), allow_nan=False),
+            payload=self._payload(self._encode(args, kwargs)),
             headers=dict(self.headers),
             key=self.key,
             idempotency_key=self.idempotency_key,
@@ -162,6 +176,14 @@ class Task(Generic[P, R]):
         self._check_connection(db)
         [job] = await self.queue.enqueue_many_async(db, [self.prepare(*args, **kwargs)])
         return job
+
+    def _payload(self, arguments: dict[str, Any]) -> str:
+        try:
+            return json.dumps(arguments, allow_nan=False)
+        except (TypeError, ValueError) as error:
+            name = next(name for name, value in arguments.items() if not is_json(value))
+            kind = TypeError if isinstance(error, TypeError) else ValueError
+            raise kind(f'invalid argument "{name}" of task "{self.name}": {error}') from None
 
     def _check_connection(self, db: object) -> None:
         """A forgotten connection would otherwise be reported as a missing argument of the task."""

@@ -7,6 +7,7 @@ depend on the database. Times are on the monotonic clock. docs/internals/python-
 import asyncio
 import contextlib
 import os
+import shlex
 import signal
 import time
 from datetime import timedelta
@@ -16,12 +17,14 @@ from psycopg.errors import InvalidSchemaName, ObjectNotInPrerequisiteState, Unde
 
 from ._connection import Connector, ThreadedConnection, Unavailable
 from ._database import Call, Row
+from ._declaration import StoredQueue, compare
 from ._delivery import Delivery, Isolation, Lease, Settlement
 from ._job import log
 from ._options import WorkerOptions
-from ._outcome import Action
+from ._outcome import Action, Outcome
 from ._queue import Queue
-from ._relay import RECONNECT_SECONDS, SETUP_HINT, Relay
+from ._relay import RECONNECT_SECONDS, Relay
+from ._schema import INSTALLED, SETUP_HINT, Installation, packaged_migration
 from ._supervisor import Supervisor
 
 TICK_SECONDS = 0.1  # the precision of all timers
@@ -30,10 +33,16 @@ SLOW_TAKE_SECONDS = 0.4  # a take() that lasts longer has waited for a lock
 SLOW_ANSWER_SECONDS = 1  # a statement that lasts longer counts as a lack of progress
 SETTLE_RETRY_SECONDS = 1
 SETTLE_SECONDS = 2  # at the shutdown, for the database to answer after the last job has ended
+EMPTY_CHECK_SECONDS = 0.5  # between the checks of --until-empty
+DECLARATION_CHECK_SECONDS = 300  # between comparisons of the code with the database
 
 ACKNOWLEDGE = "SELECT pgcursus.acknowledge(VARIADIC %s::text[])"
 EXTEND = "SELECT pgcursus.extend(%s, VARIADIC %s::text[])"
 ISOLATE = "SELECT pgcursus.isolate(%s)"
+END_ISOLATION = "SELECT pgcursus.isolate(%s, alone => false)"
+PAYLOAD = "SELECT payload FROM pgcursus.describe_job(%s, %s, %s)"
+HAS_AVAILABLE_JOBS = """SELECT EXISTS (SELECT FROM pgcursus.queue_backlogs
+                                        WHERE "group" = %s AND topic = %s AND oldest_waiting_at IS NOT NULL AND NOT paused)"""
 
 
 class Worker:
@@ -56,9 +65,12 @@ class Worker:
         )
         self._supervisor = Supervisor(options, self._step)
         self._may_have_work = asyncio.Event()  # for _serve_database()
-        self._poll_at = time.monotonic()  # the next take()
+        self._poll_at = dict.fromkeys(queues, time.monotonic())  # the next take()
         self._paused_until: dict[Queue, float] = {}
-        self._failing: set[Queue] = set()  # the queues whose last take() has failed
+        self._unread = set(queues)  # until take() succeeds, and after it has failed
+        self._check_emptiness_at = time.monotonic()
+        self._check_declarations_at = time.monotonic()
+        self._differences: list[str] = []  # between the code and the database, as last logged
         self._healthy_at = time.monotonic()
         self._exit_status = 0
 
@@ -89,16 +101,19 @@ class Worker:
 
     def _step(self) -> None:
         self._supervisor.step()
+        if self._capacity() == 0:
+            self._relay.set_busy(True)
         self._may_have_work.set()
 
-    def _wake(self) -> None:
-        """Causes a take() as soon as the worker has room for a job."""
-        self._poll_at = time.monotonic()
-        self._may_have_work.set()
+    def _wake(self, queue: Queue, delay: float = 0) -> None:
+        """Causes a take() within `delay` seconds, or as soon as the worker has room for a job."""
+        self._poll_at[queue] = min(self._poll_at[queue], time.monotonic() + delay)
+        if delay == 0:
+            self._may_have_work.set()
 
-    def _wake_from_thread(self) -> None:
+    def _wake_from_thread(self, queue: Queue, delay: float) -> None:
         with contextlib.suppress(RuntimeError):  # the worker has stopped
-            self._loop.call_soon_threadsafe(self._wake)
+            self._loop.call_soon_threadsafe(self._wake, queue, delay)
 
     # ---- stopping
 
@@ -125,9 +140,10 @@ class Worker:
     def _check_progress(self) -> None:
         now = time.monotonic()
         problem = self._find_problem(now)
+        self._healthy_at = max(self._healthy_at, self._supervisor.last_began_at)
         if problem is None:
             self._healthy_at = now
-        elif self._supervisor.running_jobs() or self._supervisor.is_stopping:
+        elif self._supervisor.is_running_jobs() or self._supervisor.is_stopping:
             return
         elif now - self._healthy_at > self._options.stall_timeout:
             log.critical("worker is exiting after %g s without progress: %s", self._options.stall_timeout, problem)
@@ -140,13 +156,35 @@ class Worker:
                 return "the database is unavailable or does not answer"
         if self._supervisor.watchdog.process.poll() is not None:
             return "the watchdog process has ended"
-        if self._supervisor.running_jobs():
+        if self._supervisor.is_running_jobs():
             return None
+        if self._supervisor.offered_jobs():
+            return "no process begins the jobs that it is offered"
         if not self._supervisor.can_run_jobs():
             return "no process has loaded the application"
-        if self._failing == set(self._queues):
+        if self._unread == set(self._queues):
             return "no queue can be read"
         return self._relay.problem
+
+    async def _stop_if_empty(self) -> None:
+        """For --until-empty. It asks the database, because a job may be waiting although take() has not returned it."""
+        supervisor = self._supervisor
+        if supervisor.is_stopping or supervisor.held_jobs() or supervisor.ended:
+            return
+        if self._unread or not self._relay.is_caught_up or time.monotonic() < self._check_emptiness_at:
+            return
+        self._check_emptiness_at = time.monotonic() + EMPTY_CHECK_SECONDS
+        for queue in self._queues:
+            try:
+                [(has_jobs,)] = await self._db.query(Call(HAS_AVAILABLE_JOBS, [queue.group, queue.name]))
+            except psycopg.Error as error:
+                log.warning('could not count the jobs of queue "%s": %s', queue.name, error)
+                return
+            if has_jobs:
+                self._wake(queue)
+                return
+        log.info("worker is stopping, because its queues are empty")
+        supervisor.stop_at = time.monotonic()
 
     # ---- the database
 
@@ -157,11 +195,43 @@ class Worker:
             try:
                 await self._extend_leases()
                 await self._settle_jobs()
-                await self._isolate_job()
+                await self._update_isolation()
+                await self._load_payloads()
+                await self._check_declarations()
                 await self._take_jobs()
+                if self._options.until_empty:
+                    await self._stop_if_empty()
             except Unavailable as error:
                 log.warning("database error, reconnecting: %s", error)
+                for queue in self._queues:
+                    self._wake(queue)
                 await asyncio.sleep(min(RECONNECT_SECONDS, self._options.lease / 10))
+
+    async def _check_declarations(self) -> None:
+        """Logs each difference between the code and the database once. A later deployment can cause new ones."""
+        if time.monotonic() < self._check_declarations_at:
+            return
+        try:
+            differences = await self._find_differences()
+        except psycopg.Error as error:
+            differences = [f"could not compare the declared queues with the database: {error}"]
+        for difference in differences:
+            if difference not in self._differences:
+                log.warning("%s", difference)
+        self._differences = differences
+        self._check_declarations_at = time.monotonic() + DECLARATION_CHECK_SECONDS
+
+    async def _find_differences(self) -> list[str]:
+        installed = Installation.of(await self._db.query(Call(INSTALLED)))
+        if installed.migration < packaged_migration():
+            return [f"the schema pgcursus is missing or older than this package: {SETUP_HINT}"]
+        messages = []
+        for queue in self._queues:
+            stored = StoredQueue.of(await self._db.query(StoredQueue.call(queue)))
+            for difference in compare(queue, stored):
+                message = f'queue "{queue.name}": {difference.finding}'
+                messages.append(message if difference.change is None else f"{message}: {SETUP_HINT}")
+        return messages
 
     # ---- leases
 
@@ -227,14 +297,16 @@ class Worker:
         count = 0 if self._is_paused(queue) else self._capacity()
         call = Call(ACKNOWLEDGE, [[settlement.delivery.job.receipt for settlement in completed]])
         if count > 0:
-            call = call.then(queue._take(count, self._lease, is_concurrent=True))
+            call = call.then(self._begin_take(queue, count))
         try:
             rows = await self._db.query(call)
         except psycopg.Error:
+            self._wake(queue)
             return False
         for settlement in completed:
             self._supervisor.ended.remove(settlement)
-        self._poll_at = time.monotonic()
+            if count == 0 or settlement.delivery.queue is not queue:
+                self._wake(settlement.delivery.queue)  # the next job of its key may be available now
         if count > 0:
             self._accept(queue, rows)
         return True
@@ -251,81 +323,143 @@ class Worker:
             if has_lease and not isinstance(error, ObjectNotInPrerequisiteState):
                 settlement.due_at = time.monotonic() + SETTLE_RETRY_SECONDS
                 return
+        else:
+            log_failure(settlement)
         self._supervisor.ended.remove(settlement)
-        self._poll_at = time.monotonic()  # the next job of its key may be available now
+        self._wake(delivery.queue)
 
-    # ---- taking
+    # ---- jobs in an extra attempt
 
-    async def _isolate_job(self) -> None:
-        """Lets a job that must run alone start, after all others have ended."""
+    async def _update_isolation(self) -> None:
+        isolated = self._supervisor.isolated_job()
         waiting = self._supervisor.waiting
-        if not waiting or self._supervisor.running_jobs():
-            return
-        if any(delivery.isolation is not Isolation.WANTED for delivery in waiting):
-            return
-        delivery = waiting[0]
+        if isolated is not None:
+            if isolated.is_isolation_overdue(self._options):
+                await self._end_isolation(isolated)
+        elif waiting and not self._supervisor.offered_jobs():
+            if all(delivery.isolation is Isolation.WANTED for delivery in waiting):
+                await self._isolate(waiting[0])
+
+    async def _isolate(self, delivery: Delivery) -> None:
+        """The state changes first, so that no other job starts during the statement."""
+        delivery.set_isolation(Isolation.DECLARING)
+        delivery.needs_own_process = True
         try:
             await self._db.query(Call(ISOLATE, [delivery.job.receipt]))
-            delivery.isolation = Isolation.DECLARED
-        except psycopg.Error as error:
-            log.warning("could not start %s: %s", delivery.job, error)
+            delivery.set_isolation(Isolation.DECLARED)
+        except (psycopg.Error, Unavailable) as error:
+            log.warning("could not isolate %s: %s", delivery.job, error)
             self._supervisor.note_lost_lease(delivery)
         self._step()
+
+    async def _end_isolation(self, delivery: Delivery) -> None:
+        try:
+            await self._db.query(Call(END_ISOLATION, [delivery.job.receipt]), lock_timeout_ms=100)
+        except psycopg.Error as error:
+            log.warning("could not end the isolation of %s: %s", delivery.job, error)
+        log.warning("%s has run alone for a lease, so the worker takes other jobs again", delivery.job)
+        delivery.set_isolation(Isolation.GIVEN_UP)
+        self._step()
+
+    async def _load_payloads(self) -> None:
+        """Reads the payloads that take() has omitted. That is the first step of their attempts."""
+        for delivery in self._supervisor.startable_jobs():
+            if delivery.lacks_payload:
+                await self._load_payload(delivery)
+                await self._extend_leases()
+                self._step()
+
+    async def _load_payload(self, delivery: Delivery) -> None:
+        job = delivery.job
+        problem = "the record no longer exists"
+        try:
+            [(job.payload,)] = await self._db.query(Call(PAYLOAD, [job.group, job.topic, job.id]))
+        except (psycopg.Error, Unavailable, MemoryError) as error:
+            problem = str(error) or type(error).__name__
+        if job.payload is not None:
+            delivery.lacks_payload = False
+        elif delivery in self._supervisor.waiting:
+            may_be_last = delivery.isolation is not Isolation.NOT_NEEDED
+            outcome = Outcome(Action.RETRY, f"could not read the payload: {problem}", may_be_last=may_be_last)
+            self._supervisor.end_waiting(delivery, outcome)
+
+    # ---- taking
 
     def _capacity(self) -> int:
         """The number of jobs that the worker can take now."""
         if self._supervisor.is_stopping or not self._supervisor.can_run_jobs():
             return 0
         held = self._supervisor.held_jobs()
-        if any(delivery.isolation is not Isolation.NOT_NEEDED for delivery in held):
+        if any(delivery.holds_up_worker for delivery in held):
             return 0
         return self._options.concurrency - len(held)
 
     async def _take_jobs(self) -> None:
-        if time.monotonic() < self._poll_at or self._capacity() == 0:
+        """A queue is served only while those before it have no available job, so these are asked first."""
+        due = [queue for queue in self._queues if time.monotonic() >= self._poll_at[queue]]
+        if not due:
             return
-        self._poll_at = time.monotonic() + self._options.poll_interval
-        for queue in self._queues:
-            count = 0 if self._is_paused(queue) else self._capacity()
+        for queue in self._queues[: self._queues.index(due[-1]) + 1]:
+            count = self._capacity()
             if count == 0:
-                continue
-            if await self._take(queue, count):
-                self._wake()  # a short batch does not mean that the queue is empty
+                return
+            if self._is_paused(queue):
+                self._poll_at[queue] = self._paused_until[queue]
+            elif await self._take(queue, count):
                 return
             await self._extend_leases()
+
+    def _begin_take(self, queue: Queue, count: int) -> Call:
+        """Plans the next poll before the statement runs, so that a notification during it is not lost."""
+        self._poll_at[queue] = time.monotonic() + self._options.poll_interval
+        return queue._take(count, self._lease, is_worker=True)
 
     async def _take(self, queue: Queue, count: int) -> bool:
         """Returns whether it has received a job."""
         try:
-            rows = await self._db.query(queue._take(count, self._lease, is_concurrent=True))
+            rows = await self._db.query(self._begin_take(queue, count))
         except psycopg.Error as error:
             message = str(error)
             if isinstance(error, (InvalidSchemaName, UndefinedObject, UndefinedFunction)):
                 message += f"\n{SETUP_HINT}"
             log.error('could not take jobs from queue "%s": %s', queue.name, message)
-            self._failing.add(queue)
+            self._unread.add(queue)
             self._pause(queue)
             return False
-        except Unavailable:
-            self._poll_at = time.monotonic()
-            raise
         self._accept(queue, rows)
         return bool(rows)
 
     def _accept(self, queue: Queue, rows: list[Row]) -> None:
-        now = time.monotonic()
-        self._failing.discard(queue)
+        self._unread.discard(queue)
         if rows:
-            self._healthy_at = now
-        elif len(self._queues) > 1 and now - self._db.sent_at > SLOW_TAKE_SECONDS:
+            self._wake(queue)  # a short batch does not mean that the queue is empty
+        elif len(self._queues) > 1 and time.monotonic() - self._db.sent_at > SLOW_TAKE_SECONDS:
             self._pause(queue)  # a lock on one queue must not throttle the others
         for row in rows:
-            self._supervisor.waiting.append(Delivery(queue, queue._running_job(row), self._new_lease(), self._options))
+            delivery = Delivery(queue, row, self._new_lease(), self._options)
+            if delivery.holds_up_worker and self._options.concurrency > 1:
+                log.warning("%s runs alone, after the worker's other jobs have ended", delivery.job)
+            self._supervisor.waiting.append(delivery)
         self._supervisor.step()
+        self._relay.set_busy(self._capacity() == 0)
 
     def _pause(self, queue: Queue) -> None:
         self._paused_until[queue] = time.monotonic() + ERROR_PAUSE_SECONDS
-        self._loop.call_later(ERROR_PAUSE_SECONDS + TICK_SECONDS, self._wake)
+        self._poll_at[queue] = self._paused_until[queue]
 
     def _is_paused(self, queue: Queue) -> bool:
         return queue in self._paused_until and time.monotonic() < self._paused_until[queue]
+
+
+def log_failure(settlement: Settlement) -> None:
+    """Tells what has become of a job whose failure the queue has stored."""
+    job = settlement.delivery.job
+    outcome = settlement.outcome
+    if outcome.error is None:
+        return
+    summary = outcome.error.partition("\n")[0]
+    if outcome.is_fatal(job):
+        command = shlex.join(["python", "-m", "pgcursus", "queue", "retry", job.group, job.topic, str(job.id)])
+        log.error("%s is dead: %s\nTo run it again: %s", job, summary, command)
+    else:
+        log.warning("%s will be retried: %s", job, summary)

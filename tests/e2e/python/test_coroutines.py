@@ -35,8 +35,8 @@ def test_a_function_does_not_block_the_coroutines(app):
 def test_a_timeout_cancels_only_its_coroutine(app, task):
     _, other = app.start_blocked("wait", "--concurrency=2")
     job = app.enqueue(f"{task}_briefly", name="slow")
-    app.wait_for(job, "dead")
-    assert app.status(job, "error") == "timed out after 0.5 s" and app.status(job, "attempts") == 1
+    wait_until(lambda: app.status(job, "error"))
+    assert app.status(job, "error").startswith("timed out after 0.5 s")
     app.touch("continue")
     app.wait_for(other, "completed")
     assert app.started().count(("blocked", 1)) == 1 and is_running(app.pids()[0])
@@ -45,15 +45,16 @@ def test_a_timeout_cancels_only_its_coroutine(app, task):
 @pytest.mark.parametrize(
     "task", ["ignore_cancellation", "block_loop", "wait_in_thread", "wait_for_subprocess", "leave_task"]
 )
-def test_a_coroutine_that_does_not_end_is_killed_at_no_cost_to_the_others(app, task):
+def test_a_coroutine_that_does_not_end_is_killed_and_the_others_run_again(app, task):
     _, other = app.start_blocked("wait", "--concurrency=2")
     job = app.enqueue(f"{task}_briefly", name="stubborn")
     wait_until(lambda: not is_running(app.pids()[0]))
     app.touch("continue")
     app.wait_for(other, "completed")
     app.wait_for(job, "dead")
-    assert app.status(job, "error") == "timed out after 0.5 s"
-    assert ("blocked", 2) not in app.started()
+    assert app.status(job, "error").startswith("timed out after 0.5 s")
+    assert f"in {task}\n" in app.status(job, "error")
+    assert [attempt for name, attempt in app.started() if name == "blocked"] == [1, 2], "every start is counted"
 
 
 def test_a_failed_attempt_lasts_until_its_thread_has_returned(app):

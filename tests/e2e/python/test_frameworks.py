@@ -206,7 +206,7 @@ def test_the_three_commands_of_the_readme_lead_to_the_first_job(project, sdist, 
     project.run(*setup[1:])
     process = project.start(*worker[1:])
     project.run("shop.py")
-    wait_until(lambda: "attempt 1) succeeded" in project.log(), what="the first job")
+    wait_until(lambda: "attempt 1 of 12) succeeded" in project.log(), what="the first job")
     stop(process)
 
 
@@ -223,7 +223,16 @@ def test_the_first_example_of_the_guide_works(project, empty_database):
     project.run("-m", "pytest")
     project.run("shop.py")
     project.start("-m", "pgcursus", "worker", "tasks")
-    wait_until(lambda: "attempt 1) succeeded" in project.log(), what="the first job")
+    wait_until(lambda: "attempt 1 of 10) succeeded" in project.log(), what="the first job")
+    assert "WARNING" not in project.log()
+
+    tasks = project.directory / "tasks.py"
+    tasks.write_text(tasks.read_text().replace("max_attempts=10", "ordered=True"))
+    project.start("-m", "pgcursus", "worker", "tasks")
+    wait_until(lambda: "ordered is True in the code, but False in the database" in project.log())
+    printed = re.findall(r'(?m)^    (queue "mails": .*)', GUIDE.read_text())
+    output = project.run("-m", "pgcursus", "setup", "tasks")
+    assert len(printed) == 2 and set(printed) < set(output.splitlines())
 
 
 # ---- upgrades ----------------------------------------------------------------------------------------
@@ -253,7 +262,7 @@ def test_an_older_schema_is_upgraded_by_its_owner_once_its_brokers_have_stopped(
         broker.execute("SELECT pg_advisory_unlock_all()")
     assert sql(old, VERSION) == version
 
-    set_up(old)
+    assert "upgraded the schema from migration" in set_up(old)
     assert sql(old, VERSION) == sql(database, VERSION)
     assert sql(old, "SELECT count(*) FROM pgcursus.topics WHERE topic = 'default'") == [["1"]]
 
@@ -262,7 +271,7 @@ def test_a_newer_schema_is_left_alone(set_up, database, tmp_path):
     later = shutil.copytree(ROOT / "sql", tmp_path / "sql")
     (later / "migrations/9000_nothing.sql").write_text("-- Only a later number.\n")
     sql(database, subprocess.check_output([ROOT / "tools/schema-script", later], text=True))
-    set_up(database)
+    assert "kept the schema, whose migration 9000 is newer" in set_up(database)
     assert sql(database, VERSION) == [["9000"]]
     assert sql(database, "SELECT topic FROM pgcursus.topics WHERE topic = 'default'") == [["default"]]
 
@@ -297,10 +306,17 @@ def test_coroutine_tasks_can_share_an_engine_on_asyncpg(project, database):
             async with engine.begin() as db:
                 note(await db.scalar(sqlalchemy.text("SELECT pg_backend_pid()")))
                 await pgcursus.current_job().acknowledge_async(db)
+
+        @queue.task
+        async def fail():
+            async with engine.begin() as db:
+                await db.execute(sqlalchemy.text("INSERT INTO missing VALUES (:id)"), {"id": 7})
         """
     start_worker(project, database, tasks)
     project.wait_for(project.publish("tasks.query", count=10), "completed")
     assert len(set(project.notes(10))) == 1
+    error = project.wait_for(project.publish("tasks.fail"), "dead")
+    assert "await db.execute(sqlalchemy.text(" in error and "UndefinedTableError" in error
 
 
 @both
@@ -435,7 +451,7 @@ def test_the_fastapi_example_runs_each_job_once_and_in_the_trace_of_its_request(
         wait_until(lambda: json.loads(request(f"/jobs/{job}"))["state"] == "completed", every=0.2)
     stop(worker)  # which exports the spans
 
-    assert project.log().count("attempt 1) succeeded") == JOBS
+    assert len(re.findall(r"attempt 1 of \d+\) succeeded", project.log())) == JOBS
     [[shipped, connections]] = sql(database, "SELECT count(parcel), count(DISTINCT parcel) FROM orders")
     assert int(connections) < int(shipped) == JOBS
     assert sorted(re.findall(r'"name": "tasks.ship",\s+"context": {\s+"trace_id": "0x(\w+)"', project.log())) == traces
@@ -504,7 +520,7 @@ def test_the_django_example_runs_each_job_once(project, database, mail_server):
     for job in jobs:
         project.wait_for(job, "completed")
     stop(worker)
-    assert project.log().count("attempt 1) succeeded") == JOBS
+    assert len(re.findall(r"attempt 1 of \d+\) succeeded", project.log())) == JOBS
 
 
 def test_the_example_sends_its_mail_despite_a_killed_worker_and_a_failure(project, database, start_broker, mail_server):
@@ -549,6 +565,37 @@ def shop(project, database):
 def start_django_worker(shop, *options):
     shop.run("manage.py", "migrate")
     return shop.start("manage.py", "pgcursus_worker", *options)
+
+
+@both
+def test_a_project_on_sqlite_can_migrate_and_run_its_tests(shop):
+    shop.append("settings.py", 'DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "db"}}\n')
+    shop.run("manage.py", "migrate")
+    enqueue = ["manage.py", "shell", "-c", "from shop.tasks import echo; echo.enqueue('a')"]
+    for command in enqueue, ["manage.py", "pgcursus_worker"]:
+        assert 'jobs need PostgreSQL, but database "default" uses sqlite' in shop.run(*command, status=1)
+
+    shop.append(
+        "settings.py",
+        """
+        import django
+        PACKAGE = "django.tasks" if django.VERSION >= (6, 0) else "django_tasks"
+        TASKS = {"default": {"BACKEND": f"{PACKAGE}.backends.immediate.ImmediateBackend"}}
+        """,
+    )
+    shop.append(
+        "shop/tests.py",
+        """
+        from django.test import TransactionTestCase
+        from shop.tasks import echo
+
+        class Tests(TransactionTestCase):
+            def test_echo(self):
+                echo.enqueue("immediately")
+        """,
+    )
+    shop.run("manage.py", "test", "shop")
+    assert shop.notes() == ["immediately"]
 
 
 @oldest  # since Python 3.14, the processes of a pool are not forks, and the task itself must set Django up in them

@@ -114,6 +114,67 @@ def test_create_stores_the_settings_and_keeps_omitted_ones(db):
     assert list(row.fetchone().values()) == [7, "00:00:05", "02:00:00", True]
 
 
+def test_create_tells_what_it_changes_and_what_it_keeps(db):
+    def create(cron=None, **settings):
+        declared = pgcursus.Queue("new", **settings)
+        if cron:
+            declared.schedule(cron)(declared.task(name="digest")(lambda: None))
+        return [line.removeprefix('queue "new": ') for line in declared.create(db)]
+
+    assert create(max_attempts=1, backoff=0.0104) == [
+        "created the topic",
+        "stored max_attempts=1, backoff=0.01, max_backoff=3600, ordered=False",
+    ]
+    assert create(max_attempts=1, backoff=0.0104) == []
+    assert create("@daily", backoff=7200, ordered=True) == [
+        "max_attempts is 1 in the database, but the code omits it, so a new queue would get 12",
+        "changed backoff from 0.01 to 7200",
+        "changed ordered from False to True",
+        'added schedule "python:new:new:digest": "@daily" in UTC with {}',
+    ]
+    settings = dict(max_attempts=1, backoff=7200, ordered=True)
+    assert create("@daily", **settings) == []
+    [change] = create("@hourly", **settings)
+    assert change.startswith('changed schedule "python:new:new:digest" from "@daily" in UTC with {} to "@hourly"')
+    [change] = create(**settings)
+    assert change.startswith('removed schedule "python:new:new:digest"')
+
+
+def test_a_task_has_the_name_and_the_docstring_of_its_function():
+    @pgcursus.Queue("q").task
+    def remind():
+        """Sends a reminder."""
+
+    assert (remind.__name__, remind.using(delay=1).__doc__) == ("remind", "Sends a reminder.")
+
+
+def test_a_stored_error_has_the_line_of_the_task_however_long_the_rest_is(db, run_jobs):
+    library = {}
+    source = """
+def descend(depth):
+    if depth == 0:
+        raise KeyError("the root cause" * 1000)
+    try:
+        descend(depth - 1)
+    except Exception as error:
+        if depth % 50 == 0:
+            raise RuntimeError("x" * 5000) from error
+        raise
+"""
+    exec(compile(source, "/lib/site-packages/library.py", "exec"), library)
+
+    @queue.task(name="deep", max_attempts=1)
+    def deep():
+        library["descend"](349)
+
+    job = deep.enqueue(db)
+    with pytest.raises(RuntimeError):
+        run_jobs()
+    error = job.status(db).error
+    assert error.startswith("RuntimeError: xxx") and 'library["descend"](349)' in error
+    assert "Caused by KeyError: 'the root cause" in error and error.endswith("in descend")
+
+
 def test_a_misspelled_group_cannot_repeat_the_jobs(db):
     with pytest.raises(psycopg.Error, match="mialers"):
         JobRunner(db, [pgcursus.Queue("mails", group="mialers")])()
@@ -132,7 +193,7 @@ def test_an_application_role_can_set_up_what_an_administrator_has_created(db, ds
     "call, message",
     [
         (lambda db: send.enqueue(db), "missing a required argument: 'to'"),
-        (lambda db: send.enqueue(db, {"ann"}), "not JSON serializable"),
+        (lambda db: send.enqueue(db, {"ann"}), 'argument "to" of task .* not JSON serializable'),
         (lambda db: send.enqueue(db, float("nan")), "not JSON compliant"),
         (lambda db: send.enqueue("ann", "hello"), "expected a connection"),
         (lambda db: send.enqueue("ann"), "expected a connection"),

@@ -1,5 +1,6 @@
 """The worker of the Python library while no broker is running. tests/e2e/sql/test_maintain.py tests its SQL."""
 
+import datetime
 import os
 import re
 import signal
@@ -68,10 +69,37 @@ def test_a_worker_exits_if_only_its_relay_gets_no_answer(app, granted):
         os.kill(pid, signal.SIGCONT)
 
 
-def test_a_worker_warns_of_a_schedule_that_setup_has_not_stored(app, granted):
+def test_a_worker_warns_of_what_setup_has_not_stored_also_later_and_behind_a_pooler(app, scratch):
     app.touch("recurring")
-    app.start()
-    app.wait_for_log("is declared, but not stored")
+    app.touch("check-often")
+    with PgBouncer(app.dsn, scratch, "transaction", pool_size=2) as pooler:
+        app.start(f"--database={pooler.dsn}")
+        app.wait_for_log('is declared, but not stored: run "python -m pgcursus setup"')
+        app.value("SELECT pgcursus.configure_queue(%s, paused => true)", app.queue)
+        app.wait_for_log("it is paused")
+    assert app.log().count("is declared, but not stored") == 1
+
+
+def test_until_empty_runs_what_is_available_and_exits(app, granted):
+    def publish_at(time):
+        statement = "SELECT pgcursus.publish(%s, payload => %s::text, event_type => 'note', deliver_at => now() + %s)"
+        return app.value(statement, app.queue, '{"name": "a"}', time)
+
+    completed = [app.enqueue("note", name="a") for _ in range(30)]
+    completed.append(publish_at(datetime.timedelta(milliseconds=10)))
+    scheduled = publish_at(datetime.timedelta(days=1))
+    retrying = app.enqueue("fail", how="later")
+    dead = app.enqueue("fail", how="permanent")
+    app.enqueue("note", ".urgent", name="urgent")
+    for _ in range(2):
+        assert app.start("--until-empty", "--poll-interval=3600").wait(20 * SLOWNESS) == 0
+        assert {app.status(job) for job in completed} == {"completed"} and ("urgent", 1) in app.started()
+        assert [app.status(job) for job in (scheduled, retrying, dead)] == ["scheduled", "retrying", "dead"]
+
+
+def test_until_empty_does_not_take_jobs_that_nothing_relays_for_an_empty_queue(app):
+    app.enqueue("note", name="a")
+    assert app.start("--until-empty", f"--stall-timeout={SLOWNESS}").wait(10 * SLOWNESS) == 1
 
 
 def test_a_broker_takes_over_and_the_worker_continues_after_it(app, granted, start_broker):

@@ -53,6 +53,49 @@ def test_a_notification_wakes_the_worker_also_after_a_reconnection(app):
         app.wait_for(app.enqueue("note", name=name), "completed")
 
 
+def test_the_next_job_of_a_key_needs_no_poll(app):
+    app.value("SELECT pgcursus.configure_queue(%s, ordered => true)", app.queue)
+    statement = "SELECT pgcursus.publish(%s, 'key', payload => %s::text, event_type => 'note')"
+    jobs = [app.value(statement, app.queue, '{"name": "a"}') for _ in range(5)]
+    app.wait_for_relay()
+    app.start("--poll-interval=3600", "--concurrency=2", f"--queues={app.queue}")
+    app.wait_for(jobs[-1], "completed")
+
+
+def start_idle_workers(app, count):
+    """Returns the workers once each is listening, and one is the leader."""
+    workers = [app.start("--poll-interval=3600", f"--queues={app.queue}") for _ in range(count)]
+    wait_until(lambda: app.log().count("max_attempts is 3") == count and len(app.sessions()) == 2 * count)
+    wait_until(lambda: leader_session(app))
+    return workers
+
+
+def leader_session(app):
+    statement = "SELECT min(pid) FROM pg_locks WHERE locktype = 'advisory' AND classid = 1885823849 AND pid = ANY (%s)"
+    return app.value(statement, app.sessions())
+
+
+def test_a_busy_leader_hands_over_to_an_idle_worker(app):
+    app.touch("patient-followers")
+    start_idle_workers(app, 3)
+    app.enqueue("block", name="first")
+    wait_until(app.started)
+    with app.db.transaction():  # one notification for both
+        app.enqueue("block", name="second")
+        app.enqueue("block", name="third")
+    wait_until(lambda: len(app.started()) == 3)
+
+
+def test_a_frozen_leader_only_delays_a_job(app):
+    [leader] = start_idle_workers(app, 1)
+    app.wait_for(app.enqueue("note", name="a"), "completed")
+    wait_until(lambda: leader_session(app))
+    leader.send_signal(signal.SIGSTOP)
+    app.start("--poll-interval=3600")
+    for name in "bc":
+        app.wait_for(app.enqueue("note", name=name), "completed")
+
+
 def test_a_job_can_come_from_a_kafka_client(app, broker):
     command = ["kcat", "-P", "-b", broker.listen, "-t", app.queue, "-H", "cursus-event-type=note"]
     subprocess.run(command, input=b'{"name": "kafka"}', check=True)
@@ -123,7 +166,7 @@ def test_a_timeout_ends_the_task_and_its_subprocesses(app):
     job = app.enqueue("hang")
     app.start()
     app.wait_for(job, "dead")
-    assert app.status(job, "error") == "timed out after 0.2 s"
+    assert app.status(job, "error").startswith("timed out after 0.2 s")
     with open(app.directory / "lock", "a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # waits while a subprocess is alive
 

@@ -31,8 +31,8 @@ class Application:
         self.value("SELECT pgcursus.create_topic(%s), pgcursus.create_topic(%s)", queue, queue + ".urgent")
         self.value("SELECT pgcursus.configure_queue(%s, 3, backoff => '10 ms', topic => %s)", queue, queue)
 
-    def start(self, *options):
-        command = [sys.executable, "-m", "pgcursus", "worker", "worker_tasks"]
+    def start(self, *options, module="worker_tasks"):
+        command = [sys.executable, "-m", "pgcursus", "worker", module]
         command += ["--poll-interval=0.05", "--shutdown-timeout=3600", *options]
         with open(self.directory / "log", "a") as log:
             self.workers.append(

@@ -3,11 +3,13 @@
 import asyncio
 import atexit
 import contextlib
+import ctypes
 import gc
 import multiprocessing
 import os
 import pathlib
 import re
+import resource
 import signal
 import socket
 import subprocess
@@ -16,12 +18,18 @@ import time
 
 import psycopg
 
+import pgcursus._listener
 import pgcursus._runner
 import pgcursus._supervisor
 import pgcursus._worker
 
 pgcursus._worker.ERROR_PAUSE_SECONDS = pgcursus._supervisor.START_PAUSE_SECONDS = 0.2
 pgcursus._supervisor.CANCEL_SECONDS = 2
+pgcursus._supervisor.BLOCKED_SECONDS = 3
+if os.path.exists("check-often"):
+    pgcursus._worker.DECLARATION_CHECK_SECONDS = 1
+if os.path.exists("patient-followers"):
+    pgcursus._listener.FOLLOWER_SECONDS = pgcursus._listener.RETRY_SECONDS = 3600
 
 
 class Queue(pgcursus.Queue):
@@ -32,11 +40,28 @@ class Queue(pgcursus.Queue):
         return super()._take(*arguments, **options)
 
 
+def limit_memory(spare_mib):
+    used = int(pathlib.Path("/proc/self/statm").read_text().split()[5]) * resource.getpagesize()
+    resource.setrlimit(resource.RLIMIT_DATA, (used + spare_mib * 2**20, resource.RLIM_INFINITY))
+
+
+async def fail_on_request():
+    await wait_for_async("fail")
+    os.unlink("failing-lifespan")
+    raise OSError("the token service is down")
+
+
 @contextlib.asynccontextmanager
 async def lifespan():
     assert not os.path.exists("broken-lifespan")
     lifespan.loop = asyncio.get_running_loop()
-    yield
+    if os.path.exists("small-processes"):
+        limit_memory(spare_mib=4)
+    async with asyncio.TaskGroup() as group:
+        if os.path.exists("failing-lifespan"):
+            threading.Thread(target=time.sleep, args=[3600]).start()
+            group.create_task(fail_on_request())
+        yield
     print(f"lifespan of {os.getpid()} has ended")
 
 
@@ -307,6 +332,31 @@ async def store_async():
         await db.execute("INSERT INTO results VALUES (%s, %s)", [main.name, pgcursus.current_job().attempt])
         await pgcursus.current_job().acknowledge_async(db)
 
+
+# ---- faults of processes, and their victims
+
+
+@main.task(name="block_loop_until", max_attempts=1)
+async def block_loop_until(name, file):
+    note(name)
+    wait_for(file)
+
+
+@main.task(name="nap", timeout=2, max_attempts=1)
+async def nap(name, file):
+    note(name)
+    await wait_for_async(file)
+    await asyncio.sleep(0.2)
+
+
+@main.task(name="segfault", max_attempts=1)
+def segfault():
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    ctypes.string_at(0)
+
+
+main.task(name="block_once", max_attempts=1)(block.function)
+main.task(name="hold_interpreter_lock_briefly", timeout=1, max_attempts=1)(hold_interpreter_lock.function)
 
 if os.path.exists("recurring"):
     main.schedule("@yearly", arguments={"name": "recurring"})(note)

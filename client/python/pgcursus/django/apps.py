@@ -1,4 +1,5 @@
-from typing import Any
+import sys
+from typing import Any, TextIO
 
 from django.apps import AppConfig
 from django.db import DEFAULT_DB_ALIAS, connection
@@ -17,14 +18,25 @@ class PgcursusConfig(AppConfig):
         post_migrate.connect(create_queues, sender=self)
 
 
-def upgrade_schema(using: str, **_: Any) -> None:
+def upgrade_schema(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_: Any) -> None:
     """Not a migration: it must also run for each new version of the package, and where migrations are disabled."""
-    if using == DEFAULT_DB_ALIAS:
-        install_schema(connection)
+    if holds_jobs(using):
+        report(install_schema(connection), verbosity, stdout)
 
 
-def create_queues(using: str, **_: Any) -> None:
+def create_queues(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_: Any) -> None:
     """Applies the setting TASKS after each `migrate`, so that a new queue needs no migration."""
-    if using == DEFAULT_DB_ALIAS and has_schema(connection):
+    if holds_jobs(using) and has_schema(connection):
         for queue in load_queues():
-            queue.create(connection)
+            report(queue.create(connection), verbosity, stdout)
+
+
+def holds_jobs(alias: str) -> bool:
+    """The tests of a project may use SQLite, and another task backend."""
+    return bool(alias == DEFAULT_DB_ALIAS and connection.vendor == "postgresql")
+
+
+def report(changes: list[str], verbosity: int, stdout: TextIO) -> None:
+    if verbosity >= 1:
+        for change in changes:
+            stdout.write(f"pgcursus: {change}\n")

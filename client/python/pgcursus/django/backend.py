@@ -14,11 +14,12 @@ from django.db import close_old_connections, connection, connections, reset_quer
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
-from .._database import Call
+from .._declaration import Schedule
 from .._job import PermanentError, Postpone, RunningJob, current_job
-from .._outcome import describe, first_error
+from .._outcome import first_error
 from .._queue import Queue
 from .._task import Policy, Task, finish_call, finish_call_now
+from .._traceback import describe
 
 if django.VERSION < (6, 0) or apps.is_installed("django_tasks"):
     import django_tasks as tasks
@@ -35,7 +36,7 @@ _InvalidTask = getattr(exceptions, "InvalidTask", None) or exceptions.InvalidTas
 _HOOKS = "lifespan", "around_enqueue", "around_job"
 
 # By backend and queue. Django creates a backend for each thread.
-_schedules: dict[tuple[str, str], dict[str, Call]] = collections.defaultdict(dict)
+_schedules: dict[tuple[str, str], dict[str, Schedule]] = collections.defaultdict(dict)
 
 
 class Backend(BaseTaskBackend):

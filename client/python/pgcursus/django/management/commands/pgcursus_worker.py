@@ -40,6 +40,9 @@ class Command(BaseCommand):
             queues = load_queues()
             if not queues:
                 raise CommandError('the setting TASKS has no queue with the backend "pgcursus.django.backend.Backend"')
+            vendor = connections[DEFAULT_DB_ALIAS].vendor
+            if vendor != "postgresql" and arguments["database"] is None:
+                raise CommandError(f'jobs need PostgreSQL, but database "{DEFAULT_DB_ALIAS}" uses {vendor}')
             connections.close_all()
             return queues
 

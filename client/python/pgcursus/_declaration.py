@@ -1,0 +1,182 @@
+"""Compares the declaration of a queue in the code with what the database has stored, and stores it.
+
+`setup` prints the differences that it removes or keeps, and a worker logs those that it finds.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+from typing import TYPE_CHECKING
+
+from ._database import Call, Database, Duration, Row, interval, query, seconds
+
+if TYPE_CHECKING:
+    from ._queue import Queue
+
+DEFAULT_MAX_ATTEMPTS = 12  # with the default backoff, the last one comes after about 35 minutes
+DEFAULT_BACKOFF_SECONDS = 1
+DEFAULT_MAX_BACKOFF_SECONDS = 3600
+
+STORED = """
+    SELECT EXISTS (SELECT FROM pgcursus.topics t WHERE t.topic = %s),
+           c.max_attempts, extract(epoch FROM c.backoff)::float8, extract(epoch FROM c.max_backoff)::float8,
+           c.ordered, c.paused,
+           (SELECT json_object_agg(s.name, json_build_object('cron', s.cron, 'time_zone', s.time_zone,
+                                                             'task', s.event_type, 'arguments', s.payload_text))::text
+              FROM pgcursus.schedules s
+             WHERE starts_with(s.name, %s))
+      FROM (SELECT) one
+      LEFT JOIN pgcursus.queue_configs c ON c."group" = %s"""
+CREATE_TOPIC = "SELECT pgcursus.create_topic(%s, settings => %s::text::jsonb, if_not_exists => true)"
+CONFIGURE = """SELECT pgcursus.configure_queue(%s, topic => %s, max_attempts => %s, backoff => %s, max_backoff => %s,
+                                               ordered => %s)"""
+SCHEDULE = "SELECT pgcursus.schedule(%s, %s, %s, %s, payload => %s::text, event_type => %s)"
+UNSCHEDULE = "SELECT pgcursus.unschedule(%s)"
+
+
+@dataclasses.dataclass(frozen=True)
+class Schedule:
+    cron: str
+    time_zone: str
+    task: str
+    arguments: str  # JSON
+
+    def __str__(self) -> str:
+        return f'"{self.cron}" in {self.time_zone} with {self.arguments}'
+
+
+@dataclasses.dataclass(frozen=True)
+class Settings:
+    """The arguments of Queue that the database stores. Durations are seconds, and None means not set."""
+
+    max_attempts: int | None
+    backoff: float | None
+    max_backoff: float | None
+    ordered: bool | None
+
+    def with_defaults(self) -> Settings:
+        backoff = DEFAULT_BACKOFF_SECONDS if self.backoff is None else self.backoff
+        max_backoff = max(DEFAULT_MAX_BACKOFF_SECONDS, backoff) if self.max_backoff is None else self.max_backoff
+        return Settings(self.max_attempts or DEFAULT_MAX_ATTEMPTS, backoff, max_backoff, bool(self.ordered))
+
+
+@dataclasses.dataclass(frozen=True)
+class StoredQueue:
+    has_topic: bool
+    settings: Settings | None  # None if the group has none
+    is_paused: bool
+    schedules: dict[str, Schedule]
+
+    @staticmethod
+    def call(queue: Queue) -> Call:
+        """The statement whose rows of() converts."""
+        return Call(STORED, [queue.name, queue._schedule_prefix, queue.group])
+
+    @classmethod
+    def of(cls, rows: list[Row]) -> StoredQueue:
+        [(has_topic, max_attempts, backoff, max_backoff, ordered, is_paused, schedules)] = rows
+        return cls(
+            has_topic=has_topic,
+            settings=None if max_attempts is None else Settings(max_attempts, backoff, max_backoff, ordered),
+            is_paused=bool(is_paused),
+            schedules={name: Schedule(**fields) for name, fields in json.loads(schedules or "{}").items()},
+        )
+
+
+@dataclasses.dataclass(frozen=True)
+class Difference:
+    finding: str  # for a worker's log
+    change: str | None  # what store() does about it. None: it keeps the stored value
+
+
+# ---- comparing
+
+
+def compare(queue: Queue, stored: StoredQueue) -> list[Difference]:
+    differences = []
+    if not stored.has_topic:
+        differences.append(Difference("the topic does not exist", "created the topic"))
+    differences += compare_settings(declared_settings(queue), stored.settings)
+    differences += compare_schedules(queue._schedules, stored.schedules)
+    if stored.is_paused:
+        differences.append(Difference("it is paused, so no job runs until it is resumed", change=None))
+    return differences
+
+
+def declared_settings(queue: Queue) -> Settings:
+    def as_stored(duration: Duration | None) -> float | None:
+        return None if duration is None else round(seconds(duration), 3)
+
+    return Settings(queue.max_attempts, as_stored(queue.backoff), as_stored(queue.max_backoff), queue.ordered)
+
+
+def compare_settings(declared: Settings, stored: Settings | None) -> list[Difference]:
+    if stored is None:
+        values = ", ".join(f"{name}={show(value)}" for name, value in vars(declared.with_defaults()).items())
+        return [Difference("its settings are not stored", f"stored {values}")]
+    if stored.max_backoff == max(DEFAULT_MAX_BACKOFF_SECONDS, stored.backoff or 0) and declared.max_backoff is None:
+        stored = dataclasses.replace(stored, max_backoff=declared.with_defaults().max_backoff)  # it follows backoff
+    differences = []
+    for name, declared_value in vars(declared).items():
+        wanted = show(getattr(declared.with_defaults(), name))
+        actual = show(getattr(stored.with_defaults(), name))
+        if wanted == actual:
+            continue
+        if declared_value is None:
+            finding = f"{name} is {actual} in the database, but the code omits it, so a new queue would get {wanted}"
+            differences.append(Difference(finding, change=None))
+        else:
+            finding = f"{name} is {wanted} in the code, but {actual} in the database"
+            differences.append(Difference(finding, f"changed {name} from {actual} to {wanted}"))
+    return differences
+
+
+def show(value: float) -> str:
+    return str(value).removesuffix(".0")
+
+
+def compare_schedules(declared: dict[str, Schedule], stored: dict[str, Schedule]) -> list[Difference]:
+    differences = []
+    for name in sorted(declared.keys() | stored.keys()):
+        subject = f'schedule "{name}"'
+        if name not in stored:
+            finding = f"{subject} is declared, but not stored"
+            change = f"added {subject}: {declared[name]}"
+        elif name not in declared:
+            finding = f"{subject} is stored, but the imported modules do not declare it"
+            change = f"removed {subject}, which the imported modules do not declare: {stored[name]}"
+        elif declared[name] != stored[name]:
+            finding = f"{subject} is {declared[name]} in the code, but {stored[name]} in the database"
+            change = f"changed {subject} from {stored[name]} to {declared[name]}"
+        else:
+            continue
+        differences.append(Difference(finding, change))
+    return differences
+
+
+# ---- storing
+
+
+def store(db: Database, queue: Queue) -> list[str]:
+    """Implements Queue.create()."""
+    call = StoredQueue.call(queue)
+    stored = StoredQueue.of(query(db, call.statement, *call.parameters))
+    if not stored.has_topic:
+        query(db, CREATE_TOPIC, queue.name, json.dumps({"pgcursus.declared.queues": [queue.group]}))
+    store_settings(db, queue, stored)
+    for name in stored.schedules.keys() - queue._schedules.keys():
+        query(db, UNSCHEDULE, name)
+    for name, schedule in queue._schedules.items():
+        query(db, SCHEDULE, name, queue.name, schedule.cron, schedule.time_zone, schedule.arguments, schedule.task)
+    return [f'queue "{queue.name}": {each.change or each.finding}' for each in compare(queue, stored)]
+
+
+def store_settings(db: Database, queue: Queue, stored: StoredQueue) -> None:
+    topic = None if stored.has_topic else queue.name  # with an old topic, it would restart a deleted queue's jobs
+    max_attempts = queue.max_attempts
+    if max_attempts is None and stored.settings is None:
+        max_attempts = DEFAULT_MAX_ATTEMPTS
+    backoff = interval(queue.backoff)
+    max_backoff = interval(queue.max_backoff)
+    query(db, CONFIGURE, queue.group, topic, max_attempts, backoff, max_backoff, queue.ordered)

@@ -1,0 +1,131 @@
+"""Wakes the worker when a topic has new records. It runs in the relay's thread, and on its connection.
+
+A notification reaches all workers of a queue, but only one of them would get the job. The idle worker that holds an
+advisory lock is therefore the queue's leader, and takes jobs at once. The others follow within FOLLOWER_SECONDS, in case
+the leader is frozen or was killed. A leader that has no room for more jobs releases the lock, and announces that.
+
+All this only saves time: without it, polling finds every job, and reports what is wrong with a queue.
+"""
+
+import dataclasses
+import hashlib
+import time
+from collections.abc import Callable
+
+import psycopg
+
+from ._connection import Connection
+from ._database import Call
+from ._queue import Queue
+
+LOCK_CLASS = 1885823849  # see docs/internals/locking.md
+RETRY_SECONDS = 5  # between attempts to listen, and between attempts to replace a leader that has vanished
+FOLLOWER_SECONDS = 1
+BUSY_SECONDS = 0.02  # a leader keeps the lock if it is idle again after this time
+
+
+@dataclasses.dataclass
+class Subscription:
+    queue: Queue
+    topic_channel: str
+    lock_key: int
+    claim_at: float  # the next attempt to become the leader, once the worker is idle
+    leader_since: float | None = None  # None for a follower
+    has_deferred: bool = False  # whether it has left a notification to the leader
+
+    @property
+    def vacancy_channel(self) -> str:
+        return f"pgcursus_vacancy_{self.lock_key}"
+
+
+class Listener:
+    """Belongs to one session. wake(queue, delay) causes a take() within `delay` seconds."""
+
+    def __init__(self, connection: Connection, queues: list[Queue], wake: Callable[[Queue, float], None]) -> None:
+        self._connection = connection
+        self._wake = wake
+        self._unheard = list(queues)
+        self._listen_at = time.monotonic()
+        self._subscriptions: list[Subscription] = []
+
+    def handle(self, channel: str) -> None:
+        """For each notification. It can be called during a statement, so it runs none."""
+        for subscription in self._subscriptions:
+            if channel == subscription.vacancy_channel:
+                subscription.claim_at = time.monotonic()
+            elif channel == subscription.topic_channel and subscription.leader_since is not None:
+                self._wake(subscription.queue, 0)
+            elif channel == subscription.topic_channel:
+                subscription.has_deferred = True
+                self._wake(subscription.queue, FOLLOWER_SECONDS)
+
+    def step(self, busy_since: float | None) -> None:
+        """`busy_since` is when the worker ran out of room for jobs, or None while it is idle."""
+        if self._unheard and time.monotonic() >= self._listen_at:
+            self._listen_at = time.monotonic() + RETRY_SECONDS
+            self._unheard = [queue for queue in self._unheard if not self._listen(queue)]
+        for subscription in self._subscriptions:
+            change_at = change_of_role_at(subscription, busy_since)
+            if change_at is None or time.monotonic() < change_at:
+                continue
+            if subscription.leader_since is None:
+                self._claim(subscription)
+            else:
+                self._resign(subscription)
+
+    def seconds_until_step(self, busy_since: float | None) -> float:
+        now = time.monotonic()
+        times = [change_of_role_at(subscription, busy_since) for subscription in self._subscriptions]
+        if self._unheard:
+            times.append(self._listen_at)
+        return min((max(0, at - now) for at in times if at is not None), default=RETRY_SECONDS)
+
+    def stop(self) -> None:
+        for subscription in self._subscriptions:
+            if subscription.leader_since is not None:
+                self._resign(subscription)
+
+    def _listen(self, queue: Queue) -> bool:
+        try:
+            [(channel,)] = self._connection.query(Call("SELECT pgcursus.listen(%s)", [queue.name]))
+        except psycopg.Error:
+            return False
+        subscription = Subscription(queue, channel, lock_key(channel, queue.group), claim_at=time.monotonic())
+        self._subscriptions.append(subscription)
+        self._connection.query(Call(f"LISTEN {subscription.vacancy_channel}"))
+        self._wake(queue, 0)
+        return True
+
+    def _claim(self, subscription: Subscription) -> None:
+        subscription.claim_at = time.monotonic() + RETRY_SECONDS
+        call = Call("SELECT pg_try_advisory_lock(%s, %s)", [LOCK_CLASS, subscription.lock_key])
+        [(is_leader,)] = self._connection.query(call)
+        if not is_leader:
+            return
+        subscription.leader_since = time.monotonic()
+        if subscription.has_deferred:
+            subscription.has_deferred = False
+            self._wake(subscription.queue, 0)
+
+    def _resign(self, subscription: Subscription) -> None:
+        """The notification is no data, so its commit need not wait for the disk or a standby."""
+        subscription.leader_since = None
+        statement = "SET LOCAL synchronous_commit = off; SELECT pg_advisory_unlock(%s, %s), pg_notify(%s, '')"
+        self._connection.query(Call(statement, [LOCK_CLASS, subscription.lock_key, subscription.vacancy_channel]))
+
+
+def change_of_role_at(subscription: Subscription, busy_since: float | None) -> float | None:
+    """When an idle follower tries to become the leader, or a busy leader resigns."""
+    if subscription.leader_since is None:
+        return subscription.claim_at if busy_since is None else None
+    if busy_since is None:
+        return None
+    if busy_since - subscription.leader_since < BUSY_SECONDS:  # a job was waiting for it, so more may be
+        return busy_since
+    return busy_since + BUSY_SECONDS
+
+
+def lock_key(topic_channel: str, group: str) -> int:
+    """An int that is not negative. Like the channel, it cannot be guessed by a role that may not read the topic."""
+    digest = hashlib.sha256(f"{topic_channel} {group}".encode()).digest()
+    return int.from_bytes(digest[:4], "big") % 2**31
