@@ -34,7 +34,7 @@ TAKE = """
     SELECT id, event_type, delivery, max_attempts, key, CASE WHEN NOT is_omitted THEN payload END, headers::text, receipt,
            is_omitted
       FROM pgcursus.take(%s, %s, %s::int, %s::interval, concurrent => %s),
-           coalesce(delivery > 1 AND octet_length(payload) > %s::int, false) AS is_omitted"""
+           coalesce(octet_length(payload) > %s::int, false) AS is_omitted"""
 
 
 def text_of(value: object) -> str:
@@ -199,8 +199,8 @@ class Queue:
     def _take(self, count: int, lease: timedelta | None = None, *, is_worker: bool = False) -> Call:
         """The statement whose rows _running_job() converts.
 
-        A large payload may have killed a worker in an earlier attempt, before that worker could isolate the job. A
-        worker therefore gets it later, and the last column tells whether it is omitted.
+        A payload can be too large for a worker, whose attempt must be counted before it fails. A worker therefore
+        reads a large one with another statement, and the last column tells whether it is omitted.
         """
         max_payload_bytes = LARGE_PAYLOAD_BYTES if is_worker else None
         return Call(TAKE, [self.group, self.name, count, lease, is_worker, max_payload_bytes])

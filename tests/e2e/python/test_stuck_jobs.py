@@ -1,10 +1,7 @@
 """No job is stuck silently: every start is counted, only a job that ran is blamed, and every wait has a log line."""
 
-import json
-import os
 import pathlib
 import resource
-import signal
 
 import pytest
 from worker_app import is_running, stop
@@ -148,13 +145,12 @@ def test_a_job_that_the_worker_cannot_hold_becomes_a_dead_letter(app):
     assert app.status(jobs[0], "attempts") == 2
 
 
-def test_a_large_payload_is_whole_in_a_later_attempt(app):
-    payload = json.dumps({"attempt": 2}).encode() + b" " * 2_000_000
-    job = app.publish("until_attempt", payload)
+def test_a_large_payload_is_whole_also_after_a_redrive(app):
+    job = app.publish("fail", b" " * 2_000_000 + b'{"how": "permanent"}')
     app.start()
-    wait_until(app.started)
-    os.kill(app.pids()[0], signal.SIGKILL)
-    app.wait_for(job, "completed")
+    app.wait_for(job, "dead")
+    app.value("SELECT pgcursus.redrive(%s, %s)", app.queue, app.queue)
+    wait_until(lambda: app.started() == [("permanent", 1)] * 2)
 
 
 # ---- errors --------------------------------------------------------------------------------------
