@@ -379,7 +379,7 @@ class Worker:
         if job.payload is not None:
             delivery.lacks_payload = False
         elif delivery in self._supervisor.waiting:
-            may_be_last = delivery.isolation is not Isolation.NOT_NEEDED
+            may_be_last = job.attempt > job.max_attempts  # the database may have been at fault
             outcome = Outcome(Action.RETRY, f"could not read the payload: {problem}", may_be_last=may_be_last)
             self._supervisor.end_waiting(delivery, outcome)
 
