@@ -293,6 +293,7 @@ class SqlTaker(Sql):
     """
 
     ISOLATE = "isolate((%s::text[])[1])"
+    END_ISOLATION = "isolate((%s::text[])[1], alone => false)"
     LONG_RETRY = (f"retry((%s::text[])[1], '{HOUR} s')", HOUR)
     CALLS = dict(
         ACK=[("acknowledge(VARIADIC %s::text[])", 0)],
@@ -476,6 +477,8 @@ class JobWorker(Interfaces):
             if kind is SqlTaker and luck > 0.18:  # the outcome withdraws the isolation, unless it comes too late
                 self.record(self.begin("REJECT", queue=self.queue, jobs={value: 0}, take=take), None)
                 self.use(kind, kind.settle, kind.ISOLATE, [value])
+                if luck > 0.19:
+                    self.use(kind, kind.settle, kind.END_ISOLATION, [value])
             if luck > 0.005:
                 self.settle(kind, self.random.choice(("RETRY", "RELEASE", "REJECT")), take, [value])
         for number in range(2):

@@ -66,14 +66,14 @@ class Enqueuer(Sql):
         value = self.new_label()
         return self.begin("PYTHON_JOB", value=value, record_key=key, acknowledges=acknowledges)
 
-    def enqueue(self, key=None, delay=None, commits=True, **arguments):
+    def enqueue(self, key=None, delay=None, commits=True, task=None, **arguments):
         """Returns the job's value. A job with a key goes to the ordered queue."""
         job = self.new_job(key, acknowledges=self.random.random() < 0.6)
-        task = (ordered if key else unordered).tasks[self.random.choice(("function", "coroutine"))]
+        declared = (ordered if key else unordered).tasks[task or self.random.choice(("function", "coroutine"))]
 
         def request():
             self.execute("BEGIN")
-            task.using(key=key, delay=delay).enqueue(self.connection, job.value, job.acknowledges, **arguments)
+            declared.using(key=key, delay=delay).enqueue(self.connection, job.value, job.acknowledges, **arguments)
             self.execute("COMMIT" if commits else "ROLLBACK")
             return dict(outcome="OK" if commits else "failed")
 
@@ -222,6 +222,17 @@ def worker_frozen(round, random):
     os.kill(first.worker, signal.SIGCONT)
 
 
+def loop_blocked(round, random):
+    """A coroutine blocks its process for longer than a lease. The jobs that are offered to it must run elsewhere, once."""
+    client = FaultEnqueuer(round)
+    blocker = client.enqueue(task="coroutine", seconds=LEASE + random.uniform(0, 2), mishap="block")
+    round.python_workers.wait_for_run(blocker, "the start of a blocking job")
+    values = [client.enqueue(task="coroutine") for _ in range(5)]
+    client.disconnect()
+    for value in values:
+        round.python_workers.wait_for_run(value, "a job beside a blocked loop", lambda run: run.has_finished)
+
+
 def no_broker(round, random):
     """All brokers are killed, and jobs must still run: at once, and again after PostgreSQL or both workers have died."""
     cluster, workers = round.cluster, round.python_workers
@@ -248,4 +259,4 @@ def no_broker(round, random):
     cluster.start_brokers()
 
 
-FAULTS = {fault.__name__: fault for fault in (worker_killed, worker_restarted, worker_frozen, no_broker)}
+FAULTS = {fault.__name__: fault for fault in (worker_killed, worker_restarted, worker_frozen, loop_blocked, no_broker)}

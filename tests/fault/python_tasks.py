@@ -52,7 +52,10 @@ def function(value, acknowledges, seconds=0, mishap=None):
 
 async def coroutine(value, acknowledges, seconds=0, mishap=None):
     for _ in ticks(value, seconds, mishap):
-        await asyncio.sleep(TICK)
+        if mishap == "block":
+            time.sleep(TICK)
+        else:
+            await asyncio.sleep(TICK)
     if acknowledges:
         async with await psycopg.AsyncConnection.connect(os.environ["DATABASE_URL"]) as db:
             await db.execute(STORE, [value])
