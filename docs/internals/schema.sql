@@ -2238,18 +2238,18 @@ CREATE UNLOGGED TABLE stand_in_leases (
   held_partition integer NOT NULL DEFAULT 0,
   -- Topics whose listeners the next call notifies.
   unnotified_topics text[],
-  -- The last value of outbox_records_id_seq that was seen.
+  -- The value of outbox_records_id_seq at published_at.
   last_record_id bigint,
-  -- When that changed.
+  -- Since when published records are counted. It is at most a second before the last one.
   published_at timestamp with time zone NOT NULL DEFAULT now(),
-  -- The last value of unnotified_writes that was seen.
+  -- The last result of count_unnotified_writes().
   write_count bigint,
-  -- When that changed.
-  written_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
   -- The next housekeeping task. NULL: it has to be chosen.
   task text,
   -- When that is due.
   task_at timestamp with time zone NOT NULL DEFAULT now(),
+  -- When the rate of publishing was last too high for notifications.
+  busy_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
   CONSTRAINT stand_in_leases_pkey PRIMARY KEY (version)
 ) WITH (vacuum_truncate=off, autovacuum_vacuum_threshold=1000);
 
@@ -2259,7 +2259,7 @@ CREATE UNLOGGED TABLE stand_in_tasks (
   name text COLLATE "C" NOT NULL,
   -- When the next step is due.
   due_at timestamp with time zone NOT NULL DEFAULT now(),
-  -- Applies instead while nothing is being written.
+  -- Applies instead until something is written.
   idle_due_at timestamp with time zone NOT NULL DEFAULT now(),
   -- The value of the task's state_setting.
   state text NOT NULL DEFAULT ''::text,

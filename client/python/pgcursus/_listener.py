@@ -2,7 +2,8 @@
 
 A notification reaches all workers of a queue, but only one of them would get the job. The idle worker that holds an
 advisory lock is therefore the queue's leader, and takes jobs at once. The others follow within FOLLOWER_SECONDS, in case
-the leader is frozen or was killed. A leader that has no room for more jobs releases the lock, and announces that.
+the leader is frozen or was killed, and poll less often. A leader that has no room for more jobs releases the lock, and
+announces that.
 
 All this only saves time: without it, polling finds every job, and reports what is wrong with a queue.
 """
@@ -31,7 +32,6 @@ class Subscription:
     lock_key: int
     claim_at: float  # the next attempt to become the leader, once the worker is idle
     leader_since: float | None = None  # None for a follower
-    has_deferred: bool = False  # whether it has left a notification to the leader
 
     @property
     def vacancy_channel(self) -> str:
@@ -56,7 +56,6 @@ class Listener:
             elif channel == subscription.topic_channel and subscription.leader_since is not None:
                 self._wake(subscription.queue, 0)
             elif channel == subscription.topic_channel:
-                subscription.has_deferred = True
                 self._wake(subscription.queue, FOLLOWER_SECONDS)
 
     def step(self, busy_since: float | None) -> None:
@@ -80,6 +79,10 @@ class Listener:
             times.append(self._listen_at)
         return min((max(0, at - now) for at in times if at is not None), default=RETRY_SECONDS)
 
+    def is_follower(self, queue: Queue) -> bool:
+        """Any thread may call it."""
+        return any(each.queue is queue and each.leader_since is None for each in self._subscriptions)
+
     def stop(self) -> None:
         for subscription in self._subscriptions:
             if subscription.leader_since is not None:
@@ -100,11 +103,8 @@ class Listener:
         subscription.claim_at = time.monotonic() + RETRY_SECONDS
         call = Call("SELECT pg_try_advisory_lock(%s, %s)", [LOCK_CLASS, subscription.lock_key])
         [(is_leader,)] = self._connection.query(call)
-        if not is_leader:
-            return
-        subscription.leader_since = time.monotonic()
-        if subscription.has_deferred:
-            subscription.has_deferred = False
+        if is_leader:
+            subscription.leader_since = time.monotonic()
             self._wake(subscription.queue, 0)
 
     def _resign(self, subscription: Subscription) -> None:

@@ -27,7 +27,7 @@ from ._schema import SETUP_HINT
 RECONNECT_SECONDS = 1
 CHECK_SECONDS = 5  # between checks for a relay by a worker that may not be one
 LOCKED_SECONDS = 0.1  # after maintain() has met a lock
-MAX_POLL_SECONDS = 1  # between calls of maintain() by a relay that cannot listen
+MAX_POLL_SECONDS = 1  # between calls of maintain() by a worker that cannot listen
 
 MAINTAIN = "SELECT relay, extract(epoch FROM wait)::float8, channel, relayed, warning FROM pgcursus.maintain(%s)"
 STOP_MAINTAINING = "SELECT FROM pgcursus.maintain(%s, stop => true)"
@@ -79,13 +79,17 @@ class Relay(threading.Thread):
         self._may_maintain = False
         self._worker_id = str(uuid.uuid4())
         self._relayer = Relayer.BROKER
-        self._relay_channel: str | None = None  # on which publishers notify the relay
+        self._relay_channel: str | None = None  # whose notifications make maintain() due
         self._is_notified = False  # on that channel, since the last call of maintain() began
         self._maintain_at = time.monotonic()
 
     @property
     def unanswered_since(self) -> float | None:
         return self._connection.unanswered_since
+
+    def is_follower(self, queue: Queue) -> bool:
+        """Whether another worker is expected to poll the queue."""
+        return self._connection.is_open and self._listener.is_follower(queue)
 
     def set_busy(self, is_busy: bool) -> None:
         """Tells the listener whether the worker has run out of room for jobs."""
@@ -215,6 +219,8 @@ class Relay(threading.Thread):
             log.info("%s relays jobs and does the housekeeping", RELAYER_NAMES[self._relayer])
         if self._is_pooled and self._relayer is Relayer.THIS_WORKER:
             return min(float(wait), self._poll_interval, MAX_POLL_SECONDS)
+        if self._is_pooled and self._relayer is Relayer.OTHER_WORKER:
+            return min(float(wait), MAX_POLL_SECONDS)
         if not self._is_pooled and channel != self._relay_channel:
             self._change_relay_channel(channel)
             return 0  # for the records that were published before LISTEN

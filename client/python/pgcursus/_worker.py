@@ -31,6 +31,7 @@ TICK_SECONDS = 0.1  # the precision of all timers
 ERROR_PAUSE_SECONDS = 5  # after take() has failed for a queue
 SLOW_TAKE_SECONDS = 0.4  # a take() that lasts longer has waited for a lock
 SLOW_ANSWER_SECONDS = 1  # a statement that lasts longer counts as a lack of progress
+FOLLOWER_POLL_FACTOR = 5  # the queue's leader polls for all workers; see _listener.py
 SETTLE_RETRY_SECONDS = 1
 SETTLE_SECONDS = 2  # at the shutdown, for the database to answer after the last job has ended
 EMPTY_CHECK_SECONDS = 0.5  # between the checks of --until-empty
@@ -411,7 +412,10 @@ class Worker:
 
     def _begin_take(self, queue: Queue, count: int) -> Call:
         """Plans the next poll before the statement runs, so that a notification during it is not lost."""
-        self._poll_at[queue] = time.monotonic() + self._options.poll_interval
+        interval = self._options.poll_interval
+        if self._relay.is_follower(queue):
+            interval *= FOLLOWER_POLL_FACTOR
+        self._poll_at[queue] = time.monotonic() + interval
         return queue._take(count, self._lease, is_worker=True)
 
     async def _take(self, queue: Queue, count: int) -> bool:

@@ -62,9 +62,9 @@ def test_the_next_job_of_a_key_needs_no_poll(app):
     app.wait_for(jobs[-1], "completed")
 
 
-def start_idle_workers(app, count):
+def start_idle_workers(app, count, *options):
     """Returns the workers once each is listening, and one is the leader."""
-    workers = [app.start("--poll-interval=3600", f"--queues={app.queue}") for _ in range(count)]
+    workers = [app.start("--poll-interval=3600", f"--queues={app.queue}", *options) for _ in range(count)]
     wait_until(lambda: app.log().count("max_attempts is 3") == count and len(app.sessions()) == 2 * count)
     wait_until(lambda: leader_session(app))
     return workers
@@ -73,6 +73,20 @@ def start_idle_workers(app, count):
 def leader_session(app):
     statement = "SELECT min(pid) FROM pg_locks WHERE locktype = 'advisory' AND classid = 1885823849 AND pid = ANY (%s)"
     return app.value(statement, app.sessions())
+
+
+def test_only_one_of_several_idle_workers_asks_for_a_new_job(app):
+    app.touch("patient-followers")
+    start_idle_workers(app, 3, "--concurrency=2")
+
+    def workers_that_ask():
+        before = set(app.sessions("pid || ' ' || query_start"))
+        app.wait_for(app.enqueue("note", name="a"), "completed")
+        after = app.sessions("CASE WHEN query ~ 'pgcursus.take' THEN pid || ' ' || query_start END")
+        return len(set(filter(None, after)) - before)
+
+    wait_until(lambda: sum(app.sessions("query ~ 'pgcursus.take'")) == 3, what="the first poll of each worker")
+    wait_until(lambda: workers_that_ask() == 1)
 
 
 def test_a_busy_leader_hands_over_to_an_idle_worker(app):

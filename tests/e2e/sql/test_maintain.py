@@ -78,7 +78,7 @@ class Caller:
         """Begins a new lease, which makes every task due, and waits until those that are not dormant have finished."""
         self.call(stop=True)
         pending = f"""SELECT FROM {INTERNAL}.stand_in_tasks
-                       WHERE due_at <= now() AND name NOT IN (SELECT {INTERNAL}.dormant_housekeeping_tasks())"""
+                       WHERE idle_due_at <= now() AND name NOT IN (SELECT {INTERNAL}.dormant_housekeeping_tasks(true))"""
         self.run_until(lambda: not self.db.execute(pending).rowcount)
 
     @contextlib.contextmanager
@@ -162,6 +162,55 @@ def test_publishers_notify_only_an_idle_relay_and_not_at_a_high_rate(dsn):
     caller.run_until(lambda: len(payloads(dsn)) == 101)
 
 
+@pytest.mark.slow
+def test_a_light_load_costs_one_call_per_record_and_an_idle_second_less_than_two(make_cluster):
+    cluster = make_cluster(movable_clock=True)
+    dsn = with_topic(cluster.create_database())
+    caller = Caller(dsn)
+    listener = Listener(dsn, "SELECT pgcursus.listen('t')")
+
+    def calls_within(seconds):
+        """Skips the pauses, so a slow machine has fewer of them."""
+        [end] = caller.db.execute("SELECT now() + %s", [datetime.timedelta(seconds=seconds)]).fetchone()
+        count = 0
+        while (left := caller.db.execute("SELECT %s - now()", [end]).fetchone()[0]) > caller.last.wait:
+            cluster.clock.advance(caller.last.wait.total_seconds())
+            caller.call()
+            count += 1
+        cluster.clock.advance(max(left.total_seconds(), 0))
+        return count
+
+    caller.run_all_tasks()
+    calls_within(10)
+    other_calls = 0
+    for _ in range(50):
+        for _ in range(2):  # records that arrive close together must not start the polling
+            caller.db.execute("SELECT pgcursus.publish('t', 'k', 'job')")
+            caller.call()
+        other_calls += calls_within(0.2)
+    assert other_calls < 70 and len(payloads(dsn)) == 100 and listener.drain()
+    assert calls_within(60) < 90
+
+
+def test_the_stand_in_notifies_listeners_of_a_direct_append_that_commits_late(dsn):
+    sql(dsn, f"UPDATE {INTERNAL}.housekeeping_settings SET sql_listen_interval_ms = 3600000")
+    has_run = f"SELECT 1 FROM {INTERNAL}.stand_in_tasks WHERE name = 'sql_listeners' AND due_at > now()"
+    caller = Caller(dsn)
+    listener = Listener(dsn, "SELECT pgcursus.listen('t')")
+    caller.run_until(listener.drain)
+
+    def end_pause():
+        sql(dsn, f"UPDATE {INTERNAL}.stand_in_tasks SET due_at = now() WHERE name = 'sql_listeners'")
+        sql(dsn, f"UPDATE {INTERNAL}.stand_in_leases SET task_at = now()")
+
+    with psycopg.connect(dsn) as application:
+        application.execute("SELECT pgcursus.publish_now('t', 'k', 'direct')")
+        end_pause()
+        caller.run_until(lambda: sql(dsn, has_run))
+    end_pause()
+    caller.run_until(listener.drain)
+
+
 def check_listeners_are_notified_by_the_relay(dsn):
     """The poll of wake_listeners() is switched off."""
     listener = Listener(dsn, "SELECT pgcursus.listen('t')")
@@ -240,11 +289,13 @@ def test_one_caller_has_the_lease_until_it_stops_or_expires(dsn):
     one, two = Caller(dsn, "one"), Caller(dsn, "two")
     one.call()
     with two.db.transaction():
-        assert two.call()[:1] + two.last[2:] == ("other", None, 0, None)
+        assert two.call()[:1] + two.last[3:] == ("other", 0, None)
         assert two.call(stop=True).relay == "other"
         assert two.db.execute("SELECT pg_current_xact_id_if_assigned()").fetchone()[0] is None
     assert one.call().relay == "self"
+    vacancy = Listener(dsn, f'LISTEN "{two.last.channel}"')
     one.call(stop=True)
+    wait_until(vacancy.drain, what="the notification of the other callers")
     assert value(dsn, "SELECT pgcursus.relay_status()") == "none"
     two.run_until(lambda: value(dsn, IS_IDLE) == "t")
     publish(dsn, "unnoticed")

@@ -5,7 +5,7 @@
 --            stop    true: give up the lease, so that another caller can take over at once.
 -- Returns:   relay    broker  a broker is live; other  another caller has the lease; self  this caller has it, for 5 s;
 --            wait     the time until the next call is due;
---            channel  for self, the channel to LISTEN on. Call again after LISTEN and after each notification. A caller
+--            channel  the channel to LISTEN on, or NULL. Call again after LISTEN and after each notification. A caller
 --              that cannot listen calls at least once a second;
 --            relayed  the number of records that this call has appended;
 --            warning  a message for the caller's log, or NULL. Some steps also send warnings as notices.
@@ -28,7 +28,8 @@ SET lock_timeout = '150ms' SET TimeZone = 'UTC' SET DateStyle = 'ISO, MDY'
 AS $$
 #print_strict_params off
 DECLARE
-  _lease pgcursus_internal.stand_in_leases;
+  _vacancy CONSTANT pg_catalog.text := 'the vacancy of the stand-in';  -- no topic name has a space
+  _lease   pgcursus_internal.stand_in_leases;
 BEGIN
   IF worker IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'null_value_not_allowed', MESSAGE = 'worker must not be NULL';
@@ -48,11 +49,13 @@ BEGIN
   END IF;
 
   relay := 'other';
-  wait := interval '1.5 s';
-  IF (stand_in_lease()).worker <> worker THEN
+  wait := interval '0.5 s';
+  _lease := stand_in_lease();
+  IF _lease.worker <> worker THEN
+    wait := greatest(_lease.expires_at - clock_timestamp(), wait);
+    channel := topic_channel(_vacancy);
     RETURN;
   ELSIF NOT pg_try_advisory_xact_lock(1885823843, 4) THEN
-    wait := interval '0.5 s';
     RETURN;
   END IF;
   _lease := stand_in_lease();  -- reread under the lock
@@ -64,6 +67,7 @@ BEGIN
   IF stop THEN
     PERFORM set_config('synchronous_commit', 'off', true);
     PERFORM renew_stand_in_lease(_lease, interval '-1 s');
+    PERFORM pg_notify(topic_channel(_vacancy), '');
     RETURN;
   END IF;
 
@@ -74,7 +78,9 @@ BEGIN
     warning := begin_stand_in(worker);
     wait := interval '0';
   ELSE
-    PERFORM set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') <> 'remote_apply';
+    IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
+      PERFORM set_config('synchronous_commit', 'on', true);
+    END IF;
     SELECT s.wait, s.relayed, s.warning INTO wait, relayed, warning FROM run_stand_in(_lease) s;
   END IF;
   PERFORM clear_relay_settings();

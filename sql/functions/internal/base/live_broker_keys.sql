@@ -3,11 +3,12 @@
 -- Tables:    pg_locks (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.live_broker_keys()
 RETURNS int[]
-LANGUAGE sql VOLATILE
+LANGUAGE plpgsql VOLATILE
 AS $$
-  SELECT coalesce(array_agg(l.objid::int), '{}')
-    FROM pg_catalog.pg_locks l
-   WHERE l.locktype = 'advisory' AND l.classid = 1885823844 AND l.objsubid = 2 AND l.granted
-     AND l.database = (SELECT d.oid FROM pg_catalog.pg_database d
-                        WHERE d.datname = pg_catalog.current_database())
+BEGIN
+  RETURN ARRAY(SELECT l.objid::int
+                 FROM pg_catalog.pg_locks l
+                WHERE l.locktype = 'advisory' AND l.classid = 1885823844 AND l.objsubid = 2 AND l.granted
+                  AND l.database = (SELECT d.oid FROM pg_catalog.pg_database d WHERE d.datname = pg_catalog.current_database()));
+END
 $$;

@@ -4,8 +4,9 @@
 --            interval_ms    the time from the step that runs out of work to the next step;
 --            flags          serializable    concurrent functions rely on SERIALIZABLE;
 --                           needs_broker    maintain() skips the task;
---                           may_be_late     it only frees space, so an idle installation runs it less often;
---                           bounds_queues   maintain() runs it more often while records are being written;
+--                           may_be_late     it only frees space, so an idle broker and maintain() run it less often;
+--                           bounds_queues   maintain() runs it within 10 s of a write;
+--                           watches_writes  it has work only after a write, so maintain() otherwise runs it less often;
 --                           counts_removed  its result has records and bytes;
 --            call           one step; see run_housekeeping_task(). $1 is settings, and $2 is true in maintain();
 --            state_setting  the custom setting in which a step leaves state for the next one, or NULL;
@@ -31,7 +32,7 @@ BEGIN
     ('removed_logs', s.removal_check_interval_ms, '{may_be_late}'::text[], 'remove_old_logs()', 'pgcursus.removed_log'),
     ('retention', s.log_retention_check_interval_ms, '{bounds_queues,counts_removed}',
      format('retain_logs($1.log_retention_hours, $1.log_retention_bytes, $1.log_segment_bytes, %s)', roll_ms), NULL),
-    ('storage_tables', s.removal_check_interval_ms, '{may_be_late,counts_removed}',
+    ('storage_tables', s.removal_check_interval_ms, '{may_be_late,bounds_queues,counts_removed}',
      format('maintain_storage_tables($1.storage_table_bytes, $1.log_retention_check_interval_ms, $1.log_retention_hours,
                                      $1.log_retention_bytes, $1.log_segment_bytes, %s, $1.max_erasure_delay_ms)', roll_ms),
      'pgcursus.measure_storage_at'),
@@ -54,7 +55,7 @@ BEGIN
     ('completed_transactions', s.transaction_cleanup_interval_ms, '{}', 'clean_transactions()', NULL),
     ('expired_transactional_ids', s.transaction_cleanup_interval_ms, '{}',
      'expire_transactional_ids($1.transactional_id_expiration_ms)', NULL),
-    ('sql_listeners', s.sql_listen_interval_ms, '{}', 'wake_listeners()', 'pgcursus.listened_topics'),
+    ('sql_listeners', s.sql_listen_interval_ms, '{watches_writes}', 'wake_listeners()', 'pgcursus.listened_topics'),
     ('high_watermarks', s.high_watermark_check_interval_ms, '{}', 'find_unreplicated(_advances => $2)',
      'pgcursus.last_watermark'),
     ('expired_kv_entries', s.kv_expiry_interval_ms, '{}', 'expire_buckets()', NULL),

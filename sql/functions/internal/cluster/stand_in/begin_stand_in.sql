@@ -28,9 +28,8 @@ BEGIN
   PERFORM set_relay_idle(false, _is_stand_in => true);
   PERFORM set_config('synchronous_commit', 'local', true);
   DELETE FROM stand_in_leases;
-  INSERT INTO stand_in_leases (version, worker, expires_at, last_record_id, write_count)
-  VALUES (_version, _worker, clock_timestamp() + interval '5 s', pg_sequence_last_value('outbox_records_id_seq'),
-          pg_sequence_last_value('unnotified_writes'));
+  INSERT INTO stand_in_leases (version, worker, expires_at, last_record_id)
+  VALUES (_version, _worker, clock_timestamp() + interval '5 s', pg_sequence_last_value('outbox_records_id_seq'));
   DELETE FROM stand_in_tasks;
   INSERT INTO stand_in_tasks (name) SELECT t.name FROM housekeeping_tasks() t WHERE 'needs_broker' <> ALL (t.flags);
   RETURN (SELECT 'no broker has run since the schema was upgraded, so its retention settings are unknown: only the retention '

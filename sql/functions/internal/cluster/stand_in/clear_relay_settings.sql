@@ -6,11 +6,16 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.clear_relay_settings()
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _name text;
 BEGIN
-  PERFORM set_config(s.name, '', false)
-     FROM unnest(ARRAY['pgcursus.outbox_snapshot', 'pgcursus.log_epoch', 'pgcursus.busy_partition',
-                       'pgcursus.standby_is_missing', 'pgcursus.ends_soon', 'pgcursus.relay_notified',
-                       'pgcursus.delayed_counts']) AS s (name)
-    WHERE current_setting(s.name, true) <> '';
+  FOREACH _name IN ARRAY ARRAY['pgcursus.outbox_snapshot', 'pgcursus.log_epoch', 'pgcursus.busy_partition',
+                               'pgcursus.standby_is_missing', 'pgcursus.ends_soon', 'pgcursus.relay_notified',
+                               'pgcursus.delayed_counts']
+  LOOP
+    IF current_setting(_name, true) <> '' THEN
+      PERFORM set_config(_name, '', false);
+    END IF;
+  END LOOP;
 END
 $$;

@@ -6,6 +6,9 @@ RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
+  IF NOT EXISTS (SELECT FROM broker_registrations) THEN
+    RETURN false;
+  END IF;
   RETURN EXISTS (SELECT FROM broker_registrations b WHERE b.lock_key = ANY ((SELECT live_broker_keys())::int[]));
 END
 $$;

@@ -3,7 +3,7 @@
 -- Arguments: _lease  from stand_in_lease(). The caller holds the relay's advisory lock, and has written nothing.
 -- Returns:   as maintain().
 -- Errors:    none.
--- Tables:    outbox_relay_idle (written), housekeeping_settings (read), and as the functions it calls.
+-- Tables:    outbox_relay_idle, housekeeping_settings (read), and as the functions it calls.
 --
 -- A call cannot tell whether a notification has caused it, so it polls the outbox first. If that writes nothing, the
 -- most overdue other step follows. Otherwise that step gets the next call to itself, so neither starves the other.
@@ -14,11 +14,11 @@ AS $$
 #print_strict_params off
 DECLARE
   _now       CONSTANT timestamptz := clock_timestamp();
-  _record_id CONSTANT bigint := pg_sequence_last_value('outbox_records_id_seq');
   _old       CONSTANT stand_in_leases := _lease;
   _is_idle   boolean := coalesce(pg_sequence_last_value('outbox_relay_idle') = 1, false);
   _due_at    timestamptz;  -- of the most overdue other step
   _ran_task  boolean := false;
+  _horizon   commit_horizon;
   _step      record;
 BEGIN
   relayed := 0;
@@ -32,12 +32,17 @@ BEGIN
   ELSE
     IF NOT _old.skips_poll AND _lease.poll_at <= _now THEN
       _step := run_stand_in_relay(_lease, 'poll');
-      SELECT _step.relayed, _step.warning INTO relayed, warning;
+      relayed := _step.relayed;
+      warning := _step.warning;
       _lease := _step.lease;
       -- A notification may be for a delayed record. If records were appended, their commit comes first.
-      IF _is_idle AND relayed > 0 AND _lease.deliver_at > _now THEN
-        _lease.deliver_at := _now + interval '20 ms';
-      ELSIF _is_idle OR _lease.deliver_at <= _now THEN
+      IF _is_idle AND _lease.deliver_at > _now THEN
+        _horizon := (delivery_position()).horizon;
+        IF EXISTS (SELECT FROM uncounted_delayed_changes(_horizon, 1)) THEN
+          _lease.deliver_at := CASE WHEN relayed > 0 THEN clock_timestamp() ELSE _now END;
+        END IF;
+      END IF;
+      IF _lease.deliver_at <= _now THEN
         _step := run_stand_in_relay(_lease, 'deliver');
         warning := nullif(concat_ws('; ', warning, _step.warning), '');
         _lease := _step.lease;
@@ -62,29 +67,22 @@ BEGIN
     PERFORM set_config('synchronous_commit', 'off', true);
   END IF;
 
+  _lease := measure_publishing(_lease, _now);
   _is_idle := coalesce(pg_sequence_last_value('outbox_relay_idle') = 1, false);
-  IF _record_id IS DISTINCT FROM _lease.last_record_id THEN
-    -- Above 20 records per second, publishers stop notifying. set_relay_idle() would make this commit asynchronous.
-    IF _is_idle AND _record_id - _lease.last_record_id > 20 * least(extract(epoch FROM _now - _lease.published_at), 1) THEN
-      PERFORM setval('outbox_relay_idle', 0);
-      _is_idle := false;
-      _lease.deliver_at := least(_lease.deliver_at, _now + interval '100 ms');
-      _lease.check_at := least(_lease.check_at, _now + interval '1 s');
-    END IF;
-    _lease.last_record_id := _record_id;
-    _lease.published_at := _now;
-  END IF;
   IF _lease IS DISTINCT FROM _old OR _lease.expires_at < _now + interval '4 s' THEN
     PERFORM renew_stand_in_lease(_lease, interval '5 s');
   END IF;
 
-  wait := CASE WHEN _old.skips_poll OR _old.unnotified_topics IS NOT NULL OR _lease.has_backlog THEN interval '0'
-               WHEN _is_idle THEN interval '2 s'  -- for lost notifications
-               -- The relay cannot go idle, because of an open transaction or max_prepared_transactions.
-               WHEN _lease.published_at < _now - interval '2 s' THEN interval '100 ms'
-               -- As in a broker, the interval is halved while waiting gains little batching.
-               ELSE (SELECT least(s.outbox_poll_interval_ms, 2000) * interval '1 ms' / CASE WHEN relayed <= 4 THEN 2 ELSE 1 END
-                       FROM housekeeping_settings s) END;
+  IF _old.skips_poll OR _old.unnotified_topics IS NOT NULL OR _lease.has_backlog THEN
+    wait := interval '0';
+  ELSIF _is_idle THEN
+    wait := interval '2.1 s';  -- for lost notifications. The call for choose_stand_in_task() usually comes first
+  ELSIF _lease.published_at < _now - interval '3 s' THEN
+    wait := interval '100 ms';  -- the relay cannot go idle, because of an open transaction or max_prepared_transactions
+  ELSE  -- as in a broker, the interval is halved while waiting gains little batching
+    SELECT least(s.outbox_poll_interval_ms, 2000) * interval '1 ms' / CASE WHEN relayed <= 4 THEN 2 ELSE 1 END INTO wait
+      FROM housekeeping_settings s;
+  END IF;
   _due_at := least(greatest(least(_now + wait, _lease.deliver_at), _lease.poll_at), _lease.held_at, _lease.check_at, _lease.task_at);
   wait := CASE WHEN _lease.unnotified_topics IS NULL THEN greatest(_due_at - clock_timestamp(), interval '0') ELSE interval '0' END;
 END

@@ -42,8 +42,7 @@ BEGIN
     IF _result.delay_us > 1000000 THEN  -- another relay may have held the record
       lease.held_at := coalesce(lease.held_at, _now);
     END IF;
-    -- An empty poll costs more than a broker's, so a shorter pause in publishing ends the polling.
-    IF NOT _is_idle AND lease.published_at < _now - interval '100 ms' THEN
+    IF NOT _is_idle AND lease.busy_at <= _now - interval '1 s' THEN
       _is_idle := set_relay_idle(true, _is_stand_in => true);
       lease.deliver_at := _now;  -- see set_relay_idle()
     END IF;
@@ -72,8 +71,8 @@ BEGIN
     END IF;
     IF current_setting('synchronous_standby_names') <> '' THEN
       lease.unnotified_topics := _result.topics;
-    ELSIF _result.topics IS NOT NULL THEN
-      PERFORM notify_listeners(_result.topics);
+    ELSE  -- the caller is usually a listener, so looking for one would only cost time
+      PERFORM pg_notify(topic_channel(t), t) FROM unnest(_result.topics) t;
     END IF;
     relayed := _result.record_count;
   END IF;

@@ -3,12 +3,12 @@
 -- Arguments: lease.
 -- Returns:   lease  the new schedule; warning  or NULL.
 -- Errors:    none. A step that fails is rolled back, and retried later.
--- Tables:    stand_in_tasks (written), unnotified_writes (read), and as run_housekeeping_task().
+-- Tables:    stand_in_tasks (written), and as run_housekeeping_task() and choose_stand_in_task().
 --
--- The pacing is that of broker/cluster/housekeeping.c, with three differences. No interval is below a second, because a
--- call of maintain() costs more than a broker's step. While records are being written, the tasks that bound the size
--- of queues run at least every 10 s, because an installation without a broker cannot configure their interval. A task
--- that is behind needs no pause of its own, but does not run in those of other tasks.
+-- The pacing is that of an idle broker (broker/cluster/housekeeping.c), with three differences. No interval is below a second,
+-- because a call of maintain() costs more than a broker's step. The tasks that bound the size of queues run within 10 s of a
+-- write, because an installation without a broker cannot configure their interval. A task that is behind needs no pause of
+-- its own, but does not run in those of other tasks.
 CREATE OR REPLACE FUNCTION pgcursus_internal.run_stand_in_task(INOUT lease pgcursus_internal.stand_in_leases, OUT warning text)
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -24,6 +24,11 @@ DECLARE
   _delay      interval;  -- until the task's next step
   _idle_delay interval;
 BEGIN
+  IF lease.task IS NULL THEN
+    PERFORM set_config('synchronous_commit', 'off', true);
+    lease := choose_stand_in_task(lease);
+    RETURN;
+  END IF;
   SELECT greatest(t.interval_ms, 1000) * interval '1 ms' AS period, t.flags, t.state_setting, s.state INTO _task
     FROM housekeeping_tasks() t JOIN stand_in_tasks s USING (name)
    WHERE t.name = lease.task;
@@ -41,8 +46,9 @@ BEGIN
         _delay := interval '0';
         _is_behind := _step.is_behind;
       ELSE
-        _delay := least(_task.period, CASE WHEN 'bounds_queues' = ANY (_task.flags) THEN interval '10 s' END);
-        _idle_delay := _task.period * CASE WHEN 'may_be_late' = ANY (_task.flags) AND _step.done = 0 THEN 12 ELSE 1 END;
+        _idle_delay := _task.period * CASE WHEN _task.flags && '{may_be_late,watches_writes}' AND _step.done = 0 THEN 12 ELSE 1 END;
+        _delay := CASE WHEN _task.flags && '{bounds_queues,watches_writes}' THEN least(_task.period, interval '10 s')
+                       ELSE _idle_delay END;
       END IF;
     EXCEPTION
       WHEN lock_not_available OR deadlock_detected THEN
@@ -62,20 +68,7 @@ BEGIN
   _pause := CASE WHEN _is_behind THEN interval '0'
                  ELSE least(greatest((clock_timestamp() - _began_at) * 3, interval '5 ms'), interval '1 s') END;
 
-  IF pg_sequence_last_value('unnotified_writes') IS DISTINCT FROM lease.write_count THEN
-    lease.write_count := pg_sequence_last_value('unnotified_writes');
-    lease.written_at := _began_at;
-  END IF;
-  SELECT s.name, CASE WHEN lease.written_at > _began_at - interval '30 s' THEN s.due_at ELSE s.idle_due_at END
-    INTO lease.task, lease.task_at
-    FROM stand_in_tasks s
-   WHERE s.name NOT IN (SELECT dormant_housekeeping_tasks())
-   ORDER BY 2
-   LIMIT 1;
-  IF lease.task_at > _began_at + interval '3 s' THEN  -- a dormant task may be due by then
-    lease.task := NULL;
-    lease.task_at := _began_at + interval '3 s';
-  END IF;
+  lease := choose_stand_in_task(lease);
   lease.task_at := greatest(lease.task_at, clock_timestamp() + _pause);
 END
 $$;
