@@ -72,7 +72,7 @@ def queue_calls(queue):
         "reject": Call("reject('$1')", taken, RELAY),
         "job_status": Call(f"job_status({names}, $2)", taken, acknowledged),
         "describe_job": Call(f"describe_job({names}, $2)", taken, acknowledged),
-        "list_jobs": Call(f"list_jobs({names})"),
+        "list_one_job": Call(f"list_jobs({names}, max_jobs => 1)"),
         "list_dead_jobs": Call(f"list_jobs({names}, 'dead', max_jobs => 1)", f"{taken} WHERE reject(receipt) > 0"),
         "cancel_a_waiting_job": Call(f"WHERE cancel_job({names}, $1)", added, finished),
         "cancel_a_retrying_job": Call(f"WHERE cancel_job({names}, $1)", retrying, finished),
@@ -86,6 +86,7 @@ def queue_calls(queue):
 
 
 APPLICATION_CALLS = {
+    "list_waiting_jobs": Call("list_jobs('plain', 'plain', 'waiting')"),
     "publish": Call("publish('records', 'key'::text, 'v'::text)", after=RELAY),
     "publish_with_an_idempotency_key": Call(
         "publish('records', payload => 'v'::text, idempotency_key => unique_name())", after=RELAY

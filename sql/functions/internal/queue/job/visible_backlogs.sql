@@ -20,7 +20,7 @@ BEGIN
   RETURN QUERY
   SELECT b.topic, b.scheduled, b.waiting, b.running, b.retrying, CASE WHEN l.is_denied IS NOT TRUE THEN b.dead_letters END,
          CASE WHEN l.is_denied IS NOT TRUE THEN b.has_more_dead_letters END, b.oldest_waiting_at, p.is_paused
-    FROM queue_backlog(_group) b
+    FROM (SELECT q.* FROM queue_backlog(_group) q OFFSET 0) b  -- OFFSET 0 authorizes only the queue's topics
    CROSS JOIN queue_policy(_group) p
     LEFT JOIN LATERAL (
       SELECT find_denial(_caller, 'fetch', 'topic', t.name, t) IS NOT NULL AS is_denied
