@@ -42,6 +42,10 @@ class Outcome:
             return cls(Action.RETRY, describe(error), cause.delay)
         return cls(Action.RETRY, describe(error), is_out_of_memory=isinstance(cause, MemoryError))
 
+    @property
+    def is_success(self) -> bool:
+        return self.action in (Action.ACKNOWLEDGE, Action.NONE)
+
     def is_fatal(self, job: RunningJob) -> bool:
         """Whether it makes the job a dead letter."""
         if self.action is Action.RETRY:

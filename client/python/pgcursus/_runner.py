@@ -180,7 +180,7 @@ class Runner:
             if not attempt.is_cancelled:
                 outcome = self._outcome_of_error(job, error)
         was_blocked = attempt.was_blocked()
-        if attempt.is_cancelled or (outcome is not None and outcome.error is not None):
+        if attempt.is_cancelled or outcome is None or not outcome.is_success:
             await wait_for_work(job, attempt)
         del self._attempts[job.receipt]
         if attempt.is_cancelled or outcome is None:

@@ -245,7 +245,7 @@ class Supervisor:
                 self._end_offered(slot, delivery, outcome)
             case _channel.Done(_, outcome):
                 assert delivery.began_at is not None
-                if outcome.action in (Action.ACKNOWLEDGE, Action.NONE):
+                if outcome.is_success:
                     log.info("%s succeeded in %.3f s", delivery.job, now - delivery.began_at)
                 elif outcome.action is Action.POSTPONE:
                     log.info("%s was postponed by %s", delivery.job, outcome.delay)

@@ -57,13 +57,14 @@ def test_a_coroutine_that_does_not_end_is_killed_and_the_others_run_again(app, t
     assert [attempt for name, attempt in app.started() if name == "blocked"] == [1, 2], "every start is counted"
 
 
-def test_a_failed_attempt_lasts_until_its_thread_has_returned(app):
-    _, job = app.start_blocked("abandon_thread", "--concurrency=2")
-    app.wait_for_log("TimeoutError")
+@pytest.mark.parametrize("task, state", [("abandon_thread", "dead"), ("abandon_thread_and_postpone", "scheduled")])
+def test_an_attempt_that_raises_lasts_until_its_thread_has_returned(app, task, state):
+    _, job = app.start_blocked(task, "--concurrency=2")
+    wait_until(lambda: "waiting for its calls in threads" in app.log() or app.status(job) == state)
     app.wait_for(app.enqueue("store_async"), "completed")
     assert app.status(job) == "running"
     app.touch("continue")
-    app.wait_for(job, "dead")
+    app.wait_for(job, state)
 
 
 def test_an_exception_keeps_its_meaning_in_a_task_group(app):

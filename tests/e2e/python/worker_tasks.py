@@ -284,6 +284,13 @@ async def abandon_thread(name):
     await asyncio.wait_for(asyncio.to_thread(block, name), 0.5)
 
 
+@main.task(name="abandon_thread_and_postpone")
+async def abandon_thread_and_postpone(name):
+    with contextlib.suppress(asyncio.TimeoutError):
+        await abandon_thread(name)
+    raise pgcursus.Postpone(3600)
+
+
 @main.task(name="postpone_in_group", max_attempts=1)
 async def postpone_in_group():
     async with asyncio.TaskGroup():
