@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from ._job import log
+from ._traceback import Frame
 
 
 class Attempt:
@@ -24,6 +25,7 @@ class Attempt:
 
     def __init__(self) -> None:
         self.is_cancelled = False  # by the worker
+        self.error_frames: list[Frame] = []  # where the coroutine has raised an exception
         self.began_at = time.monotonic()
         self.blocked_seconds = 0.0  # for how long the event loop has been blocked since then
         self.tasks: weakref.WeakSet[asyncio.Task[Any]] = weakref.WeakSet()

@@ -25,7 +25,7 @@ from ._queue import Queue
 from ._slot import EXIT_SECONDS
 from ._stack_dump import enable_dumps
 from ._task import event_loop
-from ._traceback import awaiting_frames
+from ._traceback import awaiting_frames, frames_of
 
 WORK_CHECK_SECONDS = 0.1  # between checks whether the work of a failed attempt has ended
 LAG_CHECK_SECONDS = 0.1  # between checks whether the event loop was blocked
@@ -137,7 +137,8 @@ class Runner:
     def _cancel(self, receipt: str) -> None:
         attempt = self._attempts.get(receipt)
         if attempt is not None:
-            self._send(_channel.Cancelling(receipt, awaiting_frames(attempt.task.get_coro())))
+            frames = attempt.error_frames or awaiting_frames(attempt.task.get_coro())
+            self._send(_channel.Cancelling(receipt, frames))
             attempt.is_cancelled = True
             self._loop.call_soon(attempt.task.cancel)  # after its first step, or it would not report
 
@@ -179,6 +180,7 @@ class Runner:
         except BaseException as error:
             if not attempt.is_cancelled:
                 outcome = self._outcome_of_error(job, error)
+                attempt.error_frames = frames_of(error)
         was_blocked = attempt.was_blocked()
         if attempt.is_cancelled or outcome is None or not outcome.is_success:
             await wait_for_work(job, attempt)

@@ -362,6 +362,7 @@ def segfault():
     ctypes.string_at(0)
 
 
+main.task(name="abandon_thread_briefly", timeout=1, max_attempts=1)(abandon_thread.function)
 main.task(name="block_once", max_attempts=1)(block.function)
 main.task(name="hold_interpreter_lock_briefly", timeout=1, max_attempts=1)(hold_interpreter_lock.function)
 
