@@ -20,6 +20,8 @@ DEFAULT_MAX_BACKOFF_SECONDS = 3600
 
 STORED = """
     SELECT EXISTS (SELECT FROM pgcursus.topics t WHERE t.topic = %s),
+           (SELECT bool_and(p.end_offset = 0) FROM pgcursus.partitions p WHERE p.topic = %s),
+           EXISTS (SELECT FROM pgcursus.groups g WHERE g."group" = %s AND %s = ANY (g.topics)),
            c.max_attempts, extract(epoch FROM c.backoff)::float8, extract(epoch FROM c.max_backoff)::float8,
            c.ordered, c.paused,
            (SELECT json_object_agg(s.name, json_build_object('cron', s.cron, 'time_zone', s.time_zone,
@@ -64,20 +66,30 @@ class Settings:
 @dataclasses.dataclass(frozen=True)
 class StoredQueue:
     has_topic: bool
+    is_topic_unused: bool  # no record has been appended to it
+    is_subscribed: bool  # the group, to the topic
     settings: Settings | None  # None if the group has none
     is_paused: bool
     schedules: dict[str, Schedule]
 
+    @property
+    def should_subscribe(self) -> bool:
+        """Subscribing to a topic with records would restart a deleted queue's jobs."""
+        return not self.has_topic or (self.is_topic_unused and not self.is_subscribed)
+
     @staticmethod
     def call(queue: Queue) -> Call:
         """The statement whose rows of() converts."""
-        return Call(STORED, [queue.name, queue._schedule_prefix, queue.group])
+        return Call(STORED, [queue.name, queue.name, queue.group, queue.name, queue._schedule_prefix, queue.group])
 
     @classmethod
     def of(cls, rows: list[Row]) -> StoredQueue:
-        [(has_topic, max_attempts, backoff, max_backoff, ordered, is_paused, schedules)] = rows
+        [(has_topic, is_topic_unused, is_subscribed, *settings, is_paused, schedules)] = rows
+        max_attempts, backoff, max_backoff, ordered = settings
         return cls(
             has_topic=has_topic,
+            is_topic_unused=bool(is_topic_unused),
+            is_subscribed=is_subscribed,
             settings=None if max_attempts is None else Settings(max_attempts, backoff, max_backoff, ordered),
             is_paused=bool(is_paused),
             schedules={name: Schedule(**fields) for name, fields in json.loads(schedules or "{}").items()},
@@ -97,6 +109,10 @@ def compare(queue: Queue, stored: StoredQueue) -> list[Difference]:
     differences = []
     if not stored.has_topic:
         differences.append(Difference("the topic does not exist", "created the topic"))
+    elif not stored.is_subscribed:
+        finding = f'group "{queue.group}" is not subscribed, so its jobs are not counted until a worker has started'
+        change = f'subscribed group "{queue.group}"' if stored.should_subscribe else None
+        differences.append(Difference(finding, change))
     differences += compare_settings(declared_settings(queue), stored.settings)
     differences += compare_schedules(queue._schedules, stored.schedules)
     if stored.is_paused:
@@ -173,7 +189,7 @@ def store(db: Database, queue: Queue) -> list[str]:
 
 
 def store_settings(db: Database, queue: Queue, stored: StoredQueue) -> None:
-    topic = None if stored.has_topic else queue.name  # with an old topic, it would restart a deleted queue's jobs
+    topic = queue.name if stored.should_subscribe else None
     max_attempts = queue.max_attempts
     if max_attempts is None and stored.settings is None:
         max_attempts = DEFAULT_MAX_ATTEMPTS

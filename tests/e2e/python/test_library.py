@@ -140,6 +140,17 @@ def test_create_tells_what_it_changes_and_what_it_keeps(db):
     assert change.startswith('removed schedule "python:new:new:digest"')
 
 
+def test_create_subscribes_to_an_existing_topic_unless_that_could_repeat_jobs(db):
+    db.execute("SELECT pgcursus.create_topic('old'); SELECT pgcursus.publish('old', payload => 'a')")
+    first = pgcursus.Queue("old")
+    first.create(db)
+    assert db.execute("SELECT waiting FROM pgcursus.queue_backlogs WHERE topic = 'old'").fetchall() == [{"waiting": 1}]
+    with pytest.raises(pgcursus.PermanentError):
+        JobRunner(db, [first])()
+    for _ in range(2):
+        assert 'group "second" is not subscribed' in pgcursus.Queue("old", group="second").create(db)[0]
+
+
 def test_a_task_has_the_name_and_the_docstring_of_its_function():
     @pgcursus.Queue("q").task
     def remind():
