@@ -11,8 +11,8 @@
 --   retrying               jobs whose attempt has failed or whose lease has expired, whether or not their backoff has ended
 --   dead_letters           dead jobs; NULL if the role may not read the dead-letter topic
 --   has_more_dead_letters  dead_letters is a lower bound, because only about 10,000 records of that topic are examined
---   oldest_waiting_at      since when the oldest job that a worker could take is available, as in the view queues. It may be
---                          a retrying one. NULL if there is none
+--   oldest_waiting_at      since when the oldest job without a lease, delay or backoff is waiting, as in the view queues. It may be
+--                          a retrying one, or one that waits for another job of its key. NULL if there is none
 --   paused                 whether the queue is paused
 CREATE OR REPLACE VIEW pgcursus.queue_backlogs WITH (security_barrier) AS
 SELECT g.name AS "group", b.topic COLLATE "C" AS topic, b.scheduled, b.waiting, b.running, b.retrying, b.dead_letters,

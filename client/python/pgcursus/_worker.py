@@ -35,6 +35,7 @@ FOLLOWER_POLL_FACTOR = 5  # the queue's leader polls for all workers; see _liste
 SETTLE_RETRY_SECONDS = 1
 SETTLE_SECONDS = 2  # at the shutdown, for the database to answer after the last job has ended
 EMPTY_CHECK_SECONDS = 0.5  # between the checks of --until-empty
+BLOCKED_CHECKS = 6  # so many of those without a job show that the waiting jobs of an ordered queue are blocked
 DECLARATION_CHECK_SECONDS = 300  # between comparisons of the code with the database
 
 ACKNOWLEDGE = "SELECT pgcursus.acknowledge(VARIADIC %s::text[])"
@@ -42,8 +43,11 @@ EXTEND = "SELECT pgcursus.extend(%s, VARIADIC %s::text[])"
 ISOLATE = "SELECT pgcursus.isolate(%s)"
 END_ISOLATION = "SELECT pgcursus.isolate(%s, alone => false)"
 PAYLOAD = "SELECT payload FROM pgcursus.describe_job(%s, %s, %s)"
-HAS_AVAILABLE_JOBS = """SELECT EXISTS (SELECT FROM pgcursus.queue_backlogs
-                                        WHERE "group" = %s AND topic = %s AND oldest_waiting_at IS NOT NULL AND NOT paused)"""
+# A row if jobs are waiting. It tells whether they may be behind an unavailable job of their key.
+WAITING_JOBS = """SELECT c.ordered AND b.scheduled + b.running + b.retrying > 0
+                    FROM pgcursus.queue_backlogs b
+                    LEFT JOIN pgcursus.queue_configs c USING ("group")
+                   WHERE b."group" = %s AND b.topic = %s AND b.oldest_waiting_at IS NOT NULL AND NOT b.paused"""
 
 
 class Worker:
@@ -70,6 +74,7 @@ class Worker:
         self._paused_until: dict[Queue, float] = {}
         self._unread = set(queues)  # until take() succeeds, and after it has failed
         self._check_emptiness_at = time.monotonic()
+        self._checks_without_job = 0
         self._check_declarations_at = time.monotonic()
         self._differences: list[str] = []  # between the code and the database, as last logged
         self._healthy_at = time.monotonic()
@@ -175,16 +180,20 @@ class Worker:
         if self._unread or not self._relay.is_caught_up or time.monotonic() < self._check_emptiness_at:
             return
         self._check_emptiness_at = time.monotonic() + EMPTY_CHECK_SECONDS
+        if self._relay.problem is None and self._capacity() > 0:
+            self._checks_without_job += 1
+        for queue in self._queues:
+            self._wake(queue)
         for queue in self._queues:
             try:
-                [(has_jobs,)] = await self._db.query(Call(HAS_AVAILABLE_JOBS, [queue.group, queue.name]))
+                rows = await self._db.query(Call(WAITING_JOBS, [queue.group, queue.name]))
             except psycopg.Error as error:
                 log.warning('could not count the jobs of queue "%s": %s', queue.name, error)
                 return
-            if has_jobs:
-                self._wake(queue)
-                return
-        log.info("worker is stopping, because its queues are empty")
+            for (may_be_blocked,) in rows:
+                if not may_be_blocked or self._checks_without_job < BLOCKED_CHECKS:
+                    return
+        log.info("worker is stopping, because its queues have no available job")
         supervisor.stop_at = time.monotonic()
 
     # ---- the database
@@ -436,6 +445,7 @@ class Worker:
     def _accept(self, queue: Queue, rows: list[Row]) -> None:
         self._unread.discard(queue)
         if rows:
+            self._checks_without_job = 0
             self._wake(queue)  # a short batch does not mean that the queue is empty
         elif len(self._queues) > 1 and time.monotonic() - self._db.sent_at > SLOW_TAKE_SECONDS:
             self._pause(queue)  # a lock on one queue must not throttle the others

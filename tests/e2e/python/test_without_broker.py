@@ -97,6 +97,18 @@ def test_until_empty_runs_what_is_available_and_exits(app, granted):
         assert [app.status(job) for job in (scheduled, retrying, dead)] == ["scheduled", "retrying", "dead"]
 
 
+def test_until_empty_leaves_a_job_that_waits_behind_the_backoff_of_its_key(app, granted):
+    app.value("SELECT pgcursus.configure_queue(%s, ordered => true)", app.queue)
+    statement = "SELECT pgcursus.publish(%s, %s::text, payload => %s::text, event_type => %s)"
+    jobs = [
+        app.value(statement, app.queue, "a", '{"how": "later"}', "fail"),
+        app.value(statement, app.queue, "a", '{"name": "a"}', "note"),
+        app.value(statement, app.queue, "b", '{"name": "b"}', "note"),
+    ]
+    assert app.start("--until-empty").wait(20 * SLOWNESS) == 0
+    assert [app.status(job) for job in jobs] == ["retrying", "waiting", "completed"]
+
+
 def test_until_empty_does_not_take_jobs_that_nothing_relays_for_an_empty_queue(app):
     app.enqueue("note", name="a")
     assert app.start("--until-empty", f"--stall-timeout={SLOWNESS}").wait(10 * SLOWNESS) == 1
