@@ -19,11 +19,11 @@ DEFAULT_BACKOFF_SECONDS = 1
 DEFAULT_MAX_BACKOFF_SECONDS = 3600
 
 STORED = """
-    SELECT EXISTS (SELECT FROM pgcursus.topics t WHERE t.topic = %s),
+    SELECT EXISTS (SELECT FROM pgcursus.topics t WHERE t.topic = %s) AS has_topic,
            (SELECT bool_and(p.end_offset = 0) FROM pgcursus.partitions p WHERE p.topic = %s),
-           EXISTS (SELECT FROM pgcursus.groups g WHERE g."group" = %s AND %s = ANY (g.topics)),
-           c.max_attempts, extract(epoch FROM c.backoff)::float8, extract(epoch FROM c.max_backoff)::float8,
-           c.ordered, c.paused,
+           EXISTS (SELECT FROM pgcursus.groups g WHERE g."group" = %s AND %s = ANY (g.topics)) AS is_subscribed,
+           c.max_attempts, extract(epoch FROM c.backoff)::float8 AS backoff,
+           extract(epoch FROM c.max_backoff)::float8 AS max_backoff, c.ordered, c.paused,
            (SELECT json_object_agg(s.name, json_build_object('cron', s.cron, 'time_zone', s.time_zone,
                                                              'task', s.event_type, 'arguments', s.payload_text))::text
               FROM pgcursus.schedules s
