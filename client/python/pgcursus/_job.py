@@ -9,6 +9,7 @@ from datetime import datetime, timedelta, timezone
 from typing import Literal, TypeAlias
 
 from ._database import AsyncDatabase, Database, Duration, query, query_async, seconds
+from ._operations import Action, Subscription, change_job, change_job_async
 
 log = logging.getLogger("pgcursus")
 
@@ -67,7 +68,6 @@ class JobStatus:
 
 
 STATUS = "SELECT state, attempts, error, until FROM pgcursus.job_status(%s, %s, %s)"
-CANCEL = "SELECT pgcursus.cancel_job(%s, %s, %s)"
 ACKNOWLEDGE = "SELECT pgcursus.acknowledge(%s::text)"
 
 
@@ -87,10 +87,28 @@ class Job:
 
     def cancel(self, db: Database) -> bool:
         """Returns True if the job will not run once the transaction commits. A running job cannot be cancelled."""
-        return bool(query(db, CANCEL, self.group, self.topic, self.id)[0][0])
+        return change_job(db, self._subscription, Action.CANCEL, self.id)
 
     async def cancel_async(self, db: AsyncDatabase) -> bool:
-        return bool((await query_async(db, CANCEL, self.group, self.topic, self.id))[0][0])
+        return await change_job_async(db, self._subscription, Action.CANCEL, self.id)
+
+    def retry(self, db: Database) -> bool:
+        """Runs a dead job again from attempt 1, or ends a backoff or a postponement. Returns False for other jobs."""
+        return change_job(db, self._subscription, Action.RETRY, self.id)
+
+    async def retry_async(self, db: AsyncDatabase) -> bool:
+        return await change_job_async(db, self._subscription, Action.RETRY, self.id)
+
+    def discard(self, db: Database) -> bool:
+        """Gives up on a dead job, which then counts as cancelled. Returns False for other jobs."""
+        return change_job(db, self._subscription, Action.DISCARD, self.id)
+
+    async def discard_async(self, db: AsyncDatabase) -> bool:
+        return await change_job_async(db, self._subscription, Action.DISCARD, self.id)
+
+    @property
+    def _subscription(self) -> Subscription:
+        return Subscription(self.group, self.topic)
 
 
 @dataclasses.dataclass

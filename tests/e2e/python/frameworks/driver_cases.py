@@ -36,6 +36,11 @@ async def note_async(text):
     await job.acknowledge_async(connections[-1])
 
 
+@queue.task
+def die():
+    raise pgcursus.PermanentError()
+
+
 @queue.schedule("@yearly", arguments={"error": TEXT})
 def fail(error):
     raise ValueError(error)
@@ -167,6 +172,26 @@ async def test_asynchronous_failures(async_db):
     assert TEXT in (await job.status_async(async_db)).error
     with pytest.raises(TypeError, match="_async"):
         note.enqueue(async_db, "not awaited")
+
+
+async def test_a_dead_job_is_retried_and_discarded_asynchronously(async_db):
+    job = await die.enqueue_async(async_db)
+    for change in job.retry_async, job.discard_async:
+        assert await change(async_db) is False
+        with pytest.raises(pgcursus.PermanentError):
+            await AsyncJobRunner(async_db, [queue])()
+        assert await change(async_db) is True
+    assert (await job.status_async(async_db)).state == "cancelled"
+
+
+def test_a_dead_job_is_retried_and_discarded(sync_db):
+    job = die.enqueue(sync_db)
+    for change in job.retry, job.discard:
+        assert change(sync_db) is False
+        with pytest.raises(pgcursus.PermanentError):
+            JobRunner(sync_db, [queue])()
+        assert change(sync_db) is True
+    assert job.status(sync_db).state == "cancelled"
 
 
 def test_synchronous_calls(sync_db):

@@ -1,0 +1,319 @@
+"""Inspects and changes queues and jobs through the public SQL API, for the command line, Django's admin and Job.
+
+Each statement handles a bounded number of jobs. In autocommit mode, each transaction therefore does too.
+"""
+
+import codecs
+import dataclasses
+import enum
+import json
+import re
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta, timezone
+from typing import Any
+
+import psycopg
+from psycopg import errors
+
+from ._database import AsyncDatabase, Database, query, query_async
+from ._schema import SETUP_HINT
+
+LISTED_STATES = "scheduled", "waiting", "running", "retrying", "dead"
+JOBS_PER_TRANSACTION = 200  # workers wait while a transaction changes jobs
+MAX_PAGE_SIZE = 1000  # of list_jobs()
+MAX_VALUE_BYTES = 65536  # of a key or a payload
+
+
+@dataclasses.dataclass(frozen=True)
+class Subscription:
+    """A work queue and one of its topics."""
+
+    group: str
+    topic: str
+
+
+def parse_id(text: str) -> int:
+    if not re.fullmatch(r"-?[0-9]{1,19}", text) or not -(2**63) <= int(text) < 2**63:
+        raise ValueError(f'invalid job ID "{text}": expected a 64-bit integer')
+    return int(text)
+
+
+def explain(error: psycopg.Error) -> str:
+    """The message of a failed operation, with advice."""
+    if isinstance(error, (errors.InvalidSchemaName, errors.UndefinedTable, errors.UndefinedFunction)):
+        return f"the schema pgcursus is missing from this database, or is older than the package: {SETUP_HINT}"
+    message = error.diag.message_primary or str(error).strip()
+    hint = error.diag.message_hint
+    if hint is None and isinstance(error, errors.InsufficientPrivilege):
+        hint = "Use the role of the workers, or another member of pgcursus_reader and pgcursus_writer."
+    return message if hint is None else f"{message}. Hint: {hint}"
+
+
+def select(db: Database, statement: str, *parameters: object) -> list[dict[str, Any]]:
+    """Returns rows by column name. As JSON, they do not depend on the connection's adapters or DateStyle."""
+    rows = query(db, f"SELECT pg_catalog.to_json(r)::text FROM ({statement}) r", *parameters)
+    return [json.loads(text) for (text,) in rows]
+
+
+def time_of(epoch: float | str | None) -> datetime | None:
+    """None also for infinity, and for a time that datetime cannot represent in every time zone."""
+    if epoch is None:
+        return None
+    try:
+        time = datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(seconds=float(epoch))
+    except OverflowError:
+        return None
+    return time if datetime.min.year < time.year < datetime.max.year else None
+
+
+# ---- queues ------------------------------------------------------------------------------------------
+
+TOPICS = """SELECT "group", topics FROM pgcursus.groups WHERE selector = 'queue' ORDER BY 1"""
+BACKLOGS = """
+    SELECT topic, scheduled, waiting, running, retrying, dead_letters, has_more_dead_letters, paused AS is_paused,
+           extract(epoch FROM oldest_waiting_at) AS oldest_waiting_at,
+           floor(extract(epoch FROM statement_timestamp() - oldest_waiting_at)) AS age_seconds
+      FROM pgcursus.queue_backlogs
+     WHERE "group" = %s
+     ORDER BY topic"""
+CONFIG = """
+    SELECT paused AS is_paused, ordered AS is_ordered, max_attempts,
+           round(extract(epoch FROM lease) * 1000) AS lease_ms,
+           round(extract(epoch FROM backoff) * 1000) AS backoff_ms,
+           round(extract(epoch FROM max_backoff) * 1000) AS max_backoff_ms,
+           round(extract(epoch FROM max_hold) * 1000) AS max_hold_ms
+      FROM pgcursus.queue_configs
+     WHERE "group" = %s"""
+
+
+@dataclasses.dataclass(frozen=True)
+class Backlog:
+    """A row of the view queue_backlogs."""
+
+    topic: str
+    scheduled: int
+    waiting: int
+    running: int
+    retrying: int
+    dead_letters: int | None  # None: the role may not read them
+    has_more_dead_letters: bool | None
+    is_paused: bool
+    oldest_waiting_at: datetime | None
+    age_seconds: int | None  # since oldest_waiting_at, on the database's clock
+
+
+@dataclasses.dataclass(frozen=True)
+class QueueConfig:
+    """A row of the view queue_configs."""
+
+    is_paused: bool
+    is_ordered: bool
+    max_attempts: int
+    lease_ms: int
+    backoff_ms: int | None
+    max_backoff_ms: int
+    max_hold_ms: int
+
+
+def read_topics(db: Database) -> dict[str, list[str]]:
+    """The topics of each queue that the role may see."""
+    return {row["group"]: sorted(row["topics"]) for row in select(db, TOPICS)}
+
+
+def read_backlogs(db: Database, group: str) -> list[Backlog]:
+    """One for each topic that the role may consume. This reads all of the queue's jobs in the outbox."""
+    backlogs = []
+    for row in select(db, BACKLOGS, group):
+        row["oldest_waiting_at"] = time_of(row["oldest_waiting_at"])
+        backlogs.append(Backlog(**row))
+    return backlogs
+
+
+def read_config(db: Database, group: str) -> QueueConfig | None:
+    rows = select(db, CONFIG, group)
+    return QueueConfig(**rows[0]) if rows else None
+
+
+def set_paused(db: Database, group: str, is_paused: bool) -> None:
+    query(db, "SELECT pgcursus.configure_queue(%s, paused => %s)", group, is_paused)
+
+
+# ---- reading jobs ------------------------------------------------------------------------------------
+
+JOB_COLUMNS = f"""
+    j.id, j.state, j.event_type, j.attempts, j.error, extract(epoch FROM j.until) AS until,
+    extract(epoch FROM j.timestamp) AS timestamp, extract(epoch FROM j.failed_at) AS failed_at,
+    encode(substr(j.key, 1, {MAX_VALUE_BYTES}), 'hex') AS key,
+    encode(substr(j.payload, 1, {MAX_VALUE_BYTES}), 'hex') AS payload,
+    j.payload_bytes, j.headers, j.metadata, j.partition, j.offset, j.dead_letter_offset"""
+JOB = f"SELECT {JOB_COLUMNS} FROM pgcursus.describe_job(%s, %s, %s) j WHERE j.state <> 'unknown'"
+PAGE = f"""
+    SELECT ARRAY(SELECT job FROM (SELECT {JOB_COLUMNS} FROM unnest(p.jobs) j) job) AS jobs, p.next_page
+      FROM pgcursus.list_jobs(%s, %s, state => %s, event_type => %s, max_jobs => %s, page => %s) p"""
+
+
+@dataclasses.dataclass(frozen=True)
+class JobDetails:
+    """The SQL type job_details. The key and the payload may be truncated, and are bytes unless they are text."""
+
+    id: int
+    state: str
+    event_type: str | None  # the task
+    attempts: int | None
+    error: str | None
+    until: datetime | None
+    timestamp: datetime | None
+    failed_at: datetime | None
+    key: str | bytes | None
+    payload: str | bytes | None
+    payload_bytes: int | None
+    headers: dict[str, Any] | None
+    metadata: str | None
+    partition: int | None
+    offset: int | None
+    dead_letter_offset: int | None
+
+    @classmethod
+    def of(cls, row: dict[str, Any]) -> "JobDetails":
+        """Converts JOB_COLUMNS."""
+        for name in "until", "timestamp", "failed_at":
+            row[name] = time_of(row[name])
+        for name in "key", "payload":
+            if row[name] is not None:
+                row[name] = text_or_bytes(bytes.fromhex(row[name]))
+        return cls(**row)
+
+
+@dataclasses.dataclass(frozen=True)
+class JobFilter:
+    state: str | None = None  # None: all but dead
+    task: str | None = None  # None: all
+
+
+@dataclasses.dataclass(frozen=True)
+class Page:
+    jobs: list[JobDetails]  # may be empty although further pages follow
+    next_page: str | None
+
+
+def text_or_bytes(value: bytes) -> str | bytes:
+    if b"\0" in value:
+        return value
+    is_whole = len(value) < MAX_VALUE_BYTES  # otherwise it may end within a character
+    try:
+        return codecs.getincrementaldecoder("utf-8")().decode(value, final=is_whole)
+    except UnicodeDecodeError:
+        return value
+
+
+def read_job(db: Database, queue: Subscription, id: int) -> JobDetails | None:
+    rows = select(db, JOB, queue.group, queue.topic, id)
+    return JobDetails.of(rows[0]) if rows else None
+
+
+def read_page(db: Database, queue: Subscription, wanted: JobFilter, size: int, start: str | None) -> Page:
+    """`start` is the next_page of an earlier call. A call examines about 10,000 jobs at most."""
+    [row] = select(db, PAGE, queue.group, queue.topic, wanted.state, wanted.task, min(size, MAX_PAGE_SIZE), start)
+    return Page([JobDetails.of(job) for job in row["jobs"]], row["next_page"])
+
+
+def read_pages(
+    db: Database, queue: Subscription, wanted: JobFilter, limit: int, start: str | None = None
+) -> Iterator[Page]:
+    """Yields pages up to the last one, or until they have `limit` jobs."""
+    while limit > 0:
+        page = read_page(db, queue, wanted, limit, start)
+        yield page
+        if page.next_page is None:
+            return
+        limit -= len(page.jobs)
+        start = page.next_page
+
+
+# ---- changing jobs -----------------------------------------------------------------------------------
+
+
+class Action(enum.Enum):
+    RETRY = "retry"  # redrives a dead job, and ends the backoff of another
+    REDRIVE = "redrive"
+    CANCEL = "cancel"
+    DISCARD = "discard"
+
+
+PARTICIPLES = {
+    Action.RETRY: "retried",
+    Action.REDRIVE: "redriven",
+    Action.CANCEL: "cancelled",
+    Action.DISCARD: "discarded",
+}
+ARGUMENTS = "(VALUES (%s::text, %s::text, %s::bigint[])) AS a (queue, topic, ids)"
+# Each statement returns the number of changed jobs.
+CHANGES = {
+    Action.RETRY: f"""
+        SELECT j.ended_backoffs + CASE WHEN j.dead IS NULL THEN 0 ELSE pgcursus.redrive(a.queue, a.topic, j.dead) END
+          FROM {ARGUMENTS}, LATERAL (
+            SELECT array_agg(u.id) FILTER (WHERE s.state = 'dead') AS dead,
+                   count(*) FILTER (WHERE s.state <> 'dead' AND pgcursus.run_job_now(a.queue, a.topic, u.id))
+                     AS ended_backoffs
+              FROM unnest(a.ids) AS u (id), pgcursus.job_status(a.queue, a.topic, u.id) s) j""",
+    Action.REDRIVE: f"SELECT pgcursus.redrive(a.queue, a.topic, a.ids) FROM {ARGUMENTS}",
+    Action.CANCEL: f"""
+        SELECT count(*) FILTER (WHERE pgcursus.cancel_job(a.queue, a.topic, u.id))
+          FROM {ARGUMENTS}, unnest(a.ids) AS u (id)""",
+    Action.DISCARD: f"SELECT pgcursus.discard(a.queue, a.topic, a.ids) FROM {ARGUMENTS}",
+}
+
+
+@dataclasses.dataclass
+class Progress:
+    """The result of one transaction, or the sum of several."""
+
+    changed: int = 0
+    skipped: int = 0  # their state does not allow the action
+    next_page: str | None = None  # where change_matching() continues
+
+    def add(self, step: "Progress") -> None:
+        self.changed += step.changed
+        self.skipped += step.skipped
+        self.next_page = step.next_page
+
+
+def change_job(db: Database, queue: Subscription, action: Action, id: int) -> bool:
+    [(changed,)] = query(db, CHANGES[action], queue.group, queue.topic, [id])
+    return bool(changed)
+
+
+async def change_job_async(db: AsyncDatabase, queue: Subscription, action: Action, id: int) -> bool:
+    [(changed,)] = await query_async(db, CHANGES[action], queue.group, queue.topic, [id])
+    return bool(changed)
+
+
+def change_batch(db: Database, queue: Subscription, action: Action, ids: list[int]) -> Progress:
+    if not ids:
+        return Progress()
+    # cancel_job() reads a partition's whole outbox to append the records up to its job. In this order, it does so once.
+    newest_first = sorted(ids, reverse=True)
+    [(changed,)] = query(db, CHANGES[action], queue.group, queue.topic, newest_first)
+    return Progress(changed, skipped=max(len(ids) - changed, 0))  # a job can have several dead letters
+
+
+def change_selected(db: Database, queue: Subscription, action: Action, ids: Sequence[int]) -> Iterator[Progress]:
+    """Changes the jobs with these IDs, and yields after each statement."""
+    distinct = sorted(set(ids))
+    for first in range(0, len(distinct), JOBS_PER_TRANSACTION):
+        end = first + JOBS_PER_TRANSACTION
+        yield change_batch(db, queue, action, distinct[first:end])
+
+
+def change_matching(
+    db: Database, queue: Subscription, action: Action, wanted: JobFilter, start: str | None = None
+) -> Iterator[Progress]:
+    """Changes the jobs page by page, and yields after each. Like list_jobs(), it can miss a job that is moving."""
+    while True:
+        page = read_page(db, queue, wanted, JOBS_PER_TRANSACTION, start)
+        step = change_batch(db, queue, action, [job.id for job in page.jobs])
+        step.next_page = page.next_page
+        yield step
+        if page.next_page is None:
+            return
+        start = page.next_page
