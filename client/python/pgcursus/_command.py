@@ -1,24 +1,33 @@
-"""The command line: `python -m pgcursus worker` and `python -m pgcursus setup`."""
+"""The command line: `python -m pgcursus` with `setup`, `worker` and `queue`."""
 
 import argparse
 import asyncio
 import faulthandler
 import importlib
+import importlib.metadata
 import logging
 import multiprocessing
 import os
 import sys
 from collections.abc import Callable
-from typing import NoReturn
+from typing import Any, NoReturn
+
+import psycopg
 
 from . import _runner
-from ._connection import Connector, connector, redacted
+from ._connection import Connector, Unavailable, connector, redacted
 from ._job import log
 from ._options import WorkerOptions, add_worker_arguments
+from ._output import Output
 from ._queue import Queue
+from ._queue_command import EXIT_UNUSABLE, run_queue_command
+from ._queue_options import QueueOptions, add_queue_commands
 from ._schema import install_schema
 from ._slot import EXIT_SECONDS, SLOT_VARIABLE
 from ._worker import Worker
+
+DATABASE_HELP = "a connection string, a URL, or MODULE:FUNCTION (DATABASE_URL, or else libpq's variables)"
+DATABASE_HINT = "Hint: Set DATABASE_URL or pass --database, for example postgresql://localhost/shop."
 
 
 def connector_or_exit(source: str, origin: str) -> Connector:
@@ -98,9 +107,25 @@ def load_queues(modules: list[str]) -> list[Queue]:
     return list(queues.values())
 
 
-def set_up(queues: list[Queue], connect: Connector) -> None:
+def open_database(option: str | None) -> psycopg.Connection[Any]:
+    """Connects once, in autocommit mode. `option` is --database. Raises Unavailable."""
     try:
-        with connect() as db, db.transaction():
+        db = database_connector(option)()
+        db.commit()  # the application may have prepared the session
+        db.autocommit = True
+    except SystemExit as invalid:
+        raise Unavailable(invalid.code) from None
+    except Exception as error:
+        message = redacted(error)
+        if option is None and not os.environ.get("DATABASE_URL"):
+            message += "\n" + DATABASE_HINT
+        raise Unavailable(message) from None
+    return db
+
+
+def set_up(queues: list[Queue], database: str | None) -> None:
+    try:
+        with open_database(database) as db, db.transaction():
             changes = install_schema(db)
             for queue in queues:
                 changes += queue.create(db)
@@ -111,18 +136,41 @@ def set_up(queues: list[Queue], connect: Connector) -> None:
     print(f"queues are set up: {', '.join(queue.name for queue in queues)}", file=sys.stderr)
 
 
+def connect_and_run_queue_command(options: QueueOptions, output: Output) -> int:
+    """Returns the exit status."""
+    try:
+        db = open_database(options.database)
+    except Unavailable as error:
+        output.notice(str(error))
+        return EXIT_UNUSABLE
+    with db:
+        return run_queue_command(db, options, output)
+
+
+def version() -> str:
+    try:
+        return importlib.metadata.version("pgcursus")
+    except importlib.metadata.PackageNotFoundError:
+        return "(not installed with pip)"
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m pgcursus")
+    parser.add_argument("--version", action="version", version=f"pgcursus {version()}")
     commands = parser.add_subparsers(dest="command", required=True)
     setup = commands.add_parser("setup", help="install or upgrade the schema, and create or update the queues")
     worker = commands.add_parser("worker", help="run jobs until SIGTERM or SIGINT")
     for command in setup, worker:
         command.add_argument("modules", nargs="+", metavar="MODULE", help="a module that declares queues or tasks")
-        help = "a connection string, a URL, or MODULE:FUNCTION (DATABASE_URL, or else libpq's variables)"
-        command.add_argument("--database", metavar="DSN", help=help)
+        command.add_argument("--database", metavar="DSN", help=DATABASE_HELP)
     add_worker_arguments(worker)
+    queue = commands.add_parser("queue", help="show the queues, and list, retry, cancel and discard their jobs")
+    add_queue_commands(queue, DATABASE_HELP)
     arguments = parser.parse_args()
+    if arguments.command == "queue":
+        options = QueueOptions.from_arguments(vars(arguments))
+        sys.exit(connect_and_run_queue_command(options, Output(sys.stdout, sys.stderr, options.json)))
     if arguments.command == "worker":
         run_worker(lambda: load_queues(arguments.modules), WorkerOptions.from_arguments(vars(arguments)), None)
     queues = load_queues(arguments.modules)
-    set_up(queues, database_connector(arguments.database))
+    set_up(queues, arguments.database)

@@ -72,6 +72,8 @@ class Queue:
     `around_enqueue` surrounds the statement that enqueues a list of jobs, and `around_job` each attempt.
     """
 
+    _queue_command = "python -m pgcursus queue"  # for advice in the worker's log
+
     def __init__(
         self,
         name: str,

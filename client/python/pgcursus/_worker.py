@@ -473,7 +473,8 @@ def log_failure(settlement: Settlement) -> None:
         return
     summary = outcome.error.partition("\n")[0]
     if outcome.is_fatal(job):
-        command = shlex.join(["python", "-m", "pgcursus", "queue", "retry", job.group, job.topic, str(job.id)])
-        log.error("%s is dead: %s\nTo run it again: %s", job, summary, command)
+        command = settlement.delivery.queue._queue_command
+        arguments = shlex.join(["retry", job.group, job.topic, str(job.id)])
+        log.error("%s is dead: %s\nTo run it again: %s %s", job, summary, command, arguments)
     else:
         log.warning("%s will be retried: %s", job, summary)

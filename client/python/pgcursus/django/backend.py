@@ -84,6 +84,8 @@ def _lazy_hook(path: str) -> Any:
 
 
 class _DjangoQueue(Queue):
+    _queue_command = "python manage.py pgcursus_queue"
+
     def __init__(self, alias: str, name: str, **options: Any) -> None:
         super().__init__(name, **options)
         self.alias = alias

@@ -1,0 +1,90 @@
+"""The arguments of `python -m pgcursus queue` and `manage.py pgcursus_queue`."""
+
+import argparse
+import dataclasses
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ._operations import LISTED_STATES
+from ._options import positive_count
+
+COMMANDS = {
+    "list": "list the queues with their jobs by state, and the age of the backlog",
+    "describe": "show the retry policy of a queue, and its jobs by topic",
+    "jobs": "list the jobs that are not settled",
+    "job": "show a job in any state, with its arguments and its last error",
+    "dead-letters": "list the dead jobs, newest first",
+    "retry": "run dead jobs again, and end the backoff of retrying jobs",
+    "redrive": "run all dead jobs again, or the selected ones",
+    "cancel": "cancel jobs that are scheduled, waiting or retrying",
+    "discard": "discard dead jobs, which then cannot be retried",
+    "pause": "stop the deliveries of a queue",
+    "resume": "resume the deliveries of a paused queue",
+}
+
+
+@dataclasses.dataclass(frozen=True)
+class QueueOptions:
+    subcommand: str
+    group: str = ""
+    topic: str | None = None  # of a command that takes IDs, this may be the first ID
+    ids: Sequence[str] = ()
+    state: str | None = None
+    task: str | None = None
+    all: bool = False
+    limit: int = 100
+    json: bool = False
+    database: str | None = None
+
+    @classmethod
+    def from_arguments(cls, arguments: Mapping[str, Any]) -> "QueueOptions":
+        names = [field.name for field in dataclasses.fields(cls)]
+        return cls(**{name: arguments[name] for name in names if arguments.get(name) is not None})
+
+
+class OneValue(argparse.Action):
+    """Rejects an empty value, which is usually an unset shell variable, and a second one, which would be ignored."""
+
+    def __call__(
+        self, parser: argparse.ArgumentParser, namespace: argparse.Namespace, value: Any, flag: str | None = None
+    ) -> None:
+        if value == "":
+            raise argparse.ArgumentError(self, "the value must not be empty")
+        if getattr(namespace, self.dest) not in (None, value):
+            raise argparse.ArgumentError(self, "the option takes only one value")
+        setattr(namespace, self.dest, value)
+
+
+def add_queue_commands(parser: argparse.ArgumentParser, database_help: str) -> list[argparse.ArgumentParser]:
+    """Returns the parsers of the commands."""
+    parser.epilog = "Exit status: 0 success, 1 rejected by the database, 2 usage or connection error."
+    subparsers = parser.add_subparsers(dest="subcommand", metavar="COMMAND", required=True)
+    commands = []
+    for name, help in COMMANDS.items():
+        command = subparsers.add_parser(name, help=help, description=help.capitalize() + ".", allow_abbrev=False)
+        add_selection(command, name)
+        command.add_argument("-j", "--json", action="store_true", help="print one line of JSON per row")
+        command.add_argument("--database", action=OneValue, metavar="DSN", help=database_help)
+        commands.append(command)
+    return commands
+
+
+def add_selection(command: argparse.ArgumentParser, name: str) -> None:
+    lists_jobs = name in ("jobs", "dead-letters")
+    changes_jobs = name in ("retry", "redrive", "cancel", "discard")
+    if name != "list":
+        command.add_argument("group", metavar="GROUP", help="the queue")
+    if lists_jobs or changes_jobs or name == "job":
+        command.add_argument("topic", nargs="?", metavar="TOPIC", help="may be omitted if the queue has only one")
+    if lists_jobs or changes_jobs:
+        command.add_argument("--task", action=OneValue, help="the jobs of this task")
+    if lists_jobs:
+        help = f"show at most N jobs per topic ({QueueOptions.limit})"
+        command.add_argument("-n", "--limit", action=OneValue, type=positive_count, metavar="N", help=help)
+    if changes_jobs:
+        command.add_argument("ids", nargs="*", default=[], metavar="ID", help="a job")
+        command.add_argument("--all", action="store_true", help="the jobs of all tasks")
+    if name == "job":
+        command.add_argument("ids", nargs=1, metavar="ID", help="the job")
+    if name == "jobs":
+        command.add_argument("--state", action=OneValue, choices=LISTED_STATES, help="the jobs in this state")
