@@ -12,6 +12,7 @@ from . import load_queues
 class PgcursusConfig(AppConfig):
     name = "pgcursus.django"
     label = "pgcursus"
+    verbose_name = "Background jobs"
 
     def ready(self) -> None:
         pre_migrate.connect(upgrade_schema, sender=self)
