@@ -13,18 +13,17 @@ import shlex
 import shutil
 import socket
 import subprocess
-import textwrap
 import threading
 import urllib.parse
 import urllib.request
 
 import psycopg
 import pytest
-from psycopg.conninfo import conninfo_to_dict
 
 import populated
 import python_frameworks
-from harness import BUILD, DUE_TIMES_CHANGED, ROOT, SLOWNESS, die_with_parent, dsn_with, free_port, sql, wait_until
+from harness import BUILD, DUE_TIMES_CHANGED, ROOT, SLOWNESS, dsn_with, free_port, sql, wait_until
+from python_project import Project, python_of
 
 pytestmark = pytest.mark.slow
 
@@ -35,67 +34,7 @@ CASES = pathlib.Path(__file__).with_name("frameworks")
 GUIDE = ROOT / "docs/guides/python.md"
 README = ROOT / "client/python/README.md"
 MAIN_README = ROOT / "README.md"
-LIBPQ_VARIABLES = {"host": "PGHOST", "port": "PGPORT", "user": "PGUSER", "dbname": "PGDATABASE"}
 JOBS = 20
-
-
-class Project:
-    """A folder with an application, and the processes that run in it. They write their output to its log."""
-
-    def __init__(self, directory, python):
-        self.directory, self.python, self.processes = directory, python, []
-        self.environment = {name: value for name, value in os.environ.items() if not re.match("PYTEST_|PYTHON", name)}
-        self.append("log", "")
-        self.append("notes", "")
-
-    def connect_to(self, dsn):
-        parameters = conninfo_to_dict(dsn)
-        self.dsn = dsn
-        self.environment |= {variable: parameters[name] for name, variable in LIBPQ_VARIABLES.items()}
-        self.environment["DATABASE_URL"] = "postgresql://{user}@{host}:{port}/{dbname}".format(**parameters)
-        return self
-
-    def copy_example(self, name):
-        shutil.copytree(ROOT / "examples" / name, self.directory, dirs_exist_ok=True)
-        return self
-
-    def append(self, path, text):
-        (self.directory / path).parent.mkdir(exist_ok=True)
-        with open(self.directory / path, "a") as file:
-            file.write(textwrap.dedent(text))
-
-    def run(self, *arguments, status=0):
-        """Runs Python, and returns its output."""
-        options = dict(stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120 * SLOWNESS)
-        done = subprocess.run([self.python, *arguments], cwd=self.directory, env=self.environment, **options)
-        assert done.returncode == status, done.stdout
-        return done.stdout
-
-    def start(self, *arguments):
-        with open(self.directory / "log", "a") as log:
-            options = dict(cwd=self.directory, env=self.environment, stdout=log, stderr=log, preexec_fn=die_with_parent)
-            self.processes.append(subprocess.Popen([self.python, *arguments], **options))
-        return self.processes[-1]
-
-    def log(self):
-        return (self.directory / "log").read_text()
-
-    def publish(self, task, *args, count=1, queue="default", **kwargs):
-        """Enqueues without starting Python, and returns the last job's ID."""
-        payload = json.dumps({"args": args, "kwargs": kwargs} if task.startswith("shop.") else kwargs)
-        call = f"pgcursus.publish('{queue}', payload => '{payload}'::text, event_type => '{task}')"
-        return sql(self.dsn, f"SELECT {call} FROM generate_series(1, {count})")[-1][0]
-
-    def wait_for(self, job, state, queue="default"):
-        """Returns the job's error."""
-        status = f"SELECT state, to_json(error) FROM pgcursus.job_status('{queue}', '{queue}', {job})"
-        wait_until(lambda: sql(self.dsn, status)[0][0] == state, every=0.1, what=f"the state {state}")
-        return sql(self.dsn, status)[0][1]
-
-    def notes(self, count=0):
-        """The lines that tasks have written with note(), once there are at least `count`."""
-        wait_until(lambda: (self.directory / "notes").read_text().count("\n") >= count, what=f"{count} notes")
-        return (self.directory / "notes").read_text().splitlines()
 
 
 NOTE = """
@@ -104,14 +43,6 @@ def note(*words):
     with open("notes", "a") as file:
         file.write(" ".join(map(str, words)) + "\\n")
 """
-
-
-@functools.cache
-def python_of(versions):
-    try:
-        return python_frameworks.python(versions)
-    except python_frameworks.Unavailable as reason:
-        pytest.skip(f"cannot install the {versions} supported Python and frameworks: {reason}")
 
 
 def stop(process):
@@ -153,10 +84,7 @@ def project(versions, install, tmp_path):
     project = Project(tmp_path, python_of(versions))
     project.environment["PYTHONPATH"] = str(install(project.python))
     yield project
-    for process in project.processes:
-        process.kill()
-        process.wait()
-    print(project.log()[-20000:])
+    project.close()
 
 
 # ---- the package and its documentation ---------------------------------------------------------------
@@ -166,6 +94,7 @@ def test_the_package_has_the_schema_and_correct_type_hints(project):
     package = pathlib.Path(project.environment.pop("PYTHONPATH")) / "pgcursus"
     assert (package / "schema.sql").read_text() == (BUILD / "pgcursus.sql").read_text()
     assert (package / "py.typed").exists()
+    assert (package / "django/static/pgcursus/admin.css").exists()
     project.append(
         "wrong.py",
         """
@@ -233,6 +162,24 @@ def test_the_first_example_of_the_guide_works(project, empty_database):
     printed = re.findall(r'(?m)^    (queue "mails": .*)', GUIDE.read_text())
     output = project.run("-m", "pgcursus", "setup", "tasks")
     assert len(printed) == 2 and set(printed) < set(output.splitlines())
+
+
+def test_the_guide_leads_from_a_failed_job_to_its_retry(project, database):
+    write_files_of(GUIDE, project.connect_to(database))
+    assert project.run("-m", "pgcursus", "--version").split() == ["pgcursus", (ROOT / "VERSION").read_text().strip()]
+    project.run("-m", "pgcursus", "setup", "tasks")
+    job = project.publish("tasks.send_mail", queue="mails", to="ann@example.com", subject="confirmation")
+    project.append("broken.py", "import tasks\ntasks.print = None\nmails = tasks.mails\n")
+    sql(database, "SELECT pgcursus.configure_queue('mails', max_attempts => 1)")
+    assert "is dead" in project.run("-m", "pgcursus", "worker", "broken", "--until-empty")
+
+    examples = re.findall(r"(?m)^    \$ python (-m pgcursus queue .*)\n((?:    [^$].*\n)*)", GUIDE.read_text())
+    assert len(examples) >= 5
+    for command, printed in examples:
+        output = project.run(*shlex.split(command.replace(" 7", f" {job}")))
+        for title in re.findall(r"\b[A-Z]{2,}\b", printed):
+            assert title in output, command
+    assert "sending confirmation" in project.run("-m", "pgcursus", "worker", "tasks", "--until-empty")
 
 
 # ---- upgrades ----------------------------------------------------------------------------------------
@@ -568,12 +515,28 @@ def start_django_worker(shop, *options):
 
 
 @both
+def test_the_admin_and_the_queue_command_of_django(shop):
+    shutil.copy(CASES / "admin_cases.py", shop.directory)
+    shop.run("-m", "pytest", "--ds=admin_settings", "admin_cases.py")
+
+
+@oldest
+def test_a_project_needs_neither_the_admin_nor_users(shop):
+    shop.append("bare.py", 'from settings import DATABASES, TASKS\nINSTALLED_APPS = ["pgcursus.django"]\n')
+    shop.run("manage.py", "migrate", "--settings=bare")
+    [command] = re.findall(r"(?m)^    python (manage.py pgcursus_queue .*)", GUIDE.read_text())
+    assert "FAILED AT" in shop.run(*command.split(), "--settings=bare")
+    assert "usage:" in shop.run("manage.py", "pgcursus_queue", "retry", status=2)
+
+
+@both
 def test_a_project_on_sqlite_can_migrate_and_run_its_tests(shop):
     shop.append("settings.py", 'DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "db"}}\n')
     shop.run("manage.py", "migrate")
     enqueue = ["manage.py", "shell", "-c", "from shop.tasks import echo; echo.enqueue('a')"]
     for command in enqueue, ["manage.py", "pgcursus_worker"]:
         assert 'jobs need PostgreSQL, but database "default" uses sqlite' in shop.run(*command, status=1)
+    assert "jobs need PostgreSQL" in shop.run("manage.py", "pgcursus_queue", "list", status=2)
 
     shop.append(
         "settings.py",
@@ -586,15 +549,20 @@ def test_a_project_on_sqlite_can_migrate_and_run_its_tests(shop):
     shop.append(
         "shop/tests.py",
         """
+        from django.contrib.auth.models import User
         from django.test import TransactionTestCase
         from shop.tasks import echo
 
         class Tests(TransactionTestCase):
             def test_echo(self):
                 echo.enqueue("immediately")
+
+            def test_admin(self):
+                self.client.force_login(User.objects.create_superuser("ann"))
+                self.assertContains(self.client.get("/admin/pgcursus/queue/"), "Jobs need PostgreSQL")
         """,
     )
-    shop.run("manage.py", "test", "shop")
+    shop.run("manage.py", "test", "shop", "--settings=admin_settings")
     assert shop.notes() == ["immediately"]
 
 
