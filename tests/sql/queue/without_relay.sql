@@ -127,6 +127,13 @@ SELECT is((octet_length(j.key), length(text_of(j.payload)), j.payload_bytes)::te
 SELECT is(octet_length(payload), 601, 'a_description_has_the_whole_payload') FROM describe_job('u', 'u', :long);
 SELECT is(describe_job('g', 't', :long)::text, format('(%s,unknown,,,,,,,,,,,,,,)', :long), 'a_job_of_another_topic_is_unknown');
 
+-- A redrive by ID decodes only the dead letters that may match.
+SELECT results_eq($$SELECT may_be_letter_of(h, '{7,-3}')
+                      FROM unnest(ARRAY[header_block('{"__dlq.job.id": 70}'), header_block('{"__dlq.job.id": 7, "z": 1}'),
+                                        header_block('{"__dlq.job.id": -3}'), header_block('{"other": 1}'),
+                                        join_headers(header_block('{"__dlq.job.id": 8}'), header_block('{"__dlq.job.id": 7}'))]) h$$,
+                  '{f,t,t,t,t}'::boolean[], 'only_the_letter_of_another_job_is_skipped');
+
 -- Hostile arguments
 SELECT throws_ok(format('SELECT list_jobs(''u'', ''u'', %s)', a), '22023', NULL, 'rejects ' || a)
   FROM unnest(ARRAY['''completed''', 'max_jobs => 0', 'max_jobs => 1001', 'max_jobs => NULL', 'page => ''''', 'page => ''dead:0:5''',

@@ -18,7 +18,11 @@ AS $$
          pgcursus_internal.is_dead_letter(
            pgcursus_internal.topic_of_log(_letters_log_id), _topic, r.key, r.payload, r.event_type, r.metadata, r.headers,
            r.schema_version, r.aggregate_version, r.event_id, r.payload_digest)
-    FROM pgcursus_internal.stored_records(_letters_log_id, 0, _offsets) r, pgcursus_internal.headers_of(r.headers) h
+    FROM (SELECT s.*
+            FROM pgcursus_internal.stored_records(_letters_log_id, 0, _offsets) s
+           WHERE _ids IS NULL OR pgcursus_internal.may_be_letter_of(s.headers, _ids)
+          OFFSET 0) r,  -- OFFSET 0 filters before the headers are decoded
+         pgcursus_internal.headers_of(r.headers) h
    WHERE h ->> '__dlq.errors.group' = _group AND h ->> '__dlq.errors.topic' = _topic
      AND (_ids IS NULL OR pgcursus_internal.dead_letter_id(h) = ANY (_ids))
 $$;
