@@ -16,6 +16,7 @@ import psycopg
 
 from . import _runner
 from ._connection import Connector, Unavailable, connector, redacted
+from ._declaration import store_all
 from ._job import log
 from ._options import WorkerOptions, add_worker_arguments
 from ._output import Output
@@ -127,8 +128,7 @@ def set_up(queues: list[Queue], database: str | None) -> None:
     try:
         with open_database(database) as db, db.transaction():
             changes = install_schema(db)
-            for queue in queues:
-                changes += queue.create(db)
+            changes += store_all(db, queues)
     except Exception as error:
         sys.exit("setup failed: " + redacted(error).partition("\nCONTEXT:")[0])
     for change in changes:

@@ -34,6 +34,7 @@ CREATE_TOPIC = "SELECT pgcursus.create_topic(%s, settings => %s::text::jsonb, if
 CONFIGURE = """SELECT pgcursus.configure_queue(%s, topic => %s, max_attempts => %s, backoff => %s, max_backoff => %s,
                                                ordered => %s)"""
 SCHEDULE = "SELECT pgcursus.schedule(%s, %s, %s, %s, payload => %s::text, event_type => %s)"
+PYTHON_SCHEDULES = "SELECT name FROM pgcursus.schedules WHERE starts_with(name, 'python:') ORDER BY name"
 UNSCHEDULE = "SELECT pgcursus.unschedule(%s)"
 
 
@@ -186,6 +187,16 @@ def store(db: Database, queue: Queue) -> list[str]:
     for name, schedule in queue._schedules.items():
         query(db, SCHEDULE, name, queue.name, schedule.cron, schedule.time_zone, schedule.arguments, schedule.task)
     return [f'queue "{queue.name}": {each.change or each.finding}' for each in compare(queue, stored)]
+
+
+def store_all(db: Database, queues: list[Queue]) -> list[str]:
+    """Also reports the schedules of other queues. Those may have been removed from the code, or be another program's."""
+    lines = [line for queue in queues for line in queue.create(db)]
+    prefixes = tuple(queue._schedule_prefix for queue in queues)
+    for (name,) in query(db, PYTHON_SCHEDULES):
+        if not name.startswith(prefixes):
+            lines.append(f'kept schedule "{name}", whose queue is not declared: pgcursus.unschedule() removes it')
+    return lines
 
 
 def store_settings(db: Database, queue: Queue, stored: StoredQueue) -> None:

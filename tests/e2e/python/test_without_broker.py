@@ -44,6 +44,13 @@ def test_published_delayed_and_recurring_jobs_run_and_failed_ones_become_dead_le
     wait_until(lambda: app.value("SELECT count(dead_letter_offset) FROM pgcursus.dead_letters"))
 
 
+def test_setup_names_the_schedule_of_a_queue_that_the_code_no_longer_declares(app):
+    app.value("SELECT pgcursus.schedule('python:old:old:digest', %s, '@daily')", app.queue)
+    command = [sys.executable, "-m", "pgcursus", "setup", "worker_tasks"]
+    done = subprocess.run(command, cwd=app.directory, env=app.environment, capture_output=True, text=True)
+    assert 'kept schedule "python:old:old:digest"' in done.stderr
+
+
 def test_a_worker_without_the_grant_says_why_jobs_are_waiting(app):
     job = app.enqueue("note", name="a")
     app.start()

@@ -5,6 +5,7 @@ from django.apps import AppConfig
 from django.db import DEFAULT_DB_ALIAS, connection
 from django.db.models.signals import post_migrate, pre_migrate
 
+from .._declaration import store_all
 from .._schema import has_schema, install_schema
 from . import load_queues
 
@@ -28,8 +29,7 @@ def upgrade_schema(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_:
 def create_queues(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_: Any) -> None:
     """Applies the setting TASKS after each `migrate`, so that a new queue needs no migration."""
     if holds_jobs(using) and has_schema(connection):
-        for queue in load_queues():
-            report(queue.create(connection), verbosity, stdout)
+        report(store_all(connection, load_queues()), verbosity, stdout)
 
 
 def holds_jobs(alias: str) -> bool:
