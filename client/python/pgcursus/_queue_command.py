@@ -283,6 +283,8 @@ class QueueCommand:
             rows = [{"topic": topic, name: total.changed, "skipped": total.skipped} for topic, total in totals.items()]
             if rows:
                 self.output.table({"TOPIC": "topic", name.upper(): name, "SKIPPED": "skipped"}, rows)
+        if self.options.task is not None and all(total.changed + total.skipped == 0 for total in totals.values()):
+            self.output.notice(f'no job of task "{self.options.task}" is {REQUIRED_STATES[action]}')
         return sum(total.skipped for total in totals.values())
 
     def _steps(self, action: Action, queue: Subscription, ids: list[int]) -> Iterator[Progress]:

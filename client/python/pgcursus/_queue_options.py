@@ -55,10 +55,21 @@ class OneValue(argparse.Action):
         setattr(namespace, self.dest, value)
 
 
+class CommandParser(argparse.ArgumentParser):
+    """Also accepts IDs after an option, where xargs puts them."""
+
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
+        arguments, rest = super().parse_known_args(args, namespace)
+        if "all" not in arguments or not all(word.removeprefix("-").isdigit() for word in rest):
+            return arguments, rest
+        arguments.ids = [*arguments.ids, *rest]
+        return arguments, []
+
+
 def add_queue_commands(parser: argparse.ArgumentParser, database_help: str) -> list[argparse.ArgumentParser]:
     """Returns the parsers of the commands."""
     parser.epilog = "Exit status: 0 success, 1 rejected by the database, 2 usage or connection error."
-    subparsers = parser.add_subparsers(dest="subcommand", metavar="COMMAND", required=True)
+    subparsers = parser.add_subparsers(dest="subcommand", metavar="COMMAND", required=True, parser_class=CommandParser)
     commands = []
     for name, help in COMMANDS.items():
         command = subparsers.add_parser(name, help=help, description=help.capitalize() + ".", allow_abbrev=False)

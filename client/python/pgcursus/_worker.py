@@ -22,6 +22,7 @@ from ._delivery import Delivery, Isolation, Lease, Settlement
 from ._job import log
 from ._options import WorkerOptions
 from ._outcome import Action, Outcome
+from ._output import printable
 from ._queue import Queue
 from ._relay import RECONNECT_SECONDS, Relay
 from ._schema import INSTALLED, SETUP_HINT, Installation, packaged_migration
@@ -471,7 +472,7 @@ def log_failure(settlement: Settlement) -> None:
     outcome = settlement.outcome
     if outcome.error is None:
         return
-    summary = outcome.error.partition("\n")[0]
+    summary = printable(outcome.error.partition("\n")[0])
     if outcome.is_fatal(job):
         command = settlement.delivery.queue._queue_command
         arguments = shlex.join(["retry", job.group, job.topic, str(job.id)])

@@ -191,3 +191,10 @@ def test_the_json_has_the_fields_of_the_command_pgcursus(mails, rows, database, 
         [found] = rows(*command.split())
         for name in fields.split():
             assert found[name] == expected[name], (command, name)
+
+
+def test_ids_may_follow_an_option_and_a_task_without_jobs_is_named(mails, run):
+    ids = mails.fail("dead", count=3)
+    assert 'no job of task "sned"' in run("retry", "mails", "--task", "sned").err
+    run("retry", "mails", "--json", *ids[:2])
+    assert mails.states(*ids) == ["waiting", "waiting", "dead"]
