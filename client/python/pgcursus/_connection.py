@@ -4,13 +4,13 @@ import asyncio
 import dataclasses
 import functools
 import pkgutil
+import queue
 import re
 import threading
 import time
 import urllib.parse
 from collections.abc import Callable
 from concurrent.futures import Future
-from queue import SimpleQueue
 from typing import Any, TypeAlias
 
 import psycopg
@@ -174,7 +174,7 @@ class ThreadedConnection:
     def __init__(self, connect: Connector) -> None:
         self.unanswered_since: float | None = None  # on the monotonic clock, also across failed attempts to connect
         self._connection = Connection(connect)
-        self._requests: SimpleQueue[Request] = SimpleQueue()
+        self._requests: queue.SimpleQueue[Request] = queue.SimpleQueue()  # looked up late, for gevent
         threading.Thread(target=self._serve, name="pgcursus-queues", daemon=True).start()
 
     @property
