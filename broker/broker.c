@@ -72,6 +72,7 @@
 /* Schema checks and pattern matches are cancelled this long after shutdown begins. */
 #define COMPUTATION_GRACE_US 1000000
 #define DRAIN_POLL_SECONDS 0.01
+#define REPLACED_POLL_SECONDS 1.0
 #define PERIOD_SECONDS 5.0
 /* Descriptors other than client, HTTP and PostgreSQL sockets: event loop and thread internals,
  * files, and extra sockets for parallel connection attempts. */
@@ -102,6 +103,8 @@ struct broker_process {
   struct status *status;
   struct front_ends front_ends;
   char application_name[400];
+  bool is_serving_stopped; /* by a shutdown, or because the schema was upgraded */
+  bool needs_restart;
   bool draining;
   bool is_drained; /* all requests have finished within the drain timeout */
   int64_t drain_deadline_us;
@@ -286,6 +289,48 @@ static bool may_read(void *owner, const struct identity *identity, const struct 
   return access_may_read(&((struct broker_process *)owner)->parts, identity, topic);
 }
 
+/* ------------------------------------------------------------------ being replaced */
+
+/* Ends readiness, and closes each client's connection when its requests have finished. */
+static void stop_serving(struct broker_process *broker) {
+  if (broker->is_serving_stopped) return;
+  broker->is_serving_stopped = true;
+  status_set_stopping(broker->status);
+  broker_registry_leave(broker->parts.broker_registry);
+  listener_stop(broker->listener);
+  front_ends_drain(&broker->front_ends);
+}
+
+/* A failover or a restore can undo an upgrade. */
+static void on_replaced_tick(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct broker_process *broker = timer->data;
+  (void)loop;
+  (void)events;
+  report_write_repeats(false);
+  if (broker->draining || !db_health_is_ready(&broker->health)) return;
+  report_event(REPORT_ERROR, "the schema has this broker's version again; exiting to be restarted",
+               NULL);
+  broker->needs_restart = true;
+  broker_drain(broker);
+}
+
+/* The process stays, because a supervisor would only restart it without end. */
+static void on_schema_upgraded(void *owner, const char *reason) {
+  struct broker_process *broker = owner;
+  if (broker->is_serving_stopped) return;
+  report_event(REPORT_WARN, "the schema was upgraded, so this broker no longer serves", "reason",
+               reason, NULL);
+  stop_serving(broker);
+  db_pool_drop_kept_sessions(broker->database.pool, reason);
+  ev_timer_stop(broker->parts.loop, &broker->timer);
+  ev_timer_init(&broker->timer, on_replaced_tick, REPLACED_POLL_SECONDS, REPLACED_POLL_SECONDS);
+  ev_timer_start(broker->parts.loop, &broker->timer);
+}
+
+bool broker_needs_restart(const struct broker_process *broker) {
+  return broker->needs_restart;
+}
+
 /* ------------------------------------------------------------------ opening */
 
 /* Reserves descriptors for HTTP and PostgreSQL, and returns the limit for clients. */
@@ -399,6 +444,7 @@ static void open_log(struct broker_process *broker) {
   const struct config *config = broker->parts.config;
   broker->parts.cache = tail_cache_create(config->tail_cache_bytes);
   tail_cache_set_listening(broker->parts.cache, false);
+  broker->health.on_schema_upgraded = on_schema_upgraded;
   broker->health.on_loss = on_connection_loss;
   broker->health.owner = broker;
   broker->parts.wake = wake_create();
@@ -645,12 +691,9 @@ void broker_drain(struct broker_process *broker) {
   if (broker->draining) return;
   report_event(REPORT_INFO, "stopping", NULL);
   broker->draining = true;
-  status_set_stopping(broker->status);
   broker->drain_deadline_us = clock_monotonic_us() + broker->parts.config->drain_timeout_ms * 1000;
   cancellation_set_process_deadline(clock_monotonic_us() + COMPUTATION_GRACE_US);
-  broker_registry_leave(broker->parts.broker_registry);
-  listener_stop(broker->listener);
-  front_ends_drain(&broker->front_ends);
+  stop_serving(broker);
   ev_timer_init(&broker->drain_timer, on_drain_tick, 0., DRAIN_POLL_SECONDS);
   broker->drain_timer.data = broker;
   ev_timer_start(broker->parts.loop, &broker->drain_timer);

@@ -20,6 +20,9 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config)
  * loop. */
 void broker_drain(struct broker_process *broker);
 
+/* Whether the broker has stopped by itself, and must be started again. */
+bool broker_needs_restart(const struct broker_process *broker);
+
 /* Reloads the configuration. */
 void broker_reload(struct broker_process *broker);
 

@@ -48,8 +48,14 @@ static void on_reload_signal(struct ev_loop *loop, ev_signal *watcher, int event
   service_notify_ready(NULL);
 }
 
-static bool prepare_schema(const struct config *config, bool apply) {
-  char *problem = migrate_run(config->database, apply, config->migration_wait_ms);
+static bool prepare_schema(const struct config *config) {
+  bool is_command = config->action == CONFIG_MIGRATE;
+  char *problem =
+      migrate_run(&(struct migrate_options){.conninfo = config->database,
+                                            .applies = is_command || !config->no_migrate,
+                                            .compares_definitions = is_command,
+                                            .replaces_brokers = config->replace_brokers,
+                                            .wait_ms = config->migration_wait_ms});
   if (problem == NULL) return true;
   report_event(REPORT_ERROR, "the database cannot be used", "reason", problem, NULL);
   free(problem);
@@ -59,7 +65,7 @@ static bool prepare_schema(const struct config *config, bool apply) {
 static int run(struct config *config) {
   signal(SIGTERM, on_early_stop);
   signal(SIGINT, on_early_stop);
-  if (!prepare_schema(config, !config->no_migrate)) {
+  if (!prepare_schema(config)) {
     config_free(config);
     return EXIT_FAILURE;
   }
@@ -86,15 +92,16 @@ static int run(struct config *config) {
   /* A second signal during the final cleanup must not cause a failure exit status. */
   signal(SIGTERM, SIG_IGN);
   signal(SIGINT, SIG_IGN);
+  int status = broker_needs_restart(broker) ? EXIT_FAILURE : EXIT_SUCCESS;
   broker_close(broker);
   ev_loop_destroy(loop);
   report_write_repeats(true);
   report_event(REPORT_INFO, "stopped", NULL);
-  return EXIT_SUCCESS;
+  return status;
 }
 
 static int migrate(struct config *config) {
-  bool done = prepare_schema(config, true);
+  bool done = prepare_schema(config);
   config_free(config);
   return done ? EXIT_SUCCESS : EXIT_FAILURE;
 }

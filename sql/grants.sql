@@ -314,7 +314,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus.schedule, pgcursus.unschedule, pgcursus_internal.schedule_as, pgcursus_internal.unschedule_as
 '),
 -- Broker startup.
-('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.raise_sequences'),
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.raise_sequences, pgcursus_internal.damaged_objects'),
 
 ('pgcursus_reader', 'SELECT', 'TABLE', '
   pgcursus.topics, pgcursus.partitions, pgcursus.records, pgcursus.raw_records,

@@ -1,4 +1,4 @@
--- Begins the transaction of an installation or upgrade, after roles.sql and before the migrations.
+-- Begins the transaction of an installation or upgrade, after roles.sql and before lock.sql.
 
 DO $$
 DECLARE
@@ -11,40 +11,6 @@ BEGIN
                      ARRAY(SELECT c.oid FROM pg_class c WHERE c.relnamespace = ANY (_schemas)
                             UNION ALL
                            SELECT p.oid FROM pg_proc p WHERE p.pronamespace = ANY (_schemas))::text, true);
-END
-$$;
-
--- A broker calls the functions of its own version. The caller has set pgcursus.schema_version to the new one.
--- A frozen broker has lost its registration, but not its other sessions. Those of a stopped broker end in a moment.
-DO $$
-DECLARE
-  _brokers text;
-BEGIN
-  IF to_regprocedure('pgcursus_internal.live_broker_keys()') IS NULL THEN
-    RETURN;
-  END IF;
-  IF (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m) < current_setting('pgcursus.schema_version')::int THEN
-    -- From now on, a new session of a broker waits in check_log_epoch(), and then sees the new version.
-    LOCK TABLE pgcursus_internal.schema_migrations IN EXCLUSIVE MODE;
-    SELECT string_agg(b.broker_id, ', ' ORDER BY b.broker_id) INTO _brokers
-      FROM pgcursus_internal.broker_registrations b
-     WHERE b.lock_key = ANY (pgcursus_internal.live_broker_keys());
-    FOR _attempt IN 1 .. CASE WHEN _brokers IS NULL THEN 40 ELSE 0 END LOOP
-      PERFORM pg_stat_clear_snapshot();
-      -- The operator can change the application name, and the tag is visible only with pg_read_all_stats.
-      SELECT string_agg(format('session %s (%s)', a.pid, a.application_name), ', ' ORDER BY a.pid) INTO _brokers
-        FROM pg_stat_activity a
-       WHERE a.datname = current_database()
-         AND (a.application_name ~ '^pgcursus (?!worker$)' OR a.pid IN (SELECT s.pid FROM pgcursus_internal.broker_sessions() s))
-         AND has_function_privilege(a.usesysid, 'pgcursus_internal.register_broker'::regproc, 'EXECUTE');
-      EXIT WHEN _brokers IS NULL;
-      PERFORM pg_sleep(0.05);
-    END LOOP;
-  END IF;
-  IF _brokers IS NOT NULL THEN
-    RAISE EXCEPTION 'cannot upgrade the schema while brokers of an older version are running: %', _brokers
-      USING ERRCODE = 'object_in_use', HINT = 'Stop all brokers, and then start those of the new version.';
-  END IF;
 END
 $$;
 

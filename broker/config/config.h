@@ -142,6 +142,7 @@ struct config {
   struct config_address advertise;
   char *broker_id; /* "" = <advertised_host or host name>-<port> */
   bool no_migrate;
+  bool replace_brokers;
   int64_t migration_wait_ms;
   unsigned log_level;  /* enum report_level */
   unsigned log_format; /* enum report_format */

@@ -76,8 +76,11 @@ const struct config_setting config_settings[] = {
          "Unique ID of this broker in the cluster. If empty, it is derived from --advertised-host "
          "and the port. Alias: --node-id."),
     BOOLEAN(NULL, no_migrate, "false", "Do not apply schema migrations at startup."),
+    BOOLEAN(NULL, replace_brokers, "false",
+            "Upgrade the schema even if brokers of an older version are running, which then stop "
+            "serving. With --no-migrate, wait for that upgrade instead of exiting."),
     NUMBER(NULL, migration_wait_ms, "86400000", 0, MAX_MS,
-           "Maximum time to retry a migration that is blocked by other transactions' locks."),
+           "Maximum time to wait for the locks of a migration, or for another session to migrate."),
     CHOICE(log_level, "info", log_level_names,
            "Minimum severity to log: debug, info, warn or error."),
     CHOICE(log_format, "text", log_format_names, "Log format: text or json."),

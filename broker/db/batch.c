@@ -40,7 +40,7 @@ void db_batch_take_error(struct db_batch *batch, const PGresult *result) {
   memcpy(batch->failure_text + message_size, detail, detail_size);
   snprintf(batch->failure.sqlstate, sizeof batch->failure.sqlstate, "%.5s",
            sqlstate ? sqlstate : "00000");
-  batch->failure.fault = db_fault_of(batch->failure.sqlstate);
+  batch->failure.fault = db_fault_of_error(batch->failure.sqlstate, message);
   batch->failure.message = batch->failure_text;
   batch->failure.detail = batch->failure_text + message_size;
   batch->failure.call = batch->completed;

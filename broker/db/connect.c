@@ -17,6 +17,7 @@
 #include "db/schema_files.h"
 #include "db/server.h"
 #include "db/session_settings.h"
+#include "db/sqlstate.h"
 #include "db/timed_wait.h"
 
 char *db_one_line(const char *text) {
@@ -81,11 +82,22 @@ static bool run_tagged(const struct db_connect *connect, PGconn *pg, const char 
   return is_done;
 }
 
+/* The WITH query is never executed, but it locks the gate first, and its column exists only in this
+ * version of the schema (docs/internals/migrations.md#replacing-brokers). */
+static char *add_gate(const char *sql) {
+  if (strncmp(sql, "SET ", 4) == 0 || strstr(sql, "pgcursus") == NULL) return memory_copy_text(sql);
+  return memory_format("WITH gate AS (SELECT " DB_GATE_COLUMN
+                       "%d FROM pgcursus_internal.schema_gate) %s",
+                       schema_newest_version(), sql);
+}
+
 bool db_send_prepare(const struct db_connect *connect, PGconn *pg,
                      const struct db_statement *statement) {
   int parameters = 0;
   while (statement->types[parameters]) parameters++;
-  char *sql = db_tag_statement(connect, statement->sql);
+  char *gated = add_gate(statement->sql);
+  char *sql = db_tag_statement(connect, gated);
+  free(gated);
   bool is_sent = PQsendPrepare(pg, statement->name, sql, parameters, statement->types) == 1;
   free(sql);
   return is_sent;
@@ -268,6 +280,19 @@ static bool run_common_setup(const struct db_connect *connect, PGconn *pg,
   return run_sql(pg, sql, wait_limit);
 }
 
+/* Begins a log epoch if necessary, and checks the schema's version. */
+static bool check_database(struct db_connect *connect, PGconn *pg,
+                           const struct db_wait_limit *wait_limit) {
+  char *sql = db_tag_statement(connect, "SELECT pgcursus_internal.check_log_epoch()");
+  PGresult *result = PQsendQuery(pg, sql) == 1 ? db_last_result(pg, wait_limit) : NULL;
+  const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+  connect->is_schema_newer = state && strcmp(state, "55PC1") == 0;
+  bool is_usable = PQresultStatus(result) == PGRES_TUPLES_OK;
+  PQclear(result);
+  free(sql);
+  return is_usable;
+}
+
 static bool set_up(struct db_connect *connect, PGconn *pg, int lost_process) {
   if (PQsetnonblocking(pg, 1) != 0) return false;
   const struct db_wait_limit wait_limit = {
@@ -279,9 +304,7 @@ static bool set_up(struct db_connect *connect, PGconn *pg, int lost_process) {
   if (!run_common_setup(connect, pg, &wait_limit)) return false;
   connect->process = query_backend_pid(pg, &wait_limit);
   if (connect->process == 0) return false;
-  /* Checks the schema's version too. The tag then keeps migrations away (sql/prepare.sql). */
-  static const char check[] = "SELECT pgcursus_internal.check_log_epoch()";
-  if (is_primary && !run_tagged(connect, pg, check, &wait_limit)) return false;
+  if (is_primary && !check_database(connect, pg, &wait_limit)) return false;
   for (const char *const *sql = connect->setup; sql && *sql; sql++) {
     if (!run_tagged(connect, pg, *sql, &wait_limit)) return false;
   }

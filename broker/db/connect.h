@@ -25,7 +25,8 @@ struct db_connect {
   void *owner;
   PGconn *pg;
   char *error;
-  int process; /* backend PID */
+  bool is_schema_newer; /* the cause of `error` */
+  int process;          /* backend PID */
   /* For a standby, the primary at the time of connecting, so that a failover ends the session. */
   struct db_server_identity server;
 };
@@ -51,7 +52,8 @@ char *db_one_line(const char *text) __attribute__((returns_nonnull, warn_unused_
 char *db_tag_statement(const struct db_connect *connect, const char *sql)
     __attribute__((returns_nonnull, warn_unused_result));
 
-/* Sends the command that prepares a statement. Returns false if the connection is broken. */
+/* Sends the command that prepares a statement. One that uses the schema waits for a migration, and
+ * fails with DB_FAULT_OUTDATED after an upgrade. Returns false if the connection is broken. */
 bool db_send_prepare(const struct db_connect *connect, PGconn *pg,
                      const struct db_statement *statement) __attribute__((warn_unused_result));
 

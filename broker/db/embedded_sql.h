@@ -10,6 +10,7 @@
 
 extern const struct embedded_file embedded_roles;
 extern const struct embedded_file embedded_prepare;
+extern const struct embedded_file embedded_lock;
 
 extern const struct embedded_file embedded_migrations[];
 extern const size_t embedded_migration_count;
@@ -20,6 +21,7 @@ extern const size_t embedded_function_count;
 extern const struct embedded_file embedded_views[];
 extern const size_t embedded_view_count;
 
+extern const struct embedded_file embedded_finish;
 extern const struct embedded_file embedded_grants;
 
 /* All of the above as one script, for `pgcursusd migrate --print`; see tools/schema-script. */

@@ -29,6 +29,11 @@ const char *db_health_text(const struct db_health *health) {
   return health->reason[0] ? health->reason : "connecting";
 }
 
+void db_health_report_upgrade(struct db_health *health, const char *reason) {
+  if (health->on_schema_upgraded && !health->stopping)
+    health->on_schema_upgraded(health->owner, reason);
+}
+
 void db_health_report(struct db_health *health, bool was_ready, bool is_ready, const char *reason) {
   if (was_ready && !is_ready) health->ready--;
   if (!was_ready && is_ready) health->ready++;

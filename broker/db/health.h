@@ -18,6 +18,8 @@ struct db_health {
   /* Optional. Called whenever a connection is lost, because the next one may reach a new primary
    * that lacks unreplicated commits. */
   void (*on_loss)(void *owner);
+  /* Optional. Called whenever a new session finds a schema that is newer than this broker. */
+  void (*on_schema_upgraded)(void *owner, const char *reason);
   void *owner;
   char reason[240]; /* the last connection error; empty when healthy */
 };
@@ -27,6 +29,9 @@ void db_health_add_connection(struct db_health *health);
 
 /* Records a connection's transition from `was_ready` to `is_ready`. */
 void db_health_report(struct db_health *health, bool was_ready, bool is_ready, const char *reason);
+
+/* Records that a new session was rejected, because the schema is newer than this broker. */
+void db_health_report_upgrade(struct db_health *health, const char *reason);
 
 /* True if every required connection is ready. */
 bool db_health_is_ready(const struct db_health *health);

@@ -20,25 +20,26 @@
 #include "base/report.h"
 #include "base/service.h"
 #include "db/connect.h"
-#include "db/lock_wait.h"
 #include "db/schema_files.h"
 #include "db/server.h"
 #include "db/session_settings.h"
 #include "db/sqlstate.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, ERROR_SIZE = 2048, HOLDER_SIZE = 768, LOCK_POLL_MS = 200 };
+/* lock.sql holds a snapshot while it waits, so a longer wait takes several transactions. */
+enum { LOCK_ROUND_MS = 60000, RETRY_PAUSE_MS = 2000 };
 
 /* The migrator's advisory locks; see docs/internals/locking.md. */
 #define MIGRATION_LOCK "1885823843, 1"
 #define SEQUENCES_LOCK "1885823843, 3"
 
 struct migration {
+  const struct migrate_options *options;
   PGconn *pg;
-  bool apply;
+  bool was_connected;
   bool has_lock;          /* this connection holds MIGRATION_LOCK */
   bool has_lz4;           /* the server supports lz4 compression */
   int64_t deadline_us;    /* for lock waits; monotonic */
-  struct lock_wait wait;  /* tracks the sessions that block `pg` */
   char error[ERROR_SIZE]; /* empty if there is no error */
   char sqlstate[6];       /* empty if the error is not from PostgreSQL */
 };
@@ -49,7 +50,8 @@ struct history {
   bool owned;        /* ownership is as roles.sql would leave it */
   PGresult *applied; /* version, name, checksum by version; NULL unless `exists` */
   PGresult *files;   /* name, checksum; NULL unless `exists` */
-  PGresult *grants;  /* statements for missing privileges; NULL unless `exists` and `owned` */
+  PGresult *grants;  /* statements for missing privileges; NULL unless the files are current */
+  char *damage;      /* the first damaged objects; NULL if there are none, or the files differ */
 };
 
 static bool fail(struct migration *migration, const char *format, ...)
@@ -96,7 +98,7 @@ static bool fail_with(struct migration *migration, const char *what, const PGres
 /* Runs statements and discards their results. `sql` may be empty. `what` prefixes the error
  * message. */
 static bool execute(struct migration *migration, const char *sql, const char *what) {
-  PGresult *result = lock_wait_execute(&migration->wait, sql);
+  PGresult *result = PQexec(migration->pg, sql);
   ExecStatusType status = PQresultStatus(result);
   if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK && status != PGRES_EMPTY_QUERY) {
     fail_with(migration, what, result);
@@ -128,6 +130,7 @@ static void history_release(struct history *history) {
   PQclear(history->applied);
   PQclear(history->files);
   PQclear(history->grants);
+  free(history->damage);
   *history = (struct history){0};
 }
 
@@ -197,7 +200,6 @@ static bool history_read(struct migration *migration, struct history *history) {
   }
   history->files = query(
       migration, "SELECT name, checksum FROM pgcursus_internal.schema_files ORDER BY name", what);
-  if (history->owned) history->grants = query(migration, embedded_grants.text, what);
   return migration->error[0] == '\0';
 }
 
@@ -272,17 +274,42 @@ static const char *different_file(const struct history *history) {
   return (size_t)PQntuples(history->files) == schema_current_count() ? NULL : "schema_files";
 }
 
+/* The comparison fails if its own functions are damaged. */
+static char *find_damage(const struct migration *migration) {
+  const char *compares = migration->options->compares_definitions ? "true" : "false";
+  PGresult *found =
+      PQexecParams(migration->pg,
+                   "SELECT string_agg(format('%s %s is %s', kind, name, problem), '; ')"
+                   "  FROM (SELECT * FROM pgcursus_internal.damaged_objects($1) LIMIT 5) d",
+                   1, NULL, &compares, NULL, NULL, 0);
+  char *damage = NULL;
+  if (PQresultStatus(found) != PGRES_TUPLES_OK) {
+    damage = db_one_line(PQerrorMessage(migration->pg));
+  } else if (!PQgetisnull(found, 0, 0)) {
+    damage = memory_copy_text(PQgetvalue(found, 0, 0));
+  }
+  PQclear(found);
+  return damage;
+}
+
 /* ---------------------------------------------------------------- applying */
 
-static bool begin(struct migration *migration, const char *limit) {
-  return execute(migration, "BEGIN", "could not begin a transaction") &&
-         execute(migration, limit, "could not begin a transaction");
+/* Other sessions queue behind a statement that waits for a lock. */
+static bool begin(struct migration *migration) {
+  return execute(migration, "BEGIN; SET LOCAL lock_timeout = '200ms'",
+                 "could not begin a transaction");
+}
+
+static void roll_back(struct migration *migration) {
+  if (PQtransactionStatus(migration->pg) != PQTRANS_IDLE)
+    PQclear(PQexec(migration->pg, "ROLLBACK"));
+  migration->error[0] = migration->sqlstate[0] = '\0';
 }
 
 /* Roles are cluster-wide, and another installation may be creating the same ones. A separate, short
  * transaction keeps it from waiting for the whole migration. */
-static bool apply_roles(struct migration *migration, const char *limit) {
-  return begin(migration, limit) && execute(migration, embedded_roles.text, embedded_roles.name) &&
+static bool apply_roles(struct migration *migration) {
+  return begin(migration) && execute(migration, embedded_roles.text, embedded_roles.name) &&
          execute(migration, "COMMIT", embedded_roles.name);
 }
 
@@ -341,24 +368,25 @@ static bool is_view(const struct embedded_file *file) {
   return strncmp(file->name, "views/", 6) == 0;
 }
 
-/* Replacing a view waits for its readers, such as pg_dump, so unchanged views are skipped. */
-static bool apply_views(struct migration *migration, const struct history *history, bool all) {
+/* The last of embedded_views has the comments. */
+static bool apply_files(struct migration *migration, bool with_views) {
+  if (!apply_functions(migration)) return false;
   for (size_t i = 0; i < embedded_view_count; i++) {
     const struct embedded_file *file = &embedded_views[i];
-    if (is_view(file) && !all && file_is_applied(history, file)) continue;
+    if (is_view(file) && !with_views) continue;
     if (!execute_file(migration, file)) return false;
   }
-  return true;
+  return execute_file(migration, &embedded_finish);
 }
 
-static bool apply_files(struct migration *migration, const struct history *history,
-                        bool all_views) {
-  static const char what[] = "could not replace functions and views";
-  char *applied = schema_current_history();
-  bool done = execute(migration, "SET LOCAL check_function_bodies = off", what) &&
-              apply_functions(migration) && apply_views(migration, history, all_views) &&
-              execute(migration, applied, what);
-  free(applied);
+/* Replaces the functions and views that lock.sql has chosen. */
+static bool apply_chosen_files(struct migration *migration) {
+  PGresult *choice = query(migration, "SHOW pgcursus.replaces", embedded_lock.name);
+  if (choice == NULL) return false;
+  const char *replaces = PQgetvalue(choice, 0, 0);
+  bool done = strcmp(replaces, "nothing") == 0 ||
+              apply_files(migration, strcmp(replaces, "everything") == 0);
+  PQclear(choice);
   return done;
 }
 
@@ -404,15 +432,25 @@ static bool is_missing(const struct history *history, const struct embedded_file
   return !history->exists || !migration_is_applied(history, file);
 }
 
+/* Sets the arguments of lock.sql and finish.sql for the transaction. */
+static bool set_arguments(struct migration *migration) {
+  int64_t wait_ms = (migration->deadline_us - clock_monotonic_us()) / 1000;
+  char *checksums = schema_current_checksums();
+  char *sql = memory_format(
+      "SET LOCAL check_function_bodies = off; SET LOCAL pgcursus.schema_version = %d;"
+      "SET LOCAL pgcursus.replace_brokers = %s; SET LOCAL pgcursus.migration_wait_ms = %lld;"
+      "SET LOCAL pgcursus.schema_files = '%s'",
+      schema_newest_version(), migration->options->replaces_brokers ? "on" : "off",
+      (long long)(wait_ms < LOCK_ROUND_MS ? wait_ms : LOCK_ROUND_MS), checksums);
+  bool done = execute(migration, sql, embedded_lock.name);
+  free(sql);
+  free(checksums);
+  return done;
+}
+
 /* Creates all objects as the schema's owner. The files qualify every name with the schema. */
 static bool apply_all(struct migration *migration, struct history *history) {
-  const char *limit = lock_wait_limit(&migration->wait);
-  char version[64];
-  snprintf(version, sizeof version, "SET LOCAL pgcursus.schema_version = %d",
-           schema_newest_version());
-  lock_wait_release(&migration->wait);
-  if (!apply_roles(migration, limit) || !begin(migration, limit) ||
-      !execute(migration, version, embedded_prepare.name) ||
+  if (!apply_roles(migration) || !begin(migration) || !set_arguments(migration) ||
       !execute_file(migration, &embedded_prepare)) {
     return false;
   }
@@ -421,16 +459,17 @@ static bool apply_all(struct migration *migration, struct history *history) {
       (!history_read(migration, history) || !check_history(migration, history))) {
     return false;
   }
+  service_notify_waiting("migrating the database");
+  if (!execute_file(migration, &embedded_lock)) return false;
   unsigned missing = 0;
   for (size_t i = 0; i < embedded_migration_count; i++) {
     if (!is_missing(history, &embedded_migrations[i])) continue;
     if (!apply_migration(migration, &embedded_migrations[i])) return false;
     missing++;
   }
-  if ((missing || different_file(history)) && !apply_files(migration, history, missing > 0)) {
-    return false;
-  }
-  if (!apply_grants(migration, !history->exists) ||
+  bool are_files_applied =
+      missing > 0 ? apply_files(migration, true) : apply_chosen_files(migration);
+  if (!are_files_applied || !apply_grants(migration, !history->exists) ||
       !execute(migration, "COMMIT", "could not commit the schema upgrade")) {
     return false;
   }
@@ -458,7 +497,8 @@ static PGconn *open_connection(struct migration *migration, const char *conninfo
   return NULL;
 }
 
-static bool pin_settings(struct migration *migration, PGconn *pg) {
+static bool pin_settings(struct migration *migration) {
+  PGconn *pg = migration->pg;
   PGresult *result = PQexec(pg, session_settings_sql);
   if (PQresultStatus(result) != PGRES_COMMAND_OK) {
     const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
@@ -470,8 +510,8 @@ static bool pin_settings(struct migration *migration, PGconn *pg) {
   return migration->error[0] == '\0';
 }
 
-static bool open_connections(struct migration *migration, const char *conninfo) {
-  migration->pg = migration->wait.session = open_connection(migration, conninfo);
+static bool open_session(struct migration *migration) {
+  migration->pg = open_connection(migration, migration->options->conninfo);
   if (migration->pg == NULL) return false;
   char *problem = server_find_problem(migration->pg);
   if (problem) {
@@ -480,21 +520,21 @@ static bool open_connections(struct migration *migration, const char *conninfo) 
     return false;
   }
   PQsetNoticeReceiver(migration->pg, log_notice, migration);
-  if (!pin_settings(migration, migration->pg)) return false;
-  PGresult *process =
+  if (!pin_settings(migration)) return false;
+  /* Ends the statement of a killed migrator. A server on Windows rejects this setting. */
+  PQclear(PQexec(migration->pg, "SET client_connection_check_interval = '500ms'"));
+  PGresult *lz4 =
       query(migration,
             "SET lock_timeout = '60s'; SET client_min_messages = notice;"
             /* Terminate the session of a frozen migrator, which releases its locks. */
             "SET idle_session_timeout = '10s'; SET idle_in_transaction_session_timeout = '10s';"
-            "SELECT pg_backend_pid(), 'lz4' = ANY (enumvals)"
+            "SELECT 'lz4' = ANY (enumvals)"
             "  FROM pg_settings WHERE name = 'default_toast_compression'",
             "could not configure the connection");
-  if (process) {
-    migration->wait.process = atoi(PQgetvalue(process, 0, 0));
-    migration->has_lz4 = PQgetvalue(process, 0, 1)[0] == 't';
-  }
-  PQclear(process);
-  return process != NULL;
+  migration->was_connected = lz4 != NULL;
+  migration->has_lz4 = lz4 && PQgetvalue(lz4, 0, 0)[0] == 't';
+  PQclear(lz4);
+  return migration->was_connected;
 }
 
 /* Describes a holder of one of the migrator's locks. The schema may be missing or outdated, so this
@@ -549,14 +589,17 @@ static bool acquire_lock(struct migration *migration) {
   }
 }
 
-/* After a failure caused by a lock, waits for the blockers. Returns whether to retry. */
+/* After a failure caused by a lock, pauses. Returns whether to retry. */
 static bool should_retry(struct migration *migration) {
-  if (!lock_wait_was_blocked(migration->sqlstate)) return false;
-  PQclear(PQexec(migration->pg, "ROLLBACK"));
-  service_notify_waiting("waiting for a transaction that blocks the schema upgrade");
-  lock_wait_pause(&migration->wait, migration->deadline_us);
+  if (!db_fault_is_conflict(db_fault_of(migration->sqlstate))) return false;
   if (clock_monotonic_us() >= migration->deadline_us) return false;
-  migration->error[0] = migration->sqlstate[0] = '\0';
+  migration->error[strcspn(migration->error, "\n")] = '\0';
+  report_event(REPORT_WARN,
+               "schema migration is blocked by another transaction; running brokers are unaffected",
+               "reason", migration->error, NULL);
+  roll_back(migration);
+  service_notify_waiting("waiting for a transaction that blocks the schema upgrade");
+  poll(NULL, 0, RETRY_PAUSE_MS);
   return true;
 }
 
@@ -594,31 +637,82 @@ static bool reject_outdated(struct migration *migration, const struct history *h
               find_required_grant(history->grants), hint);
 }
 
-static bool bring_up_to_date(struct migration *migration, const char *conninfo,
-                             struct history *history) {
+/* Waits until another session has upgraded the schema, or until the deadline. */
+static bool await_upgrade(struct migration *migration) {
+  static const char message[] = "waiting for `pgcursusd migrate` to upgrade the schema";
+  report_event(REPORT_INFO, message, NULL);
+  while (clock_monotonic_us() < migration->deadline_us) {
+    service_notify_waiting(message);
+    PGresult *version =
+        query(migration, "SELECT max(version) FROM pgcursus_internal.schema_migrations",
+              "could not read the schema version");
+    if (version == NULL) return false;
+    bool is_upgraded = atoi(PQgetvalue(version, 0, 0)) >= schema_newest_version();
+    PQclear(version);
+    if (is_upgraded) break;
+    poll(NULL, 0, LOCK_POLL_MS);
+  }
+  return true;
+}
+
+static bool is_older(const struct history *history) {
+  int count = PQntuples(history->applied);
+  return count > 0 && atoi(PQgetvalue(history->applied, count - 1, 0)) < schema_newest_version();
+}
+
+static bool inspect(struct migration *migration, struct history *history) {
+  if (!history_read(migration, history) || !check_history(migration, history)) return false;
+  /* Another session may be upgrading an older schema, which could fail these queries of the
+   * catalog. */
+  if (!history->exists || !history->owned || next_migration(history) || different_file(history))
+    return true;
+  history->grants = query(migration, embedded_grants.text, "could not read the privileges");
+  if (history->grants == NULL) return false;
+  history->damage = find_damage(migration);
+  return true;
+}
+
+static void report_damage(const struct history *history, const char *hint) {
+  if (history->damage == NULL) return;
+  report_event(REPORT_WARN, "functions or views of pgcursus differ from those that were installed",
+               "reason", history->damage, "hint", hint, NULL);
+}
+
+static bool check_schema(struct migration *migration, struct history *history) {
+  if (!inspect(migration, history)) return false;
+  if (migration->options->replaces_brokers && is_older(history)) {
+    if (!await_upgrade(migration) || !inspect(migration, history)) return false;
+  }
+  report_damage(history, "Run `pgcursusd migrate` as the owner of the schema.");
+  return is_usable(history) ? accept_surplus(history) : reject_outdated(migration, history);
+}
+
+static bool is_complete(const struct history *history) {
+  return is_usable(history) && PQntuples(history->grants) == 0 && history->damage == NULL;
+}
+
+static bool update_schema(struct migration *migration, struct history *history) {
+  if (!inspect(migration, history)) return false;
+  if (!is_complete(history) && !migration->has_lock) {
+    /* The previous holder of the lock may have changed the schema. */
+    if (!acquire_lock(migration) || !inspect(migration, history)) return false;
+  }
+  if (is_complete(history)) return true;
+  report_damage(history, "They are replaced now, if this role may change the schema.");
+  bool is_optional =
+      is_usable(history) && !(history->damage && migration->options->compares_definitions);
+  if (apply_all(migration, history)) return true;
+  if (!is_optional || strcmp(migration->sqlstate, "42501") != 0)
+    return false; /* insufficient_privilege */
+  roll_back(migration);
+  return accept_surplus(history);
+}
+
+static bool bring_up_to_date(struct migration *migration, struct history *history) {
   for (;;) {
-    if (!history_read(migration, history) || !check_history(migration, history)) return false;
-    bool was_usable = is_usable(history);
-    if (was_usable && PQntuples(history->grants) == 0) return true;
-    if (!migration->apply)
-      return was_usable ? accept_surplus(history) : reject_outdated(migration, history);
-    if (!migration->has_lock) {
-      /* Read the history again: the previous lock holder may have changed it. */
-      if (!acquire_lock(migration)) return false;
-      continue;
-    }
-    if (migration->wait.observer == NULL) {
-      migration->wait.observer = open_connection(migration, conninfo);
-      if (migration->wait.observer == NULL) return false;
-      if (!pin_settings(migration, migration->wait.observer)) return false;
-    }
-    if (apply_all(migration, history)) return true;
-    if (was_usable && strcmp(migration->sqlstate, "42501") == 0) { /* insufficient_privilege */
-      PQclear(PQexec(migration->pg, "ROLLBACK"));
-      migration->error[0] = migration->sqlstate[0] = '\0';
-      return accept_surplus(history);
-    }
-    if (!should_retry(migration)) return false;
+    bool done = migration->options->applies ? update_schema(migration, history)
+                                            : check_schema(migration, history);
+    if (done || !should_retry(migration)) return done;
   }
 }
 
@@ -641,29 +735,26 @@ static bool raise_sequences(struct migration *migration) {
 }
 
 /* One attempt of migrate_run(). Sets `was_lost` if an established connection was lost. */
-static char *migrate_once(const char *conninfo, bool apply, int64_t wait_ms, bool *was_lost) {
-  struct migration migration = {.apply = apply,
-                                .deadline_us = clock_monotonic_us() + wait_ms * 1000};
+static char *migrate_once(const struct migrate_options *options, bool *was_lost) {
+  struct migration migration = {.options = options,
+                                .deadline_us = clock_monotonic_us() + options->wait_ms * 1000};
   struct history history = {0};
-  bool done = open_connections(&migration, conninfo) &&
-              bring_up_to_date(&migration, conninfo, &history) &&
-              (!apply || raise_sequences(&migration));
+  bool done = open_session(&migration) && bring_up_to_date(&migration, &history) &&
+              (!options->applies || raise_sequences(&migration));
   if (done) server_warn_unsafe_settings(migration.pg);
-  *was_lost = !done && migration.wait.process && PQstatus(migration.pg) == CONNECTION_BAD;
+  *was_lost = !done && migration.was_connected && PQstatus(migration.pg) == CONNECTION_BAD;
   history_release(&history);
-  lock_wait_release(&migration.wait);
-  PQfinish(migration.wait.observer);
   PQfinish(migration.pg);
   return done ? NULL : memory_copy_text(migration.error);
 }
 
 /* Retries once after a lost connection, since a timeout terminates the session of a process that
  * was frozen. */
-char *migrate_run(const char *conninfo, bool apply, int64_t wait_ms) {
+char *migrate_run(const struct migrate_options *options) {
   bool was_lost;
-  char *error = migrate_once(conninfo, apply, wait_ms, &was_lost);
+  char *error = migrate_once(options, &was_lost);
   if (!was_lost) return error;
   report_event(REPORT_WARN, "connection lost during migration; retrying", "reason", error, NULL);
   free(error);
-  return migrate_once(conninfo, apply, wait_ms, &was_lost);
+  return migrate_once(options, &was_lost);
 }

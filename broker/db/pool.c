@@ -549,6 +549,13 @@ struct db_pool *db_pool_open(const struct database *database, unsigned max_sessi
   return pool;
 }
 
+void db_pool_drop_kept_sessions(struct db_pool *pool, const char *reason) {
+  const struct db_slot *slot;
+  DL_FOREACH(pool->slots, slot) {
+    if (!slot_is_shared(slot)) db_session_drop(slot->session, reason);
+  }
+}
+
 void db_pool_stop(struct db_pool *pool) {
   pool->is_stopped = true;
   deferred_stop(&pool->deferred);

@@ -29,6 +29,9 @@ struct db_pool *db_pool_open(const struct database *database, unsigned max_sessi
                              int64_t idle_timeout_ms)
     __attribute__((returns_nonnull, warn_unused_result));
 
+/* Reconnects the kept sessions, which releases their advisory locks for other brokers. */
+void db_pool_drop_kept_sessions(struct db_pool *pool, const char *reason);
+
 /* Stops opening and lending sessions. Call before stopping the database's workers. */
 void db_pool_stop(struct db_pool *pool);
 

@@ -36,17 +36,14 @@ const struct embedded_file *schema_current_file(size_t index) {
   return index < embedded_view_count ? &embedded_views[index] : &embedded_grants;
 }
 
-char *schema_current_history(void) {
-  struct buffer sql = {0};
-  buffer_append_text(&sql,
-                     "DELETE FROM pgcursus_internal.schema_files;\n"
-                     "INSERT INTO pgcursus_internal.schema_files (name, checksum) VALUES");
+char *schema_current_checksums(void) {
+  struct buffer json = {0};
   for (size_t i = 0; i < schema_current_count(); i++) {
     const struct embedded_file *file = schema_current_file(i);
     char checksum[SCHEMA_CHECKSUM_SIZE];
     schema_file_checksum(file, checksum);
-    buffer_append_format(&sql, "%s\n  ('%s', '%s')", i ? "," : "", file->name, checksum);
+    buffer_append_format(&json, "%s\"%s\": \"%s\"", i ? ", " : "{", file->name, checksum);
   }
-  buffer_append(&sql, ";", sizeof ";");
-  return (char *)sql.data;
+  buffer_append(&json, "}", sizeof "}");
+  return (char *)json.data;
 }

@@ -33,8 +33,7 @@ int schema_newest_version(void);
 size_t schema_current_count(void);
 const struct embedded_file *schema_current_file(size_t index);
 
-/* Returns the statements that record the declarative files as applied. The caller frees the
- * string. */
-char *schema_current_history(void);
+/* Returns their checksums by name, as a JSON object. The caller frees it. */
+char *schema_current_checksums(void);
 
 #endif

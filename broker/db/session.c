@@ -539,6 +539,8 @@ static void connect_done(struct db_connect *connect) {
   session->is_connecting = false;
   if (connect->pg == NULL) {
     set_state(session, DB_DOWN);
+    if (connect->is_schema_newer)
+      db_health_report_upgrade(options->database->health, connect->error);
     options->on_state(options->owner, false, connect->error);
     free(connect->error);
     return;
@@ -626,6 +628,11 @@ static void lose_session(struct db_session *session, const char *reason) {
   free(text);
   start_connecting(session, lost);
   options->on_progress(options->owner);
+}
+
+void db_session_drop(struct db_session *session, const char *reason) {
+  assert(!session->dispatching);
+  if (session->state == DB_READY) lose_session(session, reason);
 }
 
 struct db_session *db_session_create(const struct db_session_options *options) {

@@ -38,6 +38,9 @@ struct db_session *db_session_create(const struct db_session_options *options)
 bool db_session_needs_connect(const struct db_session *session);
 void db_session_connect(struct db_session *session);
 
+/* Treats an established connection as lost. Not for the session's own callbacks. */
+void db_session_drop(struct db_session *session, const char *reason);
+
 enum db_connection_state db_session_state(const struct db_session *session);
 bool db_session_can_send(const struct db_session *session);
 unsigned db_session_in_flight(const struct db_session *session, const struct db_sender *sender);

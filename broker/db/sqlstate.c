@@ -38,3 +38,9 @@ enum db_fault db_fault_of(const char *sqlstate) {
   }
   return DB_FAULT_PERMANENT;
 }
+
+enum db_fault db_fault_of_error(const char *sqlstate, const char *message) {
+  bool is_undefined_column = strcmp(sqlstate, "42703") == 0;
+  if (is_undefined_column && strstr(message, DB_GATE_COLUMN)) return DB_FAULT_OUTDATED;
+  return db_fault_of(sqlstate);
+}

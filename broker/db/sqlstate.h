@@ -25,6 +25,12 @@ bool db_is_cancelled_wait(const PGresult *notice);
 /* Returns DB_FAULT_PERMANENT for an unlisted SQLSTATE. */
 enum db_fault db_fault_of(const char *sqlstate);
 
+/* The column of the gate, without the schema version; see db_send_prepare(). */
+#define DB_GATE_COLUMN "schema_gate.version_"
+
+/* As db_fault_of(), for the error of a prepared statement. */
+enum db_fault db_fault_of_error(const char *sqlstate, const char *message);
+
 /* True if another transaction caused the error, so that a prompt retry is appropriate. */
 static inline bool db_fault_is_conflict(enum db_fault fault) {
   return fault == DB_FAULT_CONFLICT || fault == DB_FAULT_BUSY;

@@ -4,6 +4,7 @@ A restore is not among them: it happens between two rounds, so combined.py has i
 """
 
 import contextlib
+import subprocess
 import time
 
 from combined_cluster import REQUEST_TIMEOUT, TIMEOUT
@@ -212,7 +213,15 @@ def failover(round, random):
     round.coverage["failovers"] += 1
 
 
+def migration(round, random):
+    """The repair of a view takes the locks of an upgrade, and replaces all functions and views."""
+    dsn = round.cluster.primary.dsn
+    round.cluster.query("DROP VIEW pgcursus.help")
+    subprocess.run([harness.BROKER, "migrate", "--database", dsn], check=True, capture_output=True, timeout=3 * TIMEOUT)
+    round.coverage["migrations"] += 1
+
+
 FAULTS = {
     fault.__name__: fault
-    for fault in (kill, pause, freeze, disconnect, slow_commits, crash, power_loss, outage, failover)
+    for fault in (kill, pause, freeze, disconnect, slow_commits, crash, power_loss, outage, failover, migration)
 }

@@ -124,7 +124,7 @@ ROW_COUNTS = """
       FROM pg_class c
      WHERE c.relnamespace = 'pgcursus_internal'::regnamespace AND c.relkind = 'r'
        AND c.relname NOT IN ('schema_files', 'schema_migrations', 'limit_locks', 'log_epochs', 'audit_events',
-                             'remote_owner_tokens', 'producers')
+                             'remote_owner_tokens', 'producers', 'schema_objects')
      UNION ALL  -- an expired transactional ID keeps its epoch, and each start of Kafka Streams uses a new one
     SELECT 'producers', count(*), false FROM pgcursus_internal.unexpired_producers()"""
 

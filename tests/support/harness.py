@@ -320,12 +320,23 @@ class Broker:
     """One broker process. Settings are keyword arguments, such as client_request_timeout_ms=500.
 
     A setting that is None keeps the broker's default. `descriptors` limits the number of open files,
-    `movable_clock` enables advance_clock(), and `environment` has further environment variables.
+    `movable_clock` enables advance_clock(), and `environment` has further environment variables. `program` is the
+    broker of another release.
     """
 
-    def __init__(self, dsn, log_path, wait=True, descriptors=None, movable_clock=False, environment=None, **settings):
+    def __init__(
+        self,
+        dsn,
+        log_path,
+        wait=True,
+        descriptors=None,
+        movable_clock=False,
+        environment=None,
+        program=None,
+        **settings,
+    ):
         self.dsn, self.log_path = dsn, pathlib.Path(log_path)
-        command = [BROKER, "--database", dsn]
+        command = [program or BROKER, "--database", dsn]
         defaults = {"http": "127.0.0.1:0", "log_format": "json"}
         if limit := os.environ.get("PGCURSUS_TEST_DATABASE_CONNECTIONS"):
             defaults["max_database_connections"] = limit

@@ -256,7 +256,7 @@ def populate(broker):
     }
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
     without_a_broker = {"stand_in_leases", "stand_in_tasks"}
-    may_be_empty = transient | after_replication_events | without_a_broker
+    may_be_empty = transient | after_replication_events | without_a_broker | {"schema_gate"}
     wait_until(lambda: empty_tables(broker.dsn) <= may_be_empty, what="rows in every table")
     broker.kill()
     sql(

@@ -27,6 +27,9 @@ from ._schema import install_schema
 from ._slot import EXIT_SECONDS, SLOT_VARIABLE
 from ._worker import Worker
 
+# Whatever the role's defaults are, setup must be able to wait for another one, and then see its changes.
+SETUP_SETTINGS = """SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+                    SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = '10min'"""
 DATABASE_HELP = "a connection string, a URL, or MODULE:FUNCTION (DATABASE_URL, or else libpq's variables)"
 DATABASE_HINT = "Hint: Set DATABASE_URL or pass --database, for example postgresql://localhost/shop."
 
@@ -124,9 +127,16 @@ def open_database(option: str | None) -> psycopg.Connection[Any]:
     return db
 
 
+def print_warning(notice: psycopg.errors.Diagnostic) -> None:
+    if notice.severity_nonlocalized == "WARNING":
+        print(notice.message_primary, file=sys.stderr)
+
+
 def set_up(queues: list[Queue], database: str | None) -> None:
     try:
         with open_database(database) as db, db.transaction():
+            db.add_notice_handler(print_warning)
+            db.execute(SETUP_SETTINGS)
             changes = install_schema(db)
             changes += store_all(db, queues)
     except Exception as error:

@@ -10,6 +10,7 @@ import json
 from typing import TYPE_CHECKING
 
 from ._database import Call, Database, Duration, Row, interval, query, seconds
+from ._schema import AWAIT_OTHERS
 
 if TYPE_CHECKING:
     from ._queue import Queue
@@ -191,6 +192,7 @@ def store(db: Database, queue: Queue) -> list[str]:
 
 def store_all(db: Database, queues: list[Queue]) -> list[str]:
     """Also reports the schedules of other queues. Those may have been removed from the code, or be another program's."""
+    query(db, AWAIT_OTHERS)
     lines = [line for queue in queues for line in queue.create(db)]
     prefixes = tuple(queue._schedule_prefix for queue in queues)
     for (name,) in query(db, PYTHON_SCHEDULES):

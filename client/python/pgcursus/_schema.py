@@ -15,6 +15,11 @@ INSTALLED = """
       FROM pg_catalog.pg_class c
       JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
      WHERE n.nspname = 'pgcursus_internal' AND c.relname = 'applied_migrations'"""
+# Waits for other deployments. It comes first, because reading that view would block their upgrade; see docs/internals/locking.md.
+AWAIT_OTHERS = "SELECT pg_catalog.pg_advisory_xact_lock(1885823843, 1)::text"
+CAN_COMPARE = """SELECT pg_catalog.to_regproc('pgcursus_internal.damaged_objects') IS NOT NULL
+                    AND pg_catalog.to_regproc('pgcursus_internal.catalog_objects') IS NOT NULL"""
+DAMAGED = "SELECT kind, name, problem FROM pgcursus_internal.damaged_objects(true)"
 
 
 def has_schema(db: Database) -> bool:
@@ -51,6 +56,16 @@ def packaged_migration() -> int:
     return last_migration(packaged_script() or "")
 
 
+def repair(db: Database, script: str) -> list[str]:
+    """Restores functions and views, and the roles and privileges of a restored or copied database."""
+    [(can_compare,)] = query(db, CAN_COMPARE)
+    changes = ["replaced all functions and views"]
+    if can_compare:
+        changes = [f"replaced {kind} {name}, which was {problem}" for kind, name, problem in query(db, DAMAGED)]
+    query(db, script)
+    return changes
+
+
 def install_schema(db: Database) -> list[str]:
     """Installs the SQL schema, or upgrades an older one. Either needs its owner, or the owner of the database.
 
@@ -62,14 +77,13 @@ def install_schema(db: Database) -> list[str]:
         return []
     if script is None:
         raise FileNotFoundError("the package pgcursus has no schema.sql: install it with pip")
+    query(db, AWAIT_OTHERS)
     installed = Installation.of(query(db, INSTALLED))
     packaged = packaged_migration()
     if installed.migration > packaged:
         return [f"kept the schema, whose migration {installed.migration} is newer than the package's {packaged}"]
     if installed.migration == packaged:
-        if installed.is_owner:
-            query(db, script)  # repairs a restored or copied database
-        return []
+        return repair(db, script) if installed.is_owner else []
     query(db, script)
     if installed.migration == 0:
         return ["installed the schemas pgcursus and pgcursus_internal"]

@@ -13,7 +13,13 @@ import time
 from datetime import timedelta
 
 import psycopg
-from psycopg.errors import InvalidSchemaName, ObjectNotInPrerequisiteState, UndefinedFunction, UndefinedObject
+from psycopg.errors import (
+    InvalidSchemaName,
+    LockNotAvailable,
+    ObjectNotInPrerequisiteState,
+    UndefinedFunction,
+    UndefinedObject,
+)
 
 from ._connection import Connector, ThreadedConnection, Unavailable
 from ._database import Call, Row
@@ -385,6 +391,8 @@ class Worker:
         problem = "the record no longer exists"
         try:
             [(job.payload,)] = await self._db.query(Call(PAYLOAD, [job.group, job.topic, job.id]))
+        except LockNotAvailable:  # a migration is running; the lease bounds the wait
+            return
         except (psycopg.Error, Unavailable, MemoryError) as error:
             problem = str(error) or type(error).__name__
         if job.payload is not None:
@@ -438,7 +446,8 @@ class Worker:
                 message += f"\n{SETUP_HINT}"
             log.error('could not take jobs from queue "%s": %s', queue.name, message)
             self._unread.add(queue)
-            self._pause(queue)
+            if len(self._queues) > 1 or not isinstance(error, LockNotAvailable):  # a migration's lock is brief
+                self._pause(queue)
             return False
         self._accept(queue, rows)
         return bool(rows)

@@ -1,10 +1,15 @@
 """pgcursus.sql in a database that already has the schema (docs/operations/deployment.md#schema-ownership)."""
 
+import concurrent.futures
+import re
+import subprocess
+
 import psycopg
 import pytest
 
+import cli_command
 import populated
-from harness import BUILD, dsn_with, migrate, sql
+from harness import BUILD, dsn_with, migrate, sql, wait_for_database, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -43,6 +48,66 @@ def test_a_changed_function_is_replaced(shop):
     sql(shop, "DROP FUNCTION pgcursus.version; DELETE FROM pgcursus_internal.schema_files WHERE name ~ '/version.sql'")
     run_script(shop, "shop")
     assert sql(shop, "SELECT pgcursus.version() IS NOT NULL") == [["t"]]
+
+
+DAMAGES = {
+    "DROP FUNCTION pgcursus.take": "function pgcursus.take(",
+    "DROP FUNCTION pgcursus_internal.key_floor CASCADE": "function pgcursus_internal.key_floor(",
+    "ALTER FUNCTION pgcursus_internal.listen_as RESET search_path": "function pgcursus_internal.listen_as(",
+    "CREATE OR REPLACE FUNCTION pgcursus.relay_status() RETURNS text RETURN 'x'": "function pgcursus.relay_status()",
+    "DROP VIEW pgcursus.queues": "view pgcursus.queues is missing",
+    "ALTER VIEW pgcursus.kv RESET (security_barrier)": "view pgcursus.kv is changed",
+}
+
+
+def definitions(dsn):
+    dump = subprocess.check_output(["pg_dump", "--schema-only", dsn], text=True)
+    return sorted(line for line in dump.splitlines() if "restrict " not in line)  # \restrict has a random key
+
+
+@pytest.mark.parametrize("repair", [migrate, lambda dsn: run_script(dsn, "postgres")], ids=["migrate", "script"])
+def test_damaged_functions_and_views_are_reported_and_restored_beside_a_broker(database, start_broker, repair):
+    broker = start_broker(database)
+    before = definitions(database)
+    sql(database, ";".join(DAMAGES))
+    report = cli_command.run(broker, "doctor", "--json")[1]
+    assert [finding for finding in DAMAGES.values() if finding not in report] == []
+    repair(database)
+    assert definitions(database) == before
+    sql(database, "DROP FUNCTION pgcursus_internal.catalog_objects")
+    repair(database)
+    wait_for_database(broker)
+    report = cli_command.run(broker, "doctor", "--json")[1]
+    assert "fsync" in report and "schema_damaged" not in report and "incomplete" not in report
+
+
+def test_a_restored_dump_is_not_damaged(database, empty_database):
+    sql(empty_database, subprocess.check_output(["pg_dump", database], text=True))
+    assert sql(empty_database, "SELECT * FROM pgcursus_internal.damaged_objects(true)") == []
+
+
+def test_a_rewritten_script_changes_nothing(empty_database):
+    rewrites = [(r" \? ", " $1 "), ("%", "%%"), ("\n", "\r\n"), (r"(?m)^--.*\n", ""), (r"\\\\", r"\\")]
+    for pattern, replacement in rewrites:
+        with psycopg.connect(empty_database) as connection, pytest.raises(psycopg.Error, match="changed on its way"):
+            connection.execute(re.sub(pattern, replacement, SCRIPT.read_text()))
+
+
+def test_a_script_waits_for_another_that_has_not_committed(empty_database):
+    has_waited = "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND waitstart < now() - interval '1.5 s'"
+    with concurrent.futures.ThreadPoolExecutor() as pool, psycopg.connect(empty_database) as first:
+        first.execute(SCRIPT.read_text())
+        second = pool.submit(run_script, empty_database, "postgres")
+        wait_until(lambda: second.done() or sql(empty_database, has_waited), what="the second script")
+    second.result()
+
+
+def test_an_outbox_trigger_in_a_schema_only_dump_says_what_to_do(database, empty_database):
+    sql(database, "CREATE TABLE orders (id int PRIMARY KEY); SELECT pgcursus.create_topic('t')")
+    sql(database, "SELECT pgcursus.outbox('orders', 't')")
+    sql(empty_database, subprocess.check_output(["pg_dump", "-sxO", database], text=True))
+    with pytest.raises(RuntimeError, match="schema-only dump"):
+        sql(empty_database, "INSERT INTO orders VALUES (1)")
 
 
 def test_an_outdated_schema_names_the_role_that_can_upgrade_it(shop):

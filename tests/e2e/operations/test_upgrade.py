@@ -1,15 +1,14 @@
 """Schema upgrades: from earlier releases, and to a later one.
 
-Each earlier release is a dump in tests/vectors (see populated.py). The later release is this one with two more migrations,
-a changed function body and an added overload. A table named public.blocker makes its last file fail.
+Each earlier release is a dump in tests/vectors (see populated.py). later_release.py describes the later one.
 """
 
 import os
 import re
-import shutil
 import signal
 import socket
 import subprocess
+import threading
 
 import pytest
 
@@ -17,7 +16,6 @@ import populated
 from harness import (
     BROKER,
     ROOT,
-    SANITIZED,
     SANITIZER_REPORT,
     SLOWNESS,
     SqlSession,
@@ -27,6 +25,7 @@ from harness import (
     wait_for_database,
     wait_until,
 )
+from later_release import PAUSE_LOCK, build_later_release
 from proxy import Proxy
 
 pytestmark = pytest.mark.slow
@@ -35,40 +34,11 @@ RELEASE_DUMPS = sorted(ROOT.glob("tests/vectors/schema-*.sql.xz"))
 
 NO_SESSIONS = """RETURNS TABLE (pid int, incarnation text, activity text, application_name text, wait_event_type text)
                  LANGUAGE plpgsql AS 'BEGIN END'"""
-ADDED = {
-    "migrations/9000_nothing.sql": "-- Only a later number.\n",
-    "migrations/9001_column.sql": "ALTER TABLE pgcursus_internal.record_batches ADD COLUMN later int;\n",
-    "functions/zz_last.sql": "DO $$ BEGIN ASSERT to_regclass('public.blocker') IS NULL; END $$;\n",
-    "functions/partition_ends_later.sql": "CREATE OR REPLACE FUNCTION pgcursus_internal.partition_ends(_log_ids bigint[], _partitions int[], _later int)"
-    " RETURNS int LANGUAGE sql SECURITY DEFINER SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp"
-    " AS 'SELECT _later';\n",
-}
 
 
 @pytest.fixture(scope="module")
 def later_release(scratch):
-    folder = scratch / "later"
-    shutil.copytree(ROOT / "sql", folder)
-    for name, text in ADDED.items():
-        (folder / name).write_text(text)
-    body = next(folder.rglob("list_topics.sql"))
-    body.write_text(body.read_text().replace("AS $$", "AS $$ -- later"))
-    daemon = scratch / "pgcursusd-later"
-    subprocess.run(
-        [
-            "make",
-            "-s",
-            "-C",
-            ROOT,
-            f"SANITIZE={int(SANITIZED)}",
-            "next-release",
-            f"FOLDER={folder}",
-            f"OUTPUT={daemon}",
-        ],
-        check=True,
-        timeout=600,
-    )
-    return daemon
+    return build_later_release(scratch)
 
 
 def start(daemon, database, *options):
@@ -144,12 +114,114 @@ def test_a_broker_that_reconnects_does_not_serve_another_schema(start_broker, da
     hint = "Upgrade this broker" if change == "upgraded" else "Run pgcursusd migrate"
     wait_until(lambda: re.search(f"has schema version .* supports only version .*{hint}", broker.log_text()), what=hint)
     wait_until(lambda: status_of(broker, "/ready") == 503, what="the end of readiness")
-    with broker.client() as client, pytest.raises(Exception, match="unavailable|not_available"):
+    with pytest.raises(Exception, match="unavailable|not_available|refused"), broker.client() as client:
         client.call("CREATE", topic="t")
     assert sql(database, "SELECT count(*), pgcursus_internal.live_broker_keys() FROM pgcursus.topics") == [["0", "{}"]]
     if change == "restored":
         sql(database, "INSERT INTO pgcursus_internal.schema_migrations TABLE public.newest")
         wait_until(lambda: status_of(broker, "/ready") == 200, what="readiness")
+
+
+def has_migrator_paused(database):
+    return sql(
+        database,
+        "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database()"
+        " AND pid IN (SELECT pid FROM pg_locks WHERE mode = 'AccessExclusiveLock')",
+    )
+
+
+@pytest.fixture
+def separate_roles(make_cluster):
+    """The connection strings of a migrator, a broker and a superuser. The migrator cannot end the broker's sessions."""
+    server = make_cluster(is_new=True)
+    sql(
+        server.dsn,
+        """CREATE ROLE shop LOGIN; CREATE DATABASE shop OWNER shop;
+                       CREATE ROLE pgcursus_shop_broker; CREATE ROLE broker LOGIN IN ROLE pgcursus_shop_broker""",
+    )
+    dsns = [dsn_with(server.dsn, dbname="shop", user=user) for user in ("shop", "broker", "postgres")]
+    assert migrate(BROKER, dsns[0])[0] == 0
+    sql(dsns[0], "SELECT pgcursus.create_topic('t', 1)")
+    return dsns
+
+
+def test_old_brokers_serve_until_an_upgrade_commits_and_new_ones_then_take_over(
+    start_broker, separate_roles, later_release
+):
+    owner, login, superuser = separate_roles
+    old = start_broker(login, no_migrate=True, ready_grace_ms=3600000)
+    new = start_broker(login, no_migrate=True, replace_brokers=True, program=later_release, wait=False)
+    wait_until(lambda: "waiting for `pgcursusd migrate`" in new.log_text(), what="the waiting broker")
+    with old.client() as client:
+        sql(owner, "CREATE TABLE public.blocker ()")
+        assert migrate(later_release, owner, "--replace-brokers")[0] != 0
+        sql(owner, "DROP TABLE public.blocker")
+        wait_for_database(old)
+        assert client.publish("t", "after a failure")["last_offset"] == 0
+
+        with SqlSession(owner) as pause:
+            pause.run(f"SELECT pg_advisory_lock({PAUSE_LOCK})")
+            with start(later_release, owner, "--replace-brokers") as killed:
+                wait_until(lambda: has_migrator_paused(superuser), what="the middle of the migration")
+                killed.kill()
+            sql(owner, "TABLE pgcursus.topics")
+            wait_for_database(old)
+            assert client.publish("t", "after a kill")["last_offset"] == 1
+
+        assert migrate(later_release, owner, "--replace-brokers")[0] == 0
+        wait_until(lambda: status_of(old, "/ready") == 503, what="the end of readiness")
+        assert client.sock.recv(1) == b""
+    new.wait_ready()
+    sql(owner, "SELECT pgcursus.publish('t', payload => 'relayed')")
+    wait_until(lambda: new.metric("pgcursus_outbox_records_total") and new.metric("pgcursus_housekeeping_active"))
+    assert status_of(old, "/live") == 200
+
+
+def test_the_open_sessions_of_a_frozen_broker_cannot_use_the_new_schema(start_broker, database, later_release):
+    old = start_broker(database)
+    with old.client() as client:
+        client.call("CREATE", topic="t", partitions=1)
+        client.publish("t", "before")
+        has_locks = """SELECT 1 FROM pg_locks JOIN pg_stat_activity USING (pid)
+                         WHERE relation = 'pgcursus_internal.schema_gate'::regclass AND datname = current_database()"""
+
+        def freeze_between_statements():
+            os.kill(old.pid, signal.SIGSTOP)
+            return not sql(database, has_locks) or os.kill(old.pid, signal.SIGCONT)
+
+        wait_until(freeze_between_statements)
+        try:
+            assert migrate(later_release, database, "--replace-brokers")[0] == 0
+            threading.Timer(0.2, os.kill, [old.pid, signal.SIGCONT]).start()  # when the request is waiting
+            with pytest.raises(Exception):
+                client.publish("t", "after")
+        finally:
+            os.kill(old.pid, signal.SIGCONT)
+    wait_until(lambda: status_of(old, "/ready") == 503, what="the end of readiness")
+    assert sql(database, "SELECT payload_text FROM pgcursus.records") == [["before"]]
+
+    # As after a failover to a standby that lacks the upgrade.
+    version = max(int(file.name[:4]) for file in ROOT.glob("sql/migrations/*.sql"))
+    sql(
+        database,
+        f"""BEGIN; ALTER TABLE pgcursus_internal.schema_gate RENAME version_9001 TO version_{version};
+                      DELETE FROM pgcursus_internal.schema_migrations WHERE version > {version}; COMMIT""",
+    )
+    assert old.process.wait(20 * SLOWNESS) == 1
+    old.process.returncode = 0  # the fixture rejects any other
+
+
+def test_a_lease_does_not_expire_while_an_upgrade_pauses_its_worker(database, later_release):
+    sql(database, "SELECT pgcursus.create_topic('t', 1); SELECT pgcursus.publish_now('t', payload => 'job')")
+    sql(database, "SELECT pgcursus.take('g', 't', lease => '10 minutes')")
+    [[until]] = sql(database, "SELECT until FROM pgcursus.jobs")
+    with SqlSession(database) as pause:
+        pause.run(f"SELECT pg_advisory_lock({PAUSE_LOCK})")
+        upgrade = start(later_release, database)
+        wait_until(lambda: has_migrator_paused(database), what="the middle of the migration")
+        pause.run("SELECT pg_sleep(1)")
+    upgrade.communicate()
+    assert sql(database, f"SELECT until - '{until}' > '3 s' FROM pgcursus.jobs") == [["t"]]
 
 
 def test_a_transaction_that_has_analyzed_the_tables_does_not_keep_brokers_out(start_broker, database):
@@ -191,10 +263,10 @@ def test_an_upgrade_waiting_for_pg_dump_does_not_block_the_application(database,
     with subprocess.Popen(["pg_dump", database], stdout=subprocess.PIPE) as dump:
         dump.stdout.read(1)
         status, output = migrate(later_release, database, "--migration-wait-ms", "0")
-        assert status != 0 and "lock timeout" in output, "the dump outlasts --migration-wait-ms"
+        assert status != 0 and "application pg_dump" in output, "the dump outlasts --migration-wait-ms"
         upgrade = start(later_release, database)
         assert any(
-            "pg_dump" in line and "pid=" in line for line in upgrade.stderr
+            "pg_dump" in line and "process " in line for line in upgrade.stderr
         ), "the upgrade did not name the blocking dump"
         sql(database, publish)
         assert upgrade.poll() is None, "the records were appended while the upgrade was waiting"
@@ -221,7 +293,7 @@ def test_an_upgrade_holds_its_locks_for_few_round_trips(database, later_release,
             script = subprocess.run([later_release, "migrate", "--print"], check=True, capture_output=True).stdout
             subprocess.run(["psql", "-Xq1", "-v", "ON_ERROR_STOP=1", "-f", "-", distant], input=script, check=True)
             expected = len(list(ROOT.glob("sql/migrations/*.sql")))  # skipped migrations, before any lock
-    assert 0 < proxy.round_trips < expected + 25
+    assert 0 < proxy.round_trips < expected + 30
 
 
 def restore(cluster, dump):

@@ -3,6 +3,7 @@
 A test runs with the newest supported Python and packages, and with `@both` also with the oldest.
 """
 
+import concurrent.futures
 import functools
 import http.server
 import json
@@ -195,7 +196,9 @@ def set_up(request, project):
     return lambda dsn, status=0: project.connect_to(dsn).run(*command, status=status)
 
 
-def test_an_older_schema_is_upgraded_by_its_owner_once_its_brokers_have_stopped(set_up, database, empty_database):
+def test_an_older_schema_is_upgraded_by_its_owner_once_its_brokers_have_stopped(
+    set_up, request, database, empty_database
+):
     old = empty_database
     sql(old, populated.read_dump(ROOT / "tests/vectors/schema-0.2.0.sql.xz"))
     version = sql(old, VERSION)
@@ -209,7 +212,11 @@ def test_an_older_schema_is_upgraded_by_its_owner_once_its_brokers_have_stopped(
         broker.execute("SELECT pg_advisory_unlock_all()")
     assert sql(old, VERSION) == version
 
-    assert "upgraded the schema from migration" in set_up(old)
+    at_once = 1 if "[migrate" in request.node.name else 4  # Django's own migrations cannot run concurrently
+    with concurrent.futures.ThreadPoolExecutor(at_once) as replicas:
+        assert "".join(replicas.map(set_up, [old] * at_once)).count("upgraded the schema from migration") == 1
+    sql(old, "DROP FUNCTION pgcursus.take")
+    assert "replaced function pgcursus.take(" in set_up(old)
     assert sql(old, VERSION) == sql(database, VERSION)
     assert sql(old, "SELECT count(*) FROM pgcursus.topics WHERE topic = 'default'") == [["1"]]
 

@@ -2,7 +2,7 @@ import sys
 from typing import Any, TextIO
 
 from django.apps import AppConfig
-from django.db import DEFAULT_DB_ALIAS, connection
+from django.db import DEFAULT_DB_ALIAS, connection, transaction
 from django.db.models.signals import post_migrate, pre_migrate
 
 from .._declaration import store_all
@@ -23,13 +23,18 @@ class PgcursusConfig(AppConfig):
 def upgrade_schema(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_: Any) -> None:
     """Not a migration: it must also run for each new version of the package, and where migrations are disabled."""
     if holds_jobs(using):
-        report(install_schema(connection), verbosity, stdout)
+        with transaction.atomic():
+            changes = install_schema(connection)
+        report(changes, verbosity, stdout)
 
 
 def create_queues(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_: Any) -> None:
     """Applies the setting TASKS after each `migrate`, so that a new queue needs no migration."""
     if holds_jobs(using) and has_schema(connection):
-        report(store_all(connection, load_queues()), verbosity, stdout)
+        queues = load_queues()
+        with transaction.atomic():
+            changes = store_all(connection, queues)
+        report(changes, verbosity, stdout)
 
 
 def holds_jobs(alias: str) -> bool:

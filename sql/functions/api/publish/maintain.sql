@@ -31,6 +31,7 @@ DECLARE
   _vacancy CONSTANT pg_catalog.text := 'the vacancy of the stand-in';  -- no topic name has a space
   _lease   pgcursus_internal.stand_in_leases;
 BEGIN
+  LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
   IF worker IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'null_value_not_allowed', MESSAGE = 'worker must not be NULL';
   ELSIF pg_is_in_recovery() THEN

@@ -13,6 +13,7 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 BEGIN
+  LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
   RETURN CASE WHEN has_live_broker() THEN 'broker' WHEN (stand_in_lease()).worker IS NOT NULL THEN 'worker' ELSE 'none' END;
 END
 $$;

@@ -30,7 +30,9 @@ LANGUAGE plpgsql VOLATILE
 SET debug_print_plan = off
 AS $$
 BEGIN
-  RETURN QUERY SELECT * FROM pgcursus_internal.take_as(
+  RETURN QUERY
+  WITH gate AS (SELECT FROM pgcursus_internal.schema_gate)
+  SELECT * FROM pgcursus_internal.take_as(
     (SELECT t.ticket FROM pgcursus_internal.caller_tickets t),  -- saves the call of caller_ticket()
     "group", topic, max_records, lease, max_bytes, concurrent);
 END

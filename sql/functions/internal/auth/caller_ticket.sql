@@ -5,6 +5,8 @@ RETURNS text
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-  RETURN coalesce((SELECT t.ticket FROM pgcursus_internal.caller_tickets t), '');
+  -- An unused WITH query locks its table first, and needs neither time nor a privilege; see sql/lock.sql.
+  RETURN (WITH gate AS (SELECT FROM pgcursus_internal.schema_gate)
+          SELECT coalesce((SELECT t.ticket FROM pgcursus_internal.caller_tickets t), ''));
 END
 $$;

@@ -42,9 +42,13 @@ BEGIN
     END IF;
   END IF;
   SELECT s.requires_acls AND s.requires_authentication, EXISTS (SELECT FROM matching_acl_entries(_type, _acl_name))
-    INTO STRICT _is_restricted, _has_entries
+    INTO _is_restricted, _has_entries
     FROM cluster_settings s
    WHERE s.is_only;
+  IF NOT FOUND THEN
+    PERFORM check_initial_rows();
+    RAISE no_data_found;
+  END IF;
   IF _is_open AND NOT (_is_restricted OR _has_entries) THEN
     RETURN NULL;
   END IF;

@@ -23,7 +23,7 @@ DECLARE
 BEGIN
   FOREACH _subject IN ARRAY ARRAY['settings', 'server information', 'standbys', 'slots', 'snapshots', 'retention', 'erasure', 'queues',
                                   'compaction', 'bloat', 'table sizes', 'kept records', 'locks', 'housekeeping', 'connection limits',
-                                  'roles', 'connectors'] LOOP
+                                  'roles', 'connectors', 'functions and views'] LOOP
     BEGIN
       CASE _subject
       WHEN 'settings' THEN RETURN QUERY
@@ -158,6 +158,12 @@ BEGIN
                'Fix the cause. The connector then continues by itself.'
           FROM pgcursus.connectors c
          WHERE c.state = 'running' AND c.failures >= 5;
+      WHEN 'functions and views' THEN RETURN QUERY
+        SELECT 'schema_damaged', 'error', format('The %s %s is %s.', d.kind, d.name, d.problem),
+               format('Restore it as a member of %I, while the brokers keep running: pgcursusd migrate', current_user)
+          FROM damaged_objects(true) d
+         WHERE d.problem <> 'unverified'
+         LIMIT 10;
       END CASE;
     EXCEPTION WHEN OTHERS THEN
       RETURN QUERY SELECT 'incomplete', 'error', format('The check of %s could not run: %s.', _subject, SQLERRM),

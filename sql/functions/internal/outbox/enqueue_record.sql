@@ -29,6 +29,7 @@ DECLARE
   _id          bigint;
   _limit       bigint;
 BEGIN
+  LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
   IF _ticket IS NULL THEN
     SELECT t.log_id, t.partitioner, t.partition_count, t.max_batch_bytes INTO _log_id, _partitioner, _partitions, _max_bytes
       FROM topic_definitions t, open_to_all(t.name, t.auth_policy, false)

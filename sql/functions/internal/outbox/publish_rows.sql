@@ -25,6 +25,7 @@ DECLARE
   _new_key pg_catalog.bytea;
   _headers pg_catalog.bytea;
 BEGIN
+  LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
   -- Any role can write the setting, so trust it only if the first trigger has run.
   IF _changes IS NULL OR NOT EXISTS (
     SELECT

@@ -3,9 +3,9 @@
 --
 -- Arguments: none.
 -- Returns:   nothing. It stores the log epoch in the setting pgcursus.log_epoch, for append().
--- Errors:    object_not_in_prerequisite_state on a broker's connection, which has set pgcursus.contact_since, if its
---            pgcursus.schema_version is not the schema's. Release 0.2.0 and earlier do not set a version.
--- Tables:    schema_migrations (locked against sql/prepare.sql, read), log_epoch_marker (locked), and as begin_log_epoch().
+-- Errors:    on a broker's connection, which has set pgcursus.contact_since: 55PC1 if the schema is newer than its
+--            pgcursus.schema_version, and object_not_in_prerequisite_state if it is older. Release 0.2.0 sets no version.
+-- Tables:    schema_migrations (locked against sql/lock.sql, read), log_epoch_marker (locked), and as begin_log_epoch().
 --
 -- The commit does not wait for a standby. A standby that has any later commit has this one too.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_log_epoch()
@@ -26,7 +26,7 @@ BEGIN
     IF _version IS DISTINCT FROM _supported THEN
       RAISE EXCEPTION 'the database has schema version %, but this broker supports only %', coalesce(_version, 0),
         coalesce('version ' || _supported, 'an earlier one')
-        USING ERRCODE = 'object_not_in_prerequisite_state',
+        USING ERRCODE = CASE WHEN _version > _supported THEN '55PC1' ELSE 'object_not_in_prerequisite_state' END,
               HINT = CASE WHEN coalesce(_version, 0) < _supported THEN 'Run pgcursusd migrate.' ELSE 'Upgrade this broker.' END;
     END IF;
   END IF;

@@ -23,6 +23,7 @@ DECLARE
   _order_key     pg_catalog.bytea;
   _accepted      pg_catalog.int8multirange;
 BEGIN
+  LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
   IF is_receipt(_receipt) IS NOT TRUE THEN
     RETURN _receipts;
   END IF;

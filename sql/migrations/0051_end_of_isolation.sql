@@ -1,2 +1,0 @@
--- isolate() has a new argument.
-DROP FUNCTION IF EXISTS pgcursus.isolate(text);

@@ -1,0 +1,184 @@
+"""A migration beside an application that keeps calling (docs/internals/migrations.md#locks)."""
+
+import collections
+import concurrent.futures
+import contextlib
+import os
+import subprocess
+import threading
+
+import psycopg
+import pytest
+
+import populated
+from harness import BROKER, ROOT, SLOWNESS, sql, wait_until
+from later_release import build_later_release
+
+pytestmark = pytest.mark.slow
+
+UPGRADES = int(os.environ.get("PGCURSUS_TEST_UPGRADES", 1))
+OBJECTS = """SELECT pgcursus.create_topic('work', 2), pgcursus.create_topic('signals', 1);
+             SELECT pgcursus.configure_queue('work', topic => 'work', lease => '1 hour');
+             SELECT pgcursus.publish_batch_now('work', array_agg(n::text), array_agg('job'::text)) FROM generate_series(1, 50000) n;
+             CREATE TABLE accounts (id int PRIMARY KEY, balance int); INSERT INTO accounts VALUES (1, 0);
+             CREATE TABLE changes (id serial PRIMARY KEY); SELECT pgcursus.outbox('changes', 'signals')"""
+TAKE = "SELECT receipt, delivery FROM pgcursus.take('work', 'work')"
+PUBLISH = "SELECT pgcursus.publish('signals', payload => 'event'::text)"
+UPDATE = "UPDATE accounts SET balance = balance + 1"
+
+
+@pytest.fixture(scope="module")
+def later_release(scratch):
+    return build_later_release(scratch)
+
+
+# ---- the transactions of an application
+
+
+def work(db):
+    for receipt, delivery in db.execute(TAKE).fetchall():
+        assert delivery == 1
+        db.execute("SELECT pgcursus.acknowledge(%s::text)", [receipt])
+
+
+def work_and_publish(db):
+    with db.transaction():
+        work(db)
+        db.execute(PUBLISH)
+
+
+def publish(db):
+    db.execute(PUBLISH)
+
+
+def publish_and_work(db):
+    with db.transaction():
+        db.execute(PUBLISH)
+        work(db)
+
+
+def update_and_publish(db):
+    with db.transaction():
+        db.execute(UPDATE)
+        db.execute(PUBLISH)
+
+
+def publish_and_update(db):
+    """With update_and_publish(), it forms a cycle through the migrator."""
+    with db.transaction():
+        db.execute("INSERT INTO changes DEFAULT VALUES")
+        db.execute(UPDATE)
+
+
+def work_slowly(db):
+    with db.transaction():
+        db.execute(PUBLISH)
+        db.execute("SELECT pg_sleep(0.6 + random() / 2)")
+
+
+def monitor(db):
+    db.execute("SELECT waiting FROM pgcursus.queues")
+
+
+@contextlib.contextmanager
+def saturating(dsn, steps):
+    """Repeats each step in a session of its own, with prepared statements. Yields the list of errors."""
+    is_stopping = threading.Event()
+    counts = collections.Counter()
+    errors = []
+
+    def repeat(number, step):
+        with psycopg.connect(dsn, autocommit=True, prepare_threshold=0) as db:
+            while not is_stopping.is_set():
+                try:
+                    step(db)
+                    counts[number] += 1
+                except psycopg.DatabaseError as error:
+                    errors.append(error)
+
+    def wait_for_progress():
+        before = counts.copy()
+        wait_until(lambda: len(counts - before) == len(steps), what="a transaction of every session")
+
+    with concurrent.futures.ThreadPoolExecutor(len(steps)) as pool:
+        sessions = [pool.submit(repeat, number, step) for number, step in enumerate(steps)]
+        try:
+            wait_for_progress()
+            yield errors
+            wait_for_progress()
+        finally:
+            is_stopping.set()
+            print(errors[:10])
+        for session in sessions:
+            session.result()
+
+
+def upgrade(daemon, dsn, ways):
+    """Runs all migrators at once."""
+    script = subprocess.check_output([daemon, "migrate", "--print"])
+    commands = {"migrate": [daemon, "migrate", "--database", dsn], "script": ["psql", "-Xq", "-vON_ERROR_STOP=1", dsn]}
+
+    def run(way):
+        subprocess.run(commands[way], input=script, check=True, timeout=60 * SLOWNESS)
+
+    with concurrent.futures.ThreadPoolExecutor(len(ways)) as pool:
+        list(pool.map(run, ways))
+
+
+@pytest.mark.parametrize("number", range(UPGRADES))
+@pytest.mark.parametrize("release", ["0.2.0", "0.3.0"])
+def test_an_earlier_release_is_upgraded_beside_saturated_workers(cluster, release, number):
+    dsn = cluster.create_database(template=None)
+    sql(dsn, populated.read_dump(ROOT / f"tests/vectors/schema-{release}.sql.xz"))
+    sql(dsn, OBJECTS)
+    steps = [work] * 4 + [work_and_publish, publish] * 2
+    uses_script = (number % 2 == 0) == (release == "0.2.0")
+    with saturating(dsn, steps) as errors:
+        upgrade(BROKER, dsn, ["script" if uses_script else "migrate"])
+    if release == "0.2.0":  # docs/operations/upgrades.md#errors-in-the-application
+        assert len(errors) <= len(steps)
+        errors = [error for error in errors if not isinstance(error, psycopg.errors.UndefinedFunction)]
+    assert errors == []
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        [work, work_and_publish, publish_and_work, publish, monitor] * 2,
+        [work_slowly] * 4,
+        [update_and_publish, publish_and_update] * 2,
+    ],
+    ids=["any order", "long transactions", "row locks"],
+)
+def test_several_migrators_upgrade_beside_a_busy_application(database, later_release, steps):
+    sql(database, OBJECTS)
+    with saturating(database, steps) as errors:
+        upgrade(later_release, database, ["migrate", "script", "migrate"])
+    assert errors == []
+
+
+def test_a_call_that_waits_at_the_gate_holds_no_other_lock(database):
+    sql(database, OBJECTS.replace("50000", "10"))
+    calls = [
+        TAKE,
+        PUBLISH,
+        "SELECT pgcursus.acknowledge('1-1-0-0-a')",
+        "SELECT pgcursus.publish_now('signals', payload => 'event'::text)",
+        "SELECT pgcursus.publish_batch('signals', '{k}'::text[], '{v}'::text[])",
+        "SELECT pgcursus.consume('readers', 'signals')",
+        "SELECT pgcursus.records('signals')",
+        "SELECT pgcursus.job_status('work', 'work', 1)",
+        "SELECT pgcursus.maintain('one')",
+        "INSERT INTO changes DEFAULT VALUES",
+    ]
+    locks = """SELECT c.relname, l.granted FROM pg_locks l JOIN pg_class c ON c.oid = l.relation
+                WHERE l.pid = %s AND c.relnamespace::regnamespace::text ^@ 'pgcursus'"""
+    with concurrent.futures.ThreadPoolExecutor() as pool, psycopg.connect(database, autocommit=True) as application:
+        pid = application.info.backend_pid
+        for call in calls * 2:  # the second time with cached plans
+            with psycopg.connect(database) as migrator:
+                migrator.execute("LOCK TABLE pgcursus_internal.schema_gate")
+                result = pool.submit(application.execute, call)
+                wait_until(lambda: ("schema_gate", False) in migrator.execute(locks, [pid]), every=0.001, what=call)
+                assert migrator.execute(locks, [pid]).fetchall() in ([("schema_gate", False)], []), call
+            result.exception()
