@@ -2077,6 +2077,13 @@ CREATE TABLE schema_files (
   CONSTRAINT schema_files_pkey PRIMARY KEY (name)
 );
 
+-- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
+CREATE TABLE schema_gate (
+  -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
+  version_52 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_52)
+);
+
 -- Applied migrations. The greatest version is the schema version.
 CREATE TABLE schema_migrations (
   -- Number in the file name.
@@ -2089,6 +2096,19 @@ CREATE TABLE schema_migrations (
   applied_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
   CONSTRAINT schema_migrations_pkey PRIMARY KEY (version),
   CONSTRAINT schema_migrations_version_check CHECK (version > 0)
+);
+
+-- The functions and views, as the last installation or upgrade has left them in the catalog.
+CREATE TABLE schema_objects (
+  -- With the schema, and the argument types of a function.
+  name text COLLATE "C" NOT NULL,
+  -- function or view.
+  kind text COLLATE "C" NOT NULL,
+  -- From catalog_objects().
+  checksum text COLLATE "C" NOT NULL,
+  -- The version of PostgreSQL, on which the text of a view depends.
+  server_major integer NOT NULL,
+  CONSTRAINT schema_objects_pkey PRIMARY KEY (name)
 );
 
 -- References from schemas to subject versions. The foreign key is deferred so that a subject whose versions
