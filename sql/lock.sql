@@ -72,14 +72,17 @@ DECLARE
   _wait_ms      CONSTANT bigint := coalesce(nullif(current_setting('pgcursus.migration_wait_ms', true), '')::bigint, 60000);
   _give_up_at   CONSTANT timestamptz := clock_timestamp() + greatest(_wait_ms, 2000) * interval '1 ms';
   _detection    CONSTANT interval := current_setting('deadlock_timeout')::interval;
-  -- Up to 0.3.0 there is no schema_gate, and calls begin at one of the others.
-  _gates        CONSTANT name[] := '{schema_gate,caller_tickets,outbox_records,delayed_records,queue_deliveries}';
-  -- Those calls may hold these tables while they wait. No migration since 0.2.0 changes them.
-  _unlocked     CONSTANT name[] := CASE WHEN to_regclass('pgcursus_internal.schema_gate') IS NULL
-                                         AND to_regclass('pgcursus_internal.caller_tickets') IS NOT NULL
-                                        THEN '{cluster_settings,topic_definitions,acl_entries}' ELSE '{}' END;
+  -- Releases 0.2.0 and 0.3.0 have no schema_gate. Their calls are stopped at the other gates, where they may already have read
+  -- some of the unlocked tables. No later migration changes those.
+  _is_old       CONSTANT boolean := to_regclass('pgcursus_internal.schema_gate') IS NULL
+                                    AND to_regclass('pgcursus_internal.caller_tickets') IS NOT NULL;
+  _gates        CONSTANT name[] := '{schema_gate,caller_tickets,queue_positions,outbox_records,delayed_records,queue_deliveries,
+                                     batch_storage_guard}';
+  _unlocked     CONSTANT name[] := '{acl_entries,broker_limits,cluster_settings,connector_steps,group_configs,group_definitions,
+                                     topic_defaults,topic_definitions}';
   _max_delay    interval := interval '2 s';  -- of one attempt
   _order        oid[];
+  _other_order  oid[];
   _tables       oid[];
   _relation     oid;
   _holders      text[];
@@ -97,7 +100,9 @@ BEGIN
     INTO _order, _tables
     FROM pg_class c
    WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND c.relkind IN ('r', 'v')
-     AND c.relname <> ALL (_unlocked);
+     AND NOT (_is_old AND c.relname = ANY (_unlocked));
+  -- With ACLs, an old acknowledge() reads its ticket after queue_deliveries. Every other attempt lets it do so.
+  _other_order := array_remove(_order, to_regclass('pgcursus_internal.caller_tickets')::oid);
 
   <<attempts>>
   LOOP
@@ -180,6 +185,9 @@ BEGIN
       _max_delay := least(2 * _max_delay, interval '8 s');
     ELSE  -- they are long, or lock it before one of the others
       _order := _relation || array_remove(_order, _relation);
+    END IF;
+    IF _is_old THEN
+      SELECT _other_order, _order INTO _order, _other_order;
     END IF;
     EXIT WHEN clock_timestamp() > _give_up_at;
     RAISE WARNING 'the schema migration is blocked by %, and will try again', _blocker;

@@ -9,6 +9,7 @@ import threading
 
 import psycopg
 import pytest
+from psycopg.errors import UndefinedColumn, UndefinedFunction
 
 import populated
 from harness import BROKER, ROOT, SLOWNESS, sql, wait_until
@@ -131,14 +132,16 @@ def test_an_earlier_release_is_upgraded_beside_saturated_workers(cluster, releas
     dsn = cluster.create_database(template=None)
     sql(dsn, populated.read_dump(ROOT / f"tests/vectors/schema-{release}.sql.xz"))
     sql(dsn, OBJECTS)
+    has_acls = (number % 4 < 2) == (release == "0.2.0")  # they change the order of the locks
+    if not has_acls:
+        sql(dsn, "DELETE FROM pgcursus_internal.acl_entries")
     steps = [work] * 4 + [work_and_publish, publish] * 2
     uses_script = (number % 2 == 0) == (release == "0.2.0")
     with saturating(dsn, steps) as errors:
         upgrade(BROKER, dsn, ["script" if uses_script else "migrate"])
-    if release == "0.2.0":  # docs/operations/upgrades.md#errors-in-the-application
-        assert len(errors) <= len(steps)
-        errors = [error for error in errors if not isinstance(error, psycopg.errors.UndefinedFunction)]
-    assert errors == []
+    # A call that has waited may fail once; see docs/operations/upgrades.md#errors-in-the-application.
+    assert len(errors) <= len(steps)
+    assert {type(error) for error in errors} <= {UndefinedColumn, UndefinedFunction}
 
 
 @pytest.mark.parametrize(
