@@ -477,6 +477,11 @@ SELECT format('GRANT %s ON %s %s TO %s', n.privilege, n.kind, coalesce(o.identit
  UNION ALL
 SELECT format('COMMENT ON SCHEMA %I IS %L', n.nspname, c.comment)
   FROM schemas n
-  LEFT JOIN choice c ON true
- WHERE n.nspname = 'pgcursus_internal' AND n.comment IS DISTINCT FROM c.comment
-   AND coalesce(c.comment, n.comment) LIKE 'Roles: %';
+  JOIN pg_database d ON d.datname = current_database()
+ -- Without roles, the comment only tells prepare.sql that this database is no copy. An administrator's comment then stays.
+ CROSS JOIN LATERAL (
+   SELECT coalesce((SELECT k.comment FROM choice k),
+                   CASE WHEN n.comment IS NULL OR n.comment LIKE 'Roles: %'
+                        THEN format('Roles: none. Owner: %s. Database: %s', n.owner, d.oid) END,
+                   n.comment) AS comment) c
+ WHERE n.nspname = 'pgcursus_internal' AND n.comment IS DISTINCT FROM c.comment;

@@ -105,7 +105,7 @@ BEGIN
   _other_order := array_remove(_order, to_regclass('pgcursus_internal.caller_tickets')::oid);
 
   <<attempts>>
-  LOOP
+  FOR _attempt IN 1 .. 1000 LOOP
     -- Wait, without delaying any call, until the present transactions have ended. A pg_dump therefore causes no attempt.
     _began_at := clock_timestamp();
     _holders := NULL;
@@ -191,7 +191,7 @@ BEGIN
     END IF;
     EXIT WHEN clock_timestamp() > _give_up_at;
     RAISE WARNING 'the schema migration is blocked by %, and will try again', _blocker;
-    PERFORM pg_sleep_for(_max_delay * (0.5 + random() / 2));
+    PERFORM pg_sleep(least(_attempt, 30) + random());
   END LOOP;
   RAISE EXCEPTION 'the schema migration could not lock the tables of pgcursus: it is blocked by %', coalesce(_blocker, 'another transaction')
     USING ERRCODE = 'lock_not_available', HINT = 'Nothing was changed. Try again when that has ended.';

@@ -132,6 +132,7 @@ def test_an_earlier_release_is_upgraded_beside_saturated_workers(cluster, releas
     dsn = cluster.create_database(template=None)
     sql(dsn, populated.read_dump(ROOT / f"tests/vectors/schema-{release}.sql.xz"))
     sql(dsn, OBJECTS)
+    sql(dsn, "COMMENT ON SCHEMA pgcursus_internal IS 'Roles: pgcursus_*. Owner: pgcursus_owner'")  # it is no copy
     has_acls = (number % 4 < 2) == (release == "0.2.0")  # they change the order of the locks
     if not has_acls:
         sql(dsn, "DELETE FROM pgcursus_internal.acl_entries")

@@ -43,6 +43,14 @@ def test_a_current_schema_is_left_alone(shop):
         assert sql(shop, STATE) == before, user
 
 
+def test_an_installation_without_roles_keeps_the_secret_that_running_calls_use(shop):
+    secret = "SELECT signing_secret FROM pgcursus_internal.cluster_settings"
+    run_script(shop, "shop")
+    before = sql(shop, secret)
+    run_script(shop, "shop")
+    assert sql(shop, secret) == before
+
+
 def test_a_changed_function_is_replaced(shop):
     run_script(shop, "shop")
     sql(shop, "DROP FUNCTION pgcursus.version; DELETE FROM pgcursus_internal.schema_files WHERE name ~ '/version.sql'")
