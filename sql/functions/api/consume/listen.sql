@@ -8,8 +8,8 @@
 --
 -- It takes effect at commit. Poll for records after the commit and after each notification; one notification always
 -- follows soon after the commit. Several appends may share a notification. The channel name cannot be guessed, so roles
--- without read access cannot listen. A session-level advisory lock tells wake_listeners() that the topic has a
--- listener.
+-- without read access cannot listen. LISTEN on the channel alone is not enough: notifications are sent only while a
+-- session that has called listen() is open and keeps the session-level advisory lock that the call takes.
 CREATE OR REPLACE FUNCTION pgcursus.listen(topic text)
 RETURNS text
 LANGUAGE plpgsql VOLATILE
