@@ -34,6 +34,8 @@ CONSOLE_PACKAGES = chromium chromium-driver python3-selenium fonts-inter fonts-j
 JAVA_PACKAGES = $(if $(shell command -v javac),,default-jdk-headless) $(if $(shell command -v mvn),,maven)
 # For the programs in examples/.
 EXAMPLE_PACKAGES = $(NODE_PACKAGES)
+# For the tests of docs/guides/frameworks.md: Rails, and npm to download Knex.
+FRAMEWORK_PACKAGES = ruby rake ruby-railties ruby-activerecord ruby-pg $(NODE_PACKAGES)
 # For the test that moves a bucket.
 BUCKET_PACKAGES := rclone
 # For bench/kafka and bench/brokers.
@@ -328,6 +330,10 @@ deps-console:
 deps-java:
 	@tools/install-packages $(JAVA_PACKAGES)
 
+.PHONY: deps-frameworks
+deps-frameworks:
+	@tools/install-packages $(FRAMEWORK_PACKAGES)
+
 # The oldest and the newest supported Python come from the path or from conda-forge, and their frameworks from PyPI.
 .PHONY: deps-examples
 deps-examples: deps deps-test
@@ -427,6 +433,7 @@ test: deps-clients deps-s3 ## unit, SQL and end-to-end tests, and a short run of
 	$(call run-tests,$(TEST_SUITES))
 
 .PHONY: test-full
+test-full: $(if $(filter third-party tests/third_party%,$(or $(TESTS),$(FULL_SUITES))),deps-frameworks)
 test-full: deps-clients deps-cluster deps-console deps-java deps-examples deps-query-engines deps-aws-tools deps-s3 ## the long suites that `make test` leaves out
 	$(call run-tests,$(FULL_SUITES))
 

@@ -1,7 +1,7 @@
 """Runs the examples in docs/ verbatim and compares their output with the documented output.
 
 All pages share one broker and database, as they would under one `make run`. This detects name clashes between
-pages.
+pages. The examples of guides/frameworks.md need other programs; see third_party/test_framework_guide.py.
 """
 
 import os
