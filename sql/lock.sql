@@ -1,66 +1,37 @@
--- Decides what an installation, upgrade or repair replaces, and takes its locks. It runs after prepare.sql.
+-- Decides what an installation, upgrade or repair replaces, and takes its locks.
 -- docs/internals/migrations.md explains it, and lists the settings that it reads and writes.
 
 -- Replacing a function takes no lock, but replacing a view does.
 DO $$
 DECLARE
-  _kinds text[];
+  _damage  jsonb;   -- the rows of damaged_objects(); NULL if that is missing or fails
+  _changed text[];  -- files
 BEGIN
-  PERFORM set_config('pgcursus.replaces', 'everything', true), set_config('pgcursus.paused_at', '', true);
-  IF to_regproc('pgcursus_internal.damaged_objects') IS NULL OR to_regproc('pgcursus_internal.catalog_objects') IS NULL THEN
-    RETURN;
-  ELSIF (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m) < current_setting('pgcursus.schema_version')::int THEN
-    RETURN;
-  END IF;
-  _kinds := ARRAY(SELECT CASE WHEN starts_with(name, 'views/') THEN 'view' ELSE 'function' END
-                    FROM pgcursus_internal.schema_files f
-                    FULL JOIN jsonb_each_text(current_setting('pgcursus.schema_files')::jsonb) AS w (name, checksum) USING (name)
-                   WHERE f.checksum IS DISTINCT FROM w.checksum
-                   UNION
-                  SELECT d.kind FROM pgcursus_internal.damaged_objects(true) d);
-  IF 'view' <> ALL (_kinds) THEN
-    PERFORM set_config('pgcursus.replaces', CASE WHEN _kinds = '{}' THEN 'nothing' ELSE 'functions' END, true);
-  END IF;
-END
-$$;
-
--- An upgrade ends the service of the running brokers, so it needs the operator's consent. Those of 0.3.0 and earlier would
--- not notice it. A frozen broker has lost its registration, but not its other sessions. Those of a stopped broker end in a
--- moment.
-DO $$
-DECLARE
-  _has_gate CONSTANT boolean := to_regclass('pgcursus_internal.schema_gate') IS NOT NULL;
-  _brokers  text;
-BEGIN
-  IF to_regclass('pgcursus_internal.schema_migrations') IS NULL THEN
-    RETURN;
-  ELSIF (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m) >= current_setting('pgcursus.schema_version')::int THEN
-    RETURN;
-  ELSIF _has_gate AND nullif(current_setting('pgcursus.replace_brokers', true), '')::boolean THEN
+  PERFORM set_config('pgcursus.replaces', 'everything', true), set_config('pgcursus.paused_at', '', true),
+          set_config('pgcursus.intact_views', '{}', true), set_config('pgcursus.kept_views', '', true);
+  BEGIN
+    SELECT coalesce(jsonb_agg(d), '[]') INTO _damage FROM pgcursus_internal.damaged_objects(true) d;
+    RAISE no_data_found;  -- releases its locks
+  EXCEPTION WHEN OTHERS THEN
+    PERFORM set_config('pgcursus.damage', coalesce(_damage, 'null')::text, true);
+  END;
+  IF _damage IS NULL THEN
     RETURN;
   END IF;
-  -- From now on, a new session of a broker waits in check_log_epoch(), and then sees the new version.
-  LOCK TABLE pgcursus_internal.schema_migrations IN EXCLUSIVE MODE;
-  SELECT string_agg(b.broker_id, ', ' ORDER BY b.broker_id) INTO _brokers
-    FROM pgcursus_internal.broker_registrations b
-   WHERE b.lock_key = ANY (pgcursus_internal.live_broker_keys());
-  FOR _attempt IN 1 .. CASE WHEN _brokers IS NULL THEN 40 ELSE 0 END LOOP
-    PERFORM pg_stat_clear_snapshot();
-    -- The operator can change the application name, and the tag is visible only with pg_read_all_stats.
-    SELECT string_agg(format('session %s (%s)', a.pid, a.application_name), ', ' ORDER BY a.pid) INTO _brokers
-      FROM pg_stat_activity a
-     WHERE a.datname = current_database()
-       AND (a.application_name ~ '^pgcursus (?!worker$)' OR a.pid IN (SELECT s.pid FROM pgcursus_internal.broker_sessions() s))
-       AND has_function_privilege(a.usesysid, 'pgcursus_internal.register_broker'::regproc, 'EXECUTE');
-    EXIT WHEN _brokers IS NULL;
-    PERFORM pg_sleep(0.05);
-  END LOOP;
-  IF _brokers IS NOT NULL THEN
-    RAISE EXCEPTION 'cannot upgrade the schema while brokers of an older version are running: %', _brokers
-      USING ERRCODE = 'object_in_use',
-            HINT = CASE WHEN _has_gate THEN 'Start a broker of the new version with --replace-brokers, or stop all brokers.'
-                        ELSE 'Stop all brokers, and then start those of the new version. Brokers of 0.3.0 and earlier cannot be replaced while they run.' END;
+  _changed := ARRAY(SELECT name
+                      FROM pgcursus_internal.schema_files f
+                      FULL JOIN jsonb_each_text(current_setting('pgcursus.schema_files')::jsonb) AS w (name, checksum) USING (name)
+                     WHERE f.checksum IS DISTINCT FROM w.checksum);
+  IF (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m) >= current_setting('pgcursus.schema_version')::int
+     AND NOT _damage @> '[{"kind": "view"}]' AND NOT EXISTS (SELECT FROM unnest(_changed) n WHERE starts_with(n, 'views/')) THEN
+    PERFORM set_config('pgcursus.replaces', CASE WHEN _changed = '{}' AND _damage = '[]' THEN 'nothing' ELSE 'functions' END, true);
   END IF;
+  PERFORM set_config('pgcursus.intact_views', ARRAY(
+    SELECT c.oid
+      FROM pg_class c
+      JOIN pgcursus_internal.schema_files f ON f.name = format('views/%s.sql', c.relname)
+     WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND c.relname <> 'applied_migrations'
+       AND f.name <> ALL (_changed) AND NOT _damage @> jsonb_build_array(jsonb_build_object('name', c.oid::regclass)))::text, true);
 END
 $$;
 
@@ -71,28 +42,40 @@ DECLARE
   _lock_timeout CONSTANT text := current_setting('lock_timeout');
   _wait_ms      CONSTANT bigint := coalesce(nullif(current_setting('pgcursus.migration_wait_ms', true), '')::bigint, 60000);
   _give_up_at   CONSTANT timestamptz := clock_timestamp() + greatest(_wait_ms, 2000) * interval '1 ms';
-  _detection    CONSTANT interval := current_setting('deadlock_timeout')::interval;
+  _gate         CONSTANT oid := to_regclass('pgcursus_internal.schema_gate');
   -- Releases 0.2.0 and 0.3.0 have no schema_gate. Their calls are stopped at the other gates, where they may already have read
   -- some of the unlocked tables. No later migration changes those.
-  _is_old       CONSTANT boolean := to_regclass('pgcursus_internal.schema_gate') IS NULL
-                                    AND to_regclass('pgcursus_internal.caller_tickets') IS NOT NULL;
+  _is_old       CONSTANT boolean := _gate IS NULL AND to_regclass('pgcursus_internal.caller_tickets') IS NOT NULL;
   _gates        CONSTANT name[] := '{schema_gate,caller_tickets,queue_positions,outbox_records,delayed_records,queue_deliveries,
                                      batch_storage_guard}';
   _unlocked     CONSTANT name[] := '{acl_entries,broker_limits,cluster_settings,connector_steps,group_configs,group_definitions,
                                      topic_defaults,topic_definitions}';
   _max_delay    interval := interval '2 s';  -- of one attempt
+  _detection    record;                      -- the shortest and the longest deadlock_timeout
   _order        oid[];
   _other_order  oid[];
   _tables       oid[];
+  _vacuumed     text;
+  _skipped      oid[];
   _relation     oid;
   _holders      text[];
   _blocker      text;
+  _is_logged    boolean;
   _began_at     timestamptz;
   _safe_until   timestamptz;  -- no session looks for a deadlock before this time
 BEGIN
   IF current_setting('pgcursus.replaces') <> 'everything' OR to_regclass('pgcursus_internal.schema_migrations') IS NULL THEN
     RETURN;
+  ELSIF current_setting('transaction_isolation') <> 'read committed' THEN
+    RAISE EXCEPTION 'a schema migration requires isolation level READ COMMITTED, because it must see the transactions that it waits for'
+      USING ERRCODE = 'object_not_in_prerequisite_state', HINT = 'Run SET TRANSACTION ISOLATION LEVEL READ COMMITTED first.';
   END IF;
+  SELECT min(t.timeout) AS shortest, max(t.timeout) AS longest INTO _detection
+    FROM (SELECT current_setting('deadlock_timeout')::interval
+           UNION ALL
+          SELECT regexp_replace(split_part(c, '=', 2), '([0-9]) *$', '\1 ms')::interval
+            FROM pg_db_role_setting s, unnest(s.setconfig) c
+           WHERE s.setdatabase IN (0, _database) AND starts_with(c, 'deadlock_timeout=')) AS t (timeout);
   -- The order is that of the calls: public views, the gates, internal views and tables. A view is newer than those that it reads.
   SELECT array_agg(c.oid ORDER BY c.relnamespace <> 'pgcursus'::regnamespace, array_position(_gates, c.relname), c.relkind <> 'v',
                                   c.oid DESC),
@@ -109,7 +92,7 @@ BEGIN
     -- Wait, without delaying any call, until the present transactions have ended. A pg_dump therefore causes no attempt.
     _began_at := clock_timestamp();
     _holders := NULL;
-    _blocker := NULL;
+    _is_logged := false;
     LOOP
       _holders := ARRAY(SELECT l.virtualtransaction
                           FROM pg_locks l
@@ -118,7 +101,7 @@ BEGIN
                          GROUP BY l.virtualtransaction
                         HAVING NOT bool_or(l.mode = 'ShareUpdateExclusiveLock'));  -- a vacuum; see below
       EXIT WHEN _holders = '{}';
-      IF _blocker IS NULL AND clock_timestamp() > least(_began_at + interval '1 s', _give_up_at) THEN
+      IF NOT _is_logged AND clock_timestamp() > _began_at + interval '1 s' THEN
         PERFORM pg_stat_clear_snapshot();
         SELECT concat_ws(', ', coalesce('process ' || l.pid, 'a prepared transaction'), 'role ' || a.usename,
                          'application ' || nullif(a.application_name, ''), 'since ' || date_trunc('second', a.xact_start))
@@ -128,26 +111,43 @@ BEGIN
          ORDER BY a.xact_start
          LIMIT 1;
         CONTINUE WHEN NOT FOUND;
+        _is_logged := true;
         RAISE WARNING 'the schema migration is waiting for another transaction, and delays no call meanwhile: %', _blocker;
       END IF;
       EXIT attempts WHEN clock_timestamp() > _give_up_at;
-      PERFORM pg_sleep(CASE WHEN _blocker IS NULL THEN 0.02 ELSE 0.25 END);
+      PERFORM pg_sleep(CASE WHEN _is_logged THEN 0.25 ELSE 0.02 END);
     END LOOP;
 
     _relation := NULL;
+    _skipped := '{}';
     BEGIN
-      -- This mode blocks no call. Waiting for it cancels an autovacuum after deadlock_timeout.
-      PERFORM set_config('lock_timeout', ceil(extract(epoch FROM _detection + interval '1 s') * 1000)::text, true);
-      EXECUTE format('LOCK TABLE %s IN SHARE UPDATE EXCLUSIVE MODE', array_to_string(_tables::regclass[], ', '));
+      -- This mode blocks neither reads nor writes. Waiting for it cancels an autovacuum after deadlock_timeout.
+      SELECT string_agg(format('ONLY %s', l.relation::regclass), ', ') INTO _vacuumed
+        FROM pg_locks l
+       WHERE l.database = _database AND l.relation = ANY (_tables) AND l.mode = 'ShareUpdateExclusiveLock';
+      IF _vacuumed IS NOT NULL THEN
+        PERFORM set_config('lock_timeout', ceil(extract(epoch FROM _detection.longest + interval '1 s') * 1000)::text, true);
+        EXECUTE format('LOCK TABLE %s IN SHARE UPDATE EXCLUSIVE MODE', _vacuumed);
+      END IF;
       _began_at := clock_timestamp();
       _safe_until := _began_at + _max_delay;  -- a session that holds nothing causes no deadlock
       FOREACH _relation IN ARRAY _order LOOP
         LOOP
+          -- A transaction that has read a view and now waits at the gate keeps its locks. The migration may not need them.
+          IF _attempt > 3 AND _relation <> _gate AND _relation = ANY (_tables || current_setting('pgcursus.intact_views')::oid[]) THEN
+            PERFORM FROM pg_locks held JOIN pg_locks wanted USING (pid, database)
+              WHERE database = _database AND held.relation = _relation AND wanted.relation = _gate AND NOT wanted.granted;
+            IF FOUND THEN
+              _skipped := _skipped || _relation;
+              EXIT;
+            END IF;
+          END IF;
           IF clock_timestamp() >= _safe_until THEN
-            SELECT least(_began_at + _max_delay, clock_timestamp() + _detection / 2, min(l.waitstart) + _detection * 0.75)
+            SELECT least(_began_at + _max_delay, clock_timestamp() + _detection.shortest / 2,
+                         min(l.waitstart) + _detection.shortest * 0.75)
               INTO _safe_until
               FROM pg_locks l
-             WHERE l.waitstart > clock_timestamp() - _detection * 1.25;
+             WHERE l.waitstart > clock_timestamp() - _detection.longest * 1.25;
           END IF;
           BEGIN
             IF clock_timestamp() < _safe_until OR NOT EXISTS (
@@ -173,7 +173,11 @@ BEGIN
           _safe_until := _began_at;
         END IF;
       END LOOP;
-      PERFORM set_config('lock_timeout', _lock_timeout, true), set_config('pgcursus.paused_at', _began_at::text, true);
+      PERFORM set_config('pgcursus.paused_at', _began_at::text, true),
+              set_config('pgcursus.kept_views', (SELECT coalesce(string_agg(format('views/%s.sql', c.relname), ' '), '')
+                                                   FROM pg_class c WHERE c.oid = ANY (_skipped) AND c.relkind = 'v'), true),
+              set_config('lock_timeout', CASE WHEN _skipped = '{}' THEN _lock_timeout ELSE '1ms' END, true),
+              set_config('idle_in_transaction_session_timeout', '10s', true);  -- a frozen client must not keep the locks
       RETURN;
     EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
       _blocker := format('transactions that use %s', _relation::regclass);

@@ -84,3 +84,14 @@ BEGIN
   RAISE NOTICE 'the tables of pgcursus were empty, as in a schema-only dump: this is now a new cluster without topics';
 END
 $$;
+
+-- Each rotation replaces this view, so it has no file that could restore it.
+DO $$
+BEGIN
+  IF to_regclass('pgcursus_internal.storage_tables') IS NOT NULL AND to_regclass('pgcursus_internal.newest_batches') IS NULL THEN
+    EXECUTE (SELECT format('CREATE VIEW pgcursus_internal.newest_batches AS SELECT * FROM pgcursus_internal.record_batches_%s', s.table_number)
+               FROM pgcursus_internal.storage_tables s
+              WHERE s.state = 'newest');
+  END IF;
+END
+$$;

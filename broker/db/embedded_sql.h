@@ -10,6 +10,7 @@
 
 extern const struct embedded_file embedded_roles;
 extern const struct embedded_file embedded_prepare;
+extern const struct embedded_file embedded_check_brokers;
 extern const struct embedded_file embedded_lock;
 
 extern const struct embedded_file embedded_migrations[];

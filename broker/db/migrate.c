@@ -369,23 +369,26 @@ static bool is_view(const struct embedded_file *file) {
 }
 
 /* The last of embedded_views has the comments. */
-static bool apply_files(struct migration *migration, bool with_views) {
+static bool apply_files(struct migration *migration, bool with_views, const char *kept_views) {
   if (!apply_functions(migration)) return false;
   for (size_t i = 0; i < embedded_view_count; i++) {
     const struct embedded_file *file = &embedded_views[i];
-    if (is_view(file) && !with_views) continue;
+    if (is_view(file) && (!with_views || strstr(kept_views, file->name))) continue;
     if (!execute_file(migration, file)) return false;
   }
   return execute_file(migration, &embedded_finish);
 }
 
 /* Replaces the functions and views that lock.sql has chosen. */
-static bool apply_chosen_files(struct migration *migration) {
-  PGresult *choice = query(migration, "SHOW pgcursus.replaces", embedded_lock.name);
+static bool apply_chosen_files(struct migration *migration, bool has_migrated) {
+  PGresult *choice =
+      query(migration,
+            "SELECT current_setting('pgcursus.replaces'), current_setting('pgcursus.kept_views')",
+            embedded_lock.name);
   if (choice == NULL) return false;
-  const char *replaces = PQgetvalue(choice, 0, 0);
+  const char *replaces = has_migrated ? "everything" : PQgetvalue(choice, 0, 0);
   bool done = strcmp(replaces, "nothing") == 0 ||
-              apply_files(migration, strcmp(replaces, "everything") == 0);
+              apply_files(migration, strcmp(replaces, "everything") == 0, PQgetvalue(choice, 0, 1));
   PQclear(choice);
   return done;
 }
@@ -460,16 +463,18 @@ static bool apply_all(struct migration *migration, struct history *history) {
     return false;
   }
   service_notify_waiting("migrating the database");
-  if (!execute_file(migration, &embedded_lock)) return false;
+  if (!execute_file(migration, &embedded_check_brokers) ||
+      !execute_file(migration, &embedded_lock) ||
+      !execute_file(migration, &embedded_check_brokers)) {
+    return false;
+  }
   unsigned missing = 0;
   for (size_t i = 0; i < embedded_migration_count; i++) {
     if (!is_missing(history, &embedded_migrations[i])) continue;
     if (!apply_migration(migration, &embedded_migrations[i])) return false;
     missing++;
   }
-  bool are_files_applied =
-      missing > 0 ? apply_files(migration, true) : apply_chosen_files(migration);
-  if (!are_files_applied || !apply_grants(migration, !history->exists) ||
+  if (!apply_chosen_files(migration, missing > 0) || !apply_grants(migration, !history->exists) ||
       !execute(migration, "COMMIT", "could not commit the schema upgrade")) {
     return false;
   }

@@ -23,13 +23,10 @@ from ._output import Output
 from ._queue import Queue
 from ._queue_command import EXIT_UNUSABLE, run_queue_command
 from ._queue_options import QueueOptions, add_queue_commands
-from ._schema import install_schema
+from ._schema import SETUP_SETTINGS, install_schema
 from ._slot import EXIT_SECONDS, SLOT_VARIABLE
 from ._worker import Worker
 
-# Whatever the role's defaults are, setup must be able to wait for another one, and then see its changes.
-SETUP_SETTINGS = """SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
-                    SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = '10min'"""
 DATABASE_HELP = "a connection string, a URL, or MODULE:FUNCTION (DATABASE_URL, or else libpq's variables)"
 DATABASE_HINT = "Hint: Set DATABASE_URL or pass --database, for example postgresql://localhost/shop."
 

@@ -3,6 +3,7 @@
 import dataclasses
 import functools
 import importlib.resources
+import json
 import re
 
 from ._database import Database, Row, query
@@ -17,9 +18,10 @@ INSTALLED = """
      WHERE n.nspname = 'pgcursus_internal' AND c.relname = 'applied_migrations'"""
 # Waits for other deployments. It comes first, because reading that view would block their upgrade; see docs/internals/locking.md.
 AWAIT_OTHERS = "SELECT pg_catalog.pg_advisory_xact_lock(1885823843, 1)::text"
-CAN_COMPARE = """SELECT pg_catalog.to_regproc('pgcursus_internal.damaged_objects') IS NOT NULL
-                    AND pg_catalog.to_regproc('pgcursus_internal.catalog_objects') IS NOT NULL"""
-DAMAGED = "SELECT kind, name, problem FROM pgcursus_internal.damaged_objects(true)"
+# Whatever the role's defaults are, setup must be able to wait for another one, and then see its changes.
+SETUP_SETTINGS = """SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+                    SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = '10min'"""
+DAMAGE = "SELECT pg_catalog.current_setting('pgcursus.damage', true)"  # set by the script, until the transaction ends
 
 
 def has_schema(db: Database) -> bool:
@@ -58,12 +60,12 @@ def packaged_migration() -> int:
 
 def repair(db: Database, script: str) -> list[str]:
     """Restores functions and views, and the roles and privileges of a restored or copied database."""
-    [(can_compare,)] = query(db, CAN_COMPARE)
-    changes = ["replaced all functions and views"]
-    if can_compare:
-        changes = [f"replaced {kind} {name}, which was {problem}" for kind, name, problem in query(db, DAMAGED)]
     query(db, script)
-    return changes
+    [(text,)] = query(db, DAMAGE)
+    damage = json.loads(text or "[]")
+    if damage is None:
+        return ["replaced all functions and views"]
+    return [f"replaced {each['kind']} {each['name']}, which was {each['problem']}" for each in damage]
 
 
 def install_schema(db: Database) -> list[str]:

@@ -77,6 +77,12 @@ def work_slowly(db):
         db.execute("SELECT pg_sleep(0.6 + random() / 2)")
 
 
+def look_and_publish(db):
+    with db.transaction():
+        db.execute("SELECT count(*), pg_sleep(0.1) FROM pgcursus.topics")
+        db.execute(PUBLISH)
+
+
 def monitor(db):
     db.execute("SELECT waiting FROM pgcursus.queues")
 
@@ -149,7 +155,7 @@ def test_an_earlier_release_is_upgraded_beside_saturated_workers(cluster, releas
     "steps",
     [
         [work, work_and_publish, publish_and_work, publish, monitor] * 2,
-        [work_slowly] * 4,
+        [work_slowly] * 4 + [look_and_publish],
         [update_and_publish, publish_and_update] * 2,
     ],
     ids=["any order", "long transactions", "row locks"],

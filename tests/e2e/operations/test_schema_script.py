@@ -82,11 +82,27 @@ def test_damaged_functions_and_views_are_reported_and_restored_beside_a_broker(d
     assert [finding for finding in DAMAGES.values() if finding not in report] == []
     repair(database)
     assert definitions(database) == before
-    sql(database, "DROP FUNCTION pgcursus_internal.catalog_objects")
+    sql(database, "ALTER FUNCTION pgcursus_internal.damaged_objects RESET ALL")
     repair(database)
     wait_for_database(broker)
     report = cli_command.run(broker, "doctor", "--json")[1]
     assert "fsync" in report and "schema_damaged" not in report and "incomplete" not in report
+
+
+def test_the_view_of_the_newest_storage_table_is_restored(database):
+    sql(database, "SELECT pgcursus.create_topic('t'); DROP VIEW pgcursus_internal.newest_batches CASCADE")
+    migrate(database)
+    assert sql(database, "SELECT pgcursus.publish_now('t', 'k', 'v')") == [["0"]]
+
+
+def test_a_script_that_pauses_calls_needs_read_committed_and_cannot_stay_idle(database):
+    sql(database, "DROP VIEW pgcursus.help")
+    with psycopg.connect(database) as connection:
+        with pytest.raises(psycopg.Error, match="READ COMMITTED"), connection.transaction():
+            connection.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+            connection.execute(SCRIPT.read_text())
+        connection.execute(SCRIPT.read_text())
+        assert connection.execute("SHOW idle_in_transaction_session_timeout").fetchone() == ("10s",)
 
 
 def test_a_restored_dump_is_not_damaged(database, empty_database):

@@ -256,7 +256,7 @@ def test_an_upgrade_is_atomic_and_old_brokers_reject_it(database, later_release)
     assert status != 0 and "newer than this pgcursusd" in output
 
 
-def test_an_upgrade_waiting_for_pg_dump_does_not_block_the_application(database, later_release):
+def test_an_upgrade_waiting_for_pg_dump_does_not_block_the_application(start_broker, database, later_release):
     publish = "SELECT count(pgcursus.publish_now('t', 'k', repeat(md5(n::text), 100))) FROM generate_series(1, 100) n"
     sql(database, f"SELECT pgcursus.create_topic('t'); {publish}")
     # pg_dump blocks, holding its locks, until its output is read.
@@ -269,6 +269,7 @@ def test_an_upgrade_waiting_for_pg_dump_does_not_block_the_application(database,
             "pg_dump" in line and "process " in line for line in upgrade.stderr
         ), "the upgrade did not name the blocking dump"
         sql(database, publish)
+        start_broker(database).stop()
         assert upgrade.poll() is None, "the records were appended while the upgrade was waiting"
         dump.stdout.read()
         assert dump.wait(60 * SLOWNESS) == 0
@@ -293,7 +294,7 @@ def test_an_upgrade_holds_its_locks_for_few_round_trips(database, later_release,
             script = subprocess.run([later_release, "migrate", "--print"], check=True, capture_output=True).stdout
             subprocess.run(["psql", "-Xq1", "-v", "ON_ERROR_STOP=1", "-f", "-", distant], input=script, check=True)
             expected = len(list(ROOT.glob("sql/migrations/*.sql")))  # skipped migrations, before any lock
-    assert 0 < proxy.round_trips < expected + 30
+    assert 0 < proxy.round_trips < expected + 35
 
 
 def restore(cluster, dump):

@@ -1,12 +1,15 @@
+import contextlib
 import sys
+from collections.abc import Iterator
 from typing import Any, TextIO
 
 from django.apps import AppConfig
 from django.db import DEFAULT_DB_ALIAS, connection, transaction
 from django.db.models.signals import post_migrate, pre_migrate
 
+from .._database import query
 from .._declaration import store_all
-from .._schema import has_schema, install_schema
+from .._schema import SETUP_SETTINGS, has_schema, install_schema
 from . import load_queues
 
 
@@ -23,7 +26,7 @@ class PgcursusConfig(AppConfig):
 def upgrade_schema(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_: Any) -> None:
     """Not a migration: it must also run for each new version of the package, and where migrations are disabled."""
     if holds_jobs(using):
-        with transaction.atomic():
+        with setup_transaction():
             changes = install_schema(connection)
         report(changes, verbosity, stdout)
 
@@ -32,9 +35,18 @@ def create_queues(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_: 
     """Applies the setting TASKS after each `migrate`, so that a new queue needs no migration."""
     if holds_jobs(using) and has_schema(connection):
         queues = load_queues()
-        with transaction.atomic():
+        with setup_transaction():
             changes = store_all(connection, queues)
         report(changes, verbosity, stdout)
+
+
+@contextlib.contextmanager
+def setup_transaction() -> Iterator[None]:
+    is_outermost = connection.get_autocommit()
+    with transaction.atomic():
+        if is_outermost:
+            query(connection, SETUP_SETTINGS)
+        yield
 
 
 def holds_jobs(alias: str) -> bool:

@@ -11,7 +11,8 @@
 --            warning  a message for the caller's log, or NULL. Some steps also send warnings as notices.
 -- Example:   SELECT * FROM pgcursus.maintain('host-1:4711');
 -- Errors:    null_value_not_allowed; active_sql_transaction if the transaction has written;
---            read_only_sql_transaction on a standby; object_not_in_prerequisite_state above READ COMMITTED, or during a restore.
+--            read_only_sql_transaction on a standby; object_not_in_prerequisite_state above READ COMMITTED, or during a restore;
+--            lock_not_available during a migration.
 -- Tables:    as begin_stand_in() and run_stand_in().
 --
 -- The schema's owner can call it. Another role needs GRANT EXECUTE ON FUNCTION pgcursus.maintain, which gives no access

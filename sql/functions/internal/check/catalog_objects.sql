@@ -4,7 +4,7 @@
 -- Returns:   rows for schema_objects. A dump and a restore do not change them.
 -- Tables:    pg_proc, pg_class (read).
 --
--- It omits the view newest_batches, which each rotation replaces. The settings are those that change the text of a view.
+-- Each rotation changes the view newest_batches. The settings are those that change the text of a view.
 CREATE OR REPLACE FUNCTION pgcursus_internal.catalog_objects(_with_checksums boolean)
 RETURNS SETOF pgcursus_internal.schema_objects
 LANGUAGE sql STABLE
@@ -20,10 +20,11 @@ AS $$
            WHERE p.pronamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)
            UNION ALL
           SELECT c.oid::regclass::text, 'view',
-                 CASE WHEN _with_checksums  -- a restore can add aliases and spaces, and remove parentheses
+                 CASE WHEN c.relname = 'newest_batches' THEN ''
+                      WHEN _with_checksums  -- a restore can add aliases and spaces, and remove parentheses
                       THEN concat_ws(' ', c.reloptions, ARRAY(SELECT a.attname FROM pg_attribute a WHERE a.attrelid = c.oid ORDER BY a.attnum),
                                      regexp_replace(pg_get_viewdef(c.oid, true) COLLATE "C", ' AS [a-z0-9_"]+| ', '', 'g')) END
             FROM pg_class c
            WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)
-             AND c.relkind = 'v' AND c.relname <> 'newest_batches') o
+             AND c.relkind = 'v') o
 $$;

@@ -1,0 +1,40 @@
+-- Refuses an upgrade beside running brokers. It runs before lock.sql, so that a refusal pauses no call, and again after it,
+-- when a new session of a broker waits in check_log_epoch() and then sees the new version.
+
+-- An upgrade ends the service of the running brokers, so it needs the operator's consent. Those of 0.3.0 and earlier would
+-- not notice it. A frozen broker has lost its registration, but not its other sessions. Those of a stopped broker end in a
+-- moment.
+DO $$
+DECLARE
+  _has_gate CONSTANT boolean := to_regclass('pgcursus_internal.schema_gate') IS NOT NULL;
+  _brokers  text;
+BEGIN
+  IF to_regclass('pgcursus_internal.schema_migrations') IS NULL THEN
+    RETURN;
+  ELSIF (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m) >= current_setting('pgcursus.schema_version')::int THEN
+    RETURN;
+  ELSIF _has_gate AND nullif(current_setting('pgcursus.replace_brokers', true), '')::boolean THEN
+    RETURN;
+  END IF;
+  SELECT string_agg(b.broker_id, ', ' ORDER BY b.broker_id) INTO _brokers
+    FROM pgcursus_internal.broker_registrations b
+   WHERE b.lock_key = ANY (pgcursus_internal.live_broker_keys());
+  FOR _attempt IN 1 .. CASE WHEN _brokers IS NULL THEN 40 ELSE 0 END LOOP
+    PERFORM pg_stat_clear_snapshot();
+    -- The operator can change the application name, and the tag is visible only with pg_read_all_stats.
+    SELECT string_agg(format('session %s (%s)', a.pid, a.application_name), ', ' ORDER BY a.pid) INTO _brokers
+      FROM pg_stat_activity a
+     WHERE a.datname = current_database()
+       AND (a.application_name ~ '^pgcursus (?!worker$)' OR a.pid IN (SELECT s.pid FROM pgcursus_internal.broker_sessions() s))
+       AND has_function_privilege(a.usesysid, 'pgcursus_internal.register_broker'::regproc, 'EXECUTE');
+    EXIT WHEN _brokers IS NULL;
+    PERFORM pg_sleep(0.05);
+  END LOOP;
+  IF _brokers IS NOT NULL THEN
+    RAISE EXCEPTION 'cannot upgrade the schema while brokers of an older version are running: %', _brokers
+      USING ERRCODE = 'object_in_use',
+            HINT = CASE WHEN _has_gate THEN 'Start a broker of the new version with --replace-brokers, or stop all brokers.'
+                        ELSE 'Stop all brokers, and then start those of the new version. Brokers of 0.3.0 and earlier cannot be replaced while they run.' END;
+  END IF;
+END
+$$;
