@@ -100,7 +100,14 @@ static int run(struct config *config) {
   return status;
 }
 
+/* As PID 1 of a container, a process ignores the signals that it does not handle. */
+static void on_migrate_stop(int number) {
+  _exit(128 + number);
+}
+
 static int migrate(struct config *config) {
+  signal(SIGTERM, on_migrate_stop);
+  signal(SIGINT, on_migrate_stop);
   bool done = prepare_schema(config);
   config_free(config);
   return done ? EXIT_SUCCESS : EXIT_FAILURE;

@@ -224,6 +224,16 @@ def test_a_lease_does_not_expire_while_an_upgrade_pauses_its_worker(database, la
     assert sql(database, f"SELECT until - '{until}' > '3 s' FROM pgcursus.jobs") == [["t"]]
 
 
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_a_waiting_migrator_handles_the_signals_that_pid_1_would_ignore(database, later_release, number):
+    with SqlSession(database) as session:
+        session.run("BEGIN; TABLE pgcursus.topics")
+        migrator = start(later_release, database)
+        assert any("waiting for another transaction" in line for line in migrator.stderr)
+        migrator.send_signal(number)
+        assert migrator.wait(10 * SLOWNESS) == 128 + number
+
+
 def test_a_transaction_that_has_analyzed_the_tables_does_not_keep_brokers_out(start_broker, database):
     with SqlSession(database) as session:
         session.run("BEGIN; ANALYZE pgcursus_internal.schema_migrations")
