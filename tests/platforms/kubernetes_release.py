@@ -2,26 +2,35 @@
 
 import contextlib
 import json
-import pathlib
-import subprocess
-import sys
 
-import kafka_clients
 from harness import BROKER, CLI, ROOT, wait_until
 from helm_chart import CHART
 from kubernetes_node import ADDRESS, TIMEOUT, write_image
+from steady_load import SteadyLoad
 
 PASSWORD = "..."  # of the database roles, as the README prints it
 MANAGED_ADDRESS, OPERATOR_ADDRESS = "10.20.0.5", "10.20.0.6"
 HOSTS = {"db.example.com": MANAGED_ADDRESS, "events-db-rw": OPERATOR_ADDRESS, "node.example.com": ADDRESS}
 BROKERS = "app.kubernetes.io/instance=events,app.kubernetes.io/component=broker"
+REPOSITORY = "registry.example.com/pgcursus"
+# Kafka clients that outlast a stop of all brokers. An expired session would repeat records, as it does with Kafka.
+TOLERANT_CLIENTS = {
+    "reconnect.backoff.max.ms": 1000,
+    "session.timeout.ms": 300000,
+    "heartbeat.interval.ms": 500,
+    "partition.assignment.strategy": "cooperative-sticky",
+}
+
+
+def write_broker_image(archive, name, broker):
+    environment = ["PGCURSUS_LISTEN=*:9000", "PGCURSUS_HTTP=*:9080"]
+    write_image(archive, name, [broker, CLI, "/bin/sleep"], Entrypoint=[broker.name], Env=environment)
 
 
 def write_docker(directory):
     """Writes a stand-in for `docker`, because the Dockerfile needs base images. Its image has the programs under test."""
-    name = f"registry.example.com/pgcursus:{(ROOT / 'VERSION').read_text().strip()}"
-    environment = ["PGCURSUS_LISTEN=*:9000", "PGCURSUS_HTTP=*:9080"]
-    write_image(directory / "image.tar", name, [BROKER, CLI, "/bin/sleep"], Entrypoint=["pgcursusd"], Env=environment)
+    name = f"{REPOSITORY}:{(ROOT / 'VERSION').read_text().strip()}"
+    write_broker_image(directory / "image.tar", name, BROKER)
     (directory / "docker").write_text(
         f"""#!/bin/sh
         case "$*" in
@@ -134,33 +143,71 @@ class Release:
     def cli(self, arguments):
         return f"{CLI} --broker={self.address} {f'--tls-ca={self.ca}' if self.ca else ''} {arguments}"
 
-    @contextlib.contextmanager
-    def load(self, topic, address=None):
-        """Runs steady_load.py, which must lose and repeat no record. Yields a function that waits for progress."""
-        settings = {
+    def kafka_settings(self, address=None):
+        return {
             "bootstrap.servers": address or self.address,
             "security.protocol": "SASL_SSL" if self.ca else "SASL_PLAINTEXT",
             "sasl.mechanism": "SCRAM-SHA-256",
             "sasl.username": "admin",
             "sasl.password": self.password(),
         } | ({"ssl.ca.location": str(self.ca)} if self.ca else {})
-        program = f"{sys.executable} {pathlib.Path(__file__).with_name('steady_load.py')}"
-        with open(self.node.home / f"log/load-{topic}.log", "w") as log:
-            process = self.node.start(
-                f"exec {program} {topic} '{json.dumps(settings)}'",
-                environment={"PYTHONPATH": kafka_clients.install()},
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=log,
-            )
 
-        def wait_for_progress():
-            print(file=process.stdin, flush=True)
-            assert process.stdout.readline(), f"the load has stopped; see {log.name}"
+    @contextlib.contextmanager
+    def load(self, topic, address=None):
+        """Runs the Kafka clients of steady_load.py. Yields a function that waits for progress."""
+        with SteadyLoad(topic, self.kafka_settings(address) | TOLERANT_CLIENTS, start=self.node.start) as load:
+            yield load.wait_for_progress
 
-        with process.stdin:
-            wait_for_progress()
-            yield wait_for_progress
-            wait_for_progress()
-        assert json.loads(process.stdout.readline()) == {}
-        assert process.wait(TIMEOUT) == 0
+
+class HelmDeployment:
+    """A release for upgrade_scenario.py. `upgrade` and `logs` are the README's commands."""
+
+    disconnects_frozen_brokers = False
+
+    def __init__(self, release, server, database, upgrade, logs):
+        self.release, self.upgrade, self.logs = release, upgrade, logs
+        node_root = f"/proc/{(release.node.home / 'pid').read_text()}/root"
+        self.superuser = f"host={node_root}/run/postgres-{server} dbname={database} user=postgres"
+        self.old = {pod["metadata"]["uid"] for pod in release.pods()}
+        self.application = f"host={server} dbname={database} user=postgres password={PASSWORD}"
+
+    def load(self):
+        release = self.release
+        cli = f"env PGCURSUS_PASSWORD={release.password()} {release.cli('--user=admin')}"
+        return SteadyLoad("upgrade", release.kafka_settings(), cli, self.application, release.node.start)
+
+    def _containers(self, is_old):
+        """Returns the IDs of the running containers in the old or the new pods."""
+        pods = [pod["status"] for pod in self.release.pods() if (pod["metadata"]["uid"] in self.old) == is_old]
+        kinds = "initContainerStatuses", "containerStatuses"
+        containers = [each for pod in pods for kind in kinds for each in pod.get(kind, [])]
+        return [each["containerID"].split("/")[-1] for each in containers if "running" in each["state"]]
+
+    def _signal(self, container, name):
+        return self.release.node.attempt(f"ctr --namespace k8s.io tasks kill --signal={name} {container}")
+
+    def start_new_brokers(self):
+        self.migrators = []
+        self.release.run(self.upgrade)
+
+    def start_migrator(self):
+        """Waits until Kubernetes has started it, or restarted it."""
+        self.migrators += wait_until(lambda: set(self._containers(is_old=False)) - set(self.migrators), TIMEOUT, 1)
+
+    def migrator_log(self):
+        return self.release.run(f"sleep 1; {self.logs} --previous || true; {self.logs}")
+
+    def kill_migrator(self):
+        self._signal(self.migrators[-1], "SIGKILL").check_returncode()
+
+    @contextlib.contextmanager
+    def frozen_old_broker(self):
+        container = self._containers(is_old=True)[0]
+        self._signal(container, "SIGSTOP").check_returncode()
+        try:
+            yield
+        finally:
+            self._signal(container, "SIGCONT")  # Kubernetes may have removed it
+
+    def remove_old_brokers(self):
+        self.release.wait_for_rollout(len(self.old))
