@@ -48,7 +48,7 @@ services:
   migrate:
     image: pgcursus
     pull_policy: never
-    command: [migrate]
+    command: [migrate, --replace-brokers]
     environment:
       PGCURSUS_DATABASE: host=postgres dbname=pgcursus user=pgcursus
       PGPASSWORD: ${PGCURSUS_DB_PASSWORD:-pgcursus}
@@ -85,6 +85,8 @@ services:
       PGSERVICEFILE: *service-file
       PGSERVICE: broker
       PGCURSUS_NO_MIGRATE: "true"
+      # A broker of a newer version waits for the migration; see docs/operations/upgrades.md.
+      PGCURSUS_REPLACE_BROKERS: "true"
       PGCURSUS_ENABLE_SASL: ${PGCURSUS_ENABLE_SASL:-false}
       # Clients on the host connect through HAProxy, which passes on their addresses. Other containers in this
       # network connect to broker:9001.

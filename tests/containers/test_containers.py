@@ -13,10 +13,15 @@ import urllib.request
 
 import pytest
 import tiering
+from deployment import Process
 from harness import BUILD, CLI, ROOT, SLOWNESS, conda_programs, dsn_with, free_port, sql, wait_until
+from later_release import build_later_release
+from steady_load import SteadyLoad
+from upgrade_scenario import upgrade_with_faults
 
 TIMEOUT = 60 * SLOWNESS  # seconds
 PROJECT = f"test-{os.getpid()}"  # keeps the tests apart from a user's volumes
+IN_PROJECT = "env", f"COMPOSE_PROJECT_NAME={PROJECT}", f"COMPOSE_FILE={ROOT}/compose.yaml", "sh", "-c"
 
 
 def run(*command, data=""):
@@ -186,8 +191,7 @@ def commands_of(page, pattern):
 @pytest.fixture
 def shell(tmp_path):
     """Runs a documented command on the test's Compose project."""
-    settings = f"--chdir={tmp_path}", f"COMPOSE_PROJECT_NAME={PROJECT}", f"COMPOSE_FILE={ROOT}/compose.yaml"
-    return lambda command: run("env", *settings, "sh", "-c", command)
+    return lambda command: run("env", f"--chdir={tmp_path}", *IN_PROJECT, command)
 
 
 def test_the_readme_s_commands_produce_stream_scale_query_and_back_up(shell, tmp_path):
@@ -229,6 +233,64 @@ def test_the_documented_backup_restores_a_new_compose_stack_without_false_alarms
         brokers = "SELECT count(*), bool_and(alive) FROM pgcursus.brokers"
         assert compose("exec", "postgres", "psql", "-Upgcursus", "-Atc", brokers) == "2|t\n"
         compose("exec", "broker", "pgcursus", "cluster")
+
+
+class ComposeDeployment(contextlib.ExitStack):
+    """The documented commands for upgrade_scenario.py. Instead of a build, the image gets the later release's broker."""
+
+    superuser = "postgresql://pgcursus:pgcursus@127.0.0.1:15432/pgcursus"
+    disconnects_frozen_brokers = True
+
+    def __init__(self, shell, directory):
+        super().__init__()
+        self.shell, self.directory = shell, directory
+        _build, self.add, self.migrate, self.remove = commands_of("docs/operations/upgrades.md", "docker compose")
+        self.old = self._brokers()
+        broker = build_later_release(directory)
+        (directory / "Dockerfile").write_text(f"FROM pgcursus\nCOPY {broker.name} /usr/local/bin/pgcursusd\n")
+        run("docker", "tag", "pgcursus", f"pgcursus:{PROJECT}")
+        self.callback(shell, f"docker tag pgcursus:{PROJECT} pgcursus && docker rmi pgcursus:{PROJECT}")
+        run("docker", "build", "--tag=pgcursus", directory)
+
+    def _brokers(self):
+        return set(self.shell("docker compose ps --quiet broker").split())
+
+    def start_new_brokers(self):
+        self.shell(self.add)
+        self.new = self._brokers() - self.old
+
+    def start_migrator(self):
+        self.migrator = self.enter_context(Process([*IN_PROJECT, self.migrate], self.directory / "migrator.log"))
+
+    def migrator_log(self):
+        return self.migrator.log_text()
+
+    def kill_migrator(self):
+        self.shell(f"docker kill $(docker ps --quiet --filter=name={PROJECT}-migrate-run)")
+
+    @contextlib.contextmanager
+    def frozen_old_broker(self):
+        def connections(container):  # to port 9000
+            return run("docker", "exec", container, "sh", "-c", "cat /proc/net/tcp*").count(":2328 ")
+
+        busiest = max(self.old, key=connections)
+        run("docker", "pause", busiest)
+        try:
+            yield
+        finally:
+            run("docker", "unpause", busiest)
+
+    def remove_old_brokers(self):
+        assert self.migrator.process.wait(TIMEOUT) == 0, self.migrator_log()
+        self.shell(self.remove)
+        assert self._brokers() == self.new
+
+
+def test_the_documented_commands_upgrade_compose_under_load_and_faults(shell, tmp_path):
+    address = "localhost:9000"
+    with project("compose.yaml"), ComposeDeployment(shell, tmp_path) as deployment:
+        with SteadyLoad("upgrade", {"bootstrap.servers": address}, f"{CLI} -b {address}", deployment.superuser) as load:
+            upgrade_with_faults(deployment, load)
 
 
 def test_compose_with_garage_offloads_records_and_keeps_them():
