@@ -1,6 +1,6 @@
 """Runs every command in the Helm chart's README on a real Kubernetes node, under load.
 
-The tests share two releases: `managed`, a StatefulSet with TLS and a migration Job, and `operated`, a Deployment.
+The tests share two releases: `managed`, a StatefulSet with TLS and a migration role, and `operated`, a Deployment.
 """
 
 import contextlib
@@ -18,7 +18,17 @@ import pytest
 from certificates import CertificateAuthority
 from harness import ROOT, processes_with, wait_until
 from kubernetes_node import TIMEOUT, Node
-from kubernetes_release import HOSTS, MANAGED_ADDRESS, OPERATOR_ADDRESS, PASSWORD, Release, start_postgres
+from kubernetes_release import (
+    HOSTS,
+    MANAGED_ADDRESS,
+    OPERATOR_ADDRESS,
+    PASSWORD,
+    HelmDeployment,
+    Release,
+    start_postgres,
+)
+from later_release import build_later_release
+from upgrade_scenario import upgrade_with_faults
 
 UPGRADE = "helm upgrade events . --reset-then-reuse-values"
 COMMANDS = helm_chart.readme_commands()
@@ -50,6 +60,7 @@ TIERED_STORAGE = Section("Tiered storage")
 CHANGING_VALUES = Section("Changing values")
 SCALING = Section("Scaling")
 MIGRATIONS = Section("Migrations")
+FROM_0_3_0 = Section("Upgrading from 0.3.0 or earlier")
 SECURITY = Section("Security")
 AUTHENTICATION_OFF = Section("Turning authentication off")
 
@@ -170,8 +181,7 @@ def test_a_node_with_pods_changes_nothing_on_the_machine_but_its_own_cgroups(nod
 
 def test_a_wrong_value_changes_nothing(managed):
     managed.run(
-        """kubectl create secret generic mismatched --from-file=tls.crt=provider-ca.pem --from-file=tls.key=broker.key
-        kubectl create secret generic unprivileged --from-literal=dsn='host=db.example.com user=unknown'"""
+        "kubectl create secret generic mismatched --from-file=tls.crt=provider-ca.pem --from-file=tls.key=broker.key"
     )
     deadline = "--set configCheck.activeDeadlineSeconds=5"
     rejections = {
@@ -183,12 +193,10 @@ def test_a_wrong_value_changes_nothing(managed):
         f"{UPGRADE} --set tls.existingSecret=mismatched": "key does not match the certificate",
         f"{UPGRADE} --set tls.existingSecret=missing {deadline}": "events-pgcursus-check",
         f"{UPGRADE} --set image.tag=missing {deadline}": "events-pgcursus-check",
-        f"{UPGRADE} --set migration.existingSecret=unprivileged": "cannot connect to PostgreSQL",
     }
     with managed.load("wrong-values"), unchanged(managed):
         for command, message in rejections.items():
             assert message in managed.fail(command)
-        assert managed.get("job/events-pgcursus-migration")["status"]["failed"] == 2
         managed.run(UPGRADE)  # the rejected values are not reused
 
 
@@ -267,23 +275,31 @@ def test_scaling_keeps_the_external_services_of_the_remaining_brokers(managed):
         managed.wait_for_rollout(3)
 
 
-def test_the_brokers_start_again_after_a_migration_that_fails_and_one_that_succeeds(managed):
-    def set_login(attribute):
-        managed.run(f"psql 'host=db.example.com user=postgres' -c 'ALTER ROLE shop {attribute}'")
+@pytest.fixture(scope="module")
+def later_tag(node, scratch):
+    name = f"{kubernetes_release.REPOSITORY}:later"
+    kubernetes_release.write_broker_image(scratch / "later.tar", name, build_later_release(scratch))
+    node.run(f"ctr --namespace k8s.io images import {scratch}/later.tar")
+    return "later"
 
-    with managed.load("migrations") as wait_for_progress, MIGRATIONS as command:
-        stop, upgrade = f"{command('kubectl scale')}\n{command('kubectl wait')}", command("helm upgrade")
-        set_login("NOLOGIN")
-        managed.run(stop)
-        managed.fail(upgrade)
-        set_login("LOGIN")
-        assert "not permitted to log in" in managed.run(command("kubectl logs"))
-        managed.run(command("kubectl scale"))
-        managed.wait_for_rollout(3)
-        wait_for_progress()
 
-        managed.run(stop)
-        managed.run(upgrade)
+@pytest.mark.parametrize(
+    "name, server, database", [("managed", MANAGED_ADDRESS, "shop"), ("operated", OPERATOR_ADDRESS, "events")]
+)
+def test_one_upgrade_changes_the_schema_under_load_and_faults(request, later_tag, name, server, database):
+    release = request.getfixturevalue(name)
+    release.wait_for_rollout()
+    release.run(f"sed -i 's/^appVersion:.*/appVersion: {later_tag}/' Chart.yaml")
+    with MIGRATIONS as command:
+        deployment = HelmDeployment(release, server, database, command("helm upgrade"), command("kubectl logs"))
+    with deployment.load() as load:
+        upgrade_with_faults(deployment, load)
+
+
+def test_an_upgrade_starts_the_brokers_that_were_stopped_for_it(managed):
+    with managed.load("stopped"), FROM_0_3_0 as command:
+        for beginning in "kubectl scale", "kubectl wait", "helm upgrade":
+            managed.run(command(beginning))
         managed.wait_for_rollout(3)
 
 

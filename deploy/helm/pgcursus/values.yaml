@@ -31,13 +31,11 @@ configCheck:
   activeDeadlineSeconds: 120
 
 migration:
-  # Migrate the schema in a Job before each installation and upgrade. Otherwise the brokers do so when they start.
+  # Migrate the schema in an init container of each broker's pod. Otherwise the brokers do so when they start.
   enabled: false
-  # The Job's connection string, for a user with more privileges than the brokers'. Empty: the same as in `database`.
+  # That container's connection string, for a user with more privileges than the brokers'. Empty: as in `database`.
   existingSecret: ""
   key: dsn
-  # The Job fails after this time. Keep it below helm's --timeout, which is 5 minutes by default.
-  activeDeadlineSeconds: 270
 
 auth:
   # Whether clients must authenticate. Without it, every client is an administrator.
@@ -123,7 +121,7 @@ serviceMonitor:
   endpoint: {}
   labels: {}
 
-# These apply to the brokers and to the Jobs.
+# These apply to the brokers, their init container and the Job.
 extraEnv: []
 extraEnvFrom: []
 extraVolumes: []

@@ -80,8 +80,8 @@ class Pod:
     `data` maps the names of Secrets and ConfigMaps to their contents. Ports are moved to free ones on 127.0.0.1.
     """
 
-    def __init__(self, template, data, directory, index=0):
-        [container] = template["spec"]["containers"]
+    def __init__(self, template, data, directory, index=0, kind="containers"):
+        [container] = template["spec"][kind]
         self.data, self.directory, self.index = data, directory, index
         self.annotations, self.ports = template["metadata"].get("annotations"), collections.defaultdict(free_port)
         volumes = {volume["name"]: volume for volume in template["spec"].get("volumes", [])}
@@ -183,7 +183,7 @@ def test_a_broker_runs_with_the_secrets_and_the_role_of_cloudnativepg(server, au
     assert "certificate verify failed" in Pod(template_of(objects), data, tmp_path / "distrusting").run().stderr
 
 
-def test_the_job_migrates_for_unprivileged_brokers_with_their_own_addresses(server, authority, tmp_path):
+def test_the_init_container_migrates_for_unprivileged_brokers_with_their_own_addresses(server, authority, tmp_path):
     objects = render(example("managed"))
     owner = create_database(server, "shop", "CREATEROLE")
     certificate, key = authority.issue("broker")
@@ -197,7 +197,7 @@ def test_the_job_migrates_for_unprivileged_brokers_with_their_own_addresses(serv
     pods = [Pod(template_of(objects), existing | data_of(objects), tmp_path / str(index), index) for index in (0, 1)]
     assert "the database has no pgcursus schema" in pods[0].run().stderr
 
-    migration = Pod(template_of(objects, "migration"), existing, tmp_path / "job").run()
+    migration = Pod(template_of(objects), existing, tmp_path / "init", kind="initContainers").run()
     assert migration.returncode == 0, migration.stderr
     sql(owner, "GRANT pgcursus_broker TO broker")
     with pods[0].serving(), pods[1].serving():
@@ -228,7 +228,7 @@ def test_a_broker_offloads_with_the_keys_of_a_secret(server, bucket, tmp_path):
     objects = render({"tieredStorage": store, "config": tiering.PROMPT, "migration": {"enabled": True}})
     dsn = server.create_database()
     secrets = {"pgcursus-database": {"dsn": dsn}}
-    assert Pod(template_of(objects, "migration"), secrets, tmp_path / "job").run().returncode == 0
+    assert Pod(template_of(objects), secrets, tmp_path / "init", kind="initContainers").run().returncode == 0
     pod = Pod(template_of(objects), data_of(objects) | secrets | {"s3": keys}, tmp_path / "broker")
     assert pod.environment["AWS_REGION"] == keys["AWS_REGION"]
     with pod.serving():
@@ -284,13 +284,13 @@ def test_the_service_monitor_labels_the_installation_before_other_relabelings(ow
 
 def test_only_the_brokers_get_the_service_account_of_a_web_identity():
     assert not of_kind(render({"tieredStorage": {"url": WEB_IDENTITY["url"]}}), "ServiceAccount")
-    objects = render({"tieredStorage": WEB_IDENTITY, "migration": {"enabled": True}})
+    objects = render({"tieredStorage": WEB_IDENTITY})
     [account], brokers = of_kind(objects, "ServiceAccount"), template_of(objects)
     assert account["metadata"]["annotations"] == ROLE
     assert brokers["spec"]["serviceAccountName"] == account["metadata"]["name"]
     assert brokers["spec"]["automountServiceAccountToken"] is False
     assert (
-        "serviceAccountName" not in template_of(objects, "migration")["spec"]
+        "serviceAccountName" not in template_of(objects, "config-check")["spec"]
     ), "the Job runs before the account exists"
     other_role = WEB_IDENTITY | {"serviceAccountAnnotations": dict.fromkeys(ROLE, "other")}
     assert template_of(render({"tieredStorage": other_role}))["metadata"] != brokers["metadata"], "no restart"
@@ -301,9 +301,9 @@ def test_only_the_brokers_get_the_service_account_of_a_web_identity():
     [{}, EXTERNAL, example("cloudnativepg"), example("managed")],
     ids=["default", "external", "cloudnativepg", "managed"],
 )
-def test_selectors_and_ports_match_the_brokers_and_not_the_jobs(values):
-    objects = render(values | {"migration": {"enabled": True}}, release="r" * 53)
-    brokers, jobs = template_of(objects), [template_of(objects, each) for each in ("config-check", "migration")]
+def test_selectors_and_ports_match_the_brokers_and_not_the_job(values):
+    objects = render(values, release="r" * 53)
+    brokers, job = template_of(objects), template_of(objects, "config-check")
     ports = {port["name"] for port in brokers["spec"]["containers"][0]["ports"]}
     [policy], [budget] = of_kind(objects, "NetworkPolicy"), of_kind(objects, "PodDisruptionBudget")
     services = [service["spec"] for service in of_kind(objects, "Service")]
@@ -311,7 +311,7 @@ def test_selectors_and_ports_match_the_brokers_and_not_the_jobs(values):
     for selector in selectors + [service["selector"] for service in services]:
         selector.pop("statefulset.kubernetes.io/pod-name", None)
         assert selector.items() <= brokers["metadata"]["labels"].items()
-        assert not any(selector.items() <= job["metadata"]["labels"].items() for job in jobs)
+        assert not selector.items() <= job["metadata"]["labels"].items()
     assert {port["targetPort"] for service in services for port in service["ports"]} == ports
     assert {rule["ports"][0]["port"] for rule in policy["spec"]["ingress"]} == ports
     assert all(rule["from"] for rule in policy["spec"]["ingress"]), "a port is open to all peers"
@@ -353,10 +353,11 @@ def test_an_external_service_needs_tls_or_consent(kind):
     render(EXTERNAL | {"external": external | {"allowPlaintext": True}})
 
 
-def test_extra_values_reach_the_brokers_and_the_jobs():
+def test_extra_values_reach_every_container():
     objects = render(EXTRAS | {"migration": {"enabled": True}})
-    for pod in (template_of(objects, component)["spec"] for component in ("broker", "config-check", "migration")):
-        [container] = pod["containers"]
+    for component, kind in ("broker", "containers"), ("broker", "initContainers"), ("config-check", "containers"):
+        pod = template_of(objects, component)["spec"]
+        [container] = pod[kind]
         assert container["env"][-1:] == EXTRAS["extraEnv"] and container["envFrom"] == EXTRAS["extraEnvFrom"]
         assert container["volumeMounts"][-1:] == EXTRAS["extraVolumeMounts"]
         assert pod["volumes"][-1:] == EXTRAS["extraVolumes"]
@@ -374,6 +375,7 @@ def test_an_existing_secret_replaces_the_generated_user():
     [
         ({"config": {"database": "password=secret"}}, "use database.existingSecret"),
         ({"config": {"standby_database": "password=secret"}}, "in extraEnv"),
+        ({"config": {"replace_brokers": False}}, "set by the chart"),
         ({"config": {"sasl_users": []}}, "use auth.existingSecret"),
         ({"config": {"http_use_tls": False}}, "use tls.existingSecret"),
         ({"config": {"advertise": "a:1"}}, "use external.advertise"),
@@ -451,9 +453,9 @@ def test_an_upgrade_that_omits_the_values_is_rejected(omitted):
         render({"replicas": 2}, "--is-upgrade", required=required)
 
 
-def test_jobs_may_run_beside_a_broker():
+def test_the_job_may_run_beside_a_broker():
     affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": []}}
-    assert str(render({"affinity": affinity, "migration": {"enabled": True}})).count("podAntiAffinity") == 1
+    assert str(render({"affinity": affinity})).count("podAntiAffinity") == 1
 
 
 def test_settings_change_only_the_pod_templates():
@@ -481,11 +483,22 @@ def test_settings_of_every_kind_reach_the_broker_unchanged(tmp_path):
     assert {name: str(value) for name, value in (from_file | from_flags).items()}.items() <= effective.items()
 
 
-def test_the_configuration_is_checked_before_the_migration_and_neither_is_retried_for_long(tmp_path):
-    objects = render({"config": {"console_url": "ftp://a"}, "migration": {"enabled": True}})
-    jobs = sorted(of_kind(objects, "Job"), key=lambda job: int(job["metadata"]["annotations"]["helm.sh/hook-weight"]))
-    limits = [(job["metadata"]["name"], job["spec"]["backoffLimit"]) for job in jobs]
-    assert limits == [("demo-pgcursus-check", 0), ("demo-pgcursus-migration", 1)]
+def test_new_pods_replace_the_old_brokers_and_only_the_init_container_has_the_owner_s_secret():
+    pod = template_of(render(example("managed")))["spec"]
+    [migrator] = pod.pop("initContainers")
+    assert "--replace-brokers" in migrator["args"]
+    assert "pgcursus-database-owner" in str(migrator) and "pgcursus-database-owner" not in str(pod)
+
+    [broker] = template_of(render({}))["spec"]["containers"]
+    assert {"name": "PGCURSUS_REPLACE_BROKERS", "value": "true"} in broker["env"]
+    probe = broker["startupProbe"]
+    assert probe["periodSeconds"] * probe["failureThreshold"] >= 86400, "shorter than migration_wait_ms"
+
+
+def test_the_configuration_is_checked_once_before_any_pod_changes(tmp_path):
+    objects = render({"config": {"console_url": "ftp://a"}})
+    [job] = of_kind(objects, "Job")
+    assert "pre-upgrade" in job["metadata"]["annotations"]["helm.sh/hook"] and job["spec"]["backoffLimit"] == 0
     done = check_config(objects, tmp_path)
     assert done.returncode != 0 and "console_url must begin with" in done.stderr
 

@@ -1,4 +1,4 @@
-# Brokers for a managed database, with a migration Job, TLS, and a load balancer for each broker. README.md lists the
+# Brokers for a managed database, with a migration role, TLS, and a load balancer for each broker. README.md lists the
 # Secrets and the ConfigMap that must exist.
 database:
   existingSecret: pgcursus-database

@@ -19,6 +19,8 @@ of the root context and the name of the Secret with the users, which may be empt
 {{- include "pgcursus.databaseEnv" .Values.database | nindent 0 }}
 - name: PGCURSUS_NO_MIGRATE
   value: {{ .Values.migration.enabled | quote }}
+- name: PGCURSUS_REPLACE_BROKERS
+  value: "true"
 - name: PGCURSUS_BROKER_ID
   value: $(POD_NAME)
 # Clears the image's default, which `listeners` replaces.

@@ -20,12 +20,11 @@ app.kubernetes.io/component: broker
 {{ include "pgcursus.commonLabels" . }}
 {{- end }}
 
-{{- /* The argument is a list of the root context and the component. */}}
 {{- define "pgcursus.jobLabels" -}}
 app.kubernetes.io/name: pgcursus
-app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
-app.kubernetes.io/component: {{ last . }}
-{{ include "pgcursus.commonLabels" (first .) }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/component: config-check
+{{ include "pgcursus.commonLabels" . }}
 {{- end }}
 
 {{- define "pgcursus.workloadKind" -}}

@@ -1,4 +1,4 @@
-{{- /* The parts that the brokers' pods and the Jobs' pods have in common. */}}
+{{- /* The parts that the brokers' pods and the Job's pod have in common. */}}
 
 {{- define "pgcursus.podFields" -}}
 automountServiceAccountToken: false

@@ -12,6 +12,7 @@ spec:
   {{- end }}
   {{- if .Values.perBrokerAddresses }}
   serviceName: {{ include "pgcursus.name" . }}-brokers
+  # OrderedReady would wait for the brokers that a migration has replaced, which never become ready again.
   podManagementPolicy: Parallel
   {{- else }}
   strategy:
@@ -54,6 +55,21 @@ spec:
             matchLabels:
               {{- include "pgcursus.selector" $ | nindent 14 }}
         {{- end }}
+      {{- if .Values.migration.enabled }}
+      # Unlike a hook's Job, this commits only when a new pod is scheduled and has its image, which keeps the pause short.
+      initContainers:
+        - name: migrate
+          {{- include "pgcursus.containerFields" . | nindent 10 }}
+          args: ["migrate", "--replace-brokers"]
+          env:
+            {{- $database := ternary .Values.database .Values.migration (empty .Values.migration.existingSecret) }}
+            {{- include "pgcursus.databaseEnv" $database | nindent 12 }}
+            {{- include "pgcursus.env" . | trim | nindent 12 }}
+          {{- with include "pgcursus.volumeMounts" . | trim }}
+          volumeMounts:
+            {{- . | nindent 12 }}
+          {{- end }}
+      {{- end }}
       containers:
         - name: pgcursusd
           {{- include "pgcursus.containerFields" . | nindent 10 }}
@@ -70,14 +86,14 @@ spec:
             {{- end }}
             - name: http
               containerPort: 9080
-          # The HTTP port opens after the schema has been migrated.
+          # The HTTP port opens after the schema has been migrated, which waits for up to a day for a pg_dump.
           startupProbe:
             httpGet:
               path: /live
               port: http
               scheme: {{ $scheme }}
-            periodSeconds: 2
-            failureThreshold: 60
+            periodSeconds: 1
+            failureThreshold: 86400
           livenessProbe:
             httpGet:
               path: /live
@@ -92,7 +108,7 @@ spec:
               path: /ready
               port: http
               scheme: {{ $scheme }}
-            periodSeconds: 2
+            periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 2
           lifecycle:

@@ -7,19 +7,18 @@ kind: Job
 metadata:
   name: {{ include "pgcursus.name" . }}-check
   labels:
-    {{- include "pgcursus.jobLabels" (list . "config-check") | nindent 4 }}
+    {{- include "pgcursus.jobLabels" . | nindent 4 }}
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
-    helm.sh/hook-weight: "0"
 spec:
   backoffLimit: 0
   activeDeadlineSeconds: {{ .Values.configCheck.activeDeadlineSeconds }}
   template:
     metadata:
       labels:
-        {{- include "pgcursus.jobLabels" (list . "config-check") | nindent 8 }}
+        {{- include "pgcursus.jobLabels" . | nindent 8 }}
         {{- if .Values.perBrokerAddresses }}
         apps.kubernetes.io/pod-index: "0"
         {{- end }}

@@ -38,6 +38,9 @@ values.schema.json has checked each value by itself.
 {{- fail (printf "config.%s is set by the chart: use %s" $setting $value) }}
 {{- end }}
 {{- end }}
+{{- if hasKey $config "replace_brokers" }}
+{{- fail "config.replace_brokers is set by the chart" }}
+{{- end }}
 {{- if hasKey $config "standby_database" }}
 {{- fail "config.standby_database may contain a password: set PGCURSUS_STANDBY_DATABASE in extraEnv, from a Secret" }}
 {{- end }}
