@@ -79,7 +79,7 @@ def upgrade_with_faults(deployment, load):
                 wait_for(lambda: run(IS_UPGRADED), "the upgrade")
                 if deployment.disconnects_frozen_brokers:
                     finish_step("upgrade")
-        finish_step("thawed broker")
+        finish_step("thawed broker" if deployment.disconnects_frozen_brokers else "upgrade with a frozen broker")
         deployment.remove_old_brokers()
         finish_step("removal of the old brokers")
 
