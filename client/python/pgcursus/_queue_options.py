@@ -66,7 +66,7 @@ class CommandParser(argparse.ArgumentParser):
         return arguments, []
 
 
-def add_queue_commands(parser: argparse.ArgumentParser, database_help: str) -> list[argparse.ArgumentParser]:
+def add_queue_commands(parser: argparse.ArgumentParser, database_help: str) -> list[CommandParser]:
     """Returns the parsers of the commands."""
     parser.epilog = "Exit status: 0 success, 1 rejected by the database, 2 usage or connection error."
     subparsers = parser.add_subparsers(dest="subcommand", metavar="COMMAND", required=True, parser_class=CommandParser)
