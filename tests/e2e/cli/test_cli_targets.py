@@ -25,6 +25,7 @@ ARGUMENTS = {
     "group seek": "g --shift-by 1",
     "import": "--from kafka:9092",
     "queue discard": "q --all",
+    "queue job": "q 1",
     "quota delete": "--principal ann",
     "quota set": "--principal ann max_topics=1",
     "raw": "LIST",
