@@ -216,7 +216,7 @@ def failover(round, random):
 def migration(round, random):
     """The repair of a view takes the locks of an upgrade, and replaces all functions and views."""
     dsn = round.cluster.primary.dsn
-    round.cluster.query("DROP VIEW pgcursus.help")
+    harness.sql(dsn, "DROP VIEW pgcursus.help")
     subprocess.run([harness.BROKER, "migrate", "--database", dsn], check=True, capture_output=True, timeout=3 * TIMEOUT)
     round.coverage["migrations"] += 1
 
