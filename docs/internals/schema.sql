@@ -9,7 +9,7 @@ CREATE TYPE append_status AS ENUM (
   'duplicate',
   'stale_topic',
   'no_partition',
-  'importing',
+  'read_only',
   'too_few_replicas',
   'standby_missing',
   'storage_limit',
@@ -2080,8 +2080,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_52 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_52)
+  version_53 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_53)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2855,7 +2855,8 @@ CREATE TYPE append_events_result AS (
   event_statuses append_status[],
   event_values bigint[],
   log_epoch integer,
-  is_above_watermark boolean
+  is_above_watermark boolean,
+  reason text
 );
 
 -- The arguments of append() for one batch. broker/log/append/append_call.c encodes the attributes in this order.
@@ -2914,7 +2915,8 @@ CREATE TYPE append_result AS (
   expected_value bigint,
   earliest_offset bigint,
   log_epoch integer,
-  is_above_watermark boolean
+  is_above_watermark boolean,
+  reason text
 );
 
 -- The response to a member of a classic group; see classic_group_join_member() and classic_group_sync_member().

@@ -116,9 +116,10 @@ class Senders(contextlib.ExitStack):
 
     def _produce(self, topic, batch, partitions=1, **fields):
         request = produce_request({topic: dict.fromkeys(range(partitions), batch)})
-        [error] = {error for error, _ in produce_outcomes(self.kafka.call("produce", 9, **request, **fields))}
+        response = self.kafka.call("produce", 9, **request, **fields)
+        [error] = {error for error, _ in produce_outcomes(response)}
         if error:
-            raise Rejected(error)
+            raise Rejected(error, response)
 
     def kafka_plain(self, topic, records):
         self._produce(topic, kafka_batch(records))
@@ -151,7 +152,7 @@ class Senders(contextlib.ExitStack):
         try:
             response = self.srwv.call(name, **fields)
         except srwv_wire.Rejected as error:
-            raise Rejected(error) from None
+            raise Rejected(error, error.fields) from None
         if response.get("error_code"):
             raise Rejected(response)
         return response

@@ -139,7 +139,7 @@ static void on_appended(struct append_item *item, const struct append_result *re
     part->state = result->status == APPEND_UNKNOWN ? PART_UNKNOWN : PART_FAILED;
     if (part->state == PART_UNKNOWN) batch->failure.status = 0;
     const char *denial = result->status == APPEND_TOO_MANY_DELAYED ? "limit_exceeded"
-                         : result->status == APPEND_IMPORTING      ? "topic_access_denied"
+                         : result->status == APPEND_READ_ONLY      ? "topic_access_denied"
                                                                    : NULL;
     note_failure(batch, (struct failure){denial ? MHD_HTTP_FORBIDDEN : MHD_HTTP_SERVICE_UNAVAILABLE,
                                          denial ? denial : "not_stored",

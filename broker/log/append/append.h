@@ -1,11 +1,14 @@
 /* The append path: group commit over a small number of PostgreSQL connections.
  *
- * Each partition maps to a fixed pair of connections, one for appends that wait for standbys and
- * one for those that do not, so a missing standby blocks only the former. Items queue while a
+ * A partition has one queue for the appends that wait for standbys and one for those that do not.
+ * They never share a connection, so a missing standby blocks only the former. Items queue while a
  * connection's transaction is in flight and are then sent together as one batch in one transaction.
  * Plain items of one partition are merged into one row. Success is reported only after PostgreSQL
- * has committed. While a connection carries large items, its partitions with small ones use an
- * express connection.
+ * has committed.
+ *
+ * A queue has a home connection, but moves to another to share a commit, to bypass large items, or
+ * to wait for a lock (docs/internals/architecture.md#append-connections). It has one holder at a
+ * time, and never moves while its items are in a transaction, which preserves their order.
  *
  * Ordering guarantee: the items of a partition are stored in the order of the append_submit()
  * calls, so callers may pipeline. An item that has to wait (changed topic, partition locked by an
@@ -62,7 +65,7 @@ enum append_status {
   APPEND_EVENT_ID_TAKEN,        /* identified event: another event has its id */
   APPEND_ORIGINAL_REMOVED,      /* identified event: the event at its version was removed */
   APPEND_TOO_MANY_DELAYED,      /* expected is max_delayed_records_per_topic */
-  APPEND_IMPORTING,             /* the topic is read-only until the cut-over of its import */
+  APPEND_READ_ONLY,             /* the topic rejects every append; `reason` says why */
   APPEND_STORAGE_LIMIT,         /* current bytes are in use; expected is max_storage_bytes */
   APPEND_UNAVAILABLE,           /* not appended; retriable */
   APPEND_UNKNOWN,               /* connection lost; may have been appended */

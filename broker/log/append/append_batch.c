@@ -138,7 +138,7 @@ static const struct {
     {"transaction_timed_out", APPEND_TRANSACTION_TIMED_OUT},
     {"content_differs", APPEND_CONTENT_DIFFERS},
     {"over_capacity", APPEND_OVER_CAPACITY},
-    {"importing", APPEND_IMPORTING},
+    {"read_only", APPEND_READ_ONLY},
     {"storage_limit", APPEND_STORAGE_LIMIT},
     {"stream_reserved", APPEND_STREAM_RESERVED},
     {"other_partition", APPEND_OTHER_PARTITION},
@@ -168,6 +168,9 @@ static void read_row_result(struct append_row *row, const struct append_item *it
   row->appended_at = db_get_int8(result, n, 4) + DB_EPOCH_US;
   row->current = db_get_int8(result, n, 5);
   row->expected = db_get_int8(result, n, 6);
+  if (row->status == APPEND_READ_ONLY) {
+    row->reason = memory_copy_slice(db_get_bytes(result, n, PQnfields(result) - 3));
+  }
   row->log_epoch = db_get_int4(result, n, PQnfields(result) - 2);
   row->is_above_watermark = db_get_bool(result, n, PQnfields(result) - 1);
   if (append_item_is_event(item)) {
@@ -197,6 +200,7 @@ void append_batch_reset(struct append_batch *batch) {
   for (unsigned i = 0; i < batch->row_count; i++) {
     if (batch->rows[i].owns_columns) columns_free(batch->rows[i].columns);
     free(batch->rows[i].event_results);
+    free(batch->rows[i].reason);
     db_array_release(&batch->rows[i].requests);
   }
   batch->item_count = batch->row_count = batch->call_count = 0;

@@ -55,6 +55,7 @@ struct append_row {
   int64_t earliest_offset; /* -1: unknown */
   int64_t current;
   int64_t expected;
+  char *reason; /* owned; NULL unless the status is APPEND_READ_ONLY */
   int32_t log_epoch;
   bool is_above_watermark;
   struct event_result *event_results; /* one per item; NULL: `status` applies to all */

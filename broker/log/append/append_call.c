@@ -22,7 +22,7 @@ static const Oid request_types[APPEND_PARAMETERS] = {APPEND_TYPES, DB_TEXT, DB_B
 
 #define RESULT(details)                                                                   \
   "SELECT status, base_offset, last_offset, appended_count, appended_at, current_value, " \
-  "expected_value, " details ", log_epoch, is_above_watermark FROM "
+  "expected_value, " details ", reason, log_epoch, is_above_watermark FROM "
 #define APPEND_RESULT RESULT("earliest_offset")
 
 const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {

@@ -152,7 +152,7 @@ static struct append_result result_of_rows(const struct append_row *rows, unsign
       .earliest_offset = row->earliest_offset,
       .current = row->current,
       .expected = row->expected,
-      .reason = ""};
+      .reason = row->reason ? row->reason : ""};
 }
 
 /* Completes the items that share one row, or the one item that spans several rows. Items to retry
@@ -214,18 +214,21 @@ static void batch_committed(struct append_connection *conn) {
 /* ------------------------------------------------------------------ rolled-back batch */
 
 /* Parses the error that append() raises in strict mode: the message is the status, and the detail
- * has the values. */
+ * has the values or the reason. */
 static bool parse_strict_rejection(const struct db_failure *failure, struct append_result *result) {
   if (strcmp(failure->sqlstate, "PC002") != 0) return false;
+  enum append_status status = append_status_of_label(slice_text(failure->message));
+  if (status == APPEND_READ_ONLY) {
+    *result = (struct append_result){.status = status, .reason = failure->detail};
+    return true;
+  }
   long long current = 0, expected = 0;
   const char *field = strstr(failure->detail, "\"current\"");
   if (field) sscanf(field, "\"current\"%*[ :]%lld", &current);
   field = strstr(failure->detail, "\"expected\"");
   if (field) sscanf(field, "\"expected\"%*[ :]%lld", &expected);
-  *result = (struct append_result){.status = append_status_of_label(slice_text(failure->message)),
-                                   .current = current,
-                                   .expected = expected,
-                                   .reason = ""};
+  *result = (struct append_result){
+      .status = status, .current = current, .expected = expected, .reason = ""};
   return true;
 }
 

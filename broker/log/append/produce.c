@@ -198,9 +198,6 @@ const char *produce_describe(const struct append_item *item, const struct append
                           "storage limit exceeded: %" PRId64
                           " bytes are in use, and max_storage_bytes is %" PRId64,
                           result->current, result->expected);
-    case APPEND_IMPORTING:
-      return arena_format(arena, "topic \"%.*s\" is read-only until the cut-over of its import",
-                          SLICE_PRINT(item->topic));
     case APPEND_TRANSACTION_TIMED_OUT:
       return "the transaction timed out and was aborted";
     case APPEND_NO_TRANSACTION:

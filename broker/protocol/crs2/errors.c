@@ -246,7 +246,6 @@ static const struct {
 } appends[] = {
     {APPEND_NO_PARTITION, 0, "partition_not_found|partition"},
     {APPEND_TOO_FEW_REPLICAS, 0, "insufficient_in_sync_replicas|current|required={expected}"},
-    {APPEND_IMPORTING, 0, "|reason=the topic is read-only until the cut-over of its import"},
     {APPEND_STORAGE_LIMIT, 0,
      "|reason=storage limit exceeded: {current} bytes are in use, and max_storage_bytes is "
      "{expected}"},

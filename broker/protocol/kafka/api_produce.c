@@ -198,7 +198,7 @@ static enum kafka_error produce_error(const struct kafka_call *call, enum append
     case APPEND_UNAVAILABLE:
       return call->version < KNOWS_STORAGE_ERROR ? KAFKA_NOT_LEADER_OR_FOLLOWER
                                                  : KAFKA_STORAGE_ERROR;
-    case APPEND_IMPORTING:
+    case APPEND_READ_ONLY:
     case APPEND_TOO_MANY_DELAYED:
     case APPEND_STORAGE_LIMIT: /* not retriable, so that the application gets the message */
       return KAFKA_POLICY_VIOLATION;

@@ -52,7 +52,7 @@ static enum srwv_error produce_error(enum append_status status) {
       return SRWV_TOPIC_NOT_FOUND;
     case APPEND_NO_PARTITION:
       return SRWV_PARTITION_NOT_FOUND;
-    case APPEND_IMPORTING:
+    case APPEND_READ_ONLY:
     case APPEND_TOO_MANY_DELAYED:
       return SRWV_INVALID_REQUEST;
     case APPEND_TIMED_OUT:

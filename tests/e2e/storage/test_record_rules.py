@@ -255,6 +255,19 @@ def test_every_interface_applies_the_rule_as_documented(sender, words):
     assert not wrong, "\n".join(wrong)
 
 
+def test_every_interface_reports_the_message_of_a_new_rule(start_broker, database):
+    with Sender(start_broker(database)) as sender:
+        sender.query(
+            """CREATE OR REPLACE FUNCTION pgcursus_internal.append_rejection(_topic pgcursus_internal.topic_definitions)
+               RETURNS text LANGUAGE sql RETURN 'a new rule applies'"""
+        )
+        attempts = [(interface, Record()) for interface in INTERFACES]
+        attempts.append((INTERFACES[0], Record(value=b"v" * 2 * MIB)))  # in several rows, which fail with an error
+        for interface, record in attempts:
+            rejection = sender.attempt(interface, Attempt(record, {"max.message.bytes": 4 * MIB}))
+            assert "a new rule applies" in str(rejection), interface.name
+
+
 @pytest.mark.parametrize("is_relaxed", [False, True], ids=["tightened", "relaxed"])
 def test_a_rule_applies_although_the_broker_has_cached_the_topic(sender, is_relaxed):
     wrong = []

@@ -25,7 +25,7 @@ SELECT throws_like($$SELECT import_topic('t', 'other', 2, 1, '{}')$$, '%from clu
 SELECT throws_like($$SELECT create_topic('own'), import_topic('own', 'source', 1, 1, '{}')$$, '%was not created by an import',
                    'an_existing_topic_is_not_taken_over');
 
-SELECT is((pg_temp.append('t', '{x}')).status, 'importing', 'appends_are_rejected');
+SELECT is((pg_temp.append('t', '{x}')).status, 'read_only', 'appends_are_rejected');
 SELECT throws_ok($$SELECT publish('t', 'k', 'x')$$, '55000', NULL, 'publish_is_rejected');
 SELECT throws_ok($$SELECT publish_now('t', 'k', 'x')$$, '55000', NULL, 'publish_now_is_rejected');
 

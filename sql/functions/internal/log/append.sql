@@ -20,7 +20,7 @@
 --              partition_locked      this session does not wait for the lock (lock_partition());
 --              stale_topic           the log or the revision is not current;
 --              no_partition;
---              importing             the topic is read-only until the cut-over of its import;
+--              read_only             reason is the message of append_rejection();
 --              too_few_replicas      current_value are in sync, expected_value are required;
 --              standby_missing       a synchronous standby is unavailable (acks=all, check_standbys()): retry later;
 --              stale_epoch           current_value is the stored producer epoch;
@@ -34,7 +34,7 @@
 --                                    the session's log_epoch. last_offset is -1 if a record was delayed (delay_records()).
 --                                    earliest_offset is the log start offset, or NULL if all records were delayed.
 -- Errors:    PC002 if _strict, for any status but appended, duplicate and partition_locked: MESSAGE = status,
---            DETAIL = JSON {"current", "expected"};
+--            DETAIL = JSON {"current", "expected"}, or the reason of read_only;
 --            invalid_parameter_value if _payloads does not have _record_count elements, or the log or partition is
 --            NULL; as prepare_append().
 -- Tables:    topic_definitions, partition_states, producer_states (read), newest_batches (read, written),
@@ -83,7 +83,7 @@ DECLARE
   _earliest_offset  bigint;
   _log_start_offset bigint;
   _is_stamped       boolean;
-  _rejection        pgcursus_internal.append_status;
+  _rejection        pg_catalog.text;
   _first_epoch      int;
   _delayed_count    int;
   _packed_skip      int;
@@ -121,7 +121,7 @@ BEGIN
   ELSIF _partition < 0 OR _partition >= _partitions THEN
     _status := 'no_partition';
   ELSIF _rejection IS NOT NULL THEN
-    _status := _rejection;
+    _status := 'read_only';
   ELSIF _require_isr AND _minimum > 1 THEN
     _current_value := least(in_sync_replicas(), _replicas)::bigint;
     IF _current_value < _minimum THEN
@@ -226,9 +226,11 @@ BEGIN
   IF _status <> 'appended' THEN
     IF _strict AND _status <> 'duplicate' THEN
       RAISE EXCEPTION USING ERRCODE = 'PC002', MESSAGE = _status::text,
-        DETAIL = jsonb_build_object('current', _current_value, 'expected', _expected_value)::text;
+        DETAIL = CASE _status WHEN 'read_only' THEN _rejection
+                              ELSE jsonb_build_object('current', _current_value, 'expected', _expected_value)::text END;
     END IF;
-    RETURN not_appended(_status, _current_value, _expected_value, _last_offset);
+    RETURN not_appended(_status, _current_value, _expected_value, _last_offset,
+                        _reason => CASE _status WHEN 'read_only' THEN _rejection END);
   END IF;
 
   IF _delayed_count > 0 THEN
@@ -274,6 +276,7 @@ BEGIN
     _max_timestamp, greatest(_peak_timestamp, _max_timestamp), _compression::smallint, _packed, _packed_timestamp,
     _packed_skip, _timestamp_starts, _position + _byte_count);
   RETURN ROW('appended', _base_offset, _last_offset, _record_count, _appended_at, NULL, NULL, _log_start_offset,
-             greatest(nullif(current_setting('pgcursus.log_epoch', true), '')::int, _first_epoch), _is_above)::append_result;
+             greatest(nullif(current_setting('pgcursus.log_epoch', true), '')::int, _first_epoch), _is_above,
+             NULL)::append_result;
 END
 $$;

@@ -124,7 +124,7 @@ BEGIN
     _end_offset := _end_offset + _row.record_count;
     _peak := next_peak(_base_offsets[_n], _end_offset - 1, _peaks[_n]);
     _results[_n] := ROW('appended', _base_offsets[_n], _end_offset - 1, _row.record_count, _now, NULL, NULL,
-                        _target.log_start_offset, greatest(_log_epoch, _target.first_epoch), _is_above)::append_result;
+                        _target.log_start_offset, greatest(_log_epoch, _target.first_epoch), _is_above, NULL)::append_result;
     _left_count := _left_count - 1;
   END LOOP;
 

@@ -10,7 +10,7 @@
 --              event; else as append();
 --            base_offset, last_offset, appended_count, appended_at  describe the appended events, whose offsets are
 --              consecutive;
---            current_value, expected_value, log_epoch, is_above_watermark  as append();
+--            current_value, expected_value, log_epoch, is_above_watermark, reason  as append();
 --            event_statuses  NULL if all were appended; else per event:
 --              appended;
 --              duplicate         event_values is its offset;
@@ -58,7 +58,7 @@ BEGIN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
         MESSAGE = 'log and partition must not be null';
     END IF;
-    RETURN ROW('partition_locked', NULL, NULL, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL)::append_events_result;
+    RETURN ROW('partition_locked', NULL, NULL, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)::append_events_result;
   END IF;
 
   IF _event_ids IS NULL THEN
@@ -98,9 +98,9 @@ BEGIN
     -- The per-event results are valid only if the topic still uses this log.
     IF NOT EXISTS (SELECT FROM topic_definitions t
                     WHERE t.log_id = _log_id AND t.revision = coalesce(_revision, t.revision)) THEN
-      RETURN ROW('stale_topic', NULL, NULL, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL)::append_events_result;
+      RETURN ROW('stale_topic', NULL, NULL, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)::append_events_result;
     END IF;
-    RETURN ROW('appended', NULL, NULL, 0, NULL, NULL, NULL, _statuses, _values, NULL, NULL)::append_events_result;
+    RETURN ROW('appended', NULL, NULL, 0, NULL, NULL, NULL, _statuses, _values, NULL, NULL, NULL)::append_events_result;
   ELSIF _accepted = _count THEN
     _statuses := NULL;
     _values := NULL;
@@ -124,7 +124,7 @@ BEGIN
     -- The event is new, so a duplicate sequence is an error.
     _result.status := CASE _result.status WHEN 'duplicate' THEN 'original_unknown' ELSE _result.status END;
     RETURN ROW(_result.status, NULL, NULL, 0, NULL, _result.current_value, _result.expected_value,
-               NULL, NULL, NULL, NULL)::append_events_result;
+               NULL, NULL, NULL, NULL, _result.reason)::append_events_result;
   END IF;
 
   INSERT INTO stream_versions (
@@ -142,6 +142,6 @@ BEGIN
       HINT = 'Run the transaction again.';
   END IF;
   RETURN ROW('appended', _result.base_offset, _result.last_offset, _accepted, _result.appended_at,
-             NULL, NULL, _statuses, _values, _result.log_epoch, _result.is_above_watermark)::append_events_result;
+             NULL, NULL, _statuses, _values, _result.log_epoch, _result.is_above_watermark, NULL)::append_events_result;
 END
 $$;

@@ -27,7 +27,7 @@ BEGIN
   FOR _i IN 1 .. coalesce(cardinality(_partitions), 0) LOOP
     PERFORM pg_advisory_xact_lock(partition_lock_key(_log_ids[_i], _partitions[_i]));
   END LOOP;
-  RETURN (SELECT CASE WHEN t.name IS NOT NULL THEN format('topic "%s" is read-only until the cut-over of its import', t.name)
+  RETURN (SELECT CASE WHEN t.name IS NOT NULL THEN append_rejection(t)
                       ELSE 'a topic was truncated or deleted after it was written to' END
             FROM unnest(_log_ids) AS l (log_id)
             LEFT JOIN topic_definitions t USING (log_id)
