@@ -1,6 +1,8 @@
 /* LIST, DESCRIBE, METADATA and LIST_OFFSETS (docs/reference/crs2.md#topic-metadata). Each queries
  * PostgreSQL, so responses are never stale. */
 
+#include <string.h>
+
 #include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"
 #include "base/text.h"
@@ -59,6 +61,8 @@ static void reply_partitions(struct call *call,
                              void (*build)(struct call *call, struct buffer *out)) {
   const struct description *description = call->request.state;
   size_t expected = description->partitions.count * PARTITION_BYTES;
+  /* Releases before 0.3.0 stored lists of any length. Quotes can double the size of one. */
+  expected += 2 * (strlen(description->topic->read_acl) + strlen(description->topic->write_acl));
   call_set_charge(call, call->request.charged + 2 * expected);
   call_reply_built(call, expected, build, NULL);
 }

@@ -1,6 +1,7 @@
 /* See json.h. */
 #include "protocol/crs2/json.h"
 
+#include "base/memory.h"
 #include "base/text.h"
 #include "protocol/crs2/call.h"
 
@@ -29,11 +30,17 @@ void json_append_open(struct buffer *out, struct json_object *object) {
 }
 
 struct json_object *json_list_of_csv(struct slice csv) {
-  struct json_object *list = json_object_new_array();
+  struct buffer text = {0};
+  buffer_append_u8(&text, '[');
   for (struct slice item; text_take_item(&csv, ',', &item);) {
-    json_object_array_add(list,
-                          json_object_new_string_len((const char *)item.data, (int)item.length));
+    if (text.length > 1) buffer_append_u8(&text, ',');
+    text_append_json_string(&text, item);
   }
+  buffer_append_u8(&text, ']');
+  struct json_object *list = json_object_new_array();
+  json_object_set_serializer(list, json_object_userdata_to_json_string,
+                             memory_copy_slice(buffer_slice(&text)), json_object_free_userdata);
+  buffer_release(&text);
   return list;
 }
 

@@ -15,7 +15,8 @@ void json_add_text(struct json_object *object, const char *name, const char *tex
 void json_add_slice(struct json_object *object, const char *name, struct slice text);
 void json_add_number(struct json_object *object, const char *name, int64_t number);
 
-/* Converts a comma-separated list to an array of strings. */
+/* Converts a comma-separated list to an array of strings, which can only be serialized. It is kept
+ * as text, because an object for each short name would take fifty times the size of the list. */
 struct json_object *json_list_of_csv(struct slice csv);
 
 /* Responds with the value, and frees it. */

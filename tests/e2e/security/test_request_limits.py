@@ -502,6 +502,19 @@ def test_no_field_of_a_crs2_command_is_split_into_millions_of_items(start_broker
 
 
 @pytest.mark.slow
+def test_a_long_list_of_an_earlier_release_is_described_in_proportion_to_its_size(start_broker, database):
+    broker = start_broker(database)
+    count = 1 << 20
+    names = f"array_fill('a'::text, ARRAY[{count}])"
+    with broker.client() as client:
+        client.call("CREATE", topic="old", partitions=1)
+        sql(broker.dsn, f"UPDATE pgcursus_internal.topic_definitions SET read_acl = {names}, revision = revision + 1")
+        with growth_below(broker, 40 << 20, "DESCRIBE"):
+            described = json.loads(client.call("DESCRIBE", topic="old").payload)
+    assert described["definition"]["policy"]["read_acl"] == ["a"] * count
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("protocols", ["kafka_and_srwv", "crs2_and_http"])
 def test_no_generated_request_exhausts_memory_or_holds_the_event_loop(start_broker, database, protocols):
     """`make fuzz` runs this for FUZZ_SECONDS, with a random seed."""
