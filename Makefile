@@ -49,7 +49,7 @@ PLATFORM_PACKAGES += prometheus
 # For its Kubernetes node. None of these has a service that starts by itself.
 PLATFORM_PACKAGES += containernetworking-plugins iproute2 iptables nftables libseccomp2 openssl
 
-# For `make lint`, with npm to download ESLint.
+# For `make lint`, with npm to download ESLint and Prettier.
 LINT_PACKAGES = clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml $(NODE_PACKAGES)
 # For `make site`, with npm to download Mermaid.
 SITE_PACKAGES = git python3 python3-venv $(NODE_PACKAGES)
@@ -370,10 +370,10 @@ deps-bench:
 deps-lint:
 	@tools/install-packages $(LINT_PACKAGES)
 
-# Debian's ESLint is too old to parse the console.
-.PHONY: deps-eslint
-deps-eslint: deps-lint
-	@tools/eslint/install build/eslint
+# Debian's ESLint is too old to parse the console, and Debian 12 has no Prettier.
+.PHONY: deps-javascript
+deps-javascript: deps-lint
+	@tools/javascript/install build/javascript
 
 # Debian's MkDocs is too old to check anchors, and Debian has no Mermaid.
 .PHONY: deps-site
@@ -504,15 +504,16 @@ C_FILES := $(shell find broker client bench tests -name '*.[ch]' 2>/dev/null | L
 PYTHON_FILES = $(sort $(shell git ls-files '*.py'; git grep -l '^\#!/usr/bin/.*python3'))
 
 .PHONY: fmt
-fmt: deps-lint ## format the C and Python sources
+fmt: deps-javascript ## format the C, Python and JavaScript sources
 	@clang-format -i $(C_FILES)
 	@black --quiet $(PYTHON_FILES)
+	@build/javascript/node_modules/.bin/prettier --log-level warn --write console/assets/*.js
 
 # The programs whose output tools/docs turns into pages.
 LISTERS := $(patsubst tools/list_%.c,$(BUILD)/list-%,$(wildcard tools/list_*.c)) $(BUILD)/pgcursus
 
 .PHONY: lint
-lint: deps deps-eslint ## formatting, static analysis, terminology, and generated pages
+lint: deps deps-javascript ## formatting, static analysis, and generated pages
 	+@$(call build-quietly,$(LISTERS))
 	@tools/lint
 
