@@ -23,24 +23,91 @@ function createAcls(principal, onDone) {
     title: 'Create ACL entries',
     button: 'Create',
     render: ({ type = 'topic' }, change) => [
-      h('div', { class: 'row' },
-        field('Principal', h('input', { name: 'principal', required: true, autocomplete: 'off', autofocus: true, placeholder: 'billing', value: principal }),
-          'A user, role:NAME, or * for any'),
-        field('Permission', select({ name: 'permission' }, [['allow', 'allow'], ['deny', 'deny']], 'allow'), 'Deny overrides allow')),
-      h('div', { class: 'row' },
-        field('Resource type', select({ name: 'resource_type', onchange: (event) => change({ type: event.target.value }) }, types, type)),
-        field('Host', h('input', { name: 'host', required: true, value: '*' }), 'An address, a range, or * for any')),
-      type !== 'cluster' && h('div', { class: 'row', key: 'name' },
-        field('Resource name', h('input', { name: 'resource_name', required: true, autocomplete: 'off', placeholder: 'orders' }), '* for any'),
-        field('Pattern', select({ name: 'pattern_type' }, [['literal', 'literal'], ['prefixed', 'prefixed']], 'literal'))),
-      h('fieldset', { key: type }, h('legend', null, 'Operations'), h('div', { class: 'choices' }, ['all', ...operations[type]].map((name) => h('label', { class: 'check' },
-        h('input', { type: 'checkbox', name: 'operation', value: name }), spaced(name))))),
+      h(
+        'div',
+        { class: 'row' },
+        field(
+          'Principal',
+          h('input', {
+            name: 'principal',
+            required: true,
+            autocomplete: 'off',
+            autofocus: true,
+            placeholder: 'billing',
+            value: principal,
+          }),
+          'A user, role:NAME, or * for any',
+        ),
+        field(
+          'Permission',
+          select(
+            { name: 'permission' },
+            [
+              ['allow', 'allow'],
+              ['deny', 'deny'],
+            ],
+            'allow',
+          ),
+          'Deny overrides allow',
+        ),
+      ),
+      h(
+        'div',
+        { class: 'row' },
+        field(
+          'Resource type',
+          select({ name: 'resource_type', onchange: (event) => change({ type: event.target.value }) }, types, type),
+        ),
+        field('Host', h('input', { name: 'host', required: true, value: '*' }), 'An address, a range, or * for any'),
+      ),
+      type !== 'cluster' &&
+        h(
+          'div',
+          { class: 'row', key: 'name' },
+          field(
+            'Resource name',
+            h('input', { name: 'resource_name', required: true, autocomplete: 'off', placeholder: 'orders' }),
+            '* for any',
+          ),
+          field(
+            'Pattern',
+            select(
+              { name: 'pattern_type' },
+              [
+                ['literal', 'literal'],
+                ['prefixed', 'prefixed'],
+              ],
+              'literal',
+            ),
+          ),
+        ),
+      h(
+        'fieldset',
+        { key: type },
+        h('legend', null, 'Operations'),
+        h(
+          'div',
+          { class: 'choices' },
+          ['all', ...operations[type]].map((name) =>
+            h(
+              'label',
+              { class: 'check' },
+              h('input', { type: 'checkbox', name: 'operation', value: name }),
+              spaced(name),
+            ),
+          ),
+        ),
+      ),
     ],
     async act(form) {
       const entered = new FormData(form);
       const operation = entered.getAll('operation').join(',');
       if (!operation) throw new Error('Choose at least one operation.');
-      const { acls } = await post('/acls', { resource_name: 'kafka-cluster', ...Object.fromEntries(entered), operation });
+      const { acls } = await post('/acls', {
+        resource_name: 'kafka-cluster',
+        ...Object.fromEntries(entered),
+        operation,
+      });
       tell(`Created ${plural(acls.length, 'ACL entry', 'ACL entries')}.`);
       onDone();
     },
@@ -49,21 +116,32 @@ function createAcls(principal, onDone) {
 
 function aclRow(acl, reload) {
   const isPrefix = acl.pattern_type === 'prefixed';
-  const resource = acl.resource_type === 'cluster' ? 'the cluster' : `${spaced(acl.resource_type)}${isPrefix ? ' prefix' : ''} ${acl.resource_name}`;
+  const resource =
+    acl.resource_type === 'cluster'
+      ? 'the cluster'
+      : `${spaced(acl.resource_type)}${isPrefix ? ' prefix' : ''} ${acl.resource_name}`;
   const summary = `${acl.permission} ${acl.principal} ${spaced(acl.operation)} on ${resource}`;
-  const remove = () => confirmDeletion({
-    title: 'Delete this ACL entry?',
-    text: `The entry “${summary}” stops applying at once. If it is the resource’s last one, permissions and the topic policy decide again.`,
-    act: () => request('DELETE', '/acls', { query: acl }),
-    done: 'Deleted the ACL entry.',
-    onDone: reload,
-  });
+  const remove = () =>
+    confirmDeletion({
+      title: 'Delete this ACL entry?',
+      text: `The entry “${summary}” stops applying at once. If it is the resource’s last one, permissions and the topic policy decide again.`,
+      act: () => request('DELETE', '/acls', { query: acl }),
+      done: 'Deleted the ACL entry.',
+      onDone: reload,
+    });
   return {
     key: JSON.stringify(acl),
-    cells: [acl.principal.replace(/^User:/, ''),
-      [muted(`${spaced(acl.resource_type)} `), acl.resource_type !== 'cluster' && acl.resource_name, isPrefix && [' ', pill('prefix')]],
+    cells: [
+      acl.principal.replace(/^User:/, ''),
+      [
+        muted(`${spaced(acl.resource_type)} `),
+        acl.resource_type !== 'cluster' && acl.resource_name,
+        isPrefix && [' ', pill('prefix')],
+      ],
       [pill(acl.permission, acl.permission === 'allow' ? 'good' : 'bad'), ' ', spaced(acl.operation)],
-      acl.host === '*' ? muted('any') : acl.host, rowButton('Delete', summary, remove)],
+      acl.host === '*' ? muted('any') : acl.host,
+      rowButton('Delete', summary, remove),
+    ],
   };
 }
 
@@ -79,17 +157,58 @@ export function open(view) {
     const { acls, total } = await view.get('/acls', { ...filter, match: true, limit: 500 });
     if (requested !== JSON.stringify(filter)) return;
     const isFiltered = Object.values(filter).some(Boolean);
-    showSection(view, 'ACLs', `${plural(total, 'ACL entry', 'ACL entries')}${isFiltered ? ' found' : ''}`, mainButton('Create ACL', () => createAcls(filter.principal, reload)),
+    showSection(
+      view,
+      'ACLs',
+      `${plural(total, 'ACL entry', 'ACL entries')}${isFiltered ? ' found' : ''}`,
+      mainButton('Create ACL', () => createAcls(filter.principal, reload)),
       openClusterNotice('ACLs apply only to database roles.'),
-      (total > 0 || isFiltered) && h('div', { class: 'tools', key: 'tools' },
-        field('Principal', h('input', { type: 'search', name: 'principal', value: filter.principal, placeholder: 'exact name', oninput })),
-        field('Resource type', select({ name: 'resource_type', oninput }, [['', 'any'], ...types], filter.resource_type)),
-        field('Applies to', h('input', { type: 'search', name: 'resource_name', placeholder: 'resource name', oninput }))),
-      acls.length ? h('div', { class: 'card', key: 'acls' },
-        table('ACL entries', [['Principal', 'name'], ['Resource', 'name'], ['Operation'], ['Host', 'optional'], ['Actions', 'row-actions']], acls.map((acl) => aclRow(acl, reload))),
-        truncation(acls.length, total, 'Filter to find others.'))
-        : empty(isFiltered ? 'No ACL entry matches' : 'No ACL entries yet', 'Without an entry, a user’s permissions and the topic’s policy decide.',
-          !isFiltered && h('pre', null, 'pgcursus acl create --principal billing --operation read --topic orders')));
+      (total > 0 || isFiltered) &&
+        h(
+          'div',
+          { class: 'tools', key: 'tools' },
+          field(
+            'Principal',
+            h('input', {
+              type: 'search',
+              name: 'principal',
+              value: filter.principal,
+              placeholder: 'exact name',
+              oninput,
+            }),
+          ),
+          field(
+            'Resource type',
+            select({ name: 'resource_type', oninput }, [['', 'any'], ...types], filter.resource_type),
+          ),
+          field(
+            'Applies to',
+            h('input', { type: 'search', name: 'resource_name', placeholder: 'resource name', oninput }),
+          ),
+        ),
+      acls.length
+        ? h(
+            'div',
+            { class: 'card', key: 'acls' },
+            table(
+              'ACL entries',
+              [
+                ['Principal', 'name'],
+                ['Resource', 'name'],
+                ['Operation'],
+                ['Host', 'optional'],
+                ['Actions', 'row-actions'],
+              ],
+              acls.map((acl) => aclRow(acl, reload)),
+            ),
+            truncation(acls.length, total, 'Filter to find others.'),
+          )
+        : empty(
+            isFiltered ? 'No ACL entry matches' : 'No ACL entries yet',
+            'Without an entry, a user’s permissions and the topic’s policy decide.',
+            !isFiltered && h('pre', null, 'pgcursus acl create --principal billing --operation read --topic orders'),
+          ),
+    );
   }
   showSection(view, 'ACLs');
   view.every(10, load);

@@ -13,12 +13,16 @@ export class ApiError extends Error {
 export const part = encodeURIComponent;
 
 export async function request(method, path, { query, body, signal } = {}) {
-  const given = Object.entries(query || {}).filter(([, value]) => value !== undefined && value !== null && value !== '');
+  const given = Object.entries(query || {}).filter(
+    ([, value]) => value !== undefined && value !== null && value !== '',
+  );
   const url = `/api/v1${path}${given.length ? `?${new URLSearchParams(given)}` : ''}`;
   let response;
   try {
     response = await fetch(url, {
-      method, signal, credentials: 'same-origin',
+      method,
+      signal,
+      credentials: 'same-origin',
       ...(body && { headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) }),
     });
   } catch (problem) {

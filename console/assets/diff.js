@@ -30,16 +30,27 @@ function align(old, now) {
   while (head < shorter && old[head] === now[head]) head++;
   while (head + tail < shorter && old.at(-1 - tail) === now.at(-1 - tail)) tail++;
   const kept = (lines) => lines.map((line) => [' ', line]);
-  return [...kept(old.slice(0, head)), ...alignMiddle(old.slice(head, old.length - tail), now.slice(head, now.length - tail)),
-    ...kept(old.slice(old.length - tail))];
+  return [
+    ...kept(old.slice(0, head)),
+    ...alignMiddle(old.slice(head, old.length - tail), now.slice(head, now.length - tail)),
+    ...kept(old.slice(old.length - tail)),
+  ];
 }
 
 // Shows the changed lines with their context.
 export function diff(oldText, newText) {
   const lines = align(oldText.split('\n'), newText.split('\n'));
-  const isShown = lines.map((_, at) => lines.slice(Math.max(at - context, 0), at + context + 1).some(([sign]) => sign !== ' '));
+  const isShown = lines.map((_, at) =>
+    lines.slice(Math.max(at - context, 0), at + context + 1).some(([sign]) => sign !== ' '),
+  );
   if (!isShown.includes(true)) return h('p', { class: 'muted' }, 'The texts are the same.');
-  return h('pre', { class: 'diff' }, lines.map(([sign, text], at) => isShown[at]
-    ? h({ ' ': 'span', '-': 'del', '+': 'ins' }[sign], null, `${sign} ${text}`)
-    : (at === 0 || isShown[at - 1]) && h('span', { class: 'muted' }, '  …')));
+  return h(
+    'pre',
+    { class: 'diff' },
+    lines.map(([sign, text], at) =>
+      isShown[at]
+        ? h({ ' ': 'span', '-': 'del', '+': 'ins' }[sign], null, `${sign} ${text}`)
+        : (at === 0 || isShown[at - 1]) && h('span', { class: 'muted' }, '  …'),
+    ),
+  );
 }

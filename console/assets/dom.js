@@ -7,7 +7,8 @@ const svgTags = new Set(['svg', 'path', 'circle', 'line', 'text', 'g', 'rect']);
 // `key` identifies an element among its siblings; `value`, `checked`, `data` and handlers are properties, the rest are
 // attributes.
 export function h(tag, properties, ...children) {
-  const node = svgTags.has(tag) ? document.createElementNS('http://www.w3.org/2000/svg', tag)
+  const node = svgTags.has(tag)
+    ? document.createElementNS('http://www.w3.org/2000/svg', tag)
     : document.createElement(tag);
   for (const [name, value] of Object.entries(properties || {})) {
     if (value === null || value === undefined || value === false) continue;
@@ -20,8 +21,7 @@ export function h(tag, properties, ...children) {
   return node;
 }
 
-const handlers = ['onclick', 'oninput', 'onchange', 'onsubmit', 'onkeydown', 'ontoggle',
-  'onclose'];
+const handlers = ['onclick', 'oninput', 'onchange', 'onsubmit', 'onkeydown', 'ontoggle', 'onclose'];
 
 function patch(old, wanted) {
   if (old.nodeType === Node.TEXT_NODE) {
@@ -33,7 +33,8 @@ function patch(old, wanted) {
     if (!wanted.hasAttribute(name) && !(name === 'open' && old.tagName === 'DETAILS')) old.removeAttribute(name);
   }
   for (const { name, value } of [...wanted.attributes]) {
-    if (old.getAttribute(name) !== value && !(name === 'open' && old.tagName === 'DETAILS')) old.setAttribute(name, value);
+    if (old.getAttribute(name) !== value && !(name === 'open' && old.tagName === 'DETAILS'))
+      old.setAttribute(name, value);
   }
   for (const name of handlers) if (old[name] !== wanted[name]) old[name] = wanted[name];
   for (const [name, value] of Object.entries(wanted.initial || {})) {
@@ -49,7 +50,9 @@ function isLike(old, wanted) {
 }
 
 function patchChildren(parent, wanted) {
-  const keyed = new Map([...parent.childNodes].filter((node) => node.key !== undefined).map((node) => [node.key, node]));
+  const keyed = new Map(
+    [...parent.childNodes].filter((node) => node.key !== undefined).map((node) => [node.key, node]),
+  );
   let at = parent.firstChild;
   for (const child of [...wanted.childNodes]) {
     const known = child.key === undefined ? at : keyed.get(child.key);

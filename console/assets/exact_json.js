@@ -4,10 +4,18 @@ const maxDepth = 200;
 
 // A number that prints as it was written. Arithmetic uses the nearest double, and a request sends it as a string.
 export class ExactNumber {
-  constructor(text) { this.text = text; }
-  toString() { return this.text; }
-  toJSON() { return this.text; }
-  valueOf() { return Number(this.text); }
+  constructor(text) {
+    this.text = text;
+  }
+  toString() {
+    return this.text;
+  }
+  toJSON() {
+    return this.text;
+  }
+  valueOf() {
+    return Number(this.text);
+  }
 }
 
 // Parses valid JSON. `toNumber` gets the text of a number, and `toObject` the [name, value] pairs of an object.
@@ -29,7 +37,8 @@ function parseWith(text, toNumber, toObject) {
 // Like JSON.parse(), but an integer beyond 2^53 becomes an ExactNumber.
 export function parseJson(text) {
   const rounded = JSON.parse(text);
-  const toNumber = (token) => /^-?\d+$/.test(token) && !Number.isSafeInteger(+token) ? new ExactNumber(token) : +token;
+  const toNumber = (token) =>
+    /^-?\d+$/.test(token) && !Number.isSafeInteger(+token) ? new ExactNumber(token) : +token;
   return /\d{16}/.test(text) ? parseWith(text, toNumber, Object.fromEntries) : rounded;
 }
 
@@ -38,7 +47,11 @@ export function parseJson(text) {
 export function parseAsWritten(text) {
   try {
     JSON.parse(text);
-    return parseWith(text, (token) => new ExactNumber(token), (members) => ({ members }));
+    return parseWith(
+      text,
+      (token) => new ExactNumber(token),
+      (members) => ({ members }),
+    );
   } catch {
     return undefined;
   }
@@ -46,10 +59,12 @@ export function parseAsWritten(text) {
 
 // Formats a result of parseAsWritten() with one member or item per line.
 export function indent(value, margin = '') {
-  if (!Array.isArray(value) && !value?.members) return typeof value === 'string' ? JSON.stringify(value) : String(value);
+  if (!Array.isArray(value) && !value?.members)
+    return typeof value === 'string' ? JSON.stringify(value) : String(value);
   const inner = `${margin}  `;
   const [begin, end] = value.members ? '{}' : '[]';
-  const lines = value.members?.map(([name, item]) => `${JSON.stringify(name)}: ${indent(item, inner)}`)
-    ?? value.map((item) => indent(item, inner));
+  const lines =
+    value.members?.map(([name, item]) => `${JSON.stringify(name)}: ${indent(item, inner)}`) ??
+    value.map((item) => indent(item, inner));
   return lines.length ? `${begin}\n${inner}${lines.join(`,\n${inner}`)}\n${margin}${end}` : begin + end;
 }

@@ -4,14 +4,20 @@ import { h } from './dom.js';
 import { ExactNumber } from './exact_json.js';
 
 export function unknown(reason = 'Unknown') {
-  return h('span', { class: 'muted', title: reason }, h('span', { 'aria-hidden': 'true' }, '–'),
-    h('span', { class: 'unheard' }, reason));
+  return h(
+    'span',
+    { class: 'muted', title: reason },
+    h('span', { 'aria-hidden': 'true' }, '–'),
+    h('span', { class: 'unheard' }, reason),
+  );
 }
 
 const isKnown = (value) => value !== null && value !== undefined && !Number.isNaN(value);
 // Intl is avoided in this file: loading it takes a tenth of the page load time.
-const whole = (value) => String(value instanceof ExactNumber ? value : +Number(value).toFixed(3))
-  .replace(/\d+/, (digits) => digits.replace(/\B(?=(\d{3})+$)/g, ','));
+const whole = (value) =>
+  String(value instanceof ExactNumber ? value : +Number(value).toFixed(3)).replace(/\d+/, (digits) =>
+    digits.replace(/\B(?=(\d{3})+$)/g, ','),
+  );
 
 export function number(value) {
   return isKnown(value) ? whole(value) : unknown();
@@ -25,7 +31,7 @@ export function short(value) {
     value /= 1000;
     unit++;
   }
-  const digits = unit && Math.abs(value) < 100 || value % 1 && Math.abs(value) < 10 ? 1 : 0;
+  const digits = (unit && Math.abs(value) < 100) || (value % 1 && Math.abs(value) < 10) ? 1 : 0;
   return value.toFixed(digits).replace(/\.0$/, '') + units[unit];
 }
 
@@ -39,8 +45,8 @@ export function size(value) {
   return `${value.toFixed(unit && value < 100 ? 1 : 0).replace(/\.0$/, '')} ${units[unit]}`;
 }
 
-export const bytes = (value) => isKnown(value) ? size(value) : unknown();
-export const rate = (value) => isKnown(value) ? short(value) : unknown();
+export const bytes = (value) => (isKnown(value) ? size(value) : unknown());
+export const rate = (value) => (isKnown(value) ? short(value) : unknown());
 
 export function plural(count, one, many = `${one}s`) {
   return `${whole(count)} ${count === 1 ? one : many}`;
@@ -63,8 +69,11 @@ const exactly = (at) => `${clock(at)}.${String(at.getMilliseconds()).padStart(3,
 export function ago(time) {
   if (!isKnown(time)) return unknown();
   const seconds = secondsSince(time);
-  return h('time', { datetime: new Date(time).toISOString(), title: full(time) },
-    seconds < 2 ? 'just now' : `${duration(seconds)} ago`);
+  return h(
+    'time',
+    { datetime: new Date(time).toISOString(), title: full(time) },
+    seconds < 2 ? 'just now' : `${duration(seconds)} ago`,
+  );
 }
 
 // The browser's time zone at a time, such as "UTC+05:30".
@@ -84,8 +93,11 @@ export function full(time) {
 export function moment(time) {
   const at = new Date(time);
   const isToday = at.toDateString() === new Date().toDateString();
-  return h('time', { datetime: at.toISOString(), title: full(time) },
-    isToday ? exactly(at) : `${day(at)}, ${clock(at)}`);
+  return h(
+    'time',
+    { datetime: at.toISOString(), title: full(time) },
+    isToday ? exactly(at) : `${day(at)}, ${clock(at)}`,
+  );
 }
 
 // A topic's retention in effect. `defaults` are the broker's, which apply where the topic's values are null.
@@ -95,5 +107,9 @@ export function retention(topic, defaults) {
   if (topic.cleanup_policy === 'none') return 'unlimited';
   const ms = topic.retention_ms ?? defaults.retention_ms;
   const sizeLimit = topic.retention_bytes ?? defaults.retention_bytes;
-  return [ms >= 0 && duration(ms / 1000), sizeLimit >= 0 && `${size(sizeLimit)} per partition`].filter(Boolean).join(' or ') || 'unlimited';
+  return (
+    [ms >= 0 && duration(ms / 1000), sizeLimit >= 0 && `${size(sizeLimit)} per partition`]
+      .filter(Boolean)
+      .join(' or ') || 'unlimited'
+  );
 }

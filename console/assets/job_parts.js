@@ -10,7 +10,8 @@ export const queueUrl = (queue, topic) => `/console/queues/${part(queue)}${topic
 export const jobUrl = (queue, topic, id) => `/console/queues/${part(queue)}/jobs/${part(id)}${topicQuery(topic)}`;
 export const jobsPath = (queue, topic) => `/queues/${part(queue)}/topics/${part(topic)}`;
 
-export const statePill = (state) => pill(state, { running: 'accent', retrying: 'warn', dead: 'bad', completed: 'good' }[state]);
+export const statePill = (state) =>
+  pill(state, { running: 'accent', retrying: 'warn', dead: 'bad', completed: 'good' }[state]);
 
 // What a job is waiting for, or null.
 export function nextStep({ state, until }) {
@@ -48,7 +49,8 @@ const actions = {
     verb: 'Cancel',
     states: ['scheduled', 'waiting', 'retrying'],
     isDangerous: true,
-    consequence: 'This queue does not run a cancelled job. Other groups still receive its record. This cannot be undone.',
+    consequence:
+      'This queue does not run a cancelled job. Other groups still receive its record. This cannot be undone.',
     run: (path, ids) => change(`${path}/cancel`, ids),
     outcome: 'cancelled',
     whyNot: 'already running or settled',
@@ -56,7 +58,8 @@ const actions = {
   redrive: {
     verb: 'Redrive',
     states: ['dead'],
-    consequence: 'A redriven job returns to this queue and starts again at attempt 1. No other group receives it. Fix the cause of the failure first.',
+    consequence:
+      'A redriven job returns to this queue and starts again at attempt 1. No other group receives it. Fix the cause of the failure first.',
     run: (path, ids) => settle(`${path}/redrive`, 'redriven', { ids }),
     outcome: 'returned to the queue',
     whyNot: 'could not be returned',
@@ -83,7 +86,9 @@ function confirm(action, path, ids, onDone) {
     async act() {
       const { count, skipped } = await action.run(path, ids);
       const others = ids ? ids.length - count : skipped;
-      tell(`${plural(count, 'job')} ${action.outcome}.${others > 0 ? ` ${plural(others, 'job')} ${action.whyNot}.` : ''}`);
+      tell(
+        `${plural(count, 'job')} ${action.outcome}.${others > 0 ? ` ${plural(others, 'job')} ${action.whyNot}.` : ''}`,
+      );
       onDone();
     },
   });
@@ -91,7 +96,19 @@ function confirm(action, path, ids, onDone) {
 
 // The buttons for jobs in a state. `ids` are strings; undefined selects all dead letters. `label(verb)` is a button's text.
 export function actionButtons(state, path, ids, label, onDone) {
-  return Object.values(actions).filter((action) => action.states.includes(state)).map((action) => h('button', {
-    type: 'button', key: label(action.verb), class: action.isDangerous && 'danger', disabled: ids?.length === 0, onclick: () => confirm(action, path, ids, onDone),
-  }, label(action.verb)));
+  return Object.values(actions)
+    .filter((action) => action.states.includes(state))
+    .map((action) =>
+      h(
+        'button',
+        {
+          type: 'button',
+          key: label(action.verb),
+          class: action.isDangerous && 'danger',
+          disabled: ids?.length === 0,
+          onclick: () => confirm(action, path, ids, onDone),
+        },
+        label(action.verb),
+      ),
+    );
 }

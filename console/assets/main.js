@@ -65,25 +65,38 @@ export let session;
 
 export const may = (permission) => session.permissions.includes(permission);
 
-const deadEnd = (title, text) => h('div', { class: 'card empty' }, h('h1', null, title), h('p', null, text),
-  h('a', { class: 'button', href: '/console/' }, 'Go to the overview'));
+const deadEnd = (title, text) =>
+  h(
+    'div',
+    { class: 'card empty' },
+    h('h1', null, title),
+    h('p', null, text),
+    h('a', { class: 'button', href: '/console/' }, 'Go to the overview'),
+  );
 
-const notFound = { open: (view) => view.show('Page not found', deadEnd('Page not found', 'The console has no page at this address.')) };
+const notFound = {
+  open: (view) => view.show('Page not found', deadEnd('Page not found', 'The console has no page at this address.')),
+};
 
 function find(path) {
-  const parts = path.replace(/^\/console\/?/, '').replace(/\/$/, '').split('/');
+  const parts = path
+    .replace(/^\/console\/?/, '')
+    .replace(/\/$/, '')
+    .split('/');
   for (const [pattern, name, page] of routes) {
     const wanted = pattern.split('/');
     const given = {};
-    const fits = wanted.length === parts.length && wanted.every((word, i) => {
-      if (word[0] !== '{') return word === parts[i];
-      try {
-        given[word.slice(1, -1)] = decodeURIComponent(parts[i]);
-        return true;
-      } catch {
-        return false; // invalid percent-encoding
-      }
-    });
+    const fits =
+      wanted.length === parts.length &&
+      wanted.every((word, i) => {
+        if (word[0] !== '{') return word === parts[i];
+        try {
+          given[word.slice(1, -1)] = decodeURIComponent(parts[i]);
+          return true;
+        } catch {
+          return false; // invalid percent-encoding
+        }
+      });
     if (fits) return { name, page, given };
   }
   return { page: notFound, given: {} };
@@ -95,9 +108,18 @@ function createView(given) {
   const timers = new Set();
   let problem = null;
   const isProblem = (node) => node.key === 'problem';
-  const notice = (hasContent) => problem && h('div', { class: 'notice urgent', role: 'alert', key: 'problem' }, h('div', null,
-    h('p', null, h('strong', null, problem.message)),
-    h('p', null, hasContent ? 'Showing the last known data. Retrying automatically.' : 'Retrying automatically.')));
+  const notice = (hasContent) =>
+    problem &&
+    h(
+      'div',
+      { class: 'notice urgent', role: 'alert', key: 'problem' },
+      h(
+        'div',
+        null,
+        h('p', null, h('strong', null, problem.message)),
+        h('p', null, hasContent ? 'Showing the last known data. Retrying automatically.' : 'Retrying automatically.'),
+      ),
+    );
   // Updates the error banner without touching the content below it.
   const showProblem = () => {
     const old = [...main.children].find(isProblem);
@@ -150,8 +172,15 @@ function createView(given) {
         start();
       } else if (failure.status === 404 || failure.status === 403 || !(failure instanceof ApiError)) {
         view.stop();
-        show(main, deadEnd(failure.message,
-          failure instanceof ApiError ? 'It may have been deleted, or you may lack permission to view it.' : 'This is a bug in the console.'));
+        show(
+          main,
+          deadEnd(
+            failure.message,
+            failure instanceof ApiError
+              ? 'It may have been deleted, or you may lack permission to view it.'
+              : 'This is a bug in the console.',
+          ),
+        );
         if (!(failure instanceof ApiError)) console.error(failure);
       } else {
         problem = failure;
@@ -178,7 +207,9 @@ function open() {
   const view = createView(found.given);
   leave = view.stop;
   main.replaceChildren();
-  Promise.resolve().then(() => found.page.open(view)).catch(view.fail);
+  Promise.resolve()
+    .then(() => found.page.open(view))
+    .catch(view.fail);
 }
 
 export function go(path, isNew = true) {
@@ -198,23 +229,39 @@ document.addEventListener('click', (event) => {
 addEventListener('popstate', open);
 
 // On a small screen, the menu shows its first four entries until it is expanded.
-more.onclick = () => { more.ariaExpanded = more.ariaExpanded !== 'true'; };
+more.onclick = () => {
+  more.ariaExpanded = more.ariaExpanded !== 'true';
+};
 
 document.getElementById('theme').onclick = () => {
-  const isDark = getComputedStyle(document.documentElement).colorScheme === 'dark'
-    || (!document.documentElement.dataset.theme && matchMedia('(prefers-color-scheme: dark)').matches);
+  const isDark =
+    getComputedStyle(document.documentElement).colorScheme === 'dark' ||
+    (!document.documentElement.dataset.theme && matchMedia('(prefers-color-scheme: dark)').matches);
   document.documentElement.dataset.theme = isDark ? 'light' : 'dark';
   localStorage.setItem('theme', document.documentElement.dataset.theme);
 };
 
 function showUser() {
   document.getElementById('version').textContent = session.version ?? '';
-  show(document.getElementById('current-user'), session.principal || session.broker, session.principal && [' · ', h('button', {
-    type: 'button', class: 'link', async onclick() {
-      await request('DELETE', '/session');
-      location.assign('/console/');
-    },
-  }, 'Log out')]);
+  show(
+    document.getElementById('current-user'),
+    session.principal || session.broker,
+    session.principal && [
+      ' · ',
+      h(
+        'button',
+        {
+          type: 'button',
+          class: 'link',
+          async onclick() {
+            await request('DELETE', '/session');
+            location.assign('/console/');
+          },
+        },
+        'Log out',
+      ),
+    ],
+  );
 }
 
 // Counts for the navigation badge and the overview's warning.
@@ -230,7 +277,9 @@ async function countBlockers() {
     badge.hidden = count === 0;
     badge.textContent = count;
     badge.setAttribute('aria-label', `${count} active`);
-  } catch { /* the current page reports the error */ }
+  } catch {
+    /* the current page reports the error */
+  }
 }
 setInterval(countBlockers, 15000);
 

@@ -3,16 +3,27 @@
 import { h, show } from './dom.js';
 
 export function head(title, under, actions, crumb) {
-  return h('div', { class: 'head', key: 'head' },
-    h('div', null, crumb && h('p', { class: 'crumb' }, h('a', { href: crumb.href }, crumb.text)),
-      h('h1', null, title), h('p', { class: 'under' }, under || '\u00a0')),
-    actions && h('div', { class: 'actions' }, actions));
+  return h(
+    'div',
+    { class: 'head', key: 'head' },
+    h(
+      'div',
+      null,
+      crumb && h('p', { class: 'crumb' }, h('a', { href: crumb.href }, crumb.text)),
+      h('h1', null, title),
+      h('p', { class: 'under' }, under || '\u00a0'),
+    ),
+    actions && h('div', { class: 'actions' }, actions),
+  );
 }
 
 // Links to the sections of a page. links: [[title, href]]; `current` is one of the titles.
 export function tabs(links, current) {
-  return h('nav', { class: 'tabs', 'aria-label': 'Sections', key: 'tabs' },
-    links.map(([title, href]) => h('a', { href, 'aria-current': title === current && 'page' }, title)));
+  return h(
+    'nav',
+    { class: 'tabs', 'aria-label': 'Sections', key: 'tabs' },
+    links.map(([title, href]) => h('a', { href, 'aria-current': title === current && 'page' }, title)),
+  );
 }
 
 export const pill = (text, kind = '') => h('span', { class: `pill ${kind}` }, text);
@@ -24,23 +35,64 @@ export const meter = (share) => h('progress', { class: 'meter', value: share || 
 
 // tiles: [[name, value, note]]
 export function tiles(rows) {
-  return h('dl', { class: 'tiles', key: 'tiles' }, rows.filter(Boolean).map(([name, value, note]) => h('div', { key: name },
-    h('dt', null, name), h('dd', null, value), note && h('dd', { class: 'note' }, note))));
+  return h(
+    'dl',
+    { class: 'tiles', key: 'tiles' },
+    rows
+      .filter(Boolean)
+      .map(([name, value, note]) =>
+        h('div', { key: name }, h('dt', null, name), h('dd', null, value), note && h('dd', { class: 'note' }, note)),
+      ),
+  );
 }
 
 export function card(title, aside, content, kind = '') {
-  return h('section', { class: `card ${kind}`, key: title }, h('header', null, h('h2', null, title), aside && h('span', { class: 'muted' }, aside)), content);
+  return h(
+    'section',
+    { class: `card ${kind}`, key: title },
+    h('header', null, h('h2', null, title), aside && h('span', { class: 'muted' }, aside)),
+    content,
+  );
 }
 
 export function facts(rows) {
-  return h('dl', { class: 'facts inside' }, rows.filter(Boolean).flatMap(([name, value]) => [h('dt', null, name), h('dd', null, value)]));
+  return h(
+    'dl',
+    { class: 'facts inside' },
+    rows.filter(Boolean).flatMap(([name, value]) => [h('dt', null, name), h('dd', null, value)]),
+  );
 }
 
 // columns: [[title, kind]]; rows: [{ key, cells }]. The wrapper takes the focus so that the keyboard can scroll it.
 export function table(label, columns, rows) {
-  return h('div', { class: 'scroll', key: label, tabindex: 0 }, h('table', { 'aria-label': label },
-    h('thead', null, h('tr', null, columns.map(([title, kind]) => h('th', { class: kind, scope: 'col' }, title)))),
-    h('tbody', null, rows.map((row) => h('tr', { key: row.key }, row.cells.map((cell, i) => h('td', { class: columns[i][1] }, cell)))))));
+  return h(
+    'div',
+    { class: 'scroll', key: label, tabindex: 0 },
+    h(
+      'table',
+      { 'aria-label': label },
+      h(
+        'thead',
+        null,
+        h(
+          'tr',
+          null,
+          columns.map(([title, kind]) => h('th', { class: kind, scope: 'col' }, title)),
+        ),
+      ),
+      h(
+        'tbody',
+        null,
+        rows.map((row) =>
+          h(
+            'tr',
+            { key: row.key },
+            row.cells.map((cell, i) => h('td', { class: columns[i][1] }, cell)),
+          ),
+        ),
+      ),
+    ),
+  );
 }
 
 export function empty(title, text, ...more) {
@@ -54,15 +106,23 @@ export function tell(text) {
 }
 
 export function copyButton(text, name = 'Copy') {
-  return h('button', { type: 'button', class: 'quiet', async onclick(event) {
-    event.stopPropagation();
-    try {
-      await navigator.clipboard.writeText(text);
-      tell('Copied.');
-    } catch {
-      tell('The browser denied clipboard access. Select the text instead.');
-    }
-  } }, name);
+  return h(
+    'button',
+    {
+      type: 'button',
+      class: 'quiet',
+      async onclick(event) {
+        event.stopPropagation();
+        try {
+          await navigator.clipboard.writeText(text);
+          tell('Copied.');
+        } catch {
+          tell('The browser denied clipboard access. Select the text instead.');
+        }
+      },
+    },
+    name,
+  );
 }
 
 export function field(title, control, hint, kind = '') {
@@ -70,7 +130,11 @@ export function field(title, control, hint, kind = '') {
 }
 
 export function select(properties, choices, chosen) {
-  return h('select', { ...properties, value: chosen }, choices.map(([value, text]) => h('option', { value }, text)));
+  return h(
+    'select',
+    { ...properties, value: chosen },
+    choices.map(([value, text]) => h('option', { value }, text)),
+  );
 }
 
 // A modal form. `render(state, change)` returns its content and runs again after each change(). `act` runs on submit.
@@ -80,11 +144,26 @@ export function dialog({ title, button, dismissal = 'Cancel', isDangerous, rende
   const state = { error: null, isBusy: false, isReady: true };
   const change = (changes = {}) => {
     Object.assign(state, changes);
-    show(box, h('form', { novalidate: true, onsubmit: submit }, h('h2', { id: 'dialog-title' }, title), render(state, change),
-      state.error && h('p', { class: 'complaint', role: 'alert', key: 'complaint' }, state.error),
-      h('div', { class: 'end', key: 'end' }, h('button', { type: 'button', onclick: () => box.close() }, dismissal),
-        h('button', { class: `main${isDangerous ? ' danger' : ''}`, disabled: state.isBusy || !state.isReady },
-          typeof button === 'function' ? button(state) : button))));
+    show(
+      box,
+      h(
+        'form',
+        { novalidate: true, onsubmit: submit },
+        h('h2', { id: 'dialog-title' }, title),
+        render(state, change),
+        state.error && h('p', { class: 'complaint', role: 'alert', key: 'complaint' }, state.error),
+        h(
+          'div',
+          { class: 'end', key: 'end' },
+          h('button', { type: 'button', onclick: () => box.close() }, dismissal),
+          h(
+            'button',
+            { class: `main${isDangerous ? ' danger' : ''}`, disabled: state.isBusy || !state.isReady },
+            typeof button === 'function' ? button(state) : button,
+          ),
+        ),
+      ),
+    );
   };
   async function submit(event) {
     event.preventDefault();
@@ -111,9 +190,17 @@ export function confirmName(kind, name, consequences, remove) {
     title: `Delete ${name}?`,
     button: `Delete the ${kind}`,
     isDangerous: true,
-    render: (state, change) => [consequences.filter(Boolean).map((text) => h('p', null, text)),
-      field(`Type the ${kind}’s name to confirm`, h('input', { autocomplete: 'off', autofocus: true,
-        oninput: (event) => change({ isReady: event.target.value === name }) }))],
+    render: (state, change) => [
+      consequences.filter(Boolean).map((text) => h('p', null, text)),
+      field(
+        `Type the ${kind}’s name to confirm`,
+        h('input', {
+          autocomplete: 'off',
+          autofocus: true,
+          oninput: (event) => change({ isReady: event.target.value === name }),
+        }),
+      ),
+    ],
     async act() {
       await remove();
       tell(`Deleted ${kind} ${name}.`);

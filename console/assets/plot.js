@@ -20,23 +20,37 @@ class LinePlot extends HTMLElement {
   #given = { times: [], lines: [] }; // lines: [{ name, values }]
   #observer = new ResizeObserver(() => this.#draw());
 
-  connectedCallback() { this.#observer.observe(this); }
-  disconnectedCallback() { this.#observer.disconnect(); }
+  connectedCallback() {
+    this.#observer.observe(this);
+  }
+  disconnectedCallback() {
+    this.#observer.disconnect();
+  }
 
   set data(given) {
     this.#given = given;
     if (this.isConnected) this.#draw();
   }
 
-  #format(value) { return (this.#given.format || short)(value); }
+  #format(value) {
+    return (this.#given.format || short)(value);
+  }
 
   // Shows point `i` in the legend: the one under the pointer, or the latest.
   #showLegend(i) {
     const { times, lines } = this.#given;
     const isLatest = i >= times.length - 1;
-    this.querySelector('.legend').replaceChildren(...lines.map((line, n) => h('span', { class: `s${n % 8}` }, `${line.name} `,
-      h('b', null, isKnown(line.values[i]) ? this.#format(line.values[i]) : '–'))),
-    ...(isLatest ? [] : [h('i', null, `${clock(times[i])} ${zone(times[i])}`)]));
+    this.querySelector('.legend').replaceChildren(
+      ...lines.map((line, n) =>
+        h(
+          'span',
+          { class: `s${n % 8}` },
+          `${line.name} `,
+          h('b', null, isKnown(line.values[i]) ? this.#format(line.values[i]) : '–'),
+        ),
+      ),
+      ...(isLatest ? [] : [h('i', null, `${clock(times[i])} ${zone(times[i])}`)]),
+    );
   }
 
   #draw() {
@@ -51,25 +65,49 @@ class LinePlot extends HTMLElement {
     const x = (i) => left + ((times[i] - times[0]) / span) * (width - left - 6);
     const y = (value) => top + (1 - value / peak) * (height - bottom - top);
     const marks = h('g', null);
-    const svg = h('svg', { viewBox: `0 0 ${width} ${height}`, 'aria-hidden': 'true' },
+    const svg = h(
+      'svg',
+      { viewBox: `0 0 ${width} ${height}`, 'aria-hidden': 'true' },
       [0, 0.5, 1].map((share) => [
         h('line', { class: 'rule', x1: left, x2: width, y1: y(peak * share), y2: y(peak * share) }),
         isThere && h('text', { x: left - 8, y: y(peak * share) + 4, 'text-anchor': 'end' }, this.#format(peak * share)),
-        isThere && h('text', { x: left + share * (width - left - 6), y: height - 3, 'text-anchor': ['start', 'middle', 'end'][share * 2] },
-          clock(times[0] + share * span).slice(0, span < 180000 ? 8 : 5))]),
-      isThere && lines.map((line, n) => h('g', { class: `s${n % 8}` }, this.#curve(line.values, x, y, lines.length < 3))),
-      marks);
-    this.replaceChildren(svg, ...(isThere ? [] : [h('p', { class: 'waiting' }, 'Collecting data…')]),
-      h('div', { class: 'legend' }));
+        isThere &&
+          h(
+            'text',
+            {
+              x: left + share * (width - left - 6),
+              y: height - 3,
+              'text-anchor': ['start', 'middle', 'end'][share * 2],
+            },
+            clock(times[0] + share * span).slice(0, span < 180000 ? 8 : 5),
+          ),
+      ]),
+      isThere &&
+        lines.map((line, n) => h('g', { class: `s${n % 8}` }, this.#curve(line.values, x, y, lines.length < 3))),
+      marks,
+    );
+    this.replaceChildren(
+      svg,
+      ...(isThere ? [] : [h('p', { class: 'waiting' }, 'Collecting data…')]),
+      h('div', { class: 'legend' }),
+    );
     this.#showLegend(times.length - 1);
     if (!isThere) return;
     svg.onpointermove = (event) => {
       const wanted = event.clientX - svg.getBoundingClientRect().left;
-      const nearest = times.reduce((best, _, i) => Math.abs(x(i) - wanted) < Math.abs(x(best) - wanted) ? i : best, 0);
+      const nearest = times.reduce(
+        (best, _, i) => (Math.abs(x(i) - wanted) < Math.abs(x(best) - wanted) ? i : best),
+        0,
+      );
       this.#showLegend(nearest);
-      marks.replaceChildren(h('line', { class: 'cursor', x1: x(nearest), x2: x(nearest), y1: top, y2: height - bottom }),
-        ...lines.flatMap((line, n) => isKnown(line.values[nearest])
-          ? [h('circle', { class: `dot s${n % 8}`, cx: x(nearest), cy: y(line.values[nearest]), r: 3.5 })] : []));
+      marks.replaceChildren(
+        h('line', { class: 'cursor', x1: x(nearest), x2: x(nearest), y1: top, y2: height - bottom }),
+        ...lines.flatMap((line, n) =>
+          isKnown(line.values[nearest])
+            ? [h('circle', { class: `dot s${n % 8}`, cx: x(nearest), cy: y(line.values[nearest]), r: 3.5 })]
+            : [],
+        ),
+      );
     };
     svg.onpointerleave = () => {
       marks.replaceChildren();
@@ -87,8 +125,10 @@ class LinePlot extends HTMLElement {
     });
     return runs.map((run) => {
       const path = run.map((i, n) => `${n ? 'L' : 'M'}${x(i).toFixed(1)} ${y(values[i]).toFixed(1)}`).join('');
-      return [isTinted && h('path', { class: 'under', d: `${path}L${x(run[run.length - 1])} ${y(0)}L${x(run[0])} ${y(0)}Z` }),
-        h('path', { class: 'curve', d: path })];
+      return [
+        isTinted && h('path', { class: 'under', d: `${path}L${x(run[run.length - 1])} ${y(0)}L${x(run[0])} ${y(0)}Z` }),
+        h('path', { class: 'curve', d: path }),
+      ];
     });
   }
 }

@@ -7,10 +7,15 @@ import { typeNames } from './schemas.js';
 
 // Parses one "name: value" header per line.
 function readHeaders(text) {
-  return Object.fromEntries(text.split('\n').filter((line) => line.trim()).map((line) => {
-    const colon = line.indexOf(':');
-    return colon < 0 ? [line.trim(), ''] : [line.slice(0, colon).trim(), line.slice(colon + 1).trim()];
-  }));
+  return Object.fromEntries(
+    text
+      .split('\n')
+      .filter((line) => line.trim())
+      .map((line) => {
+        const colon = line.indexOf(':');
+        return colon < 0 ? [line.trim(), ''] : [line.slice(0, colon).trim(), line.slice(colon + 1).trim()];
+      }),
+  );
 }
 
 function hexToBase64(text) {
@@ -38,12 +43,32 @@ async function serialize(name, form, state) {
 }
 
 function formatFields(name, title, state, change) {
-  const choices = [['text', 'text'], ['hex', 'hexadecimal'], ...(name === 'value' ? [['null', 'tombstone']] : []),
-    ...(state.subjects || []).map(({ subject, type, version }) => [`schema:${subject}`, `${subject} (${typeNames[type]}, version ${version})`])];
-  return h('div', { class: 'row', key: `${name} format` },
-    field(`Format of the ${title}`, select({ name: `${name}_format`, onchange: (event) => change({ [name]: event.target.value }) }, choices, state[name] || 'text')),
-    subjectOf(state, state[name])?.type === 'PROTOBUF'
-      && field(`Message type of the ${title}`, h('input', { name: `${name}_message`, autocomplete: 'off', placeholder: 'the first' })));
+  const choices = [
+    ['text', 'text'],
+    ['hex', 'hexadecimal'],
+    ...(name === 'value' ? [['null', 'tombstone']] : []),
+    ...(state.subjects || []).map(({ subject, type, version }) => [
+      `schema:${subject}`,
+      `${subject} (${typeNames[type]}, version ${version})`,
+    ]),
+  ];
+  return h(
+    'div',
+    { class: 'row', key: `${name} format` },
+    field(
+      `Format of the ${title}`,
+      select(
+        { name: `${name}_format`, onchange: (event) => change({ [name]: event.target.value }) },
+        choices,
+        state[name] || 'text',
+      ),
+    ),
+    subjectOf(state, state[name])?.type === 'PROTOBUF' &&
+      field(
+        `Message type of the ${title}`,
+        h('input', { name: `${name}_message`, autocomplete: 'off', placeholder: 'the first' }),
+      ),
+  );
 }
 
 // The topic's own subjects come first, even among more subjects than a response has.
@@ -60,25 +85,55 @@ export async function publishRecord(topic, partitions, onDone) {
     title: `Publish to ${topic}`,
     button: 'Publish',
     render: (state, update) => [
-      h('p', { class: 'muted' }, state.value === 'null' ? 'A tombstone deletes its key in a compacted topic.' : 'The record is delivered to all consumers of the topic.'),
+      h(
+        'p',
+        { class: 'muted' },
+        state.value === 'null'
+          ? 'A tombstone deletes its key in a compacted topic.'
+          : 'The record is delivered to all consumers of the topic.',
+      ),
       formatFields('value', 'payload', state, update),
-      field('Payload', h('textarea', { name: 'value_text', spellcheck: 'false', autofocus: true, disabled: state.value === 'null',
-        placeholder: state.value === 'hex' ? '00 ff' : '{"id": 7}' }), hint(state, 'value')),
+      field(
+        'Payload',
+        h('textarea', {
+          name: 'value_text',
+          spellcheck: 'false',
+          autofocus: true,
+          disabled: state.value === 'null',
+          placeholder: state.value === 'hex' ? '00 ff' : '{"id": 7}',
+        }),
+        hint(state, 'value'),
+      ),
       formatFields('key', 'key', state, update),
-      h('div', { class: 'row' }, field('Key', h('input', { name: 'key_text', autocomplete: 'off', placeholder: 'none' }), hint(state, 'key')),
-        field('Partition', select({ name: 'partition' }, [['', 'automatic'], ...Array.from({ length: partitions }, (_, i) => [i, i])], ''))),
-      field('Headers', h('textarea', { name: 'headers', rows: 2, class: 'low', spellcheck: 'false', placeholder: 'name: value' }), 'One per line'),
+      h(
+        'div',
+        { class: 'row' },
+        field('Key', h('input', { name: 'key_text', autocomplete: 'off', placeholder: 'none' }), hint(state, 'key')),
+        field(
+          'Partition',
+          select(
+            { name: 'partition' },
+            [['', 'automatic'], ...Array.from({ length: partitions }, (_, i) => [i, i])],
+            '',
+          ),
+        ),
+      ),
+      field(
+        'Headers',
+        h('textarea', { name: 'headers', rows: 2, class: 'low', spellcheck: 'false', placeholder: 'name: value' }),
+        'One per line',
+      ),
     ],
     async act(form, state) {
       const headers = readHeaders(form.headers.value);
       const record = {
-        ...await serialize('value', form, state),
-        ...await serialize('key', form, state),
+        ...(await serialize('value', form, state)),
+        ...(await serialize('key', form, state)),
         ...(form.partition.value && { partition: Number(form.partition.value) }),
         ...(Object.keys(headers).length && { headers }),
       };
       const [placed] = (await post(`/topics/${part(topic)}/records`, { records: [record] })).records;
-      const where = placed.offset < 0 ? "with a delay" : `at offset ${placed.offset}`;
+      const where = placed.offset < 0 ? 'with a delay' : `at offset ${placed.offset}`;
       tell(`Published to partition ${placed.partition} ${where}.`);
       onDone();
     },

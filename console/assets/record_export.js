@@ -10,14 +10,17 @@ import { isBinary, readable } from './record_details.js';
 function members(record, name) {
   const value = record[name];
   const decoded = record[`${name}_decoded`];
-  if (decoded?.json !== undefined && !record.is_truncated) return `"${name}":${decoded.json},"${name}_schema_id":${decoded.schema_id}`;
+  if (decoded?.json !== undefined && !record.is_truncated)
+    return `"${name}":${decoded.json},"${name}_schema_id":${decoded.schema_id}`;
   return isBinary(value) ? `"${name}_base64":"${value.base64}"` : `"${name}":${JSON.stringify(value)}`;
 }
 
 function jsonLine(topic, record) {
-  return `{"topic":${JSON.stringify(topic)},"partition":${record.partition},"offset":${record.offset},"timestamp":${Date.parse(record.timestamp)},`
-    + `${members(record, 'key')},${members(record, 'payload')}${record.headers ? `,"headers":${JSON.stringify(record.headers)}` : ''}`
-    + `${record.is_truncated ? ',"is_truncated":true' : ''}}\n`;
+  return (
+    `{"topic":${JSON.stringify(topic)},"partition":${record.partition},"offset":${record.offset},"timestamp":${Date.parse(record.timestamp)},` +
+    `${members(record, 'key')},${members(record, 'payload')}${record.headers ? `,"headers":${JSON.stringify(record.headers)}` : ''}` +
+    `${record.is_truncated ? ',"is_truncated":true' : ''}}\n`
+  );
 }
 
 // RFC 4180. Null is an unquoted empty field. An apostrophe keeps a spreadsheet from running text as a formula.
@@ -27,7 +30,11 @@ function csvField(text) {
 }
 
 function csvLine(topic, record) {
-  const texts = [readable(record, 'key'), readable(record, 'payload'), record.headers && JSON.stringify(record.headers)];
+  const texts = [
+    readable(record, 'key'),
+    readable(record, 'payload'),
+    record.headers && JSON.stringify(record.headers),
+  ];
   return `${[topic, record.partition, record.offset, record.timestamp, ...texts.map(csvField)].join(',')}\r\n`;
 }
 
@@ -42,7 +49,14 @@ export function exportRecords(topic, records, whole) {
     title: `Export ${plural(records.length, 'record')}`,
     button: 'Download',
     render: () => [
-      field('Format', select({ name: 'format' }, Object.entries(formats).map(([ending, { name }]) => [ending, name]), 'jsonl')),
+      field(
+        'Format',
+        select(
+          { name: 'format' },
+          Object.entries(formats).map(([ending, { name }]) => [ending, name]),
+          'jsonl',
+        ),
+      ),
       h('p', { class: 'muted' }, 'The file has the records that are listed now. To export a whole topic, run:'),
       h('pre', null, `pgcursus consume ${shellWord(topic)} -e --decode --json`),
     ],

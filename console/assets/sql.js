@@ -10,9 +10,9 @@ function quote(value) {
 }
 
 const printable = (text) => text.replace(/\p{Cc}/gu, '?');
-const integer = (value) => /^\d+$/.test(value) ? value : quote(value);
-const identifier = (name) => /^[a-z_][a-z\d_]*$/.test(name) ? name : `"${printable(name).replaceAll('"', '""')}"`;
-export const shellWord = (text) => /^[\w.-]+$/.test(text) ? text : `'${printable(text).replaceAll("'", "'\\''")}'`;
+const integer = (value) => (/^\d+$/.test(value) ? value : quote(value));
+const identifier = (name) => (/^[a-z_][a-z\d_]*$/.test(name) ? name : `"${printable(name).replaceAll('"', '""')}"`);
+export const shellWord = (text) => (/^[\w.-]+$/.test(text) ? text : `'${printable(text).replaceAll("'", "'\\''")}'`);
 
 const members = (names) => `$${names.map((name) => `.${JSON.stringify(name)}`).join('')}`;
 const bytesOf = (text) => `convert_to(${text}, 'UTF8')`;
@@ -48,21 +48,31 @@ export function recordsSql({ topic, partition, at, key, contains, header, field 
   const isOffset = /^\d+$/.test(at);
   const isSeek = partition !== '' && isOffset && !key && !contains && !header && !field;
   const isForward = at && at !== 'latest';
-  const start = ['SELECT partition, "offset", "timestamp", coalesce(decoded_key #>> \'{}\', pgcursus.text_of(key)) AS key,',
+  const start = [
+    'SELECT partition, "offset", "timestamp", coalesce(decoded_key #>> \'{}\', pgcursus.text_of(key)) AS key,',
     '       coalesce(decoded::text, pgcursus.text_of(payload)) AS payload',
     `  FROM ${isSeek ? `pgcursus.read(${quote(topic)}, ${integer(partition)}, from_offset => ${integer(at)}, max_records => 50)` : 'pgcursus.records'},`,
-    '       LATERAL (SELECT pgcursus.decode_payload(key) AS decoded_key, pgcursus.decode_payload(payload) AS decoded) d'];
+    '       LATERAL (SELECT pgcursus.decode_payload(key) AS decoded_key, pgcursus.decode_payload(payload) AS decoded) d',
+  ];
   if (isSeek) return `${start.join('\n')};`;
-  return [/,\s*"/.test(contains) && '-- jsonb reorders the members of a decoded payload, so text that spans several may not match.', ...start,
+  return [
+    /,\s*"/.test(contains) &&
+      '-- jsonb reorders the members of a decoded payload, so text that spans several may not match.',
+    ...start,
     ` WHERE topic = ${quote(topic)}`,
     partition !== '' && `   AND partition = ${integer(partition)}`,
     isOffset && `   AND "offset" >= ${integer(at)}`,
     isForward && !isOffset && at !== 'earliest' && `   AND appended_at >= ${quote(at)}`,
-    key && `   AND (key = ${bytesOf(quote(key))} OR ${quote(key)} IN (decoded_key #>> '{}', ${compact('decoded_key')}))`,
+    key &&
+      `   AND (key = ${bytesOf(quote(key))} OR ${quote(key)} IN (decoded_key #>> '{}', ${compact('decoded_key')}))`,
     contains && `   AND position(${bytesOf(quote(contains))} IN ${payloadText}) > 0`,
     header && `   AND ${headerCondition(header)}`,
     field && `   AND ${fieldCondition(field)}`,
-    ` ORDER BY appended_at${isForward ? '' : ' DESC'}, "offset"${isForward ? '' : ' DESC'}`, ' LIMIT 50;'].filter(Boolean).join('\n');
+    ` ORDER BY appended_at${isForward ? '' : ' DESC'}, "offset"${isForward ? '' : ' DESC'}`,
+    ' LIMIT 50;',
+  ]
+    .filter(Boolean)
+    .join('\n');
 }
 
 export const endSession = (pid) => `SELECT pg_terminate_backend(${integer(pid)});`;

@@ -16,7 +16,8 @@ async function fetchObject(path, name) {
   do {
     const found = await get(`${path}/content`, { name, position });
     first ??= found;
-    if (String(found.version) !== String(first.version)) throw new Error(`${name} was replaced during the download. Try again.`);
+    if (String(found.version) !== String(first.version))
+      throw new Error(`${name} was replaced during the download. Try again.`);
     parts.push(new Blob([Uint8Array.from(atob(found.base64), (byte) => byte.charCodeAt(0))]));
     position += parts.at(-1).size;
   } while (position < first.bytes);
@@ -49,23 +50,65 @@ function deleteObject(path, name, onDone) {
 }
 
 function objectTable(path, objects, refresh) {
-  return table('Objects', [['Object', 'name'], ['Content type', 'optional'], ['Size', 'number'], ['Stored', 'number optional'], ['Actions', 'number links']],
+  return table(
+    'Objects',
+    [
+      ['Object', 'name'],
+      ['Content type', 'optional'],
+      ['Size', 'number'],
+      ['Stored', 'number optional'],
+      ['Actions', 'number links'],
+    ],
     objects.map(({ name, ...row }) => ({
       key: name,
-      cells: [name, row.content_type || muted('none'), bytes(row.bytes), ago(row.created_at), [
-        h('button', { class: 'link', 'aria-label': `Download ${name}`, onclick: () => download(path, name) }, 'Download'),
-        may('topic.write') && h('button', { class: 'link danger', 'aria-label': `Delete ${name}`, onclick: () => deleteObject(path, name, refresh) }, 'Delete'),
-      ]],
-    })));
+      cells: [
+        name,
+        row.content_type || muted('none'),
+        bytes(row.bytes),
+        ago(row.created_at),
+        [
+          h(
+            'button',
+            { class: 'link', 'aria-label': `Download ${name}`, onclick: () => download(path, name) },
+            'Download',
+          ),
+          may('topic.write') &&
+            h(
+              'button',
+              {
+                class: 'link danger',
+                'aria-label': `Delete ${name}`,
+                onclick: () => deleteObject(path, name, refresh),
+              },
+              'Delete',
+            ),
+        ],
+      ],
+    })),
+  );
 }
 
 export function open(view) {
   const path = `/stores/${part(view.store)}`;
-  pagedList(view, `${path}/objects`, (found, list) => view.show(view.store,
-    head(view.store, 'Objects by name', null, { href: '/console/stores', text: 'Object stores' }),
-    !found.objects.length && list.isUnfiltered()
-      ? empty('No objects yet', 'Upload a file from a terminal:', h('pre', null, `pgcursus object put ${shellWord(view.store)} FILE`)) : [
-        list.filter('Name prefix'),
-        list.card(found, found.objects.length ? objectTable(path, found.objects, list.refresh) : h('p', { class: 'inside muted' }, 'No matching objects.')),
-      ]));
+  pagedList(view, `${path}/objects`, (found, list) =>
+    view.show(
+      view.store,
+      head(view.store, 'Objects by name', null, { href: '/console/stores', text: 'Object stores' }),
+      !found.objects.length && list.isUnfiltered()
+        ? empty(
+            'No objects yet',
+            'Upload a file from a terminal:',
+            h('pre', null, `pgcursus object put ${shellWord(view.store)} FILE`),
+          )
+        : [
+            list.filter('Name prefix'),
+            list.card(
+              found,
+              found.objects.length
+                ? objectTable(path, found.objects, list.refresh)
+                : h('p', { class: 'inside muted' }, 'No matching objects.'),
+            ),
+          ],
+    ),
+  );
 }

@@ -2,4 +2,6 @@
 try {
   const theme = localStorage.getItem('theme');
   if (theme) document.documentElement.dataset.theme = theme;
-} catch { /* storage is disabled */ }
+} catch {
+  /* storage is disabled */
+}

@@ -19,18 +19,39 @@ const maxLag = (topic) => Math.max(...topic.groups.map((row) => row.lag));
 export function topicHead(topic, tab, refresh) {
   const path = `/console/topics/${part(topic.topic)}`;
   return [
-    head(topic.topic, [`${plural(topic.partitions, 'partition')}, created `, ago(topic.created_at), topic.tiered && [' ', pill('tiered')]], [
-      h('a', { class: 'button main', href: recordsPath(topic) }, 'Browse records'),
-      may('topic.write') && h('button', { onclick: () => publishRecord(topic.topic, topic.partitions, refresh) }, 'Publish a record'),
-      may('admin') && h('button', { onclick: () => changeTopic(topic, refresh) }, 'Edit'),
-      may('admin') && h('button', { class: 'danger', onclick: () => deleteTopic(topic, countRecords(topic)) }, 'Delete'),
-    ], { href: '/console/topics', text: 'Topics' }),
-    tabs([['Summary', path], ['Configs', `${path}/configs`]], tab),
+    head(
+      topic.topic,
+      [
+        `${plural(topic.partitions, 'partition')}, created `,
+        ago(topic.created_at),
+        topic.tiered && [' ', pill('tiered')],
+      ],
+      [
+        h('a', { class: 'button main', href: recordsPath(topic) }, 'Browse records'),
+        may('topic.write') &&
+          h('button', { onclick: () => publishRecord(topic.topic, topic.partitions, refresh) }, 'Publish a record'),
+        may('admin') && h('button', { onclick: () => changeTopic(topic, refresh) }, 'Edit'),
+        may('admin') &&
+          h('button', { class: 'danger', onclick: () => deleteTopic(topic, countRecords(topic)) }, 'Delete'),
+      ],
+      { href: '/console/topics', text: 'Topics' },
+    ),
+    tabs(
+      [
+        ['Summary', path],
+        ['Configs', `${path}/configs`],
+      ],
+      tab,
+    ),
   ];
 }
 
 function figures(topic, past) {
-  const newest = topic.partition_details.map((row) => row.last_appended_at).filter(Boolean).sort().pop();
+  const newest = topic.partition_details
+    .map((row) => row.last_appended_at)
+    .filter(Boolean)
+    .sort()
+    .pop();
   const held = sum(topic, (row) => row.end_offset - row.stable_offset);
   const bytesIn = past.bytes_in.at(-1) ?? null;
   return tiles([
@@ -39,59 +60,127 @@ function figures(topic, past) {
     topic.tiered && ['Remote size', bytes(topic.remote_bytes), 'Parquet files'],
     ['Records in', rate(past.records_in.at(-1)), `per second${bytesIn === null ? '' : `, ${size(bytesIn)}/s`}`],
     ['Last append', newest ? ago(newest) : 'none yet'],
-    ['Max consumer lag', topic.groups.length ? number(maxLag(topic)) : '–',
-      topic.groups.length ? `across ${plural(topic.groups.length, 'group')}` : 'no consumer groups'],
+    [
+      'Max consumer lag',
+      topic.groups.length ? number(maxLag(topic)) : '–',
+      topic.groups.length ? `across ${plural(topic.groups.length, 'group')}` : 'no consumer groups',
+    ],
     held > 0 && ['Not yet readable', number(held), 'past the last stable offset'],
   ]);
 }
 
 function charts(topic, past) {
-  const chart = (title, name, values, format) => card(title, null,
-    h('div', { class: 'inside' }, plot(title, { times: past.times, format, lines: [{ name, values }] })), 'third');
-  return h('div', { class: 'grid', key: 'plots' },
+  const chart = (title, name, values, format) =>
+    card(
+      title,
+      null,
+      h('div', { class: 'inside' }, plot(title, { times: past.times, format, lines: [{ name, values }] })),
+      'third',
+    );
+  return h(
+    'div',
+    { class: 'grid', key: 'plots' },
     chart('Records per second', 'in', past.records_in),
     chart(topic.tiered ? 'Local size' : 'Size', 'stored', past.bytes, size),
     // The last point is the current lag, as in the tile and the table.
-    chart('Consumer lag', 'slowest group', topic.groups.length ? [...past.lag.slice(0, -1), maxLag(topic)] : past.lag));
+    chart('Consumer lag', 'slowest group', topic.groups.length ? [...past.lag.slice(0, -1), maxLag(topic)] : past.lag),
+  );
 }
 
 function partitions(topic) {
   const ifTiered = (item) => (topic.tiered ? [item] : []);
-  return card('Partitions', null, table('Partitions',
-    [['Partition', 'name'], ['Start offset', 'number optional'], ...ifTiered(['Local start', 'number optional']),
-      ['End offset', 'number'], ['Records', 'number'], ['Last append', 'number']],
-    topic.partition_details.map((row) => ({
-      key: row.partition,
-      cells: [h('a', { href: `${recordsPath(topic)}&partition=${row.partition}`, 'aria-label': `Records of partition ${row.partition}` }, row.partition),
-        number(row.earliest_offset), ...ifTiered(number(row.local_start_offset)), number(row.end_offset), number(row.end_offset - row.earliest_offset),
-        row.last_appended_at ? ago(row.last_appended_at) : muted('empty')],
-    }))), 'half');
+  return card(
+    'Partitions',
+    null,
+    table(
+      'Partitions',
+      [
+        ['Partition', 'name'],
+        ['Start offset', 'number optional'],
+        ...ifTiered(['Local start', 'number optional']),
+        ['End offset', 'number'],
+        ['Records', 'number'],
+        ['Last append', 'number'],
+      ],
+      topic.partition_details.map((row) => ({
+        key: row.partition,
+        cells: [
+          h(
+            'a',
+            {
+              href: `${recordsPath(topic)}&partition=${row.partition}`,
+              'aria-label': `Records of partition ${row.partition}`,
+            },
+            row.partition,
+          ),
+          number(row.earliest_offset),
+          ...ifTiered(number(row.local_start_offset)),
+          number(row.end_offset),
+          number(row.end_offset - row.earliest_offset),
+          row.last_appended_at ? ago(row.last_appended_at) : muted('empty'),
+        ],
+      })),
+    ),
+    'half',
+  );
 }
 
 function groups(topic) {
-  if (!topic.groups.length) return card('Consumer groups', null, h('p', { class: 'inside muted' }, 'No consumer group reads this topic.'));
-  return card('Consumer groups', null, table('Consumer groups', [['Group', 'name'], ['Members', 'number'], ['Lag', 'number'], ['Last commit', 'number optional']],
-    topic.groups.map((row) => ({
-      key: row.group,
-      cells: [h('a', { href: `/console/groups/${part(row.group)}` }, row.group), row.members, number(row.lag), ago(row.committed_at)],
-    }))));
+  if (!topic.groups.length)
+    return card('Consumer groups', null, h('p', { class: 'inside muted' }, 'No consumer group reads this topic.'));
+  return card(
+    'Consumer groups',
+    null,
+    table(
+      'Consumer groups',
+      [
+        ['Group', 'name'],
+        ['Members', 'number'],
+        ['Lag', 'number'],
+        ['Last commit', 'number optional'],
+      ],
+      topic.groups.map((row) => ({
+        key: row.group,
+        cells: [
+          h('a', { href: `/console/groups/${part(row.group)}` }, row.group),
+          row.members,
+          number(row.lag),
+          ago(row.committed_at),
+        ],
+      })),
+    ),
+  );
 }
 
 function settings(topic) {
-  return card('Settings', null, facts([
-    ['Retention', retention(topic, topic.defaults)],
-    ['Cleanup policy', topic.cleanup_policy ?? 'hidden'],
-    ['Partitioner', topic.partitioner ?? 'hidden'],
-    ['Access policy', policies[topic.auth_policy] ?? 'hidden'],
-    topic.event_sourcing && ['Event streams', 'yes'],
-  ]));
+  return card(
+    'Settings',
+    null,
+    facts([
+      ['Retention', retention(topic, topic.defaults)],
+      ['Cleanup policy', topic.cleanup_policy ?? 'hidden'],
+      ['Partitioner', topic.partitioner ?? 'hidden'],
+      ['Access policy', policies[topic.auth_policy] ?? 'hidden'],
+      topic.event_sourcing && ['Event streams', 'yes'],
+    ]),
+  );
 }
 
 export function open(view) {
   const path = `/topics/${part(view.topic)}`;
   const refresh = view.every(5, async () => {
     const [topic, past] = await Promise.all([view.get(path), view.get(`${path}/history`)]);
-    view.show(topic.topic, topicHead(topic, 'Summary', refresh), figures(topic, past), charts(topic, past),
-      h('div', { class: 'grid', key: 'grid' }, partitions(topic), h('div', { class: 'half stack' }, groups(topic), settings(topic))));
+    view.show(
+      topic.topic,
+      topicHead(topic, 'Summary', refresh),
+      figures(topic, past),
+      charts(topic, past),
+      h(
+        'div',
+        { class: 'grid', key: 'grid' },
+        partitions(topic),
+        h('div', { class: 'half stack' }, groups(topic), settings(topic)),
+      ),
+    );
   });
 }

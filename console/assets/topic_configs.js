@@ -21,13 +21,32 @@ function editConfig(topic, config, onDone) {
     title: `Set ${config.name}`,
     button: 'Save',
     render: (state, change) => [
-      field('Value', h('input', { name: 'value', value: config.value, disabled: state.resets, autocomplete: 'off', autofocus: true })),
-      config.source === 'topic' && h('label', { class: 'check' }, h('input', {
-        type: 'checkbox', 'aria-label': 'Restore the default', onchange: (event) => change({ resets: event.target.checked }),
-      }), 'Restore the default'),
+      field(
+        'Value',
+        h('input', {
+          name: 'value',
+          value: config.value,
+          disabled: state.resets,
+          autocomplete: 'off',
+          autofocus: true,
+        }),
+      ),
+      config.source === 'topic' &&
+        h(
+          'label',
+          { class: 'check' },
+          h('input', {
+            type: 'checkbox',
+            'aria-label': 'Restore the default',
+            onchange: (event) => change({ resets: event.target.checked }),
+          }),
+          'Restore the default',
+        ),
     ],
     async act(form, state) {
-      await request('PATCH', `/topics/${part(topic)}`, { body: { [config.name]: state.resets ? null : form.value.value } });
+      await request('PATCH', `/topics/${part(topic)}`, {
+        body: { [config.name]: state.resets ? null : form.value.value },
+      });
       tell(`Saved ${config.name}.`);
       onDone();
     },
@@ -35,14 +54,37 @@ function editConfig(topic, config, onDone) {
 }
 
 function configTable(title, aside, configs, edit) {
-  const sorted = [...configs.filter((row) => row.source === 'topic'), ...configs.filter((row) => row.source !== 'topic')];
-  const source = (row) => row.source === 'topic' ? pill('topic', 'accent') : muted(row.source);
+  const sorted = [
+    ...configs.filter((row) => row.source === 'topic'),
+    ...configs.filter((row) => row.source !== 'topic'),
+  ];
+  const source = (row) => (row.source === 'topic' ? pill('topic', 'accent') : muted(row.source));
   const isFixed = (row) => !may('admin') || row.effect === 'default only';
-  return card(title, aside, h('div', { class: 'configs' }, table(title, [['Name', 'mono'], ['Value'], ['Source', 'number']], sorted.map((row) => ({
-    key: row.name,
-    cells: [isFixed(row) ? row.name : h('button', { class: 'link', 'aria-label': `Set ${row.name}`, onclick: () => edit(row) }, row.name),
-      [row.value === '' ? muted('empty') : h('code', null, row.value), readable(row) && [' ', muted(readable(row))]], source(row)],
-  })))));
+  return card(
+    title,
+    aside,
+    h(
+      'div',
+      { class: 'configs' },
+      table(
+        title,
+        [['Name', 'mono'], ['Value'], ['Source', 'number']],
+        sorted.map((row) => ({
+          key: row.name,
+          cells: [
+            isFixed(row)
+              ? row.name
+              : h('button', { class: 'link', 'aria-label': `Set ${row.name}`, onclick: () => edit(row) }, row.name),
+            [
+              row.value === '' ? muted('empty') : h('code', null, row.value),
+              readable(row) && [' ', muted(readable(row))],
+            ],
+            source(row),
+          ],
+        })),
+      ),
+    ),
+  );
 }
 
 export function open(view) {
@@ -53,15 +95,37 @@ export function open(view) {
 
   async function load() {
     const topic = await view.get(path);
-    const found = !isDenied && await view.get(`${path}/configs`).catch((failure) => {
-      if (failure.status !== 403) throw failure;
-      isDenied = true;
-    });
-    view.show(`Configs of ${topic.topic}`, topicHead(topic, 'Configs', refresh), isDenied
-      ? empty('The configs are hidden', 'They need the admin permission, or an ACL that allows DescribeConfigs on this topic.')
-      : h('div', { class: 'stack', key: 'configs' },
-        configTable('Effective configs', null, found.configs.filter((row) => row.effect === 'enforced'), edit),
-        configTable('Accepted for compatibility', 'fixed, or without effect', found.configs.filter((row) => row.effect !== 'enforced'), edit)));
+    const found =
+      !isDenied &&
+      (await view.get(`${path}/configs`).catch((failure) => {
+        if (failure.status !== 403) throw failure;
+        isDenied = true;
+      }));
+    view.show(
+      `Configs of ${topic.topic}`,
+      topicHead(topic, 'Configs', refresh),
+      isDenied
+        ? empty(
+            'The configs are hidden',
+            'They need the admin permission, or an ACL that allows DescribeConfigs on this topic.',
+          )
+        : h(
+            'div',
+            { class: 'stack', key: 'configs' },
+            configTable(
+              'Effective configs',
+              null,
+              found.configs.filter((row) => row.effect === 'enforced'),
+              edit,
+            ),
+            configTable(
+              'Accepted for compatibility',
+              'fixed, or without effect',
+              found.configs.filter((row) => row.effect !== 'enforced'),
+              edit,
+            ),
+          ),
+    );
   }
   view.every(15, load);
 }
