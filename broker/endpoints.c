@@ -8,6 +8,7 @@
 #include "base/report.h"
 #include "net/host.h"
 #include "net/listener.h"
+#include "net/socket.h"
 #include "net/tls.h"
 #include "security.h"
 
@@ -87,6 +88,15 @@ bool endpoints_open(struct endpoints *endpoints, const struct config *config,
   }
   security_export_expiry(endpoints->items);
   return true;
+}
+
+char *endpoints_check(const struct config *config) {
+  char *reason = security_check_tls(config);
+  for (unsigned i = 0; i < config->listeners.count && !reason; i++) {
+    const struct config_address *address = &config->listeners.items[i].address;
+    reason = socket_check_address(address->host ? address->host : "", address->port, true);
+  }
+  return reason;
 }
 
 /* A reload cannot change the list of listeners, only the files that they use. */

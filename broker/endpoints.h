@@ -18,6 +18,9 @@ struct endpoints {
 bool endpoints_open(struct endpoints *endpoints, const struct config *config,
                     struct listener *listener) __attribute__((warn_unused_result));
 
+/* Returns why endpoints_open() would fail, which the caller frees, or NULL. */
+char *endpoints_check(const struct config *config) __attribute__((warn_unused_result));
+
 /* Reloads each endpoint's certificates. One that cannot be loaded is logged and stays unchanged. */
 void endpoints_reload(struct endpoints *endpoints, const struct config *config);
 

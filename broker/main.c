@@ -15,6 +15,7 @@
 #include "config/config.h"
 #include "db/embedded_sql.h"
 #include "db/migrate.h"
+#include "endpoints.h"
 #include "security.h"
 #include "status.h"
 
@@ -62,10 +63,20 @@ static bool prepare_schema(const struct config *config) {
   return false;
 }
 
+/* The migration ends the service of the older brokers, so this one must be able to take over. */
+static bool can_open_ports(const struct config *config) {
+  char *reason = endpoints_check(config);
+  if (reason == NULL) reason = status_check_ports(config);
+  if (reason == NULL) return true;
+  report_event(REPORT_ERROR, "cannot start", "reason", reason, NULL);
+  free(reason);
+  return false;
+}
+
 static int run(struct config *config) {
   signal(SIGTERM, on_early_stop);
   signal(SIGINT, on_early_stop);
-  if (!prepare_schema(config)) {
+  if ((config->replace_brokers && !can_open_ports(config)) || !prepare_schema(config)) {
     config_free(config);
     return EXIT_FAILURE;
   }

@@ -26,6 +26,7 @@
 #include "net/budget.h"
 #include "net/host.h"
 #include "net/listener.h"
+#include "net/socket.h"
 #include "net/tls.h"
 #include "server/api_relay.h"
 
@@ -33,6 +34,7 @@
 #define WAIT_REPORT_US 60000000
 #define HEALTH_AGE_US 5000000 /* /health refreshes older statistics */
 #define BROKERS_PER_PORT_MAX 1000u
+#define PORT_SIZE 16
 
 struct status {
   struct status_options options;
@@ -192,6 +194,15 @@ static struct http_server *status_open_port(struct status *status, const char *h
   return http_start(status->options.parts->loop, &options, reason);
 }
 
+/* Returns false if the metrics have no port of their own. */
+static bool find_exporter_address(const struct config *config, const char **host,
+                                  char port[PORT_SIZE]) {
+  if (!config->enable_exporter || !config->exporter_port) return false;
+  *host = config->http.host ? config->http.host : config->listeners.items[0].address.host;
+  snprintf(port, PORT_SIZE, "%lld", (long long)config->exporter_port);
+  return true;
+}
+
 bool status_open_ports(struct status *status, char **reason) {
   const struct config *config = status->options.parts->config;
   const char *host = config->http.host;
@@ -212,12 +223,22 @@ bool status_open_ports(struct status *status, char **reason) {
     status->http = status_open_port(status, host, config->http.port, serves, reason);
     if (!status->http) return false;
   }
-  if (!config->enable_exporter || !config->exporter_port) return true;
-  char port[16];
-  snprintf(port, sizeof port, "%lld", (long long)config->exporter_port);
-  if (host == NULL) host = config->listeners.items[0].address.host;
+  char port[PORT_SIZE];
+  if (!find_exporter_address(config, &host, port)) return true;
   status->exporter = status_open_port(status, host, port, HTTP_METRICS, reason);
   return status->exporter != NULL;
+}
+
+char *status_check_ports(const struct config *config) {
+  char *reason = NULL;
+  const char *host = config->http.host;
+  char port[PORT_SIZE];
+  if (config->http_use_tls) tls_server_close(http_tls_open(config, &reason));
+  if (!reason && host) reason = socket_check_address(host, config->http.port, false);
+  if (!reason && find_exporter_address(config, &host, port)) {
+    reason = socket_check_address(host, port, false);
+  }
+  return reason;
 }
 
 /* The default is HOST-PORT, with the bound port, so that it survives a restart and does not depend

@@ -30,6 +30,9 @@ void status_close(struct status *status); /* accepts NULL */
  * sets `*reason`, which the caller frees. */
 bool status_open_ports(struct status *status, char **reason) __attribute__((warn_unused_result));
 
+/* Returns why status_open_ports() would fail, which the caller frees, or NULL. */
+char *status_check_ports(const struct config *config) __attribute__((warn_unused_result));
+
 /* Serves the management API to the wire protocols. It lives as long as `status`. */
 const struct api_relay *status_api_relay(struct status *status);
 

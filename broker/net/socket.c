@@ -23,14 +23,14 @@ static bool set_option(int fd, int level, int name, int value) {
 }
 
 /* Returns the socket, or -1 with errno set. */
-static int listen_on(const struct addrinfo *address, bool shared) {
+static int open_socket(const struct addrinfo *address, bool shared, bool listens) {
   int fd = socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0) return -1;
   bool ready = set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1) &&
                (!shared || set_option(fd, SOL_SOCKET, SO_REUSEPORT, 1)) &&
                (address->ai_family != AF_INET6 || set_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1)) &&
                bind(fd, address->ai_addr, address->ai_addrlen) == 0 &&
-               listen(fd, LISTEN_BACKLOG) == 0;
+               (!listens || listen(fd, LISTEN_BACKLOG) == 0);
   if (ready) return fd;
   int error = errno;
   close(fd);
@@ -54,8 +54,8 @@ static void share_port(int fd, struct addrinfo *rest) {
   }
 }
 
-unsigned socket_listen(const char *host, const char *port, bool shared, int fds[SOCKET_LISTEN_MAX],
-                       char **reason) {
+static unsigned open_sockets(const char *host, const char *port, bool shared, bool listens,
+                             int fds[SOCKET_LISTEN_MAX], char **reason) {
   struct addrinfo hints = {
       .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE | AI_NUMERICSERV};
   bool every_address = !*host || strcmp(host, "*") == 0;
@@ -68,7 +68,7 @@ unsigned socket_listen(const char *host, const char *port, bool shared, int fds[
   unsigned count = 0;
   int error = 0;
   for (struct addrinfo *a = addresses; a && count < SOCKET_LISTEN_MAX; a = a->ai_next) {
-    fds[count] = listen_on(a, shared);
+    fds[count] = open_socket(a, shared, listens);
     if (fds[count] >= 0) {
       if (count++ == 0) share_port(fds[0], a->ai_next);
       continue;
@@ -83,6 +83,19 @@ unsigned socket_listen(const char *host, const char *port, bool shared, int fds[
   }
   if (!count) *reason = listen_failure(host, port, strerror(error));
   return count;
+}
+
+unsigned socket_listen(const char *host, const char *port, bool shared, int fds[SOCKET_LISTEN_MAX],
+                       char **reason) {
+  return open_sockets(host, port, shared, true, fds, reason);
+}
+
+char *socket_check_address(const char *host, const char *port, bool shared) {
+  int fds[SOCKET_LISTEN_MAX];
+  char *reason = NULL;
+  unsigned count = open_sockets(host, port, shared, false, fds, &reason);
+  for (unsigned i = 0; i < count; i++) close(fds[i]);
+  return reason;
 }
 
 void socket_format_address(const struct sockaddr_storage *address, socklen_t length,

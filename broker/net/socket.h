@@ -17,6 +17,11 @@ enum {
 unsigned socket_listen(const char *host, const char *port, bool shared, int fds[SOCKET_LISTEN_MAX],
                        char **reason) __attribute__((warn_unused_result));
 
+/* Returns why socket_listen() would fail, which the caller frees, or NULL. It only binds, so it
+ * takes no connection from a process that shares the port. */
+char *socket_check_address(const char *host, const char *port, bool shared)
+    __attribute__((warn_unused_result));
+
 /* The local address of `fd` as "address:port" or "[address]:port". */
 void socket_local_address(int fd, char text[SOCKET_ADDRESS_SIZE]);
 

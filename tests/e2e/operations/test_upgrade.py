@@ -177,6 +177,26 @@ def test_old_brokers_serve_until_an_upgrade_commits_and_new_ones_then_take_over(
     assert status_of(old, "/live") == 200
 
 
+def test_a_broker_that_cannot_open_its_ports_replaces_no_other(start_broker, database, later_release, tmp_path):
+    old = start_broker(database)
+    (tmp_path / "invalid.pem").write_text("no certificate")
+    certificate = ["--tls-cert-path", tmp_path / "invalid.pem", "--tls-key-path", tmp_path / "invalid.pem"]
+    any_http = ["--http", "127.0.0.1:0"]
+    for options, error in [
+        (["--listen", old.listen, "--http", old.http], "Address already in use"),
+        (["--listen", old.http, *any_http], "Address already in use"),
+        (["--listen", old.listen, *any_http, "--exporter-port", old.http.split(":")[1]], "Address already in use"),
+        (["--listen", old.listen, *any_http, "--use-tls", *certificate], "invalid.pem"),
+        (["--listen", old.listen, *any_http, "--http-use-tls", *certificate], "invalid.pem"),
+    ]:
+        command = [later_release, "--database", database, "--replace-brokers", *options]
+        new = subprocess.run(command, capture_output=True, text=True, timeout=30 * SLOWNESS)
+        assert new.returncode == 1 and error in new.stderr, new.stderr
+        assert sql(database, "SELECT max(version) < 9000 FROM pgcursus_internal.schema_migrations") == [["t"]], options
+    start_broker(database, replace_brokers=True, program=later_release, listen=old.listen)  # this port can be shared
+    wait_until(lambda: status_of(old, "/ready") == 503, what="the end of readiness")
+
+
 def test_the_open_sessions_of_a_frozen_broker_cannot_use_the_new_schema(start_broker, database, later_release):
     old = start_broker(database)
     with old.client() as client:
