@@ -55,6 +55,12 @@ WAITING_JOBS = """SELECT c.ordered AND b.scheduled + b.running + b.retrying > 0
                     FROM pgcursus.queue_backlogs b
                     LEFT JOIN pgcursus.queue_configs c USING ("group")
                    WHERE b."group" = %s AND b.topic = %s AND b.oldest_waiting_at IS NOT NULL AND NOT b.paused"""
+# Since when a job has been available. NULL if there is none, or if it may be behind an unavailable job of its key.
+AVAILABLE_SINCE = """SELECT min(q.oldest_waiting_at)::text
+                       FROM pgcursus.queues q
+                       LEFT JOIN pgcursus.queue_configs c USING ("group")
+                      WHERE q."group" = %s AND q.topic = %s AND c.paused IS NOT TRUE
+                        AND (c.ordered AND q.taken + q.delayed > 0) IS NOT TRUE"""
 
 
 class Worker:
@@ -84,6 +90,8 @@ class Worker:
         self._checks_without_job = 0
         self._check_declarations_at = time.monotonic()
         self._differences: list[str] = []  # between the code and the database, as last logged
+        self._available_checked_at = dict.fromkeys(queues, time.monotonic())
+        self._available_since: dict[Queue, str | None] = dict.fromkeys(queues)  # at that check
         self._healthy_at = time.monotonic()
         self._exit_status = 0
 
@@ -450,7 +458,30 @@ class Worker:
                 self._pause(queue)
             return False
         self._accept(queue, rows)
+        if not rows:
+            await self._check_held_back_jobs(queue)
         return bool(rows)
+
+    async def _check_held_back_jobs(self, queue: Queue) -> None:
+        """take() skips the jobs behind another transaction's lock. Two checks that find the same job reveal that."""
+        if time.monotonic() < self._available_checked_at[queue] + self._options.stall_timeout / 2:
+            return
+        if self._relay.is_follower(queue) or self._relay.problem is not None:
+            return
+        self._available_checked_at[queue] = time.monotonic()
+        try:
+            [(since,)] = await self._db.query(Call(AVAILABLE_SINCE, [queue.group, queue.name]))
+        except psycopg.Error as error:
+            log.warning('could not count the jobs of queue "%s": %s', queue.name, error)
+            return
+        if since is not None and since == self._available_since[queue]:
+            log.warning(
+                'queue "%s" has had available jobs since %s, but delivers none: '
+                "an open transaction may have retried, cancelled or taken one of its jobs",
+                queue.name,
+                since,
+            )
+        self._available_since[queue] = since
 
     def _accept(self, queue: Queue, rows: list[Row]) -> None:
         self._unread.discard(queue)

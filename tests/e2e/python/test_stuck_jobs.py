@@ -3,6 +3,7 @@
 import pathlib
 import resource
 
+import psycopg
 import pytest
 from worker_app import is_running, stop
 
@@ -174,3 +175,19 @@ def test_an_error_shows_the_line_of_the_task_and_the_log_says_what_became_of_the
         assert line in app.log()
     assert "attempt 2 of 3) will be retried: ConnectionError: mail server is down" in app.log()
     assert "attempt 3 of 3) is dead: ConnectionError: mail server is down" in app.log()
+
+
+# ---- the application's transactions --------------------------------------------------------------
+
+
+def test_a_worker_says_that_an_open_transaction_may_hold_back_its_jobs(app):
+    cancelled = app.enqueue("note", name="cancelled")
+    held_back = app.enqueue("note", name="held")
+    app.wait_for_relay()
+    with psycopg.connect(app.dsn) as shell:
+        shell.execute("SELECT pgcursus.cancel_job(%s, %s, %s)", [app.queue, app.queue, cancelled])
+        app.start(f"--stall-timeout={4 * SLOWNESS}")
+        app.wait_for_log("but delivers none")
+        assert app.status(held_back) == "waiting"
+    app.wait_for(held_back, "completed")
+    assert app.started() == [("held", 1)]
