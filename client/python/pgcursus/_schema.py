@@ -17,7 +17,15 @@ INSTALLED = """
       JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
      WHERE n.nspname = 'pgcursus_internal' AND c.relname = 'applied_migrations'"""
 # Waits for other deployments. It comes first, because reading that view would block their upgrade; see docs/internals/locking.md.
-AWAIT_OTHERS = "SELECT pg_catalog.pg_advisory_xact_lock(1885823843, 1)::text"
+AWAIT_OTHERS = """
+    DO $$
+    BEGIN
+      IF NOT pg_catalog.pg_try_advisory_xact_lock(1885823843, 1) THEN
+        RAISE WARNING 'waiting for another session to finish migrating this database, or setting up its queues';
+        PERFORM pg_catalog.pg_advisory_xact_lock(1885823843, 1);
+      END IF;
+    END
+    $$"""
 # Whatever the role's defaults are, setup must be able to wait for another one, and then see its changes.
 SETUP_SETTINGS = """SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
                     SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = '10min'"""

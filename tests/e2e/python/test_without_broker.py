@@ -51,6 +51,16 @@ def test_setup_names_the_schedule_of_a_queue_that_the_code_no_longer_declares(ap
     assert 'kept schedule "python:old:old:digest"' in done.stderr
 
 
+def test_setup_says_that_it_waits_for_another_migration(app):
+    app.value("SELECT pg_advisory_lock(1885823843, 1)")
+    command = [sys.executable, "-m", "pgcursus", "setup", "worker_tasks"]
+    with open(app.directory / "log", "a") as log:
+        app.workers.append(subprocess.Popen(command, cwd=app.directory, env=app.environment, stderr=log))
+    app.wait_for_log("waiting for another session to finish migrating")
+    app.value("SELECT pg_advisory_unlock(1885823843, 1)")
+    assert app.workers[0].wait() == 0
+
+
 def test_a_worker_without_the_grant_says_why_jobs_are_waiting(app):
     job = app.enqueue("note", name="a")
     app.start()
