@@ -50,6 +50,7 @@ DECLARE
                                      batch_storage_guard}';
   _unlocked     CONSTANT name[] := '{acl_entries,broker_limits,cluster_settings,connector_steps,group_configs,group_definitions,
                                      topic_defaults,topic_definitions}';
+  _delay_limit  CONSTANT interval := interval '8 s';
   _max_delay    interval := interval '2 s';  -- of one attempt
   _detection    record;                      -- the shortest and the longest deadlock_timeout
   _order        oid[];
@@ -61,6 +62,8 @@ DECLARE
   _holders      text[];
   _blocker      text;
   _is_logged    boolean;
+  _saw_begin    boolean;      -- the transactions that are awaited have begun during this attempt
+  _waited       interval;
   _began_at     timestamptz;
   _safe_until   timestamptz;  -- no session looks for a deadlock before this time
 BEGIN
@@ -93,6 +96,7 @@ BEGIN
     _began_at := clock_timestamp();
     _holders := NULL;
     _is_logged := false;
+    _saw_begin := false;
     LOOP
       _holders := ARRAY(SELECT l.virtualtransaction
                           FROM pg_locks l
@@ -100,7 +104,19 @@ BEGIN
                            AND l.pid IS DISTINCT FROM pg_backend_pid() AND (_holders IS NULL OR l.virtualtransaction = ANY (_holders))
                          GROUP BY l.virtualtransaction
                         HAVING NOT bool_or(l.mode = 'ShareUpdateExclusiveLock'));  -- a vacuum; see below
-      EXIT WHEN _holders = '{}';
+      IF _holders = '{}' THEN
+        -- Their successors may be as long. An attempt must last longer than those, or it would pause all calls in vain.
+        _waited := clock_timestamp() - _began_at;
+        EXIT WHEN _waited <= interval '1 s';
+        IF _saw_begin AND _waited <= _delay_limit THEN
+          _max_delay := least(greatest(_max_delay, _waited * 1.5), _delay_limit);
+          EXIT;
+        END IF;
+        _began_at := clock_timestamp();
+        _holders := NULL;
+        _saw_begin := true;
+        CONTINUE;
+      END IF;
       IF NOT _is_logged AND clock_timestamp() > _began_at + interval '1 s' THEN
         PERFORM pg_stat_clear_snapshot();
         SELECT concat_ws(', ', coalesce('process ' || l.pid, 'a prepared transaction'), 'role ' || a.usename,
@@ -186,7 +202,7 @@ BEGIN
     IF _relation IS NULL THEN
       _blocker := 'a VACUUM or ANALYZE';
     ELSIF _relation = _order[1] THEN  -- the transactions are long
-      _max_delay := least(2 * _max_delay, interval '8 s');
+      _max_delay := least(2 * _max_delay, _delay_limit);
     ELSE  -- they are long, or lock it before one of the others
       _order := _relation || array_remove(_order, _relation);
     END IF;

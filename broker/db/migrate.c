@@ -599,8 +599,7 @@ static bool should_retry(struct migration *migration) {
   if (!db_fault_is_conflict(db_fault_of(migration->sqlstate))) return false;
   if (clock_monotonic_us() >= migration->deadline_us) return false;
   migration->error[strcspn(migration->error, "\n")] = '\0';
-  report_event(REPORT_WARN,
-               "schema migration is blocked by another transaction; running brokers are unaffected",
+  report_event(REPORT_WARN, "schema migration is blocked by another transaction; retrying",
                "reason", migration->error, NULL);
   roll_back(migration);
   service_notify_waiting("waiting for a transaction that blocks the schema upgrade");

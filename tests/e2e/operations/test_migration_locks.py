@@ -3,9 +3,13 @@
 import collections
 import concurrent.futures
 import contextlib
+import itertools
+import json
 import os
 import subprocess
+import sys
 import threading
+import time
 
 import psycopg
 import pytest
@@ -165,6 +169,63 @@ def test_several_migrators_upgrade_beside_a_busy_application(database, later_rel
     with saturating(database, steps) as errors:
         upgrade(later_release, database, ["migrate", "script", "migrate"])
     assert errors == []
+
+
+def test_a_migration_pauses_no_call_for_transactions_that_are_too_long(database, later_release, tmp_path):
+    """Each transaction lasts longer than an attempt may, and the next one has begun before it ends."""
+    sql(database, OBJECTS.replace("50000", "10"))
+    log = tmp_path / "log"
+    with contextlib.ExitStack() as stack:
+        current, following = (stack.enter_context(psycopg.connect(database)) for _ in range(2))
+        current.execute(PUBLISH)
+        command = [later_release, "migrate", "--database", database]
+        migrator = stack.enter_context(subprocess.Popen(command, stderr=stack.enter_context(log.open("w"))))
+        stack.callback(migrator.kill)
+        wait_until(lambda: "is waiting for another transaction" in log.read_text(), what="a waiting migration")
+        for seconds in 10, 3:
+            following.execute(PUBLISH)
+            current.commit()
+            current, following = following, current
+            ends_at = time.monotonic() + seconds
+            while time.monotonic() < ends_at:
+                assert sql(database, "SELECT pid FROM pg_locks WHERE relation IS NOT NULL AND NOT granted") == []
+                time.sleep(0.2)
+        current.commit()
+        assert migrator.wait(60 * SLOWNESS) == 0
+
+
+def test_a_python_worker_of_the_last_release_loses_no_attempt_to_the_upgrade(cluster, tmp_path):
+    dump = "tests/vectors/schema-0.3.0.sql.xz"
+    commit = subprocess.run(["git", "log", "-1", "--format=%H", dump], cwd=ROOT, capture_output=True, text=True).stdout
+    archive = subprocess.run(["git", "archive", f"{commit.strip()}~:client/python"], cwd=ROOT, capture_output=True)
+    if archive.returncode:
+        pytest.skip("the history of the repository is missing")
+    subprocess.run(["tar", "--extract", "--directory", tmp_path], input=archive.stdout, check=True)
+    dsn = cluster.create_database(template=None)
+    sql(dsn, populated.read_dump(ROOT / dump))
+    sql(dsn, "COMMENT ON SCHEMA pgcursus_internal IS 'Roles: pgcursus_*. Owner: pgcursus_owner'")  # it is no copy
+    sql(dsn, "SELECT pgcursus.create_topic('steady-jobs')")
+    numbers = itertools.count()
+    output = tmp_path / "output"
+
+    def enqueue(db):
+        job = "SELECT pgcursus.publish('steady-jobs', event_type => 'steady_tasks.report', payload => %s::text)"
+        db.execute(job, [json.dumps({"number": next(numbers)})])
+        time.sleep(0.1)
+
+    command = [sys.executable, "-B", "-m", "pgcursus", "worker", "steady_tasks", "--concurrency=4", f"--database={dsn}"]
+    environment = os.environ | {"PYTHONPATH": f"{tmp_path}:{ROOT / 'tests/support'}"}
+    with output.open("w") as file, subprocess.Popen(command, env=environment, stdout=file) as worker:
+        try:
+            with saturating(dsn, [enqueue]) as errors:
+                wait_until(output.read_text, what="a completed job")
+                upgrade(BROKER, dsn, ["script"])
+            assert errors == []
+            expected = sorted(f"{number} 1" for number in range(next(numbers)))
+            wait_until(lambda: output.read_text().count("\n") >= len(expected), 30 * SLOWNESS, what="all jobs")
+        finally:
+            worker.terminate()
+    assert sorted(output.read_text().splitlines()) == expected and worker.returncode == 0
 
 
 def test_a_call_that_waits_at_the_gate_holds_no_other_lock(database):
