@@ -112,7 +112,10 @@ def compare(queue: Queue, stored: StoredQueue) -> list[Difference]:
     if not stored.has_topic:
         differences.append(Difference("the topic does not exist", "created the topic"))
     elif not stored.is_subscribed:
-        finding = f'group "{queue.group}" is not subscribed, so its jobs are not counted until a worker has started'
+        finding = (
+            f'group "{queue.group}" is not subscribed, so its jobs are not counted. A worker subscribes it, '
+            "unless the topic config pgcursus.declared.queues lists only other groups"
+        )
         change = f'subscribed group "{queue.group}"' if stored.should_subscribe else None
         differences.append(Difference(finding, change))
     differences += compare_settings(declared_settings(queue), stored.settings)

@@ -111,6 +111,7 @@ class Settlement:
     delivery: Delivery
     outcome: Outcome
     due_at: float  # of the next try
+    is_uncommitted: bool = False  # the task has returned without committing its acknowledgement
 
 
 def must_run_alone(job: RunningJob, options: WorkerOptions) -> bool:

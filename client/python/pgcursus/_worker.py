@@ -21,7 +21,7 @@ from psycopg.errors import (
     UndefinedObject,
 )
 
-from ._connection import Connector, ThreadedConnection, Unavailable
+from ._connection import LOCK_TIMEOUT_MS, Connector, ThreadedConnection, Unavailable
 from ._database import Call, Row
 from ._declaration import StoredQueue, compare
 from ._delivery import Delivery, Isolation, Lease, Settlement
@@ -49,6 +49,7 @@ ACKNOWLEDGE = "SELECT pgcursus.acknowledge(VARIADIC %s::text[])"
 EXTEND = "SELECT pgcursus.extend(%s, VARIADIC %s::text[])"
 ISOLATE = "SELECT pgcursus.isolate(%s)"
 END_ISOLATION = "SELECT pgcursus.isolate(%s, alone => false)"
+IS_RUNNING = "SELECT state = 'running' AND attempts = %s FROM pgcursus.job_status(%s, %s, %s)"
 PAYLOAD = "SELECT payload FROM pgcursus.describe_job(%s, %s, %s)"
 # A row if jobs are waiting. It tells whether they may be behind an unavailable job of their key.
 WAITING_JOBS = """SELECT c.ordered AND b.scheduled + b.running + b.retrying > 0
@@ -338,10 +339,14 @@ class Worker:
 
     async def _settle_job(self, settlement: Settlement) -> None:
         delivery = settlement.delivery
+        if settlement.outcome.action is Action.NONE:
+            await self._check_acknowledgement(settlement)
         action = settlement.outcome.action
+        # An open transaction with the task's acknowledgement locks the job, which must not delay the others.
+        lock_timeout_ms = 1 if settlement.is_uncommitted else LOCK_TIMEOUT_MS
         try:
             if action is not Action.NONE:
-                await self._db.query(delivery.queue._settle(delivery.job, settlement.outcome))
+                await self._db.query(delivery.queue._settle(delivery.job, settlement.outcome), lock_timeout_ms)
         except psycopg.Error as error:
             log.warning("could not %s %s: %s", action.value, delivery.job, error)
             has_lease = time.monotonic() < delivery.lease.ends_at
@@ -352,6 +357,20 @@ class Worker:
             log_failure(settlement)
         self._supervisor.ended.remove(settlement)
         self._wake(delivery.queue)
+
+    async def _check_acknowledgement(self, settlement: Settlement) -> None:
+        """An attempt has failed if the task has returned without committing its own acknowledgement."""
+        job = settlement.delivery.job
+        try:
+            [(is_running,)] = await self._db.query(Call(IS_RUNNING, [job.attempt, job.group, job.topic, job.id]))
+        except psycopg.Error as error:
+            log.warning("could not check the acknowledgement of %s: %s", job, error)
+            return
+        if is_running:
+            problem = "the task has acknowledged its job, but returned without committing that transaction"
+            log.error("%s failed: %s", job, problem)
+            settlement.outcome = Outcome(Action.RETRY, problem)
+            settlement.is_uncommitted = True
 
     # ---- jobs in an extra attempt
 
@@ -452,6 +471,8 @@ class Worker:
             message = str(error)
             if isinstance(error, (InvalidSchemaName, UndefinedObject, UndefinedFunction)):
                 message += f"\n{SETUP_HINT}"
+            if isinstance(error, UndefinedFunction):
+                message += ", as the owner of the schema"
             log.error('could not take jobs from queue "%s": %s', queue.name, message)
             self._unread.add(queue)
             if len(self._queues) > 1 or not isinstance(error, LockNotAvailable):  # a migration's lock is brief

@@ -219,6 +219,7 @@ def test_a_job_that_kills_the_worker_dead_letters_no_other(app, attempts):
 
     wait_until(restart_until_settled, 30 * SLOWNESS)
     assert list(map(app.status, jobs)) == ["completed", "dead", "completed"]
+    app.wait_for_log(f'1 jobs of queue "{app.queue}" are dead, because their last lease has expired')
 
 
 @pytest.mark.parametrize("how", ["timeout", "pooler", "killed worker", "shutdown"])
@@ -300,6 +301,17 @@ def test_an_acknowledgement_that_was_rolled_back_does_not_exempt_a_task_from_its
         wait_until(lambda: app.status(job, "until") > until, what="an extension")
     with app.cut_off():
         wait_until(lambda: not is_running(app.pids()[0]))
+
+
+@pytest.mark.parametrize("closes", [True, False], ids=["rolled back", "open"])
+def test_an_acknowledgement_without_a_commit_is_a_failed_attempt(app, closes):
+    job = app.enqueue("forget_commit", closes=closes)
+    app.start("--lease=3600")
+    app.wait_for_log("returned without committing")
+    app.wait_for(app.enqueue("note", name="other"), "completed")
+    app.touch("continue")
+    app.wait_for(job, "dead")
+    assert "returned without committing" in app.status(job, "error")
 
 
 def test_a_task_may_continue_after_its_acknowledgement(app):

@@ -173,6 +173,16 @@ def roll_back(name):
     block(name)
 
 
+@main.task(name="forget_commit")
+def forget_commit(closes):
+    db = psycopg.connect(os.environ["DATABASE_URL"])
+    pgcursus.current_job().acknowledge(db)
+    if closes:
+        db.close()
+    else:
+        threading.Thread(target=lambda: (wait_for("continue"), db.close())).start()
+
+
 @main.task(name="until_attempt")
 def until_attempt(attempt):
     note("healthy")

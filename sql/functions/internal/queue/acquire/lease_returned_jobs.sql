@@ -110,6 +110,11 @@ BEGIN
         WHEN _row.holder IS NULL THEN coalesce(_row.last_error, 'released by the worker')
         WHEN _row.is_rejected THEN 'lease expired'
         ELSE coalesce(_row.last_error, 'lease expired') END);
+      IF _row.holder IS NOT NULL THEN  -- no worker has reported this failure, so none has logged it
+        RAISE WARNING '% jobs of queue "%" are dead, because their last lease has expired: partition % of topic "%", from offset %',
+          _count, (SELECT g.name FROM group_definitions g WHERE g.group_id = _group_id), _partition, topic_of_log(_log_id),
+          lower(_seen.offsets);
+      END IF;
       _dead_letter_budget := _dead_letter_budget - _count;
       _dead_letter_bytes := _dead_letter_bytes - _seen.byte_count;
       CONTINUE;
