@@ -1,7 +1,8 @@
 -- Creates the roles and the two schemas, and assigns ownership. Privileges are in grants.sql.
 --
--- This file runs before all others, as the migrating user: a superuser or the owner of the database. The owner of schema
--- pgcursus also owns pgcursus_internal and every object in both, and its name determines the other roles:
+-- This file runs before all others, as the migrating user: a superuser, the owner of the database, or a member of the
+-- schema's owner. The owner of schema pgcursus also owns pgcursus_internal and every object in both, and its name determines
+-- the other roles:
 --
 -- * PREFIX_owner: the roles are PREFIX_broker, PREFIX_reader and PREFIX_writer. Roles are cluster-wide, so the prefix is
 --   the first of pgcursus, pgcursus_DATABASE and pgcursus_OID whose roles no other database uses.
@@ -112,8 +113,14 @@ BEGIN
          WHERE g.rolname = _role AND u.rolname = current_user) THEN
         BEGIN
           EXECUTE format('GRANT %I TO %I', _role, current_user);
-        EXCEPTION WHEN unique_violation THEN
-          NULL;
+        EXCEPTION
+          WHEN unique_violation THEN
+            NULL;
+          WHEN insufficient_privilege THEN
+            -- A user that already has the owner's privileges can migrate without the grant.
+            IF NOT pg_has_role(current_user, _prefix || '_owner', 'USAGE') THEN
+              RAISE;
+            END IF;
         END;
       END IF;
     END LOOP;

@@ -89,6 +89,16 @@ def test_damaged_functions_and_views_are_reported_and_restored_beside_a_broker(d
     assert "fsync" in report and "schema_damaged" not in report and "incomplete" not in report
 
 
+def test_a_member_of_the_owner_role_can_restore_a_function(database):
+    """The doctor and the migrator's hint name this role. It cannot grant itself pgcursus_broker."""
+    sql(database, "CREATE ROLE operator LOGIN IN ROLE pgcursus_owner; DROP FUNCTION pgcursus.take")
+    try:
+        migrate(dsn_with(database, user="operator"))
+    finally:
+        sql(database, "DROP ROLE operator")
+    assert sql(database, "SELECT * FROM pgcursus_internal.damaged_objects(true)") == []
+
+
 def test_the_view_of_the_newest_storage_table_is_restored(database):
     sql(database, "SELECT pgcursus.create_topic('t'); DROP VIEW pgcursus_internal.newest_batches CASCADE")
     migrate(database)
