@@ -23,6 +23,8 @@ TEST_PACKAGES := libfaketime haproxy pgbouncer kcat python3-hypothesis python3-p
                  python3-avro python3-protobuf protobuf-compiler libprotobuf-dev
 # For the tests of the REST API and its guide.
 TEST_PACKAGES += python3-jsonschema python3-yaml openapi-specification jq
+# For the commands of the runbook.
+TEST_PACKAGES += iproute2
 # For `make demo`, which has a test.
 DEMO_PACKAGES := python3-confluent-kafka python3-avro python3-protobuf protobuf-compiler python3-psycopg
 TEST_PACKAGES += $(DEMO_PACKAGES)

@@ -4,18 +4,23 @@ All pages share one broker and database, as they would under one `make run`. Thi
 pages. The examples of guides/frameworks.md need other programs; see third_party/test_framework_guide.py.
 """
 
+import base64
+import contextlib
 import os
+import random
 import re
 import socket
 import subprocess
 import sys
 
+import psycopg
 import pytest
 
 import kafka_clients
 from fleet import Fleet
 from credentials import credential
-from harness import BUILD, ROOT, SANITIZED, SLOWNESS, make, sql, wait_until
+from harness import BUILD, ROOT, SANITIZED, SEED, SLOWNESS, SqlSession, dsn_with, make, sql, wait_until
+from kafka_requests import Kafka
 
 pytestmark = pytest.mark.slow
 
@@ -245,6 +250,106 @@ def test_sql_examples_return_the_documented_results(checkout, page):
     output("DROP OWNED BY shop; DROP ROLE shop;")
     psql.stdin.close()
     psql.wait(10 * SLOWNESS)
+
+
+# ---- docs/operations/runbook.md and sizing.md ----------------------------------------------------
+
+RUNBOOK, SIZING = ((DOCS / f"operations/{name}.md").read_text() for name in ("runbook", "sizing"))
+INCIDENT = f"""
+CREATE ROLE operator LOGIN IN ROLE pgcursus_owner;
+CREATE ROLE shop LOGIN IN ROLE pgcursus_writer;
+CREATE ROLE replicator LOGIN REPLICATION;
+CREATE ROLE guest LOGIN;
+SELECT pgcursus.create_topic('orders', 1);
+SELECT pgcursus.set_user('unused', '{{group}}', '{credential('x')}', NULL, true);
+SELECT pg_create_physical_replication_slot('unused');
+"""
+# A part of each command, in the order of execution; the role that runs it; and a part of its output.
+OPERATOR_COMMANDS = [
+    ("/ready", None, '"status":"ready"'),
+    (" ping", None, "response in"),
+    ("CLUSTER_STATUS", None, "OK cluster="),
+    ("pg_stat_activity", "operator", "/* broker"),
+    ("kill -HUP", None, ""),
+    ("partition_holders", "operator", "idle in transaction"),
+    ("snapshot_holders", "operator", "pg_terminate_backend"),
+    ("pg_terminate_backend", "shop", " t\n"),
+    ("ALTER ROLE shop", "shop", "ALTER ROLE"),
+    ("NOLOGIN", "postgres", "ALTER ROLE"),
+    (" doctor", None, "single_broker"),
+    (" top ", None, "orders"),
+    ("ss -tnH", None, " 127.0.0.1"),
+    ("--auth-policy", None, "updated"),
+    ("user remove", None, ""),
+    ("FROM pg_replication_slots", "operator", "unused"),
+    ("pg_drop_replication_slot", "replicator", "(1 row)"),
+    ("topic_size_stats", "operator", "orders"),
+    ("--retention-hours", None, "updated"),
+    ("storage_tables", "operator", "newest"),
+    ("GRANT SET", "postgres", "GRANT"),
+]
+
+
+def operator_commands():
+    """The commands of both pages. Those that `pgcursus doctor` prints are tested with their findings."""
+    commands = re.findall(r"(?m)^ {4,}((?:curl|pgcursus|psql|kill|ss) .*)", RUNBOOK)
+    commands += re.findall(r"`(pgcursus [^`]* (?:TOPIC|NAME)\b[^`]*)`", RUNBOOK)
+    statements = re.findall(r"`((?:SELECT|ALTER ROLE|GRANT) [^`]+)`", RUNBOOK + SIZING)
+    return commands + [f'psql -c "{statement}"' for statement in statements]
+
+
+def test_the_operator_s_commands_work_for_the_documented_roles(make_cluster, start_broker):
+    dsn = make_cluster().create_database()
+    sql(dsn, INCIDENT)
+    broker = start_broker(dsn)
+    server = psycopg.conninfo.conninfo_to_dict(dsn)
+    environment = os.environ | {"PGHOST": server["host"], "PGPORT": server["port"], "PGDATABASE": server["dbname"]}
+    environment |= {"PATH": f"{BUILD}:{os.environ['PATH']}", "PGCURSUS_BROKER": broker.listen, "PSQLRC": "/dev/null"}
+    remaining = operator_commands()
+    with SqlSession(dsn_with(dsn, user="shop")) as forgotten, broker.client():
+        [pid] = forgotten.run("SELECT pg_backend_pid()")
+        forgotten.run("BEGIN; SELECT pgcursus.publish_now('orders', 'key', 'value')")
+        placeholders = {"broker:9080": broker.http, "broker:9000": broker.listen, "$(pidof pgcursusd)": str(broker.pid)}
+        placeholders |= {":9000": f":{broker.listen.split(':')[1]}", "PID": pid, "TOPIC": "orders", "NAME": "unused"}
+        for part, role, expected in OPERATOR_COMMANDS:
+            [command] = [each for each in remaining if part in each]
+            remaining.remove(command)
+            for placeholder, value in placeholders.items():
+                command = command.replace(placeholder, value)
+            done = subprocess.run(
+                ["bash", "-c", command],
+                env=environment | {"PGUSER": role or "nobody"},
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                text=True,
+                timeout=30 * SLOWNESS,
+            )
+            status = 1 if part == " doctor" else 0  # fsync is off
+            assert done.returncode == status and expected in done.stdout, (command, done.stdout)
+    assert remaining == []
+    assert sql(dsn, "SELECT count(*) FROM pgcursus.list_users()") == [["0"]]
+    wait_until(lambda: "configuration reloaded" in broker.log_text())
+    for metric in re.findall(r"rate\((\w+)", RUNBOOK):
+        assert broker.metric(metric) > 0
+
+
+@pytest.mark.parametrize("records, size, batches", [(1, 100, 500), (20, 1000, 60)])
+def test_a_batch_takes_the_documented_disk_space(start_broker, database, records, size, batches):
+    rule = re.search(r"about (\d+) bytes more for each small batch, and up to (\d+) kB and (\d+)%", SIZING)
+    small, kilobytes, percent = map(int, rule.groups())
+    documented = small if records == 1 else 1024 * kilobytes + records * size * percent / 100
+    file_bytes = "SELECT sum(pgcursus_internal.storage_table_size(table_number)) FROM pgcursus_internal.storage_tables"
+    sql(database, "SELECT pgcursus.create_topic('t', 1)")
+    with contextlib.closing(Kafka(start_broker(database).listen)) as client:
+        producer, choices = client.init_producer(), random.Random(SEED)
+        for number in range(batches + batches // 4):
+            if number == batches // 4:  # the files have their first pages
+                [[before]] = sql(database, file_bytes)
+            values = [base64.b64encode(choices.randbytes(size * 3 // 4)).decode() for _ in range(records)]
+            assert client.produce("t", *values, **producer, base_sequence=number * records)[0] == 0
+    [[after]] = sql(database, file_bytes)
+    overhead = (int(after) - int(before)) / batches - records * size
+    assert 0.7 * documented < overhead < 1.25 * documented
 
 
 # ---- docs/reference/crs2-wire.md -----------------------------------------------------------------
