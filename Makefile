@@ -40,7 +40,7 @@ EXAMPLE_PACKAGES = $(NODE_PACKAGES)
 FRAMEWORK_PACKAGES = ruby rake ruby-railties ruby-activerecord ruby-pg $(NODE_PACKAGES)
 # For the test that moves a bucket.
 BUCKET_PACKAGES := rclone
-# For bench/kafka and bench/brokers.
+# For bench/kafka, bench/brokers and the plot of `make soak-volume`.
 BENCH_PACKAGES := python3-matplotlib python3-psutil python3-psycopg python3-yaml
 # For `make cluster` and its fault checker.
 CLUSTER_PACKAGES := etcd-server python3-venv python3-yaml haproxy openssl iproute2 nftables
@@ -457,6 +457,15 @@ soak: deps-clients deps-java deps-s3 ## all clients under all faults for SOAK_SE
 	@PGCURSUS_BUILD=$(BUILD) $(TEST_PYTHON) -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
 	  --streams-application --python-workers --check-growth --seed $(or $(SEED),$$SRANDOM) $(if $(FAULTS),--faults $(FAULTS)) \
 	  $(if $(SLOWDOWN),--slowdown $(SLOWDOWN))
+
+PLOT ?= .run/soak-volume/soak-volume.svg
+
+.PHONY: soak-volume
+soak-volume: deps-clients deps-bench ## 20 million records and 500,000 jobs in SOAK_SECONDS (1800), without faults; draws PLOT
+	@$(MAKE) --no-print-directory build
+	@status=0; PGCURSUS_BUILD=$(BUILD) $(TEST_PYTHON) -B tests/fault/volume.py --seconds $(SOAK_SECONDS) \
+	  $(if $(SLOWDOWN),--slowdown $(SLOWDOWN)) || status=$$?; \
+	  $(TEST_PYTHON) -B tests/fault/volume_plot.py $(PLOT); exit $$status
 
 FAILOVERS ?= 20
 

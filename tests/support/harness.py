@@ -95,6 +95,11 @@ def processes_with(variable):
     return found
 
 
+def cpu_seconds_of(pid):
+    """The CPU time of a running process with one thread, in nanosecond resolution."""
+    return int(pathlib.Path(f"/proc/{pid}/schedstat").read_text().split()[0]) / 1e9
+
+
 _port_reservations = []
 
 
@@ -254,7 +259,7 @@ class Cluster:
         total = (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
         for pid in pids:
             with contextlib.suppress(OSError):  # the process has exited
-                total += int(pathlib.Path(f"/proc/{pid}/schedstat").read_text().split()[0]) / 1e9
+                total += cpu_seconds_of(pid)
         return total
 
     def freeze(self):
