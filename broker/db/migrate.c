@@ -46,12 +46,13 @@ struct migration {
 
 /* The state of the schema in the database. */
 struct history {
-  bool exists;       /* the history tables exist */
-  bool owned;        /* ownership is as roles.sql would leave it */
-  PGresult *applied; /* version, name, checksum by version; NULL unless `exists` */
-  PGresult *files;   /* name, checksum; NULL unless `exists` */
-  PGresult *grants;  /* statements for missing privileges; NULL unless the files are current */
-  char *damage;      /* the first damaged objects; NULL if there are none, or the files differ */
+  bool exists;                /* the history tables exist */
+  bool owned;                 /* ownership is as roles.sql would leave it */
+  PGresult *applied;          /* version, name, checksum by version; NULL unless `exists` */
+  PGresult *files;            /* name, checksum; NULL unless `exists` */
+  const char *different_file; /* see find_different_file(); NULL unless `exists` */
+  PGresult *grants; /* statements for missing privileges; NULL unless the files are current */
+  char *damage;     /* the first damaged objects; NULL if there are none, or the files differ */
 };
 
 static bool fail(struct migration *migration, const char *format, ...)
@@ -180,6 +181,26 @@ static bool fail_without_broker_role(struct migration *migration) {
   return false;
 }
 
+static bool file_is_applied(const struct history *history, const struct embedded_file *file) {
+  char checksum[SCHEMA_CHECKSUM_SIZE];
+  schema_file_checksum(file, checksum);
+  for (int row = 0; row < PQntuples(history->files); row++) {
+    if (strcmp(PQgetvalue(history->files, row, 0), file->name) == 0) {
+      return strcmp(PQgetvalue(history->files, row, 1), checksum) == 0;
+    }
+  }
+  return false;
+}
+
+/* Returns the name of a file that is missing, changed or obsolete, or NULL. */
+static const char *find_different_file(const struct history *history) {
+  for (size_t i = 0; i < schema_current_count(); i++) {
+    if (!file_is_applied(history, schema_current_file(i))) return schema_current_file(i)->name;
+  }
+  /* Every embedded file is recorded, so any further row belongs to another version. */
+  return (size_t)PQntuples(history->files) == schema_current_count() ? NULL : "schema_files";
+}
+
 static bool history_read(struct migration *migration, struct history *history) {
   static const char what[] = "could not read the schema history";
   history_release(history);
@@ -200,6 +221,7 @@ static bool history_read(struct migration *migration, struct history *history) {
   }
   history->files = query(
       migration, "SELECT name, checksum FROM pgcursus_internal.schema_files ORDER BY name", what);
+  if (history->files) history->different_file = find_different_file(history);
   return migration->error[0] == '\0';
 }
 
@@ -246,32 +268,12 @@ static bool migration_is_applied(const struct history *history, const struct emb
   return false;
 }
 
-static bool file_is_applied(const struct history *history, const struct embedded_file *file) {
-  char checksum[SCHEMA_CHECKSUM_SIZE];
-  schema_file_checksum(file, checksum);
-  for (int row = 0; row < PQntuples(history->files); row++) {
-    if (strcmp(PQgetvalue(history->files, row, 0), file->name) == 0) {
-      return strcmp(PQgetvalue(history->files, row, 1), checksum) == 0;
-    }
-  }
-  return false;
-}
-
 /* Returns the first missing migration, or NULL. */
 static const struct embedded_file *next_migration(const struct history *history) {
   for (size_t i = 0; i < embedded_migration_count; i++) {
     if (!migration_is_applied(history, &embedded_migrations[i])) return &embedded_migrations[i];
   }
   return NULL;
-}
-
-/* Returns the name of a file that is missing, changed or obsolete, or NULL. */
-static const char *different_file(const struct history *history) {
-  for (size_t i = 0; i < schema_current_count(); i++) {
-    if (!file_is_applied(history, schema_current_file(i))) return schema_current_file(i)->name;
-  }
-  /* Every embedded file is recorded, so any further row belongs to another version. */
-  return (size_t)PQntuples(history->files) == schema_current_count() ? NULL : "schema_files";
 }
 
 /* The comparison fails if its own functions are damaged. */
@@ -609,7 +611,7 @@ static bool should_retry(struct migration *migration) {
 
 static bool is_usable(const struct history *history) {
   return history->exists && history->owned && !next_migration(history) &&
-         !different_file(history) && !find_required_grant(history->grants);
+         !history->different_file && !find_required_grant(history->grants);
 }
 
 /* A broker that may not change the schema still starts. Returns true. */
@@ -632,7 +634,7 @@ static bool reject_outdated(struct migration *migration, const struct history *h
     return fail(migration, "the tables of pgcursus are empty, as in a schema-only dump: %s", hint);
   }
   const struct embedded_file *missing = next_migration(history);
-  const char *different = missing ? missing->name : different_file(history);
+  const char *different = missing ? missing->name : history->different_file;
   if (different) {
     return fail(migration, "the database schema does not match this pgcursusd (%s %s): %s",
                 missing ? "missing migration" : "changed file", different, hint);
@@ -668,7 +670,7 @@ static bool inspect(struct migration *migration, struct history *history) {
   if (!history_read(migration, history) || !check_history(migration, history)) return false;
   /* Another session may be upgrading an older schema, which could fail these queries of the
    * catalog. */
-  if (!history->exists || !history->owned || next_migration(history) || different_file(history))
+  if (!history->exists || !history->owned || next_migration(history) || history->different_file)
     return true;
   history->grants = query(migration, embedded_grants.text, "could not read the privileges");
   if (history->grants == NULL) return false;
