@@ -66,16 +66,22 @@ def conda_programs(*packages):
     return pathlib.Path(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.strip())
 
 
-def wait_until(condition, within=10.0 * SLOWNESS, every=0.02, what="condition"):
-    """Polls condition() and returns its first true value. Fails after `within` seconds."""
+def wait_until(condition, within=10.0 * SLOWNESS, every=None, what="condition"):
+    """Polls condition() and returns its first true value. Fails after `within` seconds.
+
+    `every` is the pause between two polls. By default it grows with their duration, because polling with sql() would
+    otherwise take most of a core from the work that it waits for.
+    """
     deadline = time.monotonic() + within
     while True:
+        polled_at = time.monotonic()
         value = condition()
         if value:
             return value
         if time.monotonic() > deadline:
             raise AssertionError(f"timed out after {within} s waiting for {what}")
-        time.sleep(every)
+        poll_seconds = time.monotonic() - polled_at
+        time.sleep(min(max(3 * poll_seconds, 0.02), 0.25) if every is None else every)
 
 
 def die_with_parent():
