@@ -285,14 +285,14 @@ def print_levels(run):
 
 
 def print_summary(run, clients):
-    """tools/release-check shows these lines."""
+    """tools/release-check shows the first line."""
     record, job = rules.cost_level(run, rules.RECORD_CPU), rules.cost_level(run, rules.JOB_CPU)
     storage = rules.storage_level(run)
     print(f"measured: {clients.consumed_records():,} records and {clients.settled_jobs():,} jobs")
-    print(f"measured: from {record.first:.0f} to {record.last:.0f} µs per record")
-    print(f"measured: from {job.first:,.0f} to {job.last:,.0f} µs per job")
-    print(f"measured: storage tables from {storage.first:,.0f} to {storage.last:,.0f} MB")
-    print(f"measured: other tables keep {rules.kept_bytes(run).total() / MB:,.0f} MB")
+    print(f"from {record.first:.0f} to {record.last:.0f} µs per record")
+    print(f"from {job.first:,.0f} to {job.last:,.0f} µs per job")
+    print(f"storage tables from {storage.first:,.0f} to {storage.last:,.0f} MB")
+    print(f"other tables keep {rules.kept_bytes(run).total() / MB:,.0f} MB")
 
 
 def print_verdict(results):

@@ -45,7 +45,7 @@ def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_code(tmp_pat
     (tmp_path / ".run/fail-analyze").touch()
     assert check("analyze").returncode == 1 and states() == ["passed", "failed"]
     head = subprocess.check_output(["git", "rev-parse", "--short=8", "HEAD"], cwd=tmp_path, text=True).strip()
-    assert f"| `make analyze` | `{head}` | **failed** |" in (tmp_path / "docs/testing.md").read_text()
+    assert f"| `analyze` | `{head}` | **failed** |" in (tmp_path / "docs/testing.md").read_text()
 
     (tmp_path / "docs/pictures").mkdir()
     (tmp_path / "docs/pictures/soak-volume.svg").write_text("a step has drawn it")
