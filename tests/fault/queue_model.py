@@ -91,6 +91,12 @@ class Queue:
         jobs = [job for job in self.jobs.values() if job.state not in SETTLED and job.id in self.offsets]
         return sorted(jobs, key=lambda job: self.offsets[job.id])
 
+    def unappended_range(self, partition, since):
+        """The possible numbers of jobs that are waiting although they are not in the log yet."""
+        jobs = [job for job in self.jobs.values() if job.state not in SETTLED and job.id not in self.offsets]
+        phases = [self.phases(job, since) for job in jobs if job.partition == partition]
+        return range(phases.count({"after"}), sum("after" in each for each in phases) + 1)
+
     def may_be_due(self, job):
         return job.until is None or self.clock.may_have_passed(job.until)
 

@@ -568,7 +568,7 @@ class Driver:
         unsettled = [job for job in self.queue.unsettled() if job.partition == partition]
         condition = "WHERE \"group\" = 'q' AND partition = %s"
         [[waiting, taken, delayed]] = self.query(f"SELECT waiting, taken, delayed FROM queues {condition}", partition)
-        assert waiting + taken + delayed == len(unsettled)
+        assert waiting + taken + delayed - len(unsettled) in self.queue.unappended_range(partition, began)
         assert taken in self.queue.count_range(unsettled, [State.LEASED], began)
         assert delayed in self.queue.count_range(unsettled, [State.BACKOFF, State.POSTPONED], began)
 
@@ -580,7 +580,7 @@ class Driver:
             if job.partition == partition and job.state is State.CANCELLED and offsets.get(job.id, -1) >= committed
         }
         first_unsettled = offsets[unsettled[0].id] if unsettled else self.log_ends[partition]
-        assert lag == len(unsettled)
+        assert lag - len(unsettled) in self.queue.unappended_range(partition, began)
         assert committed <= first_unsettled and cancelled.issuperset(range(committed, first_unsettled))
 
     # ---- the run ---------------------------------------------------------------------------------
