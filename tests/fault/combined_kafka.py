@@ -74,6 +74,8 @@ class KafkaProducer(Kafka):
         return self
 
     def close(self):
+        with contextlib.suppress(kafka.KafkaException):
+            self.producer.poll(0)  # logs the cause of a fatal error
         self.producer = None
 
     def step(self):

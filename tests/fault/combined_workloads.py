@@ -239,6 +239,7 @@ class Sql(Workload):
     role = APPLICATION  # None: an administrator
 
     def connect(self):
+        self.notices = []
         session = self.cluster.connect()
         session.execute(f"SET ROLE {self.role or 'NONE'}")
         session.add_notice_handler(lambda notice: self.notices.append(notice.message_primary))

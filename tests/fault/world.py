@@ -35,7 +35,10 @@ class Proxy:
         self.upstream, self.swallowing, self.pairs = upstream, set(), {}
         self.server = socket.create_server(("127.0.0.1", 0), backlog=200)
         self.address = "127.0.0.1:%d" % self.server.getsockname()[1]
-        threading.Thread(target=self.accept, daemon=True).start()
+        # One thread gets too few turns beside hundreds of others. After an outage, each connection would then wait
+        # for so long that its client has replaced it, which keeps the backlog full.
+        for _ in range(8):
+            threading.Thread(target=self.accept, daemon=True).start()
 
     def accept(self):
         while True:
