@@ -11,8 +11,10 @@ import re
 import select
 import signal
 import time
+from collections.abc import Iterator
+from typing import Any
 
-from ._traceback import Frame
+from ._traceback import Frame, awaiting_frames
 
 SIGNAL = signal.SIGURG  # applications rarely use it, and a process without a handler ignores it
 HEADING = "(most recent call first):\n"
@@ -20,13 +22,40 @@ FRAME = re.compile(r'^  File "(.*)", line (\d+) in (.*)\n', re.MULTILINE)
 RUNNER_FILE = os.path.join("pgcursus", "_runner.py")  # its frames are below those of any task
 PIPE_BYTES = 65536
 
+_pipe: int | None = None  # in the process that runs jobs
+
 
 def enable_dumps(descriptor: int) -> None:
     """For the process that runs jobs."""
+    global _pipe
+    _pipe = descriptor
     os.set_inheritable(descriptor, False)
     faulthandler.register(SIGNAL, descriptor, all_threads=False)
     if not faulthandler.is_enabled():
         faulthandler.enable(descriptor, all_threads=False)
+
+
+@contextlib.contextmanager
+def dumping(coroutine: Any) -> Iterator[None]:
+    """While the main thread's loop waits for a coroutine, that is not on its stack. A dump shows the coroutine instead."""
+    pipe = _pipe
+    if pipe is None:
+        yield
+        return
+
+    def dump(*_: object) -> None:
+        frames = [*reversed(awaiting_frames(coroutine)), Frame(RUNNER_FILE, 0, "")]
+        lines = [f'  File "{frame.file}", line {frame.line} in {frame.function}\n' for frame in frames]
+        with contextlib.suppress(OSError):
+            os.write(pipe, (HEADING + "".join(lines)).encode("ascii", errors="backslashreplace"))
+
+    faulthandler.unregister(SIGNAL)
+    signal.signal(SIGNAL, dump)
+    try:
+        yield
+    finally:
+        signal.signal(SIGNAL, signal.SIG_DFL)
+        faulthandler.register(SIGNAL, pipe, all_threads=False)
 
 
 class StackReader:

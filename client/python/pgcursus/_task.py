@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 
 from ._database import AsyncDatabase, Database, Duration, interval, seconds
 from ._job import Headers, Job, NewJob
+from ._stack_dump import dumping
 
 if TYPE_CHECKING:
     from ._queue import Queue
@@ -80,7 +81,9 @@ async def finish_call(result: Any) -> Any:
 def finish_call_now(result: Any) -> Any:
     """As finish_call(), outside the event loop."""
     if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
-        return event_loop().run_until_complete(finish_call(result))
+        call = finish_call(result)
+        with dumping(call):
+            return event_loop().run_until_complete(call)
     return result
 
 

@@ -373,6 +373,7 @@ def segfault():
 
 
 main.task(name="abandon_thread_briefly", timeout=1, max_attempts=1)(abandon_thread.function)
+main.task(name="wait_briefly_in_decorator", timeout=0.5, max_attempts=1)(lambda name: wait.function(name))
 main.task(name="block_once", max_attempts=1)(block.function)
 main.task(name="hold_interpreter_lock_briefly", timeout=1, max_attempts=1)(hold_interpreter_lock.function)
 
