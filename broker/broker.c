@@ -333,6 +333,11 @@ bool broker_needs_restart(const struct broker_process *broker) {
 
 /* ------------------------------------------------------------------ opening */
 
+static bool obtain_descriptors(const struct config *config) {
+  descriptors_raise_limit();
+  return descriptors_check(config->max_database_connections + OWN_DESCRIPTORS);
+}
+
 /* Reserves descriptors for HTTP and PostgreSQL, and returns the limit for clients. */
 static unsigned share_descriptors(struct broker_process *broker) {
   const struct config *config = broker->parts.config;
@@ -341,7 +346,6 @@ static unsigned share_descriptors(struct broker_process *broker) {
   if (*config->remote_storage_url) reserved += REMOTE_STORAGE_DESCRIPTORS;
   if (broker->parts.standbys) reserved += standbys_session_count(broker->parts.standbys);
   unsigned max = config->max_client_connections;
-  descriptors_raise_limit();
   unsigned limit = descriptors_for_clients(reserved, max);
   status_set_connections_max(broker->status, limit && limit < max ? limit : max);
   return limit;
@@ -350,10 +354,8 @@ static unsigned share_descriptors(struct broker_process *broker) {
 static bool open_ports(struct broker_process *broker) {
   const struct config *config = broker->parts.config;
   char *reason = NULL;
+  if (!obtain_descriptors(config)) return false;
   unsigned descriptor_limit = share_descriptors(broker);
-  if (!descriptors_check(descriptor_limit, config->max_database_connections + OWN_DESCRIPTORS)) {
-    return false;
-  }
   const struct listener_options listener_options = {
       .max_connections = config->max_client_connections,
       .max_connections_per_address = config->max_connections_per_address,
@@ -594,6 +596,28 @@ static void on_startup_tick(struct ev_loop *loop, ev_timer *timer, int events) {
   ev_timer_stop(loop, timer);
   ev_timer_init(timer, on_period, PERIOD_SECONDS, PERIOD_SECONDS);
   ev_timer_start(loop, timer);
+}
+
+static bool can_open_ports(const struct config *config) {
+  char *reason = endpoints_check(config);
+  if (reason == NULL) reason = status_check_ports(config);
+  if (reason == NULL) return true;
+  report_event(REPORT_ERROR, "cannot start", "reason", reason, NULL);
+  free(reason);
+  return false;
+}
+
+static bool can_open_remote_storage(struct ev_loop *loop, const struct config *config) {
+  struct remote_storage *remote = remote_storage_open(loop, config);
+  if (remote == NULL) return false;
+  remote_storage_stop(remote);
+  remote_storage_free(remote);
+  return true;
+}
+
+bool broker_can_open(struct ev_loop *loop, const struct config *config) {
+  return obtain_descriptors(config) && can_open_remote_storage(loop, config) &&
+         can_open_ports(config);
 }
 
 struct broker_process *broker_open(struct ev_loop *loop, struct config *config) {

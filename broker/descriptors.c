@@ -38,9 +38,9 @@ unsigned descriptors_for_clients(unsigned reserved, unsigned max_connections) {
   return clients;
 }
 
-bool descriptors_check(unsigned bound, unsigned own) {
+bool descriptors_check(unsigned own) {
   struct rlimit limit;
-  if (bound == 0 || bound > own || getrlimit(RLIMIT_NOFILE, &limit) != 0) return true;
+  if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur / 2 > own) return true;
   char reason[160];
   snprintf(reason, sizeof reason,
            "the open file limit of %u is too low to serve any client; raise LimitNOFILE or "

@@ -11,8 +11,8 @@ void descriptors_raise_limit(void);
  * remain for other uses; 0 if there is no limit. Warns if it is below `max_connections`. */
 unsigned descriptors_for_clients(unsigned reserved, unsigned max_connections);
 
-/* Logs an error and returns false if the broker's `own` descriptors would take all numbers below
- * the `bound` from descriptors_for_clients(). */
-bool descriptors_check(unsigned bound, unsigned own);
+/* Logs an error and returns false if the broker's `own` descriptors would take all of the half
+ * that clients get of a low limit. */
+bool descriptors_check(unsigned own);
 
 #endif

@@ -15,7 +15,6 @@
 #include "config/config.h"
 #include "db/embedded_sql.h"
 #include "db/migrate.h"
-#include "endpoints.h"
 #include "security.h"
 #include "status.h"
 
@@ -63,27 +62,19 @@ static bool prepare_schema(const struct config *config) {
   return false;
 }
 
-/* The migration ends the service of the older brokers, so this one must be able to take over. */
-static bool can_open_ports(const struct config *config) {
-  char *reason = endpoints_check(config);
-  if (reason == NULL) reason = status_check_ports(config);
-  if (reason == NULL) return true;
-  report_event(REPORT_ERROR, "cannot start", "reason", reason, NULL);
-  free(reason);
-  return false;
-}
-
 static int run(struct config *config) {
   signal(SIGTERM, on_early_stop);
   signal(SIGINT, on_early_stop);
-  if ((config->replace_brokers && !can_open_ports(config)) || !prepare_schema(config)) {
+  struct ev_loop *loop = ev_default_loop(EVFLAG_AUTO);
+  /* The migration ends the service of the older brokers, so this one must be able to take over. */
+  if ((config->replace_brokers && !broker_can_open(loop, config)) || !prepare_schema(config)) {
     config_free(config);
     return EXIT_FAILURE;
   }
   struct metric *build = metric_gauge(
       "pgcursus_build_info", "Always 1. The label holds the broker's version.", "version", NULL);
   metric_set(metric_with(build, version_text, NULL), 1);
-  struct ev_loop *loop = ev_default_loop(EVFLAG_AUTO);
+  ev_now_update(loop); /* the migration may have taken long */
   struct broker_process *broker = broker_open(loop, config);
   if (broker == NULL) return EXIT_FAILURE;
   ev_signal terminate, interrupt, reload;

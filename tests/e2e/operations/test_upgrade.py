@@ -177,8 +177,14 @@ def test_old_brokers_serve_until_an_upgrade_commits_and_new_ones_then_take_over(
     assert status_of(old, "/live") == 200
 
 
-def test_a_broker_that_cannot_open_its_ports_replaces_no_other(start_broker, database, later_release, tmp_path):
+def test_a_broker_that_cannot_start_replaces_no_other(start_broker, database, later_release, tmp_path):
+    def check_refusal(arguments, error):
+        new = subprocess.run(arguments, capture_output=True, text=True, timeout=30 * SLOWNESS)
+        assert new.returncode == 1 and error in new.stderr, new.stderr
+        assert sql(database, "SELECT max(version) < 9000 FROM pgcursus_internal.schema_migrations") == [["t"]], error
+
     old = start_broker(database)
+    command = [later_release, "--database", database, "--replace-brokers"]
     (tmp_path / "invalid.pem").write_text("no certificate")
     certificate = ["--tls-cert-path", tmp_path / "invalid.pem", "--tls-key-path", tmp_path / "invalid.pem"]
     any_http = ["--http", "127.0.0.1:0"]
@@ -189,10 +195,10 @@ def test_a_broker_that_cannot_open_its_ports_replaces_no_other(start_broker, dat
         (["--listen", old.listen, *any_http, "--use-tls", *certificate], "invalid.pem"),
         (["--listen", old.listen, *any_http, "--http-use-tls", *certificate], "invalid.pem"),
     ]:
-        command = [later_release, "--database", database, "--replace-brokers", *options]
-        new = subprocess.run(command, capture_output=True, text=True, timeout=30 * SLOWNESS)
-        assert new.returncode == 1 and error in new.stderr, new.stderr
-        assert sql(database, "SELECT max(version) < 9000 FROM pgcursus_internal.schema_migrations") == [["t"]], options
+        check_refusal([*command, *options], error)
+    command += ["--listen", old.listen, *any_http]
+    check_refusal(["prlimit", "--nofile=64", *command], "the open file limit of 64 is too low")
+    check_refusal(["env", "AWS_CA_BUNDLE=/missing.pem", *command, "--remote-storage-url=s3://bucket"], "/missing.pem")
     start_broker(database, replace_brokers=True, program=later_release, listen=old.listen)  # this port can be shared
     wait_until(lambda: status_of(old, "/ready") == 503, what="the end of readiness")
 

@@ -58,6 +58,13 @@ def same_bucket(object_store, bucket):
     other.close()
 
 
+def test_a_broker_that_has_checked_its_settings_for_an_upgrade_uploads(start, database):
+    start(database, replace_brokers=True)  # it opens the store's client twice
+    create_topic(database, "t")
+    fill(database, "t", 3)
+    wait_offloaded(database, "t")
+
+
 @pytest.mark.parametrize("fault", ["error", "lose_response", "drop"])
 def test_records_stay_local_until_an_upload_succeeds(start, database, bucket, fault):
     broker = start(database)
