@@ -26,8 +26,9 @@ def test_rejected_batches_do_not_stop_the_consumers_of_other_topics(start_broker
         large = Record(value=random.Random(SEED).randbytes(3 << 20))
         senders.crs2_batch("other", [large])
         for _ in range(3):  # they exceed max.message.bytes only after the conversion
-            with pytest.raises(Rejected, match=f"^{Error.MESSAGE_TOO_LARGE:d}$"):
+            with pytest.raises(Rejected) as rejection:
                 senders.kafka_compressed("converted", [Record(value=b"a" * 900_000)] * 4)
+            assert rejection.value.args[0] == Error.MESSAGE_TOO_LARGE
         wait_until(lambda: reserved(broker)["produce_bytes"] == 0, what="the end of the reservations")
         assert senders.kafka.fetch("other")["error_code"] == 0
 
