@@ -13,7 +13,7 @@ MANAGED_ADDRESS, OPERATOR_ADDRESS = "10.20.0.5", "10.20.0.6"
 HOSTS = {"db.example.com": MANAGED_ADDRESS, "events-db-rw": OPERATOR_ADDRESS, "node.example.com": ADDRESS}
 BROKERS = "app.kubernetes.io/instance=events,app.kubernetes.io/component=broker"
 REPOSITORY = "registry.example.com/pgcursus"
-# Kafka clients that outlast a stop of all brokers. An expired session would repeat records, as it does with Kafka.
+# Kafka clients whose timeouts exceed a stop of all brokers. An expired session would repeat records, as it does with Kafka.
 TOLERANT_CLIENTS = {
     "reconnect.backoff.max.ms": 1000,
     "session.timeout.ms": 300000,

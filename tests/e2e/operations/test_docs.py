@@ -318,7 +318,7 @@ def test_the_operator_s_commands_work_for_the_documented_roles(make_cluster, sta
                 command = command.replace(placeholder, value)
             done = subprocess.run(
                 ["bash", "-c", command],
-                env=environment | {"PGUSER": role or "nobody"},
+                env=environment | {"PGUSER": role or "unused"},
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
                 text=True,
