@@ -99,7 +99,7 @@ class Store:
         """Adds the DELETE requests since the previous call to the history."""
         self.bucket.requests.clear()
         while self.deletions:
-            history.operations.append(self.deletions.popleft())
+            history.add(self.deletions.popleft())
 
     def expire(self, session, kept=KEPT):
         """Ends the delay of the objects that were retired `kept` seconds before now, and before every backup."""

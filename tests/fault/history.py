@@ -40,19 +40,40 @@ class Operation:
 
 
 class History:
+    """The operations are indexed by kind, because checkers poll the history in the process that runs their clients."""
+
     def __init__(self, operations=()):
-        self.operations, self.lock = list(operations), threading.Lock()
+        self.operations, self.lock = [], threading.RLock()
+        self._positions = {}  # in `operations`, by kind
+        for operation in operations:
+            self.add(operation)
+
+    def add(self, operation):
+        """Appends an operation that has already ended."""
+        with self.lock:
+            self.operations.append(operation)
+            self._positions.setdefault(operation.kind, []).append(len(self.operations) - 1)
+
+    def copy(self):
+        other = History()
+        with self.lock:
+            other.operations = list(self.operations)
+            other._positions = {kind: list(positions) for kind, positions in self._positions.items()}
+        return other
 
     def end(self, operation, outcome, **facts):
         operation.__dict__.update(facts)
         with self.lock:
             operation.outcome, operation.ended = outcome, time.monotonic()
-            self.operations.append(operation)
+            self.add(operation)
         return operation
 
     def of(self, *kinds, outcome="OK"):
         """Operations of these kinds with this outcome, or with any when it is None."""
-        return [o for o in self.operations if o.kind in kinds and (outcome is None or o.outcome == outcome)]
+        with self.lock:
+            positions = [position for kind in set(kinds) for position in self._positions.get(kind, ())]
+        found = [self.operations[position] for position in sorted(positions)]
+        return found if outcome is None else [o for o in found if o.outcome == outcome]
 
 
 class Latest:
