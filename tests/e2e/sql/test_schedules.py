@@ -165,9 +165,14 @@ class WrongClock:
         return sum(int(count) for [count] in steps)
 
 
+@pytest.fixture(scope="module")
+def cluster_with_clock(make_shared_cluster):
+    return make_shared_cluster(movable_clock=True, autovacuum="off")
+
+
 @pytest.fixture
-def wrong_clock(make_cluster):
-    return WrongClock(make_cluster(movable_clock=True))
+def wrong_clock(cluster_with_clock):
+    return WrongClock(cluster_with_clock)
 
 
 def test_a_schedule_runs_again_after_a_clock_that_was_ahead_is_corrected(wrong_clock):
