@@ -7,6 +7,7 @@ so shows that the request was valid. test_rights_matrix_sql.py does the same for
 
 import dataclasses
 import itertools
+import json
 
 import psycopg
 import pytest
@@ -22,6 +23,8 @@ from rights_world import NAME, SECRET, Administrator, World, resources_in
 PERMISSIONS = {"admin", "topic.read", "topic.write", "group", "transaction"}
 # A broker records 500 distinct denials a minute, so each batch of cases has its own broker.
 BATCH_SIZE = 24
+# Its cases need each of the permissions. The other protocols have static users, whose logins are much cheaper.
+PROTOCOL_WITH_DATABASE_USERS = "crs2"
 SETTINGS = dict(
     enable_sasl=True,
     require_metrics_auth=True,
@@ -200,8 +203,18 @@ class Plan:
 # ---- running -------------------------------------------------------------------------------------
 
 
-def create_principals(connection, trials):
-    users = [("root", "*")] + [(trial.principal, ",".join(trial.permissions)) for trial in trials if trial.principal]
+def write_static_users(path, trials):
+    """Returns a file for sasl_users. Unlike a user in the database, a static user logs in without PBKDF2."""
+    users = {trial.principal: sorted(trial.permissions) for trial in trials if trial.principal}
+    path.write_text(json.dumps([dict(principal=name, password=PASSWORD, permissions=users[name]) for name in users]))
+    return path
+
+
+def create_principals(connection, trials, are_static=False):
+    """Stores root, the ACLs of the trials and, unless they are static, their users."""
+    users = [("root", "*")]
+    if not are_static:
+        users += [(trial.principal, ",".join(trial.permissions)) for trial in trials if trial.principal]
     with connection.transaction():
         connection.execute(
             "SELECT pgcursus.set_user(name, string_to_array(permissions, ','), %s, NULL)"
@@ -258,7 +271,7 @@ def batches():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("protocol, cases", batches())
-def test_requests_need_exactly_the_rights_in_the_table(database, start_broker, protocol, cases):
+def test_requests_need_exactly_the_rights_in_the_table(database, start_broker, tmp_path, protocol, cases):
     trials = [(case, trial) for case in cases for trial in Plan(case).trials()]
     faults, denials = [], []
 
@@ -270,8 +283,10 @@ def test_requests_need_exactly_the_rights_in_the_table(database, start_broker, p
             denials.append((case, trial, fields))
 
     with psycopg.connect(database, autocommit=True) as connection:
-        create_principals(connection, [trial for _, trial in trials])
-        broker = start_broker(database, **SETTINGS)
+        planned, are_static = [trial for _, trial in trials], protocol != PROTOCOL_WITH_DATABASE_USERS
+        create_principals(connection, planned, are_static)
+        users = write_static_users(tmp_path / "users.yaml", planned) if are_static else None
+        broker = start_broker(database, sasl_users=users, **SETTINGS)
         with Administrator(broker) as root:
             requests = []
             for case, trial in trials:
