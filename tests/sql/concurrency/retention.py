@@ -83,11 +83,12 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
 
     # Dead rows that vacuum cannot remove yet do not slow down retention.
     psql(create_topic("old", "_partitions => 1"))
-    psql("SELECT count(pgcursus.publish_now('old', NULL, 'xxxxxxxxxx', 0)) FROM generate_series(1, 5000)")
+    log = observer.run("SELECT log_id FROM topic_definition('old')")
+    one_record = f"pgcursus_internal.append({log}, NULL, 0, 1, 10, _payloads => '{{xxxxxxxxxx}}')"
+    psql(f"SELECT count({one_record}) FROM generate_series(1, 5000)")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
     second.run(retain(limit=0, roll_ms=1))
     equal(observer.run(earliest("old")), "5000|5000", "all_records_are_removed_while_a_snapshot_is_held")
-    log = observer.run("SELECT log_id FROM topic_definition('old')")
     for what, query in {
         "the_end": f"SELECT end_offset FROM partition_ends(ARRAY[{log}]::bigint[], '{{0}}')",
         "a_fetch": f"SELECT end_offset FROM fetch_batches({log}, 0, 5000, 10, 1000)",
