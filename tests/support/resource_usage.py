@@ -19,7 +19,7 @@ class Usage:
 
 def memory_of(pid):
     text = pathlib.Path(f"/proc/{pid}/status").read_text()
-    return {name: int(size) << 10 for name, size in re.findall(r"(\w+):\s+(\d+) kB", text)}
+    return {name: int(size) << 10 for name, size in re.findall(r"\n(VmHWM|Rss\w+):\s+(\d+) kB", text)}
 
 
 def reset_peaks(pids):
