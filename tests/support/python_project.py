@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import textwrap
 
+import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
@@ -72,9 +73,10 @@ class Project:
 
     def wait_for(self, job, state, queue="default"):
         """Returns the job's error."""
-        status = f"SELECT state, to_json(error) FROM pgcursus.job_status('{queue}', '{queue}', {job})"
-        wait_until(lambda: sql(self.dsn, status)[0][0] == state, every=0.1, what=f"the state {state}")
-        return sql(self.dsn, status)[0][1]
+        status = f"SELECT state, concat(to_json(error)) FROM pgcursus.job_status('{queue}', '{queue}', {job})"
+        with psycopg.connect(self.dsn, autocommit=True) as db:  # a new session would plan the function for each poll
+            wait_until(lambda: db.execute(status).fetchone()[0] == state, every=0.1, what=f"the state {state}")
+            return db.execute(status).fetchone()[1]
 
     def notes(self, count=0):
         """The lines that tasks have written with note(), once there are at least `count`."""
