@@ -2,7 +2,7 @@
 
 import psycopg
 import pytest
-from worker_app import Application
+from worker_app import Application, compile_package
 
 from harness import sql
 
@@ -12,14 +12,19 @@ def worker_role(cluster, shared):
     sql(shared.dsn, "CREATE ROLE worker LOGIN IN ROLE pgcursus_reader, pgcursus_writer")
 
 
+@pytest.fixture(scope="session")
+def package_directory(tmp_path_factory):
+    return compile_package(tmp_path_factory.mktemp("package"))
+
+
 @pytest.fixture
-def make_app(worker_role, new_name, tmp_path):
+def make_app(worker_role, package_directory, new_name, tmp_path):
     """make_app(dsn) returns an Application, whose workers end with the test."""
     apps = []
 
     def make(dsn):
         sql(dsn, "CREATE TABLE IF NOT EXISTS results (queue text, attempt int); GRANT ALL ON results TO worker")
-        apps.append(Application(dsn, psycopg.connect(dsn, autocommit=True), new_name(), tmp_path))
+        apps.append(Application(dsn, psycopg.connect(dsn, autocommit=True), new_name(), tmp_path, package_directory))
         return apps[-1]
 
     yield make

@@ -4,22 +4,29 @@ import contextlib
 import json
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
 
 from harness import ROOT, SLOWNESS, die_with_parent, dsn_with, wait_until
 
-PYTHONPATH = f"{ROOT / 'client/python'}:{pathlib.Path(__file__).parent}"
 SHORT_LEASE = "--lease=2"  # for tests that pass even if it expires too early
+
+
+def compile_package(directory):
+    """Copies the package with bytecode, as pip does, so that no worker or task process has to compile it."""
+    package = shutil.copytree(ROOT / "client/python/pgcursus", directory / "pgcursus")
+    subprocess.run([sys.executable, "-I", "-m", "compileall", "-q", "-l", package], check=True)
+    return directory
 
 
 class Application:
     """The queues of worker_tasks.py under a name of their own, and the workers that a test has started."""
 
-    def __init__(self, dsn, db, queue, directory):
+    def __init__(self, dsn, db, queue, directory, package_directory):
         self.dsn, self.db, self.queue, self.directory, self.workers = dsn, db, queue, directory, []
         self.environment = os.environ | {
-            "PYTHONPATH": PYTHONPATH,
+            "PYTHONPATH": f"{package_directory}:{pathlib.Path(__file__).parent}",
             "PYTHONDONTWRITEBYTECODE": "1",
             "QUEUE": queue,
             "DATABASE_URL": dsn_with(dsn, user="worker"),
