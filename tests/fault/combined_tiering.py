@@ -71,8 +71,9 @@ def find_backlog(round):
     with round.cluster.connect() as session:
         resumed = """SELECT FROM pgcursus_internal.remote_objects
                       WHERE state = 'stored' AND log_epoch = pgcursus_internal.log_epoch() LIMIT 1"""
+        [[state]] = session.execute("SELECT (SELECT state FROM pgcursus_internal.remote_store)")
         if not session.execute(resumed).rowcount:
-            return session.execute("SELECT state, reason FROM pgcursus_internal.remote_store").fetchall() or "no owner"
+            return f"no upload in this log epoch; the store's state is {state}"
         tiers = tiers_of(session.execute(TIERS, [TIERED]))
     if all(tiers[partition].start == tiers[partition].local_start for partition in partitions_of(INPUT)):
         return f"no record of {INPUT} is offloaded"
