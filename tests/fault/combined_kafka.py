@@ -284,16 +284,21 @@ class KafkaTransformer(KafkaConsumer):
         self.outputs, self.producer = outputs, None
 
     def connect(self):
-        if not self.producer:
-            self.producer = kafka.Producer(
-                self.configuration({"transactional.id": self.name, "transaction.timeout.ms": 30000}, self.compression())
-            )
-            try:
-                self.retry(self.producer.init_transactions)
-            except kafka.KafkaException as error:
-                self.producer = None
-                raise Unavailable(error) from error
+        """A new producer settles the last transaction, so that the new consumer can start from the committed offsets.
+
+        It is not kept, because joining the group may take so long that the transactional ID expires."""
+        self.new_producer()
         return super().connect()
+
+    def new_producer(self):
+        settings = {"transactional.id": self.name, "transaction.timeout.ms": 30000}
+        producer = kafka.Producer(self.configuration(settings, self.compression()))
+        try:
+            self.retry(producer.init_transactions)
+        except kafka.KafkaException as error:
+            self.on_revoke()
+            raise Unavailable(error) from error
+        return producer
 
     def commit(self):
         pass
@@ -311,6 +316,7 @@ class KafkaTransformer(KafkaConsumer):
         messages = self.poll()
         if not messages:
             return
+        self.producer = self.producer or self.new_producer()
         values = [f"{self.new_label()}<{value_of(message.value())}@{message.offset()}" for message in messages]
         transaction, outcome = self.begin("TRANSACTION", values=values, change=values[0]), "failed"
         try:
@@ -323,7 +329,7 @@ class KafkaTransformer(KafkaConsumer):
                 self.retry(self.producer.commit_transaction)
                 outcome = "OK"
         except kafka.KafkaException as error:
-            # A new producer settles the transaction, and a new consumer starts from the committed offsets.
+            LOGGER.warning("%s: %s", self.name, error)
             transaction.trouble, self.producer = str(error), None
             self.on_revoke()
             raise Unavailable(error) from error
