@@ -7,18 +7,35 @@ import contextlib
 
 import combined_workloads as workloads
 
-REQUIRED_COVERAGE = ["compacted rows moved", "transactional rows moved", "rows erased"]
+# The rows that a move of a random table seldom meets.
+RARE_MOVES = {
+    "compacted rows moved": "t.cleanup_policy = 'compact'",
+    "transactional rows moved": "b.transaction_id IS NOT NULL",
+}
+REQUIRED_COVERAGE = [*RARE_MOVES, "rows erased"]
 
 # Housekeeping takes the same lock for each step, and commits in the same way.
 BEGIN_STEP = """SET LOCAL search_path = pgcursus_internal, pgcursus; SET LOCAL synchronous_commit = off;
                 SELECT FROM housekeeping_progress WHERE task = 'storage_tables' FOR UPDATE"""
-TABLES_WITH = """
+MOVABLE_TABLES = """
+    SELECT DISTINCT s.table_number
+      FROM storage_tables s
+      JOIN record_batches b ON b.tableoid = storage_table(s.table_number)
+      JOIN partition_states p ON p.log_id = b.log_id AND p.partition = b.partition
+      JOIN topic_definitions t ON t.log_id = b.log_id
+     WHERE s.state = 'closed' AND s.step IS DISTINCT FROM 'erase' AND b.last_offset >= p.earliest_offset AND {}
+     ORDER BY s.table_number"""
+ERASABLE_TABLES = """
     SELECT s.table_number, s.state
       FROM storage_tables s
-     WHERE s.state = ANY (%s) AND s.step IS DISTINCT FROM 'erase'
-       AND EXISTS (SELECT FROM storage_table_partitions(jsonb_populate_record(s, '{"log_id": 0}')) p WHERE p.has_KIND_rows)
+     WHERE s.state IN ('newest', 'closed') AND s.step IS DISTINCT FROM 'erase'
+       AND EXISTS (SELECT FROM storage_table_partitions(jsonb_populate_record(s, '{"log_id": 0}')) p WHERE p.has_removed_rows)
      ORDER BY s.table_number"""
 MOVE_STEP = "SELECT move_batches(s, 1048576) FROM storage_tables s WHERE table_number = %s AND state = 'moving'"
+HOUSEKEEPING_STEP = "SELECT more FROM pgcursus_internal.run_housekeeping_task('storage_tables')"
+DUE_WORK = """
+    SELECT 1 FROM pgcursus_internal.storage_tables
+     WHERE due_at <= now() AND (state IN ('moving', 'expired', 'released') OR step IN ('retain', 'erase'))"""
 MOVED_ROWS = """
     SELECT count(*) FILTER (WHERE t.cleanup_policy = 'compact'), count(*) FILTER (WHERE t.is_tiered), count(b.transaction_id)
       FROM record_batches b JOIN topic_definitions t USING (log_id)
@@ -39,14 +56,17 @@ SIZES = """
              WHERE b.last_offset >= p.earliest_offset)"""
 
 
-def begin_move(session, random, coverage, pause, steps=1):
-    """Takes the first steps of a move, which housekeeping continues after `pause` seconds. Returns the table or None."""
+def begin_move(session, random, coverage, pause, steps=1, condition="true"):
+    """Takes the first steps of a move, which housekeeping continues after `pause` seconds. Returns the table or None.
+
+    One of the table's retained rows meets `condition`.
+    """
     with session.transaction():
         session.execute(BEGIN_STEP)
-        tables = session.execute(TABLES_WITH.replace("KIND", "retained"), [["closed"]]).fetchall()
+        tables = session.execute(MOVABLE_TABLES.format(condition)).fetchall()
         if not tables:
             return None
-        number, _ = random.choice(tables)
+        [number] = random.choice(tables)
         session.execute("SELECT begin_storage_step(%s::int, 'moving')", [number])
         for _ in range(steps):
             session.execute(MOVE_STEP, [number])
@@ -61,7 +81,7 @@ def begin_erasure(session, random, coverage, pause):
     """Like begin_move()."""
     with session.transaction():
         session.execute(BEGIN_STEP)
-        tables = session.execute(TABLES_WITH.replace("KIND", "removed"), [["newest", "closed"]]).fetchall()
+        tables = session.execute(ERASABLE_TABLES).fetchall()
         if not tables:
             return None
         number, state = random.choice(tables)
@@ -101,16 +121,39 @@ def unfinished_move(cluster, random, coverage, event):
 
 
 class Mover(workloads.Sql):
+    """Begins moves and erasures, and helps to finish them.
+
+    On a busy machine, the broker takes less than one step per second for the storage tables. Left to it, the work would pile
+    up, and no table would be truncated.
+    """
+
     pause, role, is_steady = 1, None, False
+    has_backlog = False
+
+    def rest(self, seconds):
+        hurries = self.has_backlog or not all(self.round.coverage[name] for name in REQUIRED_COVERAGE)
+        return super().rest(0.2 if hurries else seconds)
 
     def step(self):
         operation = self.begin("MOVE")
+        for name, condition in RARE_MOVES.items():
+            if not self.round.coverage[name]:
+                begin_move(self.connection, self.random, self.round.coverage, pause=0, steps=50, condition=condition)
+        if not self.has_backlog or not self.round.coverage["rows erased"]:
+            self.begin_work()
+        for _ in range(30):
+            [[more]] = self.execute(HOUSEKEEPING_STEP)
+            if not more:
+                break
+        self.has_backlog = bool(self.execute(DUE_WORK))
+        self.record(operation)
+
+    def begin_work(self):
         pause = self.random.uniform(0, 0.5)
-        if self.random.random() < 0.5:
+        if self.round.coverage["rows erased"] and self.random.random() < 0.5:
             begin_move(self.connection, self.random, self.round.coverage, pause, steps=self.random.choice([1, 5, 20]))
         else:
             begin_erasure(self.connection, self.random, self.round.coverage, pause)
-        self.record(operation)
 
 
 def find_overdue_rows(cluster, logs):
