@@ -99,6 +99,11 @@ TRANSACTIONAL_ID_COUNTS = """
            (SELECT count(*) FROM pgcursus_internal.producers p WHERE NOT p.expired AND c.principal IN ('', p.created_by))
       FROM pgcursus_internal.transactional_id_counts c
      GROUP BY c.principal"""
+AGE_PRODUCER_STATES = """
+    UPDATE pgcursus_internal.producer_states
+       SET kept_at = now() - interval '2 days'
+     WHERE ctid = ANY (ARRAY(SELECT ctid FROM pgcursus_internal.producer_states FOR UPDATE SKIP LOCKED))
+    RETURNING 1"""
 
 
 def take_audit(cluster):
@@ -305,7 +310,7 @@ class Round:
     def check(self, checks):
         self.cluster.check_brokers()
         self.cluster.observe(self.history)
-        history, violations = History(self.history.operations), []  # a copy, as the workloads keep running
+        history, violations = self.history.copy(), []  # the workloads keep running
         for check in checks:
             try:
                 check(history)
@@ -343,9 +348,6 @@ class Run:
         self.random, self.coverage = random.Random(options.seed), collections.Counter()
         self.cluster = (combined_patroni.PatroniCluster if options.patroni else Cluster)(folder, options.brokers)
         self.cluster.slowdown *= options.slowdown
-        # If a producer's state expires between two of its requests, the broker accepts an older epoch.
-        ttl_ms = int(self.cluster.settings["producer_state_ttl_ms"] * self.cluster.slowdown)
-        self.cluster.settings = self.cluster.settings | {"producer_state_ttl_ms": ttl_ms}
         self.rounds, self.round, self.samples = 0, None, []
         self.table_sizes, self.first_ticks = [], resources.cpu_ticks()
         self.audits, self.carried = [], []  # the initial state of the next round
@@ -393,19 +395,18 @@ class Run:
         self.create_topics()
         self.audits = [take_audit(self.cluster)]
         faults = self.options.faults
-        while True:
+        while not self.rounds or not self.has_had_enough_faults():
+            if self.rounds and self.options.check_growth and not self.cluster.spares_last_broker:
+                # Replacing the last broker or the database would hide their growth.
+                self.cluster.spares_last_broker = True
+                faults, self.samples = [kind for kind in faults if kind not in ("restore", "no_broker")], []
             # Every kind of fault once, in random order.
             deck = self.random.sample(faults, len(faults))
             for first in range(0, max(len(deck), 1), FAULTS_PER_ROUND):
                 self.play_round(deck[first : first + FAULTS_PER_ROUND])
-            if self.is_complete():
-                break
-            if self.has_had_enough_faults():
-                faults = []  # only the required coverage is missing
-            elif self.options.check_growth and not self.cluster.spares_last_broker:
-                # Replacing the last broker or the database would hide their growth.
-                self.cluster.spares_last_broker = True
-                faults, self.samples = [kind for kind in faults if kind not in ("restore", "no_broker")], []
+        self.complete_coverage()
+        if any(operation.kind == "RESTORE" for operation in self.carried):
+            self.play_round([])  # a restore is judged by the round that follows it
         if growth := resources.find_growth(self.samples):
             raise Violation(f"resource use is not flat: {'; '.join(growth)}")
         self.free_disk()
@@ -418,17 +419,14 @@ class Run:
         has_samples = not self.options.check_growth or len(self.samples) >= resources.MIN_SAMPLES
         return has_failovers and has_samples and time.monotonic() - self.began > self.options.seconds
 
-    def is_complete(self):
-        if not self.has_had_enough_faults():
-            return False
-        overtime = time.monotonic() - self.began - self.options.seconds
-        missing = [name for name in self.required_coverage if not self.coverage[name]]
-        if missing and overtime > 5 * TIMEOUT:
-            raise Violation(f"the run lacks required coverage: no {', no '.join(missing)}")
-        # A restore is judged by the round that follows it.
-        if not missing and any(operation.kind == "RESTORE" for operation in self.carried):
+    def complete_coverage(self):
+        """Plays rounds without faults until the run has its required coverage."""
+        deadline = time.monotonic() + 5 * TIMEOUT
+        while missing := ", ".join(name for name in self.required_coverage if not self.coverage[name]):
+            if time.monotonic() > deadline:
+                raise Violation(f"the run lacks required coverage: {missing}")
+            self.report(f"not covered yet: {missing}")
             self.play_round([])
-        return not missing
 
     def create_topics(self):
         with srwv_wire.Client(self.cluster.addresses[0]) as client:
@@ -515,6 +513,9 @@ class Run:
         """Deletes the data outside TOPICS that later rounds do not need. A workload trims TOPICS during the faults."""
         combined_connect.delete_old_sink_rows(self.cluster)
         self.cluster.query("DELETE FROM pgcursus_internal.audit_events RETURNING 1")
+        # As in Kafka, a producer that outlives its state can store a batch twice. A fault can stall one for any length of
+        # time, so the state expires only now that the round's producers have ended.
+        self.cluster.query(AGE_PRODUCER_STATES)
         if self.cluster.query("SELECT FROM pgcursus.topics WHERE topic = %s", [combined_jobs.LETTERS]):
             self.delete_records(combined_jobs.LETTERS, 0, -1)
         if self.options.streams_application:

@@ -40,7 +40,6 @@ SETTINGS = dict(
     transaction_cleanup_interval_ms=2000,
     offset_trim_interval_ms=1000,
     offset_retention_ms=OFFSET_RETENTION * 1000,
-    producer_state_ttl_ms=2000,
     idempotency_key_ttl_ms=2000,
     transaction_timeout_ms=5000,
     transactional_id_expiration_ms=5000,

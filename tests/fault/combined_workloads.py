@@ -98,7 +98,8 @@ class Workload:
                 try:
                     self.connection = self.connection or self.connect()
                     self.step()
-                    slowdown = self.cluster.slowdown
+                    if self.last_success > -math.inf:  # the round waits for the first success
+                        slowdown = self.cluster.slowdown
                 except Exception as error:
                     if DAMAGED in str(error):
                         self.record(self.begin("DAMAGED"), "failed", text=str(error))
