@@ -141,13 +141,18 @@ class Checker(Job):
         self.name, self.weight, self.arguments, self.max_other_jobs = suite, math.inf, arguments, max_other_jobs
 
     def run(self):
+        # Linux may share the CPU equally among sessions; see "The autogroup feature" in sched(7). Each of PostgreSQL's
+        # processes has its own, so all clients and proxies together would get as much as one backend.
+        with contextlib.suppress(OSError):  # it needs root
+            pathlib.Path("/proc/self/autogroup").write_text("-10")
         output, status = execute([sys.executable, "-B", self.path, *self.arguments])
         totals = re.findall(r"^(\d+) passed, (\d+) failed", output, re.MULTILINE)
         skips = re.findall(r"^SKIPPED (.*)", output, re.MULTILINE)
         if skips and not totals and status == 0:
             return Result(skips=skips)
         passed, failed = map(int, totals[-1]) if totals else (0, 0)
-        return dataclasses.replace(self.result(passed, failed, status, output), skips=skips)
+        violations = "".join(re.findall(r"^not ok .*\n", output, re.MULTILINE))  # first, because the output is long
+        return dataclasses.replace(self.result(passed, failed, status, violations + output), skips=skips)
 
 
 class PytestFile(Job):
