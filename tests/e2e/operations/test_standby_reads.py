@@ -647,10 +647,19 @@ def test_a_storage_table_that_is_truncated_during_a_read_is_noticed(open_site, o
     state = "SELECT state FROM pgcursus_internal.storage_tables WHERE table_number = %s"
     [[number]] = site.sql("SELECT table_number FROM pgcursus_internal.storage_tables WHERE state = 'newest'")
 
-    def empty_the_table():
+    def take_step(statements):
+        """The lock keeps the broker's housekeeping from taking a step at the same time."""
         site.sql(
-            f"""SET search_path = pgcursus_internal, pgcursus;
-                SELECT begin_storage_step({number}, 'moving') FROM storage_tables s
+            f"""BEGIN;
+                SET LOCAL search_path = pgcursus_internal, pgcursus;
+                SELECT FROM housekeeping_progress WHERE task = 'storage_tables' FOR UPDATE;
+                {statements};
+                COMMIT"""
+        )
+
+    def empty_the_table():
+        take_step(
+            f"""SELECT begin_storage_step({number}, 'moving') FROM storage_tables s
                  WHERE s.table_number = {number} AND s.state = 'closed' AND s.move_ended_at IS NULL;
                 UPDATE storage_tables SET due_at = '-infinity' WHERE table_number = {number} AND state <> 'empty';
                 SELECT FROM maintain_storage_tables(1e9::bigint, 0, 168, -1, 1e9::bigint, 1e9::bigint)"""
@@ -661,7 +670,7 @@ def test_a_storage_table_that_is_truncated_during_a_read_is_noticed(open_site, o
     with SqlSession(servers.primary.dsn) as writer, site.expecting("conflict"):
         writer.run("BEGIN; SELECT pg_current_xact_id()")
         with servers.held_read(standby, site.read) as found:
-            site.sql("SET search_path = pgcursus_internal, pgcursus; SELECT rotate_storage_table(0)")
+            take_step("SELECT rotate_storage_table(0)")
             wait_until(empty_the_table, what="the truncation")
             servers.catch_up()
         assert found.result() == values(0, 30)
