@@ -635,7 +635,9 @@ def main():
     except Exception as problem:
         failed = True
         run.report(f"stopped in round {run.rounds}")
-        print(f"not ok - {problem if isinstance(problem, Violation) else traceback.format_exc()}")
+        print(f"not ok - {problem if isinstance(problem, Violation) else repr(problem)}")
+        if not isinstance(problem, Violation):
+            print(traceback.format_exc())
         if run.round:
             run.round.save(folder / "history.jsonl")
         print(f"seed {options.seed}; the history, the logs and the databases are in {folder}")

@@ -151,8 +151,7 @@ class Checker(Job):
         if skips and not totals and status == 0:
             return Result(skips=skips)
         passed, failed = map(int, totals[-1]) if totals else (0, 0)
-        violations = "".join(re.findall(r"^not ok .*\n", output, re.MULTILINE))  # first, because the output is long
-        return dataclasses.replace(self.result(passed, failed, status, violations + output), skips=skips)
+        return dataclasses.replace(self.result(passed, failed, status, output), skips=skips)
 
 
 class PytestFile(Job):
