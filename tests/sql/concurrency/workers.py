@@ -99,4 +99,25 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     ok("has active members" in first.run(TAKE), "workers_are_rejected_while_there_are_members")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
     ok("READ COMMITTED" in first.run(TAKE), "an_old_snapshot_is_rejected")
+
+# A group expires after a caller has found it, but before the caller has locked it.
+psql(
+    """ALTER FUNCTION pgcursus_internal.group_lock_key RENAME TO real_group_lock_key;
+       CREATE FUNCTION pgcursus_internal.group_lock_key(text) RETURNS bigint LANGUAGE sql
+       AS 'SELECT pgcursus_internal.real_group_lock_key($1) FROM pg_advisory_xact_lock_shared(1)'"""
+)
+with Session() as worker, Session() as housekeeping:
+
+    def call_during_expiry(group, statement):
+        housekeeping.run(f"SELECT add_group_topics('{group}', '{{t}}'), pg_advisory_lock(1)")
+        worker.send(statement)
+        assert wait_until_blocked(housekeeping, worker)
+        assert housekeeping.run("SELECT done FROM expire_groups(0)") == "1"
+        housekeeping.run("SELECT pg_advisory_unlock(1)")
+        return worker.response()
+
+    consumed = call_during_expiry("i", "SELECT count(*) FROM pgcursus.consume('i', 't', 2)")
+    equal(consumed, "0", "no_records_are_returned_whose_commit_would_be_lost")
+    committed = call_during_expiry("j", "SELECT pgcursus.commit_offset('j', 't', 0, 5)")
+    ok('group "j" was deleted concurrently' in committed, "a_commit_that_would_be_lost_fails", committed)
 finish()

@@ -1,7 +1,7 @@
 -- check_standalone_commit: checks that a non-member may commit offsets of a topic for a registered group.
 --
--- Returns:   as check_commit_fence(), with the errors group_in_use (it has members), group_differs (it is a queue) and
---            topic_not_assigned_to_group.
+-- Returns:   as check_commit_fence(), with the errors group_in_use (it has members), group_differs (it is a queue),
+--            topic_not_assigned_to_group, and group_not_found (it was deleted or has expired before the caller locked it).
 -- Tables:    group_definitions, group_members, topic_definitions (read).
 --
 -- The caller holds the group's advisory lock and, above READ COMMITTED, its row lock.
@@ -22,6 +22,9 @@ BEGIN
   PERFORM FROM group_members m WHERE m.group_id = _current.group_id;
   IF FOUND THEN
     _fence.code := 'group_in_use';
+    _fence.fields := jsonb_build_object('group', _group);
+  ELSIF _current.registered IS NOT TRUE THEN
+    _fence.code := 'group_not_found';
     _fence.fields := jsonb_build_object('group', _group);
   ELSIF _current.selector = 'queue' THEN
     _fence.code := 'group_differs';

@@ -55,7 +55,11 @@ BEGIN
 
   IF commit_offset_as.member IS NULL THEN
     _fence := check_standalone_commit(commit_offset_as."group", _topic.name);
-    IF _fence.code = 'topic_not_assigned_to_group' THEN
+    IF _fence.code = 'group_not_found' THEN
+      RAISE EXCEPTION USING ERRCODE = 'lock_not_available',
+        MESSAGE = format('group "%s" was deleted concurrently', commit_offset_as."group"),
+        HINT = 'Retry the transaction.';
+    ELSIF _fence.code = 'topic_not_assigned_to_group' THEN
       PERFORM restore_group_topic(commit_offset_as."group", _topic.name);
       _fence := check_standalone_commit(commit_offset_as."group", _topic.name);
     END IF;

@@ -33,7 +33,9 @@ BEGIN
     RETURN;
   END IF;
   _fence := check_standalone_commit(consume_as."group", _topic.name);
-  IF _fence.code IS NOT NULL THEN
+  IF _fence.code = 'group_not_found' THEN  -- the next call registers it again
+    RETURN;
+  ELSIF _fence.code IS NOT NULL THEN
     PERFORM fail_commit(consume_as."group", _fence);
   END IF;
 
