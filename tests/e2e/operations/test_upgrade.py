@@ -71,6 +71,18 @@ def test_an_upgrade_is_refused_while_an_older_broker_runs(start_broker, database
         client.call("CREATE", topic="t")
 
 
+def test_an_upgrade_restores_the_functions_that_find_the_brokers(start_broker, database, later_release):
+    broker = start_broker(database, broker_id="older")
+    names = "live_broker_keys", "broker_sessions", "register_broker"
+    sql(database, f"SET search_path = pgcursus_internal; DROP FUNCTION {', '.join(names)} CASCADE")
+    status, output = migrate(later_release, database)
+    assert status != 0 and re.search(r"older version are running: session \d+ \(pgcursus older\)", output), output
+    broker.kill()
+    status, output = migrate(later_release, database)
+    assert status == 0, output
+    assert len(sql(database, f"SELECT proname FROM pg_proc WHERE proname IN {names}")) == len(names)
+
+
 def freeze_and_end_sessions(broker, condition):
     """Stops the broker's process, and ends those of its sessions in pg_stat_activity that meet the condition."""
     wait_until(lambda: sql(broker.dsn, "SELECT pgcursus_internal.live_broker_keys() <> '{}'") == [["t"]])
