@@ -14,6 +14,7 @@ import socket
 import sys
 import threading
 import time
+from collections.abc import Iterator
 from typing import NoReturn
 
 from . import _channel
@@ -165,7 +166,8 @@ class Runner:
 
     def _run_function(self, job: RunningJob) -> None:
         try:
-            self._queues[job.topic]._run(job)
+            with own_alarm():
+                self._queues[job.topic]._run(job)
             outcome = Outcome.of_success(job)
         except BaseException as error:
             outcome = self._outcome_of_error(job, error)
@@ -207,6 +209,17 @@ class Runner:
             with contextlib.suppress(OSError, ValueError, AttributeError):
                 stream.flush()
         self._send(report)
+
+
+@contextlib.contextmanager
+def own_alarm() -> Iterator[None]:
+    """Cancels an alarm that the block leaves behind, which would fail a later job. An earlier timer keeps running."""
+    earlier_seconds, _ = signal.getitimer(signal.ITIMER_REAL)
+    try:
+        yield
+    finally:
+        if earlier_seconds == 0:
+            signal.alarm(0)
 
 
 async def wait_for_work(job: RunningJob, attempt: Attempt) -> None:

@@ -365,6 +365,13 @@ def test_a_function_runs_as_in_a_script(app):
     assert len(app.started()) == 3 and len(set(app.pids())) == 1
 
 
+def test_the_alarm_of_a_function_ends_with_its_job(app):
+    app.start()
+    for _ in range(2):
+        app.wait_for(app.enqueue("leave_alarm"), "completed")
+    assert len(set(app.pids())) == 1
+
+
 @pytest.mark.parametrize("ending", ["close_loop", "close_loop_and_channel"])
 @pytest.mark.parametrize("task", ["note_once", "wait_once"])
 def test_a_job_is_not_blamed_for_a_process_that_ended_before_it_started(app, ending, task):

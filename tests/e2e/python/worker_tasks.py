@@ -231,6 +231,12 @@ def like_a_script(name):
     note(name)
 
 
+@main.task(name="leave_alarm", max_attempts=1)
+def leave_alarm():
+    note("alarm")
+    assert signal.alarm(3600) == 0, "the alarm of an earlier job is pending"
+
+
 # ---- coroutines
 
 
