@@ -29,8 +29,9 @@
 /* Maximum wait for a partition that other consumers are acquiring from. */
 #define LOCK_WAIT_MS 50
 
-/* Bounds the queued releases of closed connections while PostgreSQL is unavailable. */
-#define ABANDON_TIMEOUT_US 2000000
+/* The time for a release that no client has requested. It bounds their number while PostgreSQL is
+ * unavailable. */
+#define RELEASE_TIMEOUT_US 2000000
 
 /* Safe to retry: records acquired by a lost attempt are redelivered when their lock expires. */
 static CONTROL_STATEMENT(
@@ -166,18 +167,53 @@ static void acquire_cancel(struct request *request) {
   struct share_acquire *acquire = request->state;
   request->waited_us = clock_monotonic_us() - request->started_us;
   acquire_end_wait(acquire);
-  acquire_finish(acquire, &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
+  acquire_finish(acquire, &acquire->outcome);
+}
+
+/* ------------------------------------------------------------------ returning unsent records */
+
+/* If returning records has failed, their acquisition locks expire. */
+static void acquire_on_released(struct request *request, const struct control_result *result) {
+  struct share_acquire *acquire = request->state;
+  (void)result;
+  acquire_finish(acquire, &acquire->outcome);
+}
+
+/* The request may have used up its time, so this has its own. */
+static void acquire_return(struct share_acquire *acquire, struct share_acks *unsent) {
+  struct request *request = acquire->base.request;
+  int64_t deadline_us = clock_monotonic_us() + RELEASE_TIMEOUT_US;
+  if (request->deadline_us < deadline_us) request->deadline_us = deadline_us;
+  share_acknowledge(request, unsent, acquire_on_released);
+}
+
+/* Returns all acquired records, so that they neither wait for their locks to expire nor lose an
+ * attempt. */
+static void acquire_undo(struct share_acquire *acquire) {
+  struct share_acks unsent = {.group = acquire->base.group, .worker = acquire->worker};
+  for (unsigned i = 0; i < acquire->range_count; i++) {
+    const struct share_range *range = &acquire->ranges[i];
+    share_acks_add(&unsent, range->log_id, range->partition, range->first_offset,
+                   range->last_offset, SHARE_ACK_UNDO);
+  }
+  share_acquire_release(acquire);
+  acquire_return(acquire, &unsent);
 }
 
 /* ------------------------------------------------------------------ reading acquired records */
 
 static void acquire_read(struct share_acquire *acquire);
 
-/* If returning records has failed, their acquisition locks expire. */
-static void acquire_on_released(struct request *request, const struct control_result *result) {
-  (void)result;
-  acquire_finish(request->state,
-                 &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
+/* An error that would repeat counts as an attempt, or an unreadable record would stop the queue. */
+static void acquire_fail_reading(struct share_acquire *acquire,
+                                 const struct control_result *failure) {
+  if (failure->status == CONTROL_FAILED || failure->status == CONTROL_REJECTED) {
+    acquire_finish(acquire, failure);
+    return;
+  }
+  acquire->outcome.status = failure->status;
+  acquire->outcome.code = arena_copy_text(&acquire->base.request->arena, slice_text(failure->code));
+  acquire_undo(acquire);
 }
 
 /* Returns the offset of the range's first record that does not fit in `room`, or one beyond the
@@ -251,9 +287,9 @@ static void acquire_end_reading(struct share_acquire *acquire) {
   }
   acquire->range_count = kept;
   if (excess.logs.count > 0) {
-    share_acknowledge(acquire->base.request, &excess, acquire_on_released);
+    acquire_return(acquire, &excess);
   } else {
-    acquire_on_released(acquire->base.request, NULL);
+    acquire_finish(acquire, &acquire->outcome);
   }
 }
 
@@ -274,9 +310,9 @@ static void acquire_on_read(struct read_request *read, const struct read_result 
     return;
   }
   if (result->status != READ_OK && result->status != READ_STALE) {
-    acquire_finish(acquire,
-                   &(struct control_result){
-                       .status = failures[result->status], .code = result->reason, .detail = ""});
+    acquire_fail_reading(
+        acquire, &(struct control_result){
+                     .status = failures[result->status], .code = result->reason, .detail = ""});
     return;
   }
   int64_t next = read->offset;
@@ -301,7 +337,7 @@ static void acquire_on_read(struct read_request *read, const struct read_result 
 static void acquire_on_redriven(struct request *request, const struct control_result *result) {
   struct share_acquire *acquire = request->state;
   if (result->status != CONTROL_OK) {
-    acquire_finish(acquire, result);
+    acquire_fail_reading(acquire, result);
     return;
   }
   const PGresult *rows = result->rows;
@@ -382,18 +418,6 @@ static void acquire_read(struct share_acquire *acquire) {
 }
 
 /* ------------------------------------------------------------------ acquiring */
-
-/* Releases the records of a consumer that disconnected or lost access to the group, so that
- * others need not wait for the locks to expire. */
-static void acquire_undo(struct share_acquire *acquire) {
-  struct share_acks acks = {.group = acquire->base.group, .worker = acquire->worker};
-  do { /* there is at least one range */
-    const struct share_range *range = &acquire->ranges[--acquire->range_count];
-    share_acks_add(&acks, range->log_id, range->partition, range->first_offset, range->last_offset,
-                   SHARE_ACK_UNDO);
-  } while (acquire->range_count > 0);
-  share_acknowledge(acquire->base.request, &acks, acquire_on_released);
-}
 
 static void acquire_on_result(struct request *request, const struct control_result *result) {
   struct share_acquire *acquire = request->state;
@@ -530,6 +554,7 @@ void share_acquire(struct request *request, struct share_acquire *acquire) {
   }
   partition_list_keep(&list, &request->arena, &acquire->logs, &acquire->partitions);
   acquire->until_us = clock_monotonic_us() + acquire->wait_ms * 1000;
+  acquire->outcome = (struct control_result){.status = CONTROL_OK, .code = "", .detail = ""};
   acquire->base.request = request;
   acquire->base.query = acquire_query;
   acquire->base.cancel = acquire_cancel;
@@ -614,7 +639,7 @@ void share_release_abandoned(struct front_end *front_end, struct slice group, st
     return;
   }
   abandoned->call = (struct control_call){.statement = &release_statement,
-                                          .deadline_us = clock_monotonic_us() + ABANDON_TIMEOUT_US,
+                                          .deadline_us = clock_monotonic_us() + RELEASE_TIMEOUT_US,
                                           .on_done = abandoned_on_done};
   control_submit(front_end->services.control, &abandoned->call,
                  DB_VALUES(db_text(slice_text(arena_copy_text(arena, group))),

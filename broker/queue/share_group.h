@@ -85,6 +85,7 @@ struct share_acquire {
   unsigned current;
   int64_t read_bytes;
   struct read_request read;
+  struct control_result outcome; /* a success, unless reading the records has failed */
 };
 
 void share_acquire(struct request *request, struct share_acquire *acquire);

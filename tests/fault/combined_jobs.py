@@ -466,6 +466,8 @@ class JobWorker(Interfaces):
             self.record(attempt, None)  # it may have used up an attempt of any job
             raise
         if not take:
+            if kind is ShareTaker and time.monotonic() > attempt.began + LEASE:
+                self.record(attempt, None)  # leases may have ended before the broker gave up reading their records
             return
         self.is_busy = True
         self.record(take, lease=LEASE, at=time.time() * 1000)

@@ -1,14 +1,15 @@
 """Share groups (KIP-932) on logs that are trimmed, compacted or replaced, and on brokers and databases that fail."""
 
+import json
 import subprocess
 
 import pytest
 
 import kafka_wire
 from harness import sql, wait_for_database, wait_until
-from share_consumer import ACCEPT, RELEASE, Member, set_config, set_start
+from share_consumer import ACCEPT, REJECT, RELEASE, Member, set_config, set_start
 
-UNKNOWN_TOPIC_ID, INVALID_RECORD_STATE = 100, 121
+KAFKA_STORAGE_ERROR, UNKNOWN_TOPIC_ID, INVALID_RECORD_STATE = 56, 100, 121
 COMPACTED = {"cleanup.policy": "compact", "segment.bytes": "14", "min.cleanable.dirty.ratio": "0"}
 
 
@@ -45,6 +46,29 @@ class Site:
 
 def offsets(jobs):
     return [offset for _, offset, _, _ in jobs]
+
+
+@pytest.mark.parametrize("function", ["fetch_batches", "fetch_redriven_records"])
+def test_records_that_could_not_be_read_are_returned_without_an_attempt(broker, new_name, function):
+    site = Site(broker, new_name())
+    ann = site.member()
+    site.produce([(None, "redriven")])
+    assert offsets(ann.fetch(wait_ms=20000)) == [0]
+    assert ann.acknowledge((0, 0, 0, [REJECT])) == [0]
+    sql(broker.dsn, f"SELECT pgcursus.redrive('{site.name}', '{site.name}')")
+
+    [[text]] = sql(broker.dsn, f"SELECT to_json(pg_get_functiondef('pgcursus_internal.{function}'::regproc))")
+    definition = json.loads(text)
+    declaration = definition.partition("LANGUAGE")[0]
+    sql(broker.dsn, f"{declaration} LANGUAGE plpgsql AS 'BEGIN RAISE out_of_memory; END'")
+    try:
+        sql(broker.dsn, f"SELECT pgcursus.publish_now('{site.name}', NULL, 'not cached')")
+        ann.begin()
+        [topic] = ann.connection.finish()["responses"]
+        assert topic["partitions"][0]["error_code"] == KAFKA_STORAGE_ERROR
+    finally:
+        sql(broker.dsn, definition)
+    assert ann.fetch() == [(0, 0, 1, "redriven"), (0, 1, 1, "not cached")]
 
 
 def test_delete_records_removes_only_the_jobs_below_its_offset(broker, new_name):
