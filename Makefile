@@ -416,7 +416,7 @@ unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursusd-toy $(BUILD)/pgcursusd-failing $(BUILD
 # tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
 CHECK_SUITES := unit sql smoke
 TEST_SUITES  := fault-short unit sql clients e2e
-FULL_SUITES  := fault-combined differential third-party model fault-groups fault-queues fault-transactions console e2e-exhaustive e2e-slow fault-patroni
+FULL_SUITES  := fault-combined extended differential third-party model fault-groups fault-queues fault-transactions console e2e-exhaustive e2e-slow fault-patroni
 
 # $(call build-quietly,TARGETS)
 build-quietly = $(MAKE) --question $(1) >/dev/null 2>&1 || { echo "building"; $(MAKE) --silent V=$(if $(filter 1,$(V)),1,quiet) $(1); }
@@ -484,12 +484,12 @@ asan: ## `make test` and `make test-full` under AddressSanitizer and UBSan
 	@$(MAKE) --no-print-directory SANITIZE=1 test-full TESTS="$(or $(TESTS),$(TEST_SUITES) $(FULL_SUITES))"
 
 .PHONY: coverage
-coverage: deps deps-test ## line coverage of C and SQL by `make test`, in build-coverage/report
+coverage: deps deps-test ## line coverage of C and SQL by `make test` and the suite `extended`, in build-coverage/report
 	@tools/install-packages gcovr
 	+@$(call build-quietly,COVERAGE=1 installable unit)
 	@find build-coverage/obj -name '*.gcda' -delete # the counts of earlier runs, and of programs that the build ran
 	@rm -rf build-coverage/profiles build-coverage/report
-	@status=0; $(MAKE) --no-print-directory COVERAGE=1 test || status=$$?; \
+	@status=0; $(MAKE) --no-print-directory COVERAGE=1 test TESTS="$(or $(TESTS),$(TEST_SUITES) extended)" || status=$$?; \
 	  PGCURSUS_BUILD=build-coverage python3 -B tests/support/line_coverage.py; exit $$status
 
 .PHONY: bench
