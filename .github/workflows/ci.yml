@@ -46,13 +46,13 @@ jobs:
             image: debian:13
             runner: ubuntu-24.04-arm
           - name: PostgreSQL 16
-            arguments: test
+            arguments: test TESTS='$(TEST_SUITES) extended'
             postgresql: 16
           - name: PostgreSQL 17
-            arguments: test
+            arguments: test TESTS='$(TEST_SUITES) extended'
             postgresql: 17
           - name: PostgreSQL 18
-            arguments: test
+            arguments: test TESTS='$(TEST_SUITES) extended'
             postgresql: 18
           - name: Slow suites
             arguments: test-full
@@ -63,7 +63,7 @@ jobs:
             packages: clang
             arguments: check CC=clang
           - name: ASan and UBSan
-            arguments: test SANITIZE=1
+            arguments: test TESTS='$(TEST_SUITES) extended' SANITIZE=1
           - name: Fuzzing
             arguments: fuzz FUZZ_SECONDS=20
             artifact: build-fuzz/artifacts
