@@ -15,6 +15,7 @@ from aging import DAY, HOUR, MIB, Installation
 from api_client import Api
 from crs2client import Batch, BrokerError, Record
 from harness import BROKER, SLOWNESS, SqlSession, dsn_with, sql, wait_until
+from steady_load import SteadyLoad
 
 pytestmark = pytest.mark.slow
 
@@ -123,6 +124,41 @@ def test_removing_records_frees_a_full_disk(small_database, start_broker, scratc
     broker.kill()
 
 
+def grow_old(site, history_share):
+    """Leaves 24 MiB in the topics "history" and "orders", from three months."""
+    site.create_topic("history", {"retention.ms": -1})
+    site.create_topic("orders", {"retention.ms": -1})
+    site.create_topic("clicks", {"retention.ms": HOUR * 1000})
+    for _ in range(12):
+        site.publish("history", int(16 * history_share), size=MIB // 8)
+        site.publish("orders", int(16 * (1 - history_share)), size=MIB // 8)
+        site.publish("clicks", 16, size=MIB // 8)
+        site.let_pass(8 * DAY)
+
+
+def test_the_runbook_frees_an_old_disk_under_a_steady_load(primary, small_database, start_broker, scratch):
+    disk = scratch / "small-disk"
+    subprocess.run(["mount", "-o", "remount,size=64m", disk], check=True)
+    subprocess.run([BROKER, "migrate", "--database", small_database], check=True, capture_output=True)
+    with Installation(small_database, primary.clock) as site:
+        grow_old(site, history_share=15 / 16)
+        broker = start_broker(small_database, storage_table_bytes=site.table_bytes)
+        ballast = disk / "ballast"
+        ballast.write_bytes(bytes(MIB))
+        with SteadyLoad("live", {"bootstrap.servers": broker.listen}), broker.client() as client:
+            site.run("CHECKPOINT")
+            subprocess.run(["cp", "--sparse=never", "/dev/zero", disk / "other data"], capture_output=True)
+            wait_until(lambda: not publish(client, "clicks", 1000), what="a rejected append")
+            wait_until(lambda: broker.metric("pgcursus_disk_full"), what="the metric")
+            assert client.consume("orders", 0, 0).records
+
+            ballast.unlink()
+            assert cli_command.run(broker, "topic", "delete", "history")[0] == 0
+            wait_until(lambda: shutil.disk_usage(disk).free > 12 * MIB, 30 * SLOWNESS, what="free space")
+        site.assert_retained_records_are_present("orders")
+        broker.kill()
+
+
 OLD_REMOVALS = {
     "drop": "SELECT drop_topic('history')",
     "retention": """SELECT alter_topic('history', settings => '{"retention.ms": 3600000}')""",
@@ -138,14 +174,7 @@ def test_removing_an_old_topic_frees_a_full_disk(primary, small_database, scratc
     subprocess.run(["mount", "-o", "remount,size=64m", disk], check=True)
     subprocess.run([BROKER, "migrate", "--database", small_database], check=True, capture_output=True)
     with Installation(small_database, primary.clock) as site:
-        site.create_topic("history", {"retention.ms": -1})
-        site.create_topic("orders", {"retention.ms": -1})
-        site.create_topic("clicks", {"retention.ms": HOUR * 1000})
-        for _ in range(12):
-            site.publish("history", int(16 * removed_share), size=MIB // 8)
-            site.publish("orders", int(16 * (1 - removed_share)), size=MIB // 8)
-            site.publish("clicks", 16, size=MIB // 8)
-            site.let_pass(8 * DAY)
+        grow_old(site, removed_share)
         site.run("CHECKPOINT")
         (disk / "other data").write_bytes(bytes(shutil.disk_usage(disk).free))
 
