@@ -416,6 +416,18 @@ def test_an_upgrade_rewrites_no_records_and_frees_those_that_had_moved(start_bro
     assert records <= {tuple(row) for row in sql(database, others)}
 
 
+# As docs/operations/authorization.md describes for a role that is a member of none of ours.
+GRANT_HELPERS = r"""
+    GRANT USAGE ON SCHEMA pgcursus_internal TO analyst;
+    GRANT SELECT ON pgcursus_internal.caller_tickets TO analyst;
+    GRANT EXECUTE ON FUNCTION pgcursus_internal.ticket_for TO analyst;
+    SELECT format('GRANT EXECUTE ON FUNCTION %s TO analyst', helper.oid::regprocedure)
+      FROM pg_proc caller
+      JOIN pg_proc helper ON strpos(caller.prosrc, format('%s.%s(', helper.pronamespace::regnamespace, helper.proname)) > 0
+     WHERE caller.oid IN ('pgcursus.records'::regproc, 'pgcursus.read_stream'::regproc) \gexec
+"""
+
+
 @pytest.mark.parametrize("dump", RELEASE_DUMPS, ids=lambda dump: dump.name)
 def test_an_upgrade_keeps_the_grants_and_views_on_the_functions_that_read(make_cluster, dump):
     database = restore(make_cluster(), dump)
@@ -429,10 +441,8 @@ def test_an_upgrade_keeps_the_grants_and_views_on_the_functions_that_read(make_c
            CREATE ROLE analyst; GRANT USAGE ON SCHEMA pgcursus TO analyst; GRANT SELECT ON public.own_view TO analyst;
            GRANT EXECUTE ON FUNCTION pgcursus.records, pgcursus.read_stream TO analyst""",
     )
-    if "0.1.0" not in dump.name:  # since then, the functions call these with the rights of their caller
-        helpers = "next_batches_as read_stream_as other_headers fail_unsupported_codec".split()
-        functions = ", ".join(f"pgcursus_internal.{name}" for name in helpers)
-        sql(database, f"GRANT EXECUTE ON FUNCTION {functions}, pgcursus.json_of TO analyst")
+    if "0.1.0" not in dump.name:  # since then, the functions call their helpers with the rights of their caller
+        sql(database, GRANT_HELPERS)
     status, output = migrate(BROKER, database)
     assert status == 0, output
     assert sql(database, "SET ROLE analyst; TABLE public.own_view") == [["v", "e"]]
