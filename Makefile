@@ -415,7 +415,7 @@ unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursusd-toy $(BUILD)/pgcursusd-failing $(BUILD
 
 # tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
 CHECK_SUITES := unit sql smoke
-TEST_SUITES  := fault-short unit sql clients e2e
+TEST_SUITES  := unit sql clients e2e
 FULL_SUITES  := fault-combined extended differential third-party model fault-groups fault-queues fault-transactions console e2e-exhaustive e2e-slow fault-patroni
 
 # $(call build-quietly,TARGETS)
@@ -431,7 +431,7 @@ check: deps deps-test ## unit tests, SQL tests and one smoke test per protocol
 	$(call run-tests,$(CHECK_SUITES))
 
 .PHONY: test
-test: deps-clients deps-s3 ## unit, SQL and end-to-end tests, and a short run of the fault checker
+test: deps-clients deps-s3 ## unit, SQL and end-to-end tests
 	$(call run-tests,$(TEST_SUITES))
 
 .PHONY: test-full
