@@ -18,10 +18,13 @@ AS $$
 #print_strict_params off
 DECLARE
   _table      CONSTANT regclass := storage_table(_storage.table_number);
-  _pages      CONSTANT bigint := pg_relation_size(_table) / current_setting('block_size')::bigint;
-  _end        CONSTANT bigint := least(_pages, _storage.page + 256);
+  _pages      bigint;
+  _end        bigint;
   _file_bytes bigint;
 BEGIN
+  _storage := resume_page_scan(_storage);
+  _pages := pg_relation_size(_table) / current_setting('block_size')::bigint;
+  _end := least(_pages, _storage.page + 256);
   IF _storage.page = 0 THEN
     _storage.row_bytes := 0;
     _storage.needed_bytes := 0;

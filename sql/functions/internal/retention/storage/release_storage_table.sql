@@ -17,11 +17,14 @@ AS $$
 #print_strict_params off
 DECLARE
   _table       regclass := storage_table(_storage.table_number);
-  _pages       bigint := pg_relation_size(_table) / current_setting('block_size')::bigint;
-  _end         bigint := least(_pages, _storage.page + 256);
+  _pages       bigint;
+  _end         bigint;
   _batches     producer_batch[];
   _is_retained boolean;
 BEGIN
+  _storage := resume_page_scan(_storage);
+  _pages := pg_relation_size(_table) / current_setting('block_size')::bigint;
+  _end := least(_pages, _storage.page + 256);
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that a regclass is quoted
   EXECUTE format($sql$
     SELECT EXISTS (SELECT
