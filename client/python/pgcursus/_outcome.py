@@ -33,6 +33,7 @@ class Outcome:
 
     @classmethod
     def of_error(cls, error: BaseException) -> "Outcome":
+        error = original_error(error)
         cause = first_error(error)
         if isinstance(cause, Postpone):
             return cls(Action.POSTPONE, delay=cause.delay)
@@ -70,6 +71,14 @@ class Outcome:
         if self.may_be_last:
             return job.max_attempts
         return max(job.max_attempts, job.attempt + 1)
+
+
+def original_error(error: BaseException) -> BaseException:
+    """contextlib assigns the __traceback__ of a passing exception, which fails if that is a frozen dataclass."""
+    is_replaced = isinstance(error, dataclasses.FrozenInstanceError) and "__traceback__" in str(error)
+    if is_replaced and error.__context__ is not None:
+        return error.__context__
+    return error
 
 
 def first_error(error: BaseException) -> BaseException:

@@ -4,6 +4,7 @@ import asyncio
 import atexit
 import contextlib
 import ctypes
+import dataclasses
 import gc
 import multiprocessing
 import os
@@ -127,6 +128,11 @@ def store(name, error=None, commit_after=".", isolation=None):
             raise ValueError(error)
 
 
+@dataclasses.dataclass(frozen=True)
+class UnknownAddress(pgcursus.PermanentError):
+    reason: str
+
+
 @main.task(name="fail")
 def fail(how):
     note(how)
@@ -137,6 +143,7 @@ def fail(how):
         "unprintable": ValueError("a\0b\udc80c€"),
         "exit": SystemExit(3),
         "permanent": pgcursus.PermanentError("no such address"),
+        "frozen": UnknownAddress("no such address"),
         "later": pgcursus.RetryError("rate limit", delay=86400),
         "overdue": pgcursus.RetryError("rate limit", delay=-0.2),
     }[how]
