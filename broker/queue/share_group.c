@@ -261,6 +261,10 @@ static bool range_truncate(struct share_range *range, int64_t end) {
 /* SQL can only estimate the size of the records, so those that exceed the limit are returned to the
  * group, like those that were not read. Ranges whose records were removed meanwhile are dropped. */
 static void acquire_end_reading(struct share_acquire *acquire) {
+  if (request_is_abandoned(acquire->base.request)) {
+    acquire_undo(acquire);
+    return;
+  }
   struct share_acks excess = {.group = acquire->base.group, .worker = acquire->worker};
   struct share_range last = {0};
   int64_t bytes = 0, limit = 0;

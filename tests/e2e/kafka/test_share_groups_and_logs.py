@@ -1,12 +1,14 @@
 """Share groups (KIP-932) on logs that are trimmed, compacted or replaced, and on brokers and databases that fail."""
 
+import contextlib
 import json
 import subprocess
 
 import pytest
 
 import kafka_wire
-from harness import sql, wait_for_database, wait_until
+from harness import SqlSession, sql, wait_for_database, wait_until
+from rest_client import Rest
 from share_consumer import ACCEPT, REJECT, RELEASE, Member, set_config, set_start
 
 KAFKA_STORAGE_ERROR, UNKNOWN_TOPIC_ID, INVALID_RECORD_STATE = 56, 100, 121
@@ -69,6 +71,38 @@ def test_records_that_could_not_be_read_are_returned_without_an_attempt(broker, 
     finally:
         sql(broker.dsn, definition)
     assert ann.fetch() == [(0, 0, 1, "redriven"), (0, 1, 1, "not cached")]
+
+
+@contextlib.contextmanager
+def paused(dsn, function):
+    """Calls of a PL/pgSQL function sleep until the block ends. Yields a function that waits for the first of them."""
+    [[text]] = sql(dsn, f"SELECT to_json(pg_get_functiondef('pgcursus_internal.{function}'::regproc))")
+    definition = json.loads(text)
+    pause = "WHILE NOT pg_try_advisory_xact_lock_shared(1) LOOP PERFORM pg_sleep(0.05); END LOOP;"
+    sleepers = f"SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND query ~ '{function}'"
+    with SqlSession(dsn) as session:
+        session.run("SELECT pg_advisory_lock(1)")
+        sql(dsn, definition.replace("\nBEGIN\n", f"\nBEGIN\n{pause}\n", 1))
+        try:
+            yield lambda: wait_until(lambda: sql(dsn, f"{sleepers} AND wait_event = 'PgSleep'"), what=function)
+        finally:
+            sql(dsn, definition)
+
+
+@pytest.mark.parametrize("protocol", ["kafka", "rest"])
+def test_records_whose_consumer_disconnects_during_the_read_are_returned_without_an_attempt(broker, new_name, protocol):
+    site = Site(broker, new_name())
+    ann, bob = site.member(), site.member()
+    with paused(broker.dsn, "fetch_batches") as wait_for_read:
+        sql(broker.dsn, f"SELECT pgcursus.publish_now('{site.name}', NULL, 'not cached')")
+        if protocol == "kafka":
+            ann.begin(wait_ms=20000)
+            connection = ann.connection
+        else:
+            connection = Rest(broker).begin_take(site.name, site.name, wait_ms=20000).connection
+        wait_for_read()
+        connection.close()
+    assert bob.fetch(wait_ms=20000) == [(0, 0, 1, "not cached")]
 
 
 def test_delete_records_removes_only_the_jobs_below_its_offset(broker, new_name):
