@@ -2080,8 +2080,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_54 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_54)
+  version_55 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_55)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -3279,8 +3279,7 @@ CREATE TYPE relay_result AS (
   dropped_count integer,
   -- Records dropped by idempotency key, in a row without a partition.
   duplicate_count integer,
-  -- Why append() rejected the held records, or NULL.
-  append_status append_status
+  rejection text
 );
 
 -- The part of an object that a broker reads with one request. The times are NULL if it has no batch.

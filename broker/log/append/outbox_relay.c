@@ -46,7 +46,7 @@ enum statement { TAKE_LOCK, RELAY, RELAY_HELD, WATCH, DELIVER, CHECK, GO_IDLE, W
 
 #define COLUMNS                                                                        \
   "log_id, partition, end_offset, record_count, is_held, more, topic, dropped_count, " \
-  "duplicate_count, append_status"
+  "duplicate_count, rejection"
 
 enum column {
   COLUMN_LOG_ID,
@@ -58,7 +58,7 @@ enum column {
   COLUMN_TOPIC,
   COLUMN_DROPPED_COUNT,
   COLUMN_DUPLICATE_COUNT,
-  COLUMN_APPEND_STATUS
+  COLUMN_REJECTION
 };
 
 static const struct db_statement statements[] = {
@@ -91,8 +91,8 @@ static const struct db_statement statements[] = {
 struct rejection {
   char topic[256];
   int32_t partition;
-  int32_t dropped_count;  /* because the topic was truncated or deleted */
-  char append_status[32]; /* if none were dropped: why they stay in the outbox */
+  int32_t dropped_count; /* because the topic was truncated or deleted */
+  char reason[512];      /* if none were dropped: why they stay in the outbox */
 };
 
 struct outbox {
@@ -241,13 +241,13 @@ void outbox_wake(struct outbox *outbox) {
 
 static void outbox_read_rejection(struct outbox *outbox, const PGresult *result, int row) {
   int32_t dropped_count = db_get_int4(result, row, COLUMN_DROPPED_COUNT);
-  bool has_status = !db_is_null(result, row, COLUMN_APPEND_STATUS);
-  if ((dropped_count == 0 && !has_status) || outbox->rejection_count == MAX_PARTITIONS) return;
+  bool is_rejected = !db_is_null(result, row, COLUMN_REJECTION);
+  if ((dropped_count == 0 && !is_rejected) || outbox->rejection_count == MAX_PARTITIONS) return;
   struct rejection *rejection = &outbox->rejections[outbox->rejection_count++];
   *rejection = (struct rejection){.partition = db_get_int4(result, row, COLUMN_PARTITION),
                                   .dropped_count = dropped_count};
-  snprintf(rejection->append_status, sizeof rejection->append_status, "%s",
-           PQgetvalue(result, row, COLUMN_APPEND_STATUS));
+  snprintf(rejection->reason, sizeof rejection->reason, "%s",
+           PQgetvalue(result, row, COLUMN_REJECTION));
   snprintf(rejection->topic, sizeof rejection->topic, "%s", PQgetvalue(result, row, COLUMN_TOPIC));
 }
 
@@ -346,8 +346,8 @@ static void outbox_report_drops(struct outbox *outbox) {
                    rejection->topic, "partition", partition, "records", number, NULL);
     } else {
       report_event(REPORT_ERROR, "append() rejected published records; they stay in the outbox",
-                   "topic", rejection->topic, "partition", partition, "status",
-                   rejection->append_status, NULL);
+                   "topic", rejection->topic, "partition", partition, "reason", rejection->reason,
+                   NULL);
     }
   }
 }

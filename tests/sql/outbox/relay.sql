@@ -68,11 +68,13 @@ SELECT is(check_outbox_delay()::text, '(0,f)', 'an_empty_table_has_no_delay');
 -- A status of append() other than "appended" and "stale".
 SELECT publish('t', 1, 1, 1) \g /dev/null
 UPDATE topic_definitions SET partition_count = 1 WHERE name = 't';
-SELECT is((SELECT format('%s %s', d.append_status, d.is_held) FROM relay_outbox_records() d), 'no_partition t',
+SELECT is((SELECT format('%s %s', d.rejection, d.is_held) FROM relay_outbox_records() d), 'append() returned status no_partition t',
           'records_that_append_rejects_are_held');
-SELECT is((SELECT format('%s %s', d.append_status, d.more) FROM relay_held_records(0, 0) d), 'no_partition f',
+SELECT is((SELECT format('%s %s', d.rejection, d.more) FROM relay_held_records(0, 0) d), 'append() returned status no_partition f',
           'rejected_records_stay_held');
-UPDATE topic_definitions SET partition_count = 2 WHERE name = 't';
+UPDATE topic_definitions SET partition_count = 2, is_importing = true WHERE name = 't';
+SELECT alike((SELECT d.rejection FROM relay_held_records(0, 0) d), 'topic "t" is read-only until%', 'the_relay_reports_the_message_of_a_rule');
+UPDATE topic_definitions SET is_importing = false WHERE name = 't';
 SELECT is((SELECT d.record_count FROM relay_held_records(0, 0) d), 1, 'held_records_are_relayed_once_append_accepts_them');
 SELECT set_config('pgcursus.busy_partition', partition_lock_key(t.log_id, 0)::text, true)
   FROM topic_definitions t WHERE t.name = 'u' \g /dev/null

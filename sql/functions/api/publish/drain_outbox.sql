@@ -36,9 +36,9 @@ BEGIN
         RAISE WARNING 'dropped % published records: topic "%" was truncated or deleted', _result.dropped_count, _result.topic;
       ELSIF _result.duplicate_count OPERATOR(pg_catalog.>) 0 THEN
         RAISE NOTICE 'dropped % published records with duplicate idempotency keys', _result.duplicate_count;
-      ELSIF _result.append_status IS NOT NULL THEN
-        RAISE WARNING 'published records for partition % of topic "%" remain in the outbox: append() returned status %',
-          _result.partition, _result.topic, _result.append_status;
+      ELSIF _result.rejection IS NOT NULL THEN
+        RAISE WARNING 'published records for partition % of topic "%" remain in the outbox: %',
+          _result.partition, _result.topic, _result.rejection;
       END IF;
     END LOOP;
     IF _held.is_held THEN

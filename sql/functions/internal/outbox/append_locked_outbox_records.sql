@@ -2,7 +2,7 @@
 --
 -- Arguments: _ids  the records. The caller has locked their partitions.
 -- Returns:   the number of records appended, which excludes those with a duplicate idempotency key.
--- Errors:    as fail_unexpected_status(); serialization_failure above READ COMMITTED if the relay has reached a record
+-- Errors:    as fail_append(); serialization_failure above READ COMMITTED if the relay has reached a record
 --            since the snapshot.
 -- Tables:    outbox_records (locked), and as claim_published_keys() and append_outbox_records().
 --
@@ -25,7 +25,7 @@ BEGIN
   PERFORM claim_published_keys(_ids);
   FOR _result IN SELECT * FROM append_outbox_records(_ids) LOOP
     IF _result.is_held THEN
-      PERFORM fail_unexpected_status(_result.log_id, _result.partition, _result.append_status);
+      PERFORM fail_append(_result.log_id, _result.partition, _result.rejection);
     ELSIF _result.dropped_count > 0 THEN
       RAISE WARNING 'dropped % published records: topic "%" was truncated or deleted', _result.dropped_count, _result.topic;
     END IF;

@@ -84,7 +84,7 @@ BEGIN
       ELSIF _result.status = 'stale_topic' THEN  -- the log no longer belongs to a topic
         _moved.dropped_count := _batch.record_count;
       ELSE
-        _moved.append_status := _result.status;
+        _moved.rejection := describe_rejection(_result);
         _is_held := true;
       END IF;
     END IF;

@@ -63,7 +63,7 @@ BEGIN
   RETURN QUERY
   SELECT _held.log_id, _held.partition, max(m.end_offset), coalesce(sum(m.record_count), 0)::int,
          coalesce(bool_or(m.is_held), _is_held), NOT coalesce(bool_or(m.is_held), _is_held), min(m.topic),
-         coalesce(sum(m.dropped_count), 0)::int, coalesce(sum(m.duplicate_count), 0)::int, max(m.append_status)
+         coalesce(sum(m.dropped_count), 0)::int, coalesce(sum(m.duplicate_count), 0)::int, max(m.rejection)
     FROM append_outbox_records(_ids) m;
   IF NOT _is_held THEN  -- the hold moves on to the next record, or ends
     _from.holds := merge_holds(array_remove(_from.holds, _held) || ARRAY(

@@ -109,7 +109,7 @@ BEGIN
           set_config('pgcursus.outbox_snapshot', CASE WHEN _may_advance AND NOT _more THEN _poll.seen::text ELSE '' END, false);
   FOR _result IN
     SELECT m.log_id, m.partition, max(m.end_offset), sum(m.record_count)::int, bool_or(m.is_held), _more,
-           min(m.topic), sum(m.dropped_count)::int, sum(m.duplicate_count)::int, max(m.append_status)
+           min(m.topic), sum(m.dropped_count)::int, sum(m.duplicate_count)::int, max(m.rejection)
       FROM append_outbox_records(_locked, _from.holds) m
      GROUP BY m.log_id, m.partition
   LOOP

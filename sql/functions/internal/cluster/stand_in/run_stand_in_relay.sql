@@ -60,9 +60,9 @@ BEGIN
                            THEN format('dropped %s published records: topic "%s" was truncated or deleted', r.dropped_count, r.topic)
                            WHEN r.duplicate_count > 0
                            THEN format('dropped %s published records with duplicate idempotency keys', r.duplicate_count)
-                           WHEN r.append_status IS NOT NULL
-                           THEN format('published records for partition %s of topic "%s" remain in the outbox: append() returned status %s',
-                                       r.partition, r.topic, r.append_status) END, '; ') AS warning
+                           WHEN r.rejection IS NOT NULL
+                           THEN format('published records for partition %s of topic "%s" remain in the outbox: %s',
+                                       r.partition, r.topic, r.rejection) END, '; ') AS warning
       INTO _result
       FROM unnest(_results) r;
     warning := _result.warning;

@@ -60,7 +60,7 @@ BEGIN
       _event_ids => keep_elements(_event_ids, _is_due), _payload_digests => keep_elements(_payload_digests, _is_due),
       _headers => keep_elements(_headers, _is_due));
     IF _result.status <> 'appended' THEN
-      PERFORM fail_unexpected_status(_log_id, _partition, _result.status);
+      PERFORM fail_append(_log_id, _partition, describe_rejection(_result));
     END IF;
   END IF;
   _result.last_offset := -1;

@@ -18,7 +18,7 @@ DECLARE
                                               _headers, NULL);
   _part    pg_catalog.record;
   _end     bigint;
-  _status  pgcursus_internal.append_status;
+  _reason  pg_catalog.text;
   _moved   bigint[];
   _parts   int[];
   _offsets bigint[];
@@ -37,9 +37,9 @@ BEGIN
     PERFORM lock_partition(_found.log_id, _part.partition);
     PERFORM check_snapshot(_found.log_id, _part.partition);
     PERFORM flush_outbox(_found.log_id, _part.partition, _part.ids[1]);
-    SELECT max(m.end_offset), max(m.append_status) INTO _end, _status FROM append_outbox_records(_part.ids) m;
-    IF _status IS NOT NULL THEN
-      PERFORM fail_unexpected_status(_found.log_id, _part.partition, _status);
+    SELECT max(m.end_offset), max(m.rejection) INTO _end, _reason FROM append_outbox_records(_part.ids) m;
+    IF _reason IS NOT NULL THEN
+      PERFORM fail_append(_found.log_id, _part.partition, _reason);
     ELSIF _end IS NULL THEN
       RAISE unique_violation;
     END IF;

@@ -48,7 +48,7 @@ BEGIN
       MESSAGE = format('topic "%s" was altered or appended to concurrently', _found.name),
       HINT = 'Retry the transaction.';
   ELSIF _result.status <> 'appended' THEN
-    PERFORM fail_unexpected_status(_found.log_id, _chosen, _result.status);
+    PERFORM fail_append(_found.log_id, _chosen, describe_rejection(_result));
   END IF;
   RETURN _result.base_offset;
 END

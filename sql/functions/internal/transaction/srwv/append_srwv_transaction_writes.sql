@@ -32,7 +32,7 @@ BEGIN
     IF _result.status IN ('too_few_replicas', 'standby_missing') THEN
       RAISE EXCEPTION USING ERRCODE = 'lock_not_available', MESSAGE = 'too few replicas are in sync';
     ELSIF _result.status <> 'appended' THEN
-      PERFORM fail_unexpected_status(_batch.log_id, _batch.partition, _result.status);
+      PERFORM fail_append(_batch.log_id, _batch.partition, describe_rejection(_result));
     END IF;
     log_id := _batch.log_id;
     partition := _batch.partition;
