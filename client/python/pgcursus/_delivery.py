@@ -111,7 +111,8 @@ class Settlement:
     delivery: Delivery
     outcome: Outcome
     due_at: float  # of the next try
-    is_uncommitted: bool = False  # the task has returned without committing its acknowledgement
+    pid: int | None = None  # of the process that has run the job, if that outlived it
+    is_uncommitted: bool = False  # the task has ended without committing its acknowledgement
 
 
 def must_run_alone(job: RunningJob, options: WorkerOptions) -> bool:

@@ -11,7 +11,9 @@ import re
 import select
 import signal
 import time
+import traceback
 from collections.abc import Iterator
+from types import FrameType
 from typing import Any
 
 from ._traceback import Frame, awaiting_frames
@@ -43,8 +45,11 @@ def dumping(coroutine: Any) -> Iterator[None]:
         yield
         return
 
-    def dump(*_: object) -> None:
-        frames = [*reversed(awaiting_frames(coroutine)), Frame(RUNNER_FILE, 0, "")]
+    def dump(_number: int, interrupted: FrameType | None) -> None:
+        if coroutine.cr_running:  # it blocks the loop
+            frames = [Frame.of(frame, line) for frame, line in traceback.walk_stack(interrupted)]
+        else:
+            frames = [*reversed(awaiting_frames(coroutine)), Frame(RUNNER_FILE, 0, "")]
         lines = [f'  File "{frame.file}", line {frame.line} in {frame.function}\n' for frame in frames]
         with contextlib.suppress(OSError):
             os.write(pipe, (HEADING + "".join(lines)).encode("ascii", errors="backslashreplace"))

@@ -109,6 +109,13 @@ class Supervisor:
         delivery.lease.is_lost = True
         delivery.lease.ends_at = min(delivery.lease.ends_at, time.monotonic() + margin)
 
+    def end_open_transaction(self, settlement: Settlement) -> None:
+        """Lets the job's process exit after its other jobs, which closes the connection that locks the job."""
+        for slot in self.slots:
+            if slot.process.pid == settlement.pid and slot.state is SlotState.READY:
+                log.warning("%s has left a transaction open, so its process is replaced", settlement.delivery.job)
+                slot.drain()
+
     def reap_orphans(self) -> None:
         """As the first process of a container, the worker inherits the processes that killed tasks have started."""
         known = {self.watchdog.process.pid, *(slot.process.pid for slot in self.slots)}
@@ -356,10 +363,10 @@ class Supervisor:
 
     def _end_offered(self, slot: Slot, delivery: Delivery, outcome: Outcome) -> None:
         del slot.deliveries[delivery.job.receipt]
-        self._end(delivery, outcome)
+        self._end(delivery, outcome, slot.process.pid)
 
-    def _end(self, delivery: Delivery, outcome: Outcome) -> None:
-        self.ended.append(Settlement(delivery, outcome, due_at=time.monotonic()))
+    def _end(self, delivery: Delivery, outcome: Outcome, pid: int | None = None) -> None:
+        self.ended.append(Settlement(delivery, outcome, due_at=time.monotonic(), pid=pid))
 
 
 def has_room(slot: Slot, delivery: Delivery) -> bool:

@@ -348,7 +348,10 @@ class Worker:
             if action is not Action.NONE:
                 await self._db.query(delivery.queue._settle(delivery.job, settlement.outcome), lock_timeout_ms)
         except psycopg.Error as error:
-            log.warning("could not %s %s: %s", action.value, delivery.job, error)
+            log.warning("could not %s %s: %s", action.value, delivery.job, error.diag.message_primary or error)
+            if delivery.is_acknowledged and isinstance(error, LockNotAvailable):
+                settlement.is_uncommitted = True
+                self._supervisor.end_open_transaction(settlement)
             has_lease = time.monotonic() < delivery.lease.ends_at
             if has_lease and not isinstance(error, ObjectNotInPrerequisiteState):
                 settlement.due_at = time.monotonic() + SETTLE_RETRY_SECONDS

@@ -164,6 +164,7 @@ def test_an_error_shows_the_line_of_the_task_and_the_log_says_what_became_of_the
         app.enqueue("wait_briefly_in_decorator", name="a"): 'await wait_for_async("continue")',
         app.enqueue("swallow_cancellation_briefly", name="a"): "await asyncio.sleep(3600)",
         app.enqueue("block_loop_briefly", name="a"): "time.sleep(3600)",
+        app.enqueue("block_loop_in_decorator", name="a"): "time.sleep(3600)",
         app.enqueue("abandon_thread_briefly", name="a"): "asyncio.to_thread(block, name)",
         app.enqueue("segfault"): "ctypes.string_at(0)",
         app.enqueue("fail", how="error"): "in fail\n",

@@ -310,9 +310,15 @@ def test_an_acknowledgement_without_a_commit_is_a_failed_attempt(app, closes):
     app.start("--lease=3600")
     app.wait_for_log("returned without committing")
     app.wait_for(app.enqueue("note", name="other"), "completed")
-    app.touch("continue")
     app.wait_for(job, "dead")
     assert "returned without committing" in app.status(job, "error")
+
+
+def test_a_task_that_fails_and_leaves_its_acknowledgement_open_is_retried(app):
+    job = app.enqueue("forget_commit", closes=False, error="before the commit")
+    app.start("--lease=3600")
+    app.wait_for(job, "dead")
+    assert "ValueError: before the commit" in app.status(job, "error")
 
 
 def test_a_task_may_continue_after_its_acknowledgement(app):

@@ -181,13 +181,15 @@ def roll_back(name):
 
 
 @main.task(name="forget_commit")
-def forget_commit(closes):
+def forget_commit(closes, error=None):
     db = psycopg.connect(os.environ["DATABASE_URL"])
     pgcursus.current_job().acknowledge(db)
     if closes:
         db.close()
     else:
-        threading.Thread(target=lambda: (wait_for("continue"), db.close())).start()
+        atexit.register(db.close)
+    if error:
+        raise ValueError(error)
 
 
 @main.task(name="until_attempt")
@@ -387,6 +389,7 @@ def segfault():
 
 main.task(name="abandon_thread_briefly", timeout=1, max_attempts=1)(abandon_thread.function)
 main.task(name="wait_briefly_in_decorator", timeout=0.5, max_attempts=1)(lambda name: wait.function(name))
+main.task(name="block_loop_in_decorator", timeout=1, max_attempts=1)(lambda name: block_loop.function(name))
 main.task(name="block_once", max_attempts=1)(block.function)
 main.task(name="hold_interpreter_lock_briefly", timeout=1, max_attempts=1)(hold_interpreter_lock.function)
 
