@@ -13,7 +13,7 @@
 --   address      client address; NULL for a Unix-domain socket
 --   state        as in pg_stat_activity, for example idle in transaction
 --   since        start of its transaction
---   waiting      number of sessions blocked on the lock; brokers poll for the lock and are not counted
+--   waiting      number of sessions blocked on the lock; a broker that polls for it is not counted
 --   query        its most recent statement
 --   group        the group for which it consumes the partition; NULL for a writer
 CREATE OR REPLACE VIEW pgcursus.partition_holders WITH (security_barrier) AS

@@ -1,10 +1,10 @@
 /* The append path: group commit over a small number of PostgreSQL connections.
  *
  * A partition has one queue for the appends that wait for standbys and one for those that do not.
- * They never share a connection, so a missing standby blocks only the former. Items queue while a
- * connection's transaction is in flight and are then sent together as one batch in one transaction.
- * Plain items of one partition are merged into one row. Success is reported only after PostgreSQL
- * has committed.
+ * They share neither a home connection nor a transaction, so a missing standby blocks only the
+ * former. Items queue while a connection's transaction is in flight and are then sent together as
+ * one batch in one transaction. Plain items of one partition are merged into one row. Success is
+ * reported only after PostgreSQL has committed.
  *
  * A queue has a home connection, but moves to another to share a commit, to bypass large items, or
  * to wait for a lock (docs/internals/architecture.md#append-connections). It has one holder at a

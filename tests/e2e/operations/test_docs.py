@@ -155,14 +155,14 @@ def test_the_clients_in_the_readme_s_compose_block_publish_and_stream(start_brok
 
 def test_the_sql_example_of_the_readme_publishes_only_if_it_commits(start_broker, database):
     example = "\n".join(indented("README.md", "Records and jobs in your transactions"))
-    transaction = re.search(r"(?s)BEGIN;.*COMMIT;", example)[0]
+    setup, transaction = re.match(r"(?s)(.*)(BEGIN;.*COMMIT;)", example).groups()
     start_broker(database)
-    sql(database, "CREATE TABLE orders (id int, customer text); SELECT pgcursus.create_topic('orders', 1)")
+    sql(database, setup)
     sql(database, transaction.replace("COMMIT", "ROLLBACK"))
     sql(database, transaction)
-    records = "SELECT key_text, payload_text FROM pgcursus.records WHERE topic = 'orders'"
+    records = "SELECT key_text, payload_text FROM pgcursus.records WHERE topic = 'sales'"
     assert wait_until(lambda: sql(database, records), what="the relay") == [["carol", '{"id": 7}']]
-    assert sql(database, "SELECT * FROM orders") == [["7", "carol"]]
+    assert sql(database, "SELECT * FROM sales") == [["7", "carol"]]
 
 
 def test_the_event_stream_examples_work(checkout):
