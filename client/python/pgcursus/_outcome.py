@@ -84,4 +84,4 @@ def original_error(error: BaseException) -> BaseException:
 def first_error(error: BaseException) -> BaseException:
     """Unwraps the ExceptionGroups of TaskGroups."""
     member = first_member(error)
-    return error if member is None else first_error(member)
+    return original_error(error) if member is None else first_error(member)

@@ -158,6 +158,7 @@ def test_every_failure_is_recorded_and_the_worker_continues(app):
         app.enqueue("fail", how="crash"): (3, "the process ended with exit code -9"),
         app.enqueue("fail", how="permanent"): (1, "no such address"),
         app.enqueue("fail", how="frozen"): (1, "UnknownAddress: no such address"),
+        app.enqueue("frozen_in_group"): (1, "UnknownAddress: no such address"),
         app.enqueue("note", nmae="a"): (3, "unexpected keyword argument 'nmae'"),
         app.enqueue("unknown"): (3, 'has no task "unknown"'),
         app.enqueue(None): (1, "the record has no event type"),

@@ -322,6 +322,13 @@ async def postpone_in_group():
         raise pgcursus.Postpone(3600)
 
 
+@main.task(name="frozen_in_group")
+async def frozen_in_group():
+    async with asyncio.TaskGroup():
+        with contextlib.contextmanager(lambda: (yield))():
+            raise UnknownAddress("no such address")
+
+
 @main.task(name="close_loop")
 def close_loop():
     asyncio.get_event_loop().close()

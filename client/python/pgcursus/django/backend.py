@@ -16,7 +16,7 @@ from django.utils.module_loading import import_string
 
 from .._declaration import Schedule
 from .._job import PermanentError, Postpone, RunningJob, current_job
-from .._outcome import first_error
+from .._outcome import first_error, original_error
 from .._queue import Queue
 from .._task import Policy, Task, finish_call, finish_call_now
 from .._traceback import describe
@@ -201,6 +201,7 @@ def _finish(result: Any, value: Any, error: BaseException | None) -> None:
         return
     status = base.TaskResultStatus.SUCCESSFUL if error is None else base.TaskResultStatus.FAILED
     if error is not None:
+        error = original_error(error)
         path = f"{type(error).__module__}.{type(error).__qualname__}"
         result.errors.append(base.TaskError(exception_class_path=path, traceback=describe(error)))
     for name, field in {"status": status, "finished_at": timezone.now(), "_return_value": value}.items():
