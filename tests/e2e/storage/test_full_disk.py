@@ -49,6 +49,12 @@ def small_database(primary, scratch):
             subprocess.run(["umount", "--lazy", directory], check=True)
 
 
+def fill_with_other_data(disk):
+    """Writes until that fails, because PostgreSQL changes the free space meanwhile."""
+    with pytest.raises(OSError, match="No space left on device"):
+        (disk / "other data").write_bytes(bytes(shutil.disk_usage(disk).total))
+
+
 def publish(client, topic, size):
     """Publishes two records of this size. Returns False if the disk is full."""
     try:
@@ -176,7 +182,7 @@ def test_removing_an_old_topic_frees_a_full_disk(primary, small_database, scratc
     with Installation(small_database, primary.clock) as site:
         grow_old(site, removed_share)
         site.run("CHECKPOINT")
-        (disk / "other data").write_bytes(bytes(shutil.disk_usage(disk).free))
+        fill_with_other_data(disk)
 
         def has_room():
             with contextlib.suppress(psycopg.errors.DiskFull):
@@ -205,7 +211,7 @@ def test_moves_that_fail_leave_room_for_a_truncation(primary, small_database, sc
             site.publish("large", 48)
             site.run("SELECT rotate_storage_table(0, true)")
         site.run("CHECKPOINT")
-        (disk / "other data").write_bytes(bytes(shutil.disk_usage(disk).free))
+        fill_with_other_data(disk)
 
         def wait_for(condition, what):
             def step():
