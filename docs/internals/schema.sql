@@ -2080,8 +2080,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_55 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_55)
+  version_56 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_56)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2363,6 +2363,8 @@ CREATE TABLE storage_tables (
   move_failures integer NOT NULL DEFAULT 0,
   -- Progress: the file to which page refers.
   page_filenode oid,
+  -- Progress: the start of the server that has that file.
+  page_server_started_at timestamp with time zone,
   CONSTRAINT storage_tables_pkey PRIMARY KEY (table_number),
   CONSTRAINT storage_tables_lifetime_check CHECK (lifetime = ANY (ARRAY['permanent'::text, 'expiring'::text])),
   CONSTRAINT storage_tables_state_check CHECK (state = ANY (ARRAY['empty'::text, 'newest'::text, 'closed'::text, 'moving'::text, 'expired'::text, 'released'::text])),

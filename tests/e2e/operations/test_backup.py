@@ -7,7 +7,7 @@ import pytest
 
 import disposable
 import populated
-from harness import SLOWNESS, Load, sql, wait_until
+from harness import ROOT, SLOWNESS, Load, migrate, sql, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -83,3 +83,39 @@ def test_clients_resume_on_a_backup_taken_under_load(start_cluster, start_broker
                 if acked_partition == partition and offset < len(there)
             }
     populated.resume_clients(broker)
+
+
+def test_a_scan_starts_again_in_a_restored_table_that_has_its_old_file_number(make_cluster, database, scratch):
+    """New clusters assign the same file numbers when they restore the same schema."""
+
+    def restore_on_new_cluster(source):
+        target = make_cluster(is_new=True).create_database()
+        run("pg_dump", "-Fc", "-f", scratch / "scan.dump", source)
+        run("pg_restore", "--no-owner", "--no-privileges", "-d", target, scratch / "scan.dump")
+        migrate(target)
+        return target
+
+    newest = "FROM pgcursus_internal.storage_tables s WHERE s.state = 'newest'"
+    release_step = f"SELECT pgcursus_internal.release_storage_table(s) {newest}"
+    producers = "SELECT producer_id FROM pgcursus_internal.producer_states"
+    first = restore_on_new_cluster(database)
+    [[table]] = sql(first, f"SELECT pgcursus_internal.storage_table(s.table_number) {newest}")
+    # Each row has a page of its own, so the producer's is beyond the first step. The restore packs them densely.
+    sql(
+        first,
+        f"""\\i {ROOT}/tests/sql/helpers.sql
+            SELECT pgcursus.create_topic('t', 1);
+            ALTER TABLE {table} SET (fillfactor = 10);
+            SELECT pg_temp.append('t', ARRAY[repeat('a', 500)]) FROM generate_series(1, 300);
+            SELECT pg_temp.append('t', ARRAY[repeat('a', 500)], _producer => 'p', _epoch => 0, _first => 1);
+            ALTER TABLE {table} RESET (fillfactor);
+            UPDATE partition_states SET earliest_offset = 301, end_offset = 301;
+            {release_step}""",
+    )
+    assert sql(first, producers) == []
+
+    second = restore_on_new_cluster(first)
+    file_number = f"SELECT pg_relation_filenode('{table}')"
+    assert sql(second, file_number) == sql(first, file_number)
+    sql(second, release_step)
+    assert sql(second, producers) == [["p"]]

@@ -12,9 +12,11 @@ LANGUAGE sql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   UPDATE storage_tables s
-     SET (state, step, step_began_at, due_at, log_id, partition, next_offset, page, page_filenode) =
+     SET (state, step, step_began_at, due_at, log_id, partition, next_offset) =
          (_storage.state, _storage.step, _storage.step_began_at, _storage.due_at, _storage.log_id, _storage.partition,
-          _storage.next_offset, _storage.page, _storage.page_filenode),
+          _storage.next_offset),
+         (page, page_filenode, page_server_started_at) =
+         (_storage.page, _storage.page_filenode, _storage.page_server_started_at),
          (has_retained_rows, has_removed_rows, clean_at, fingerprint, partial_fingerprint, needed_since) =
          (_storage.has_retained_rows, _storage.has_removed_rows, _storage.clean_at, _storage.fingerprint,
           _storage.partial_fingerprint, _storage.needed_since),

@@ -6,6 +6,7 @@
 -- Tables:    the storage table (locked).
 --
 -- A restore from a dump, VACUUM FULL and CLUSTER put the rows on other pages of a new file. The scan then starts again.
+-- It also does on another server or after a restart, because new clusters give a restored table the same file number.
 CREATE OR REPLACE FUNCTION pgcursus_internal.resume_page_scan(_storage pgcursus_internal.storage_tables)
 RETURNS pgcursus_internal.storage_tables
 LANGUAGE plpgsql VOLATILE
@@ -16,8 +17,10 @@ DECLARE
 BEGIN
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that a regclass is quoted
   EXECUTE format('LOCK TABLE ONLY %s IN ACCESS SHARE MODE', _table);
-  IF _storage.page_filenode IS DISTINCT FROM pg_relation_filenode(_table) THEN
+  IF _storage.page_filenode IS DISTINCT FROM pg_relation_filenode(_table)
+     OR _storage.page_server_started_at IS DISTINCT FROM pg_postmaster_start_time() THEN
     _storage.page_filenode := pg_relation_filenode(_table);
+    _storage.page_server_started_at := pg_postmaster_start_time();
     _storage.page := 0;
   END IF;
   RETURN _storage;
