@@ -1,5 +1,7 @@
 """Run by test_frameworks.py, in a copy of examples/django."""
 
+import contextlib
+import dataclasses
 import sys
 
 import pytest
@@ -36,6 +38,17 @@ def fragile(text="default"):
         raise OSError
 
 
+@dataclasses.dataclass(frozen=True)
+class UnknownAddress(Exception):
+    address: str
+
+
+@task
+def undeliverable():
+    with contextlib.contextmanager(lambda: (yield))():  # assigns the traceback since Python 3.11
+        raise UnknownAddress("ann")
+
+
 @pytest.fixture(autouse=True)
 def no_calls():
     calls.clear()
@@ -55,6 +68,19 @@ def test_a_task_gets_its_arguments_and_context_and_sends_signals(run_jobs):
     run_jobs()
     assert calls == [(result.id, attempt, (1, [2, 3]), {"to": "ann"}) for attempt in (1, 2)]
     assert events == [("READY", []), ("RUNNING", []), ("FAILED", [OSError]), ("RUNNING", []), ("SUCCESSFUL", [])]
+
+
+def test_a_result_names_an_exception_that_is_a_frozen_dataclass(run_jobs):
+    errors = []
+
+    def receive(task_result, **_):
+        errors.extend(error.exception_class for error in task_result.errors)
+
+    signals.task_finished.connect(receive)
+    undeliverable.enqueue()
+    with pytest.raises((UnknownAddress, dataclasses.FrozenInstanceError)):
+        run_jobs()
+    assert errors == [UnknownAddress]
 
 
 def test_a_rollback_removes_the_job(run_jobs):
