@@ -362,6 +362,8 @@ def resume_clients(broker):
 
 # ---- the dump ------------------------------------------------------------------------------------
 
+RELEASE_DUMPS = sorted(ROOT.glob("tests/vectors/schema-*.sql.xz"))
+
 
 def read_dump(path=ROOT / "tests/vectors/schema-0.1.0.sql.xz"):
     """Returns a release's dump, by default the first, as a script for psql that also runs on a server without lz4."""

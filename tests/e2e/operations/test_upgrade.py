@@ -30,8 +30,6 @@ from proxy import Proxy
 
 pytestmark = pytest.mark.slow
 
-RELEASE_DUMPS = sorted(ROOT.glob("tests/vectors/schema-*.sql.xz"))
-
 NO_SESSIONS = """RETURNS TABLE (pid int, incarnation text, activity text, application_name text, wait_event_type text)
                  LANGUAGE plpgsql AS 'BEGIN END'"""
 
@@ -351,7 +349,7 @@ def restore(cluster, dump):
     return database
 
 
-@pytest.mark.parametrize("dump", RELEASE_DUMPS, ids=lambda dump: dump.name)
+@pytest.mark.parametrize("dump", populated.RELEASE_DUMPS, ids=lambda dump: dump.name)
 def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster, dump):
     database = restore(cluster, dump)
     columns = populated.public_columns(database)
@@ -428,7 +426,7 @@ GRANT_HELPERS = r"""
 """
 
 
-@pytest.mark.parametrize("dump", RELEASE_DUMPS, ids=lambda dump: dump.name)
+@pytest.mark.parametrize("dump", populated.RELEASE_DUMPS, ids=lambda dump: dump.name)
 def test_an_upgrade_keeps_the_grants_and_views_on_the_functions_that_read(make_cluster, dump):
     database = restore(make_cluster(), dump)
     sql(
