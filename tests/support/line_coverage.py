@@ -8,7 +8,6 @@ import collections
 import json
 import os
 import pathlib
-import re
 import subprocess
 import sys
 import tempfile
@@ -44,6 +43,16 @@ SELECT key, lineno FROM own, plpgsql_profiler_function_tb(oid::regprocedure) WHE
 SELECT key FROM functions WHERE language = 'sql' AND pg_stat_get_function_calls(oid) > 0;
 SELECT FROM profiled, plpgsql_profiler_reset(funcoid);
 """
+# The profiler cannot compile a polymorphic function, so a copy for varchar takes its place, and has the same key.
+# That type does not clash with the overloads for text.
+COPY_POLYMORPHIC = r"""
+CREATE TEMPORARY TABLE polymorphic AS
+SELECT oid FROM functions
+ WHERE language = 'plpgsql' AND pg_get_function_arguments(oid) ~ '\many(element|compatible|array)';
+SELECT regexp_replace(regexp_replace(pg_get_functiondef(oid), '\many(element|compatible)\M', 'varchar', 'g'),
+                      '\many(compatible)?array\M', 'varchar[]', 'g')
+  FROM polymorphic \gexec
+"""
 # Blocks are not counted, nor is the implicit RETURN at the end of a function, which has no line.
 DEFINED = """
 SELECT json_agg(d)
@@ -51,7 +60,8 @@ SELECT json_agg(d)
                CASE language WHEN 'plpgsql' THEN
                  (SELECT json_agg(DISTINCT lineno) FROM plpgsql_profiler_function_statements_tb(oid::regprocedure)
                    WHERE lineno > 0 AND stmtname <> 'statement block') END AS lines
-          FROM functions) d;
+          FROM functions
+         WHERE oid NOT IN (TABLE polymorphic)) d;
 """
 
 
@@ -117,15 +127,13 @@ def report_c():
 
 def defined_functions():
     """Installs the schema in a new cluster, and returns its functions with the lines on which statements start."""
-    # The profiler cannot compile a polymorphic function. varchar does not clash with the overloads for text.
-    schema = re.sub(r"\bany(element|compatible)\b", "varchar", (BUILD / "pgcursus.sql").read_text())
-    schema = re.sub(r"\bany(compatible)?array\b", "varchar[]", schema)
+    schema = (BUILD / "pgcursus.sql").read_text()
     tool = ROOT / "tools" / "private-postgres"
     with tempfile.TemporaryDirectory(prefix="pgcursus-coverage-") as directory:
         try:
             output_of(tool, "start", directory)
             query(directory, "pgcursus", f"BEGIN; {schema} COMMIT;")
-            return json.loads(query(directory, "pgcursus", PROLOGUE + DEFINED))
+            return json.loads(query(directory, "pgcursus", PROLOGUE + COPY_POLYMORPHIC + DEFINED))
         finally:
             output_of(tool, "stop", directory, "--mode", "immediate")
 
