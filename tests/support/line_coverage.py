@@ -43,15 +43,15 @@ SELECT key, lineno FROM own, plpgsql_profiler_function_tb(oid::regprocedure) WHE
 SELECT key FROM functions WHERE language = 'sql' AND pg_stat_get_function_calls(oid) > 0;
 SELECT FROM profiled, plpgsql_profiler_reset(funcoid);
 """
-# The profiler cannot compile a polymorphic function, so a copy for varchar takes its place, and has the same key.
-# That type does not clash with the overloads for text.
+# The profiler cannot compile a polymorphic function, so a copy with fixed types takes its place, and has the same key.
+# varchar does not clash with the overloads for text.
 COPY_POLYMORPHIC = r"""
 CREATE TEMPORARY TABLE polymorphic AS
-SELECT oid FROM functions
- WHERE language = 'plpgsql' AND pg_get_function_arguments(oid) ~ '\many(element|compatible|array)';
-SELECT regexp_replace(regexp_replace(pg_get_functiondef(oid), '\many(element|compatible)\M', 'varchar', 'g'),
-                      '\many(compatible)?array\M', 'varchar[]', 'g')
-  FROM polymorphic \gexec
+SELECT oid FROM functions WHERE language = 'plpgsql' AND pg_get_function_arguments(oid) ~ ' any[a-z]+';
+SELECT replace(with_arrays, 'anymultirange', 'int8multirange')
+  FROM polymorphic,
+       regexp_replace(pg_get_functiondef(oid), '\many(element|compatible)\M', 'varchar', 'g') AS with_elements,
+       regexp_replace(with_elements, '\many(compatible)?array\M', 'varchar[]', 'g') AS with_arrays \gexec
 """
 # Blocks are not counted, nor is the implicit RETURN at the end of a function, which has no line.
 DEFINED = """
