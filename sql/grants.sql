@@ -381,9 +381,18 @@ WITH administrative (names) AS (VALUES ('
                             AND s.classid = 'pg_namespace'::regclass AND s.dbid <> d.oid))
    ORDER BY p.priority, k.prefix
    LIMIT 1
-), listed AS (
+), named AS (
   SELECT w.role, w.privilege, w.kind, n.name
     FROM wanted w, unnest(regexp_split_to_array(btrim(w.names, E' \n'), E'[, \n]+')) AS n (name)
+), listed AS (
+  TABLE named
+   UNION ALL
+  -- If an application's view calls an old signature, a migration keeps it under a name such as records_0_3. It calls its
+  -- successor, and gets the same privileges.
+  SELECT n.role, n.privilege, n.kind, 'pgcursus.' || p.proname
+    FROM pg_proc p
+    JOIN named n ON n.kind = 'FUNCTION' AND n.name = 'pgcursus.' || substring(p.proname FROM '^(.+)_[0-9]+_[0-9]+$')
+   WHERE p.pronamespace = 'pgcursus'::regnamespace
 ), objects AS (
   SELECT o.kind, format('%I.%I', n.nspname, o.name) AS name, o.identity, o.acl, n.nspowner AS owner,
          o.kind = 'TYPE' OR n.nspname = 'pgcursus_internal'

@@ -414,6 +414,14 @@ def test_an_upgrade_rewrites_no_records_and_frees_those_that_had_moved(start_bro
     assert records <= {tuple(row) for row in sql(database, others)}
 
 
+VIEW_ON_FUNCTIONS = """
+    SELECT pgcursus.create_topic('own', 1);
+    UPDATE pgcursus_internal.topic_definitions SET event_sourcing = true WHERE name = 'own';
+    SELECT pgcursus.append_stream('own', 'k'::text, 1, 'e', 'v'::text);
+    CREATE VIEW public.own_view AS
+    SELECT r.payload_text, s.event_type FROM pgcursus.records('own') r, pgcursus.read_stream('own', 'k') s
+"""
+
 # As docs/operations/authorization.md describes for a role that is a member of none of ours.
 GRANT_HELPERS = r"""
     GRANT USAGE ON SCHEMA pgcursus_internal TO analyst;
@@ -429,14 +437,10 @@ GRANT_HELPERS = r"""
 @pytest.mark.parametrize("dump", populated.RELEASE_DUMPS, ids=lambda dump: dump.name)
 def test_an_upgrade_keeps_the_grants_and_views_on_the_functions_that_read(make_cluster, dump):
     database = restore(make_cluster(), dump)
+    sql(database, VIEW_ON_FUNCTIONS)
     sql(
         database,
-        """SELECT pgcursus.create_topic('own', 1);
-           UPDATE pgcursus_internal.topic_definitions SET event_sourcing = true WHERE name = 'own';
-           SELECT pgcursus.append_stream('own', 'k'::text, 1, 'e', 'v'::text);
-           CREATE VIEW public.own_view AS
-           SELECT r.payload_text, s.event_type FROM pgcursus.records('own') r, pgcursus.read_stream('own', 'k') s;
-           CREATE ROLE analyst; GRANT USAGE ON SCHEMA pgcursus TO analyst; GRANT SELECT ON public.own_view TO analyst;
+        """CREATE ROLE analyst; GRANT USAGE ON SCHEMA pgcursus TO analyst; GRANT SELECT ON public.own_view TO analyst;
            GRANT EXECUTE ON FUNCTION pgcursus.records, pgcursus.read_stream TO analyst""",
     )
     if "0.1.0" not in dump.name:  # since then, the functions call their helpers with the rights of their caller
@@ -445,6 +449,28 @@ def test_an_upgrade_keeps_the_grants_and_views_on_the_functions_that_read(make_c
     assert status == 0, output
     assert sql(database, "SET ROLE analyst; TABLE public.own_view") == [["v", "e"]]
     assert len(sql(database, "SET ROLE analyst; SELECT * FROM pgcursus.records('own', key => 'k', last => 1)")) == 1
+
+
+@pytest.mark.parametrize("options", [[], ["--no-owner", "--no-privileges"]], ids=["complete", "without privileges"])
+@pytest.mark.parametrize("release", ["0.1.0", "0.3.0"])
+def test_a_view_on_an_old_signature_is_readable_after_a_restore(make_cluster, release, options):
+    original = restore(make_cluster(), ROOT / f"tests/vectors/schema-{release}.sql.xz")
+    sql(original, VIEW_ON_FUNCTIONS)
+    assert migrate(BROKER, original)[0] == 0
+
+    sql(original, "CREATE DATABASE staging TEMPLATE template0")
+    copy = dsn_with(original, dbname="staging")
+    dump = subprocess.run(["pg_dump", "-Fc", original], check=True, capture_output=True).stdout
+    subprocess.run(["pg_restore", "--single-transaction", *options, "-d", copy], input=dump, check=True)
+    status, output = migrate(BROKER, copy)
+    assert status == 0, output
+
+    reader = "pgcursus_staging_reader"  # beside the original, the copy has its own roles
+    sql(copy, f"GRANT SELECT ON public.own_view TO {reader}")
+    assert sql(copy, f"SET ROLE {reader}; TABLE public.own_view") == [["v", "e"]]
+    grantees = """SELECT DISTINCT a.grantee::regrole FROM pg_proc p, aclexplode(p.proacl) a
+                   WHERE p.proname ~ '^(records|read_stream)_0_' AND a.grantee <> p.proowner"""
+    assert sql(copy, grantees) == [[reader]]
 
 
 def test_an_upgrade_keeps_the_grant_on_an_administrative_function_usable(make_cluster):
