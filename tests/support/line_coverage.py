@@ -8,6 +8,7 @@ import collections
 import json
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import tempfile
@@ -145,7 +146,8 @@ def report_sql():
     plpgsql_rows, sql_rows, unexecuted, uncalled = [], [], [], []
     for path in sorted((ROOT / "sql" / "functions").rglob("*.sql")):
         text, name = path.read_text(), path.relative_to(ROOT)
-        function = next(f for f in functions if f" {f['name']}(" in text and f["body"] in text)
+        defined = re.search(r"(?m)^CREATE OR REPLACE \w+ ([\w.]+)\(", text)[1]
+        function = next(f for f in functions if f["name"] == defined and f["body"] in text)
         folder = "/".join(name.parts[:3])
         if function["language"] == "sql":
             sql_rows.append((folder, int(function["key"] in executed), 1))
