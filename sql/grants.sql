@@ -387,12 +387,11 @@ WITH administrative (names) AS (VALUES ('
 ), listed AS (
   TABLE named
    UNION ALL
-  -- If an application's view calls an old signature, a migration keeps it under a name such as records_0_3. It calls its
-  -- successor, and gets the same privileges.
-  SELECT n.role, n.privilege, n.kind, 'pgcursus.' || p.proname
-    FROM pg_proc p
-    JOIN named n ON n.kind = 'FUNCTION' AND n.name = 'pgcursus.' || substring(p.proname FROM '^(.+)_[0-9]+_[0-9]+$')
-   WHERE p.pronamespace = 'pgcursus'::regnamespace
+  -- A migration keeps an old signature only if an application's view calls it. It gets the privileges of its successor.
+  SELECT n.role, n.privilege, n.kind, 'pgcursus.' || k.name
+    FROM (VALUES ('records_0_1', 'records'), ('records_0_3', 'records'), ('read_stream_0_3', 'read_stream')) AS k (name, successor)
+    JOIN named n ON n.kind = 'FUNCTION' AND n.name = 'pgcursus.' || k.successor
+   WHERE EXISTS (SELECT FROM pg_proc p JOIN schemas s ON s.oid = p.pronamespace WHERE s.nspname = 'pgcursus' AND p.proname = k.name)
 ), objects AS (
   SELECT o.kind, format('%I.%I', n.nspname, o.name) AS name, o.identity, o.acl, n.nspowner AS owner,
          o.kind = 'TYPE' OR n.nspname = 'pgcursus_internal'

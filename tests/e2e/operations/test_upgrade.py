@@ -462,6 +462,7 @@ def test_a_view_on_an_old_signature_is_readable_after_a_restore(make_cluster, re
     copy = dsn_with(original, dbname="staging")
     dump = subprocess.run(["pg_dump", "-Fc", original], check=True, capture_output=True).stdout
     subprocess.run(["pg_restore", "--single-transaction", *options, "-d", copy], input=dump, check=True)
+    sql(copy, "CREATE FUNCTION pgcursus.records_2026_12() RETURNS int RETURN 1")  # only its name is similar
     status, output = migrate(BROKER, copy)
     assert status == 0, output
 
@@ -471,6 +472,7 @@ def test_a_view_on_an_old_signature_is_readable_after_a_restore(make_cluster, re
     grantees = """SELECT DISTINCT a.grantee::regrole FROM pg_proc p, aclexplode(p.proacl) a
                    WHERE p.proname ~ '^(records|read_stream)_0_' AND a.grantee <> p.proowner"""
     assert sql(copy, grantees) == [[reader]]
+    assert sql(copy, f"SELECT has_function_privilege('{reader}', 'pgcursus.records_2026_12()', 'EXECUTE')") == [["f"]]
 
 
 def test_an_upgrade_keeps_the_grant_on_an_administrative_function_usable(make_cluster):
