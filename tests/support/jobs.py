@@ -6,6 +6,7 @@ import math
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -176,6 +177,17 @@ class PytestFile(Job):
 
     def pytest_configure(self):
         del os.environ["PYTEST_DISABLE_PLUGIN_AUTOLOAD"]  # some tests run pytest on the examples
+
+    def pytest_sessionstart(self, session):
+        """A timeout fails the running test, because pytest discards the traceback, output and logs of an interrupted one."""
+
+        def time_out(*_):
+            signal.signal(signal.SIGALRM, interrupt)
+            signal.alarm(60)  # in case the cleanup hangs too
+            session.shouldfail = f"{self.name} timed out after {self.timeout} s"
+            pytest.fail(session.shouldfail)
+
+        interrupt = signal.signal(signal.SIGALRM, time_out)
 
     def pytest_deselected(self):
         self.has_left_out_tests = True
