@@ -16,6 +16,7 @@ from combined_tiering import TIERED, Replayer
 from combined_workloads import Unavailable, Workload, partitions_of, value_of
 
 LOGGER = logging.getLogger("kafka")
+LOGGER.setLevel(logging.DEBUG)
 # Quick reconnects and retries keep the recovery from a fault short.
 COMMON = {
     "socket.timeout.ms": 4000,
@@ -260,7 +261,8 @@ class KafkaReplayer(Kafka, Replayer):
         self.attempts = 0
         settings = {"group.id": self.name, "isolation.level": self.isolation, "auto.offset.reset": "error"}
         small = {"queued.min.messages": 500, "queued.max.messages.kbytes": 500, "max.partition.fetch.bytes": 50000}
-        return kafka.Consumer(self.configuration(CONSUMER, settings, small))
+        traced = {"debug": "topic"}  # logs each change of the fetch position with its reason
+        return kafka.Consumer(self.configuration(CONSUMER, settings, small, traced))
 
     def restart(self):
         super().restart()
