@@ -51,4 +51,4 @@ def read_state(connection):
 # Brokers write these without a request.
 BACKGROUND_TABLES = """audit_events broker_registrations housekeeping_progress retention_schedule log_segments
     storage_tables cleaner_states compaction_queue kv_cleaner_states high_watermarks outbox_progress offset_trim_progress
-    transaction_cleanup""".split()
+    transaction_cleanup delivery_progress""".split()
