@@ -8,7 +8,12 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.store_queue_position(_position pgcu
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _now CONSTANT timestamptz := clock_timestamp();
 BEGIN
+  IF _position.moved_at > _now THEN
+    _position := after_clock_step(_position);
+  END IF;
   IF pg_column_size(_position) > 1000 THEN
     _position.leased_offsets := limit_ranges(_position.leased_offsets, 128);
     _position.prefetched_offsets := limit_ranges(_position.prefetched_offsets, 16);
@@ -16,7 +21,7 @@ BEGIN
     _position.backoff_ends := limit_ranges(_position.backoff_ends, 16);
   END IF;
   _position.version := _position.version + 1;
-  _position.moved_at := clock_timestamp();
+  _position.moved_at := _now;
   WITH replaced AS (
     DELETE FROM queue_positions q
      WHERE q.log_id = _position.log_id AND q.partition = _position.partition AND q.group_id = _position.group_id

@@ -4,7 +4,7 @@
 -- Returns:   one row, or none if the partition does not exist. reason is the first of these that applies:
 --              start         the queue has no position;
 --              redeliveries  a returned job may be available;
---              expiries      a lease may have expired;
+--              expiries      a lease may have expired, or the clock was set back;
 --              changes       there are other rows in queue_changes;
 --              jobs          there are prefetched or new jobs, or the position needs other work;
 --              one_job       there is only one new job.
@@ -21,7 +21,8 @@ AS $$
          coalesce(
            CASE WHEN q.version IS NULL THEN 'start'::pgcursus_internal.work_reason
                 WHEN NOT isempty(q.returned_offsets) OR lower(q.backoff_ends) <= _now THEN 'redeliveries'
-                WHEN q.next_expiry <= _now THEN 'expiries'
+                -- Another worker may have stored the position since _now.
+                WHEN q.next_expiry <= _now OR q.moved_at > clock_timestamp() THEN 'expiries'
                 WHEN cardinality((q.changes_horizon).open_xids) > 0
                   OR EXISTS (SELECT FROM pgcursus_internal.recent_changes(_group_id, _log_id, _partition, q.changes_horizon))
                 THEN pgcursus_internal.reason_of_changes(_group_id, _log_id, _partition, q.changes_horizon, _now)

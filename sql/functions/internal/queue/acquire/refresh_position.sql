@@ -11,6 +11,9 @@ RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
+  IF _position.moved_at > clock_timestamp() THEN
+    _position := after_clock_step(_position);
+  END IF;
   IF _position.next_expiry <= clock_timestamp() OR _position.tighten_after <= 0 THEN
     _position := apply_queue_changes(check_leases(_position), _is_ordered);
   ELSIF _work.reason NOT IN ('jobs', 'one_job') THEN

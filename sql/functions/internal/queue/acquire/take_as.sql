@@ -41,7 +41,7 @@ BEGIN
      CROSS JOIN queue_policy(take_as."group") p
       LEFT JOIN LATERAL (SELECT q.partition, q.prefetched_offsets, q.next_expiry, q.changes_horizon,
                                 least(q.window_until, q.next_expiry, lower(q.backoff_ends)) > _now
-                                  AND isempty(q.returned_offsets) AS has_window
+                                  AND isempty(q.returned_offsets) AND q.moved_at <= clock_timestamp() AS has_window
                            FROM queue_positions q
                           WHERE q.log_id = t.log_id AND q.group_id = g.group_id AND q.window_until > _now - interval '1 second'
                           ORDER BY q.window_until DESC

@@ -19,8 +19,8 @@ DECLARE
   _expired   bigint[];  -- first_offset of each row
   _returned  record;
 BEGIN
-  -- tighten_at is at most a minute ahead, unless the clock was set back.
-  IF _position.tighten_after <= 0 OR _position.tighten_at NOT BETWEEN _now AND _now + interval '1 minute' THEN
+  _position.moved_at := _now;  -- store_queue_position() notices if the clock is set back from here on
+  IF _position.tighten_after <= 0 OR _position.tighten_at < _now THEN
     _tightened := tighten_bounds(_position, _now);
     _position := _tightened.new_position;
     _expired := _tightened.expired;
