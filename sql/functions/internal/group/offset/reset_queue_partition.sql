@@ -5,7 +5,7 @@
 --            queue_changes, job_outcomes (written), group_definitions (read).
 --
 -- Unsettled redriven jobs become dead letters again, because the log may no longer have them. Cancelled jobs stay
--- cancelled, unless the state is deleted. Dead and discarded jobs from _offset on return to the queue. The caller holds
+-- cancelled, unless the state is deleted. All other jobs from _offset on return to the queue. The caller holds
 -- lock_group().
 CREATE OR REPLACE FUNCTION pgcursus_internal.reset_queue_partition(_group_id bigint, _log_id bigint, _partition int, _offset bigint)
 RETURNS void
@@ -61,7 +61,7 @@ BEGIN
      WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.record_offset IS NOT NULL;
   ELSE
     UPDATE job_outcomes o SET outcome = 'rewound'
-     WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.outcome IN ('dead', 'discarded')
+     WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.outcome IN ('dead', 'discarded', 'redriven')
        AND o.record_offset >= (SELECT greatest(_offset, p.earliest_offset)
                                  FROM partition_states p
                                 WHERE p.log_id = _log_id AND p.partition = _partition);
