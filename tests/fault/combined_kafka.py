@@ -261,13 +261,20 @@ class KafkaReplayer(Kafka, Replayer):
         self.attempts = 0
         settings = {"group.id": self.name, "isolation.level": self.isolation, "auto.offset.reset": "error"}
         small = {"queued.min.messages": 500, "queued.max.messages.kbytes": 500, "max.partition.fetch.bytes": 50000}
-        traced = {"debug": "topic"}  # logs each change of the fetch position with its reason
-        return kafka.Consumer(self.configuration(CONSUMER, settings, small, traced))
+        return kafka.Consumer(self.configuration(CONSUMER, settings, small))
 
     def restart(self):
+        """Asks for the log start offset itself, instead of assigning OFFSET_BEGINNING.
+
+        If that answer arrives after the next assign(), librdkafka 2.16 fetches the partition although it is no longer
+        assigned. When it is assigned again, those records can be delivered, and then again from the start."""
         super().restart()
         self.position = 0
-        self.connection.assign([kafka.TopicPartition(*self.partition, kafka.OFFSET_BEGINNING)])
+        try:
+            start, _ = self.connection.get_watermark_offsets(kafka.TopicPartition(*self.partition), HANG_SECONDS)
+        except kafka.KafkaException as error:
+            raise Unavailable(error) from error
+        self.connection.assign([kafka.TopicPartition(*self.partition, start)])
 
     def read(self, replay):
         messages = self.connection.consume(200, 0.3)
