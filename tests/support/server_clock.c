@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
@@ -36,4 +37,13 @@ time_t time(time_t *result) {
   time_t now = now_us() / 1000000;
   if (result) *result = now;
   return now;
+}
+
+/* PostgreSQL keeps a timer that it expects to expire in time for the next timeout. The kernel's
+ * timers do not follow the shift, so after a step back and forward, that can be hours away. An
+ * early signal only makes PostgreSQL set the timer again. */
+int setitimer(int which, const struct itimerval *restrict timer, struct itimerval *restrict old) {
+  struct itimerval limited = *timer;
+  if (limited.it_value.tv_sec > 60) limited.it_value.tv_sec = 60;
+  return (int)syscall(SYS_setitimer, which, &limited, old);
 }
