@@ -77,6 +77,8 @@ def test_a_window_does_not_keep_workers_from_other_partitions(clock, worker):
     assert list(take(worker)) == ["backlog"]
     worker.execute("SELECT release(%s::text)", [receipt])
     clock.advance(-HOUR)
-    taken = take(worker, lease="1 day")
-    clock.advance(1)  # that call may have opened a new window
-    assert "released" in taken | take(worker, lease="1 day")
+    taken = {}
+    for _ in range(50):  # while both partitions are due for a check of their leases, each call chooses one at random
+        taken |= take(worker, lease="1 day")
+        clock.advance(1)  # that call may have opened a new window
+    assert "released" in taken
