@@ -16,20 +16,24 @@ static void parked_query(struct parked *parked) {
   parked->query(request);
 }
 
-static void parked_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
-  struct parked *parked = timer->data;
-  (void)loop;
-  (void)events;
-  assert(!parked->is_querying);
-  parked_query(parked);
-}
-
 static void parked_on_cancel(struct request *request) {
   struct parked *parked = request->state;
   parked->is_cancelled = true;
   if (parked->is_querying) return;
   parked_end(parked);
   parked->cancel(request);
+}
+
+static void parked_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct parked *parked = timer->data;
+  (void)loop;
+  (void)events;
+  assert(!parked->is_querying);
+  if (parked->is_cancelled) {
+    parked_on_cancel(parked->request);
+  } else {
+    parked_query(parked);
+  }
 }
 
 void parked_begin(struct parked *parked) {
@@ -44,14 +48,9 @@ void parked_begin(struct parked *parked) {
 void parked_wait(struct parked *parked, int64_t wait_ms) {
   assert(parked->is_querying);
   parked->is_querying = false;
-  if (parked->is_cancelled) {
-    parked_end(parked);
-    parked->cancel(parked->request);
-    return;
-  }
-  /* If a notification has already arrived, the query is still started from the timer, because the
-   * response must not be sent before this function returns. */
-  ev_timer_set(&parked->timer, parked->is_notified ? 0. : (double)wait_ms / 1e3, 0.);
+  /* Events during the query are left to the timer, because the request must outlive this call. */
+  bool is_due = parked->is_notified || parked->is_cancelled;
+  ev_timer_set(&parked->timer, is_due ? 0. : (double)wait_ms / 1e3, 0.);
   ev_timer_start(parked->request->front_end->services.loop, &parked->timer);
 }
 
@@ -64,7 +63,7 @@ void parked_end(struct parked *parked) {
 
 void parked_wake(struct parked *parked) {
   parked->is_notified = true;
-  if (!parked->is_querying) parked_query(parked);
+  if (!parked->is_querying && !parked->is_cancelled) parked_query(parked);
 }
 
 void parked_on_notification(void *front_end, const char *group) {

@@ -32,10 +32,11 @@ struct parked {
  * point to this struct. */
 void parked_begin(struct parked *parked);
 
-/* Waits for a notification, or at most `wait_ms`, before the next query. */
+/* Waits for a notification, or at most `wait_ms`, before the next query. The request does not end
+ * before this returns, even if it has been cancelled. */
 void parked_wait(struct parked *parked, int64_t wait_ms);
 
-/* Repeats the query now. */
+/* Repeats the query now, unless the request has been cancelled. */
 void parked_wake(struct parked *parked);
 
 /* Ends the wait. Must be called before responding. */

@@ -3,6 +3,8 @@
 import contextlib
 import json
 import select
+import socket
+import struct
 
 import pytest
 
@@ -10,7 +12,7 @@ import kafka_wire
 import srwv_wire
 from crs2client import BrokerError
 from group_member import age_member, configure_group, set_generous_timeouts
-from harness import wait_until
+from harness import SqlSession, metric_of, sql, wait_until
 from kafka_wire import MINUTES
 
 PARTITIONS = {0, 1, 2, 3}
@@ -229,6 +231,34 @@ def test_a_member_that_times_out_is_replaced_and_fenced(join, broker, second_bro
     settle(second)
     assert not first.commit()
     join(broker, second)
+
+
+@pytest.mark.parametrize("is_reset", [False, True], ids=["closed", "reset"])
+@pytest.mark.parametrize("join", [KafkaClassic, SrwvClassic], indirect=True)
+def test_a_follower_disconnects_during_the_query_that_tells_it_to_wait(join, broker, second_broker, is_reset):
+    """A use of the cancelled request after its response shows only under AddressSanitizer."""
+    leader = join(broker)
+    follower = type(leader)(second_broker, leader.group, leader.topic, "follower")
+    follower.poll()
+    wait_until(lambda: leader.poll() or leader.pending, what="the leader's JoinGroup")
+    joined = follower.finish()
+    follower.id, follower.epoch, follower.pending = joined["member_id"], joined["generation_id"], None
+
+    def begin_sync():
+        return follower.begin_sync({}, group_id=follower.group, member_id=follower.id, generation_id=follower.epoch)
+
+    queries = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND query ~ 'classic_group_sync'"
+    with SqlSession(broker.dsn) as blocker:
+        blocker.run(f"BEGIN; SELECT pgcursus_internal.lock_group('{leader.group}')")
+        begin_sync()
+        wait_until(lambda: sql(broker.dsn, f"{queries} AND wait_event_type = 'Lock'"), what="the follower's query")
+        follower.client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", is_reset, 0))
+        follower.client.close()
+        metric_of(second_broker, "pgcursus_connections")  # the broker sees the disconnect before this request
+
+    with contextlib.closing(follower.connect(second_broker)) as follower.client:
+        follower.pending = begin_sync()
+        settle(leader, follower)
 
 
 @pytest.mark.slow
