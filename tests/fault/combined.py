@@ -638,6 +638,8 @@ def main():
         print(f"not ok - {problem if isinstance(problem, Violation) else repr(problem)}")
         if not isinstance(problem, Violation):
             print(traceback.format_exc())
+        for fault in run.cluster.broker_faults():  # a client may have noticed a crash first
+            print(fault)
         if run.round:
             run.round.save(folder / "history.jsonl")
         print(f"seed {options.seed}; the history, the logs and the databases are in {folder}")

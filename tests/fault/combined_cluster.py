@@ -147,6 +147,11 @@ class Cluster:
         for broker in self.brokers:
             broker.check()
 
+    def broker_faults(self):
+        """The crashes and sanitizer reports of the current brokers, except those that were killed."""
+        brokers = [broker for broker in self.brokers if broker and broker.process.returncode != -signal.SIGKILL]
+        return [fault for broker in brokers if (fault := broker.faults())]
+
     # ---- PostgreSQL
 
     def admin_dsn(self):
