@@ -16,6 +16,7 @@ class Proxy:
         self.losses = set()  # one event per connection; once set, responses are dropped
         self.triggered = threading.Event()
         self.round_trips = 0  # within transactions
+        self.before_request = lambda: None  # delays each piece of data for PostgreSQL until it returns
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -73,7 +74,9 @@ class Proxy:
                     self.trigger, self.is_mute = None, True
                     lost.set()
                     self.triggered.set()
-                if not watched:
+                if watched:
+                    self.before_request()
+                else:
                     self.round_trips += data.count(READY_IN_TRANSACTION)
                 if watched or not lost.is_set():
                     target.sendall(data)

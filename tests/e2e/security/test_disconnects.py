@@ -1,0 +1,80 @@
+"""Runs every request of rights_cases.py while its client disconnects during each of its queries in turn.
+
+The broker must then stop cleanly, which it does only if every request has ended. A use of freed memory shows under
+AddressSanitizer.
+"""
+
+import contextlib
+import http.client
+import itertools
+import socket
+import struct
+import threading
+from unittest import mock
+
+import psycopg
+import pytest
+
+import crs2client
+from credentials import credential
+from deployment import port_of_dsn
+from harness import dsn_with
+from proxy import Proxy
+from rights_cases import CASES
+from rights_clients import PASSWORD, send
+from rights_world import Administrator, World
+
+SETTINGS = dict(enable_sasl=True, group_initial_rebalance_delay_ms=0, consumer_heartbeat_check_ms=600000)
+DISCONNECTED = (EOFError, ConnectionError, crs2client.Closed, http.client.IncompleteRead)
+
+
+@contextlib.contextmanager
+def disconnect_before(proxy, query_number, is_reset):
+    """Ends the input of the block's connections at that query, and holds the query until the block has closed them."""
+    connections, queries, has_closed = [], itertools.count(), threading.Event()
+    create_connection = socket.create_connection
+
+    def connect(*arguments, **options):
+        connection = create_connection(*arguments, **options)
+        if threading.current_thread() is threading.main_thread():  # the other threads are the proxy's
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", is_reset, 0))
+            connections.append(connection)
+        return connection
+
+    def before_request():
+        if connections and next(queries) == query_number:
+            with contextlib.suppress(OSError):
+                connections[-1].shutdown(socket.SHUT_RD)
+            has_closed.wait()
+
+    with mock.patch("socket.create_connection", connect), mock.patch.object(proxy, "before_request", before_request):
+        try:
+            yield
+        finally:
+            has_closed.set()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_reset", [False, True], ids=["closed", "reset"])
+@pytest.mark.parametrize("protocol", sorted({case.protocol for case in CASES} - {"status"}))
+def test_a_request_ends_cleanly_whenever_its_client_disconnects(database, start_broker, protocol, is_reset):
+    with psycopg.connect(database, autocommit=True) as connection:
+        connection.execute("SELECT pgcursus.set_user('root', '{*}', %s, NULL)", [credential(PASSWORD)])
+    cases = [case for case in CASES if case.protocol == protocol]
+    disconnects, numbers = 0, itertools.count()
+    with Proxy(lambda: socket.create_connection(("127.0.0.1", port_of_dsn(database)))) as proxy:
+        broker = start_broker(dsn_with(database, host="127.0.0.1", port=proxy.port), **SETTINGS)
+        with Administrator(broker) as root:
+            for case in cases:
+                for query_number in itertools.count():
+                    world = World(next(numbers))  # an abandoned request may have made its change
+                    world.root = root
+                    fields, _ = world.render(case.fields), world.render(list(case.uses))
+                    print(case.name, query_number)  # identifies the request if the broker crashes
+                    with contextlib.suppress(*DISCONNECTED), disconnect_before(proxy, query_number, is_reset):
+                        if "closed" not in send(broker, "root", protocol, case.name, fields).errors:
+                            break
+                    broker.check()
+                    disconnects += 1
+        broker.stop()
+    assert disconnects > len(cases) / 2
