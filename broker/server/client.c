@@ -381,7 +381,8 @@ void client_add_push(struct client *client, struct client_push *push) {
 
 void client_remove_push(struct client *client, struct client_push *push) {
   DL_DELETE(client->pushes, push);
-  if (!client->is_processing) client_process(client);
+  /* The client may have become idle. A timer resumes it, since its input can end other pushes. */
+  if (!client->is_processing) client_throttle(client, 0.);
 }
 
 void client_take_over(struct request *request, struct client_push *push, int64_t write_timeout_ms) {

@@ -97,7 +97,7 @@ bool client_session_has_expired(const struct client *client);
 const char *client_peer(const struct client *client);
 
 /* These add and remove a push, which runs concurrently with requests. A client with a push is never
- * idle. */
+ * idle. Neither starts a request or frees the client before it returns. */
 void client_add_push(struct client *client, struct client_push *push);
 void client_remove_push(struct client *client, struct client_push *push);
 

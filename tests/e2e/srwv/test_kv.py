@@ -6,7 +6,7 @@ import uuid
 
 import pytest
 
-from harness import SqlSession, sql, wait_until
+from harness import SqlSession, metric_of, sql, wait_until
 from srwv_wire import Client
 
 
@@ -110,6 +110,43 @@ def test_a_watch_ends_on_unsubscribe_or_bucket_deletion(first, second, make_buck
 
     wait_until(has_ended, what="the end of the watches")
     assert first.error_code("kv_get", bucket=bucket, key="k") == 120
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("buffered", ["unsubscribe", "invalid frame"])
+def test_watches_end_for_lack_of_access_while_input_waits_for_their_output(start_broker, database, buffered):
+    """The input ends other watches of the connection. A use of their memory shows under AddressSanitizer."""
+    users = [dict(principal="ann", password="a long enough password", permissions=["topic.read"])]
+    broker = start_broker(database, enable_sasl=True, sasl_users=users)
+    sql(database, "SELECT pgcursus.create_bucket('b')")
+    with Client(broker.listen) as watcher, Client(broker.listen) as reader:
+        for client in watcher, reader:
+            client.call("authenticate", principal="ann", token=users[0]["password"])
+        watches = [uuid.UUID(watcher.call("kv_watch", bucket="b")["watch_id"]).bytes_le.hex() for _ in range(40)]
+        sql(database, "SELECT pgcursus.kv_put('b', 'k', repeat('x', 900000))")
+        wait_until(lambda: metric_of(broker, "pgcursus_request_memory_bytes") > 20_000_000, what="unsent changes")
+        sql(database, "SELECT pgcursus.add_acl_entry('topic', '_kv_b', 'User:ann', 'read', 'deny')")
+        wait_until(lambda: reader.error_code("kv_get", bucket="b", key="k"), what="the ACL entry")
+        if buffered == "unsubscribe":
+            for request in [watcher.begin("unsubscribe", subscription_id=watch) for watch in watches]:
+                watcher.finish(request)
+        else:
+            watcher.socket.sendall(b"\x7f" * 12)
+            with pytest.raises(EOFError):
+                while watcher.push():
+                    pass
+    broker.stop()
+
+
+@pytest.mark.slow
+def test_a_connection_becomes_idle_when_its_last_watch_ends(start_broker, database):
+    broker = start_broker(database, client_idle_timeout_ms=3000)
+    sql(database, "SELECT pgcursus.create_bucket('b')")
+    with Client(broker.listen) as watcher:
+        watcher.call("kv_watch", bucket="b")
+        sql(database, "SELECT pgcursus.drop_bucket('b')")
+        with pytest.raises(EOFError):
+            watcher.push()
 
 
 def test_an_expired_key_is_deleted_and_watchers_are_notified(broker, first, make_bucket):
