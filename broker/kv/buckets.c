@@ -2,6 +2,7 @@
 
 #include <ev.h>
 
+#include "base/clock.h"
 #include "log/notify.h"
 #include "server/rows.h"
 
@@ -111,7 +112,12 @@ static void on_long_put(struct request *request, const struct control_result *re
   enum bucket_change_status status =
       bucket_change_status_of_label(db_get_bytes(rows, 0, CHANGE_STATUS));
   size_t max_value_bytes = (size_t)db_get_int4(rows, 0, CHANGE_MAX_VALUE_BYTES);
-  if (status == CHANGE_BUSY) {
+  if (status == CHANGE_BUSY && clock_monotonic_us() >= request->deadline_us) {
+    const struct control_result failure = {
+        .status = CONTROL_TIMED_OUT, .code = "the request timed out", .detail = ""};
+    change->on_done(change, &failure);
+  } else if (status == CHANGE_BUSY) {
+    ev_timer_set(&put->timer, BUSY_PAUSE_SECONDS, 0.);
     ev_timer_start(request->front_end->services.loop, &put->timer);
   } else if (bucket_change_check(change, status, max_value_bytes)) {
     change->revision = db_get_int8(rows, 0, CHANGE_FIRST_REVISION);
@@ -143,7 +149,7 @@ void buckets_change(struct request *request, struct bucket_change *change) {
   }
   struct long_put *put = arena_allocate_zeroed(&request->arena, sizeof *put);
   put->change = change;
-  ev_timer_init(&put->timer, send_long_put, BUSY_PAUSE_SECONDS, 0.);
+  ev_timer_init(&put->timer, send_long_put, 0., 0.);
   put->timer.data = request;
   request->state = put;
   send_long_put(request->front_end->services.loop, &put->timer, 0);

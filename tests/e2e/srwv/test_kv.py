@@ -1,5 +1,6 @@
 """Key-value buckets through two brokers and SQL."""
 
+import json
 import threading
 import time
 import uuid
@@ -7,7 +8,7 @@ import uuid
 import pytest
 
 from harness import SqlSession, metric_of, sql, wait_until
-from srwv_wire import Client
+from srwv_wire import Client, Rejected
 
 
 @pytest.fixture
@@ -208,3 +209,18 @@ def test_slow_listings_of_a_bucket_use_one_database_connection(broker, first, ma
             assert int(*observer.run(busy)) <= 1
             time.sleep(0.02)
     assert [first.finish(request)["keys"] for request in requests] == [[]] * 6
+
+
+@pytest.mark.slow
+def test_a_long_put_to_a_locked_bucket_pauses_between_attempts_until_its_deadline(start_broker, database):
+    broker = start_broker(database, client_request_timeout_ms=3000)
+    sql(database, "SELECT pgcursus.create_bucket('b'); CREATE SEQUENCE public.attempts")
+    sql(database, "GRANT USAGE ON public.attempts TO PUBLIC")
+    [[text]] = sql(database, "SELECT to_json(pg_get_functiondef('pgcursus_internal.change_bucket'::regproc))")
+    with Client(broker.listen) as client, SqlSession(database) as holder:
+        holder.run("BEGIN; SELECT pgcursus.kv_put('b', 'k', 'v')")
+        sql(database, json.loads(text).replace("\nBEGIN\n", "\nBEGIN\nPERFORM nextval('public.attempts');\n", 1))
+        with pytest.raises(Rejected):
+            client.call("kv_put", bucket="b", key="k", value=bytes(200_000))
+    [[attempts]] = sql(database, "SELECT last_value FROM public.attempts WHERE is_called")
+    assert int(attempts) <= 16
