@@ -331,7 +331,8 @@ void status_check_users(struct status *status) {
 }
 
 bool status_is_idle(const struct status *status) {
-  return status->http == NULL || http_is_idle(status->http);
+  return (status->http == NULL || http_is_idle(status->http)) &&
+         (status->exporter == NULL || http_is_idle(status->exporter));
 }
 
 void status_set_connections_max(struct status *status, unsigned maximum) {

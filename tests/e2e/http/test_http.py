@@ -1,5 +1,6 @@
 """The health and metrics endpoints."""
 
+import base64
 import contextlib
 import http.client
 import json
@@ -8,6 +9,7 @@ import socket
 
 import pytest
 
+from credentials import credential
 from crs2client import BrokerError
 from harness import ROOT, SLOWNESS, free_port, metric_of, sql, wait_until
 
@@ -160,3 +162,16 @@ def test_the_exporter_can_use_a_separate_port(http_request, start_broker, databa
     for address in (broker.http, f"127.0.0.1:{port}"):
         assert b"pgcursus_connections 0" in http_request("/metrics", address=address)[1]
     assert http_request("/live", address=f"127.0.0.1:{port}")[0] == 404
+
+
+@pytest.mark.slow
+def test_a_stopping_broker_finishes_a_scrape_of_the_separate_port(http_request, start_broker, database):
+    sql(database, f"SELECT pgcursus.set_user('ann', '{{*}}', '{credential('secret', iterations=1_000_000)}', NULL)")
+    port = free_port()
+    settings = dict(exporter_port=port, enable_sasl=True, require_metrics_auth=True, drain_timeout_ms=3600000)
+    broker = start_broker(database, **settings)
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30 * SLOWNESS)) as scrape:
+        scrape.request("GET", "/metrics", headers={"Authorization": b"Basic " + base64.b64encode(b"ann:secret")})
+        assert http_request("/metrics", address=f"127.0.0.1:{port}")[0] == 401  # so the scrape has been received
+        broker.stop()
+        assert scrape.getresponse().status == 200
