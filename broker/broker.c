@@ -705,8 +705,10 @@ static void on_drain_tick(struct ev_loop *loop, ev_timer *timer, int events) {
                  audit_drain();
   if (!is_done && !overdue) return;
   broker->is_drained = is_done;
-  if (overdue)
+  if (!is_done) {
+    audit_drain(); /* logs the events that have only been counted */
     report_event(REPORT_WARN, "drain timeout expired with requests still in progress", NULL);
+  }
   ev_timer_stop(loop, timer);
   ev_break(loop, EVBREAK_ALL);
 }
@@ -723,11 +725,12 @@ void broker_drain(struct broker_process *broker) {
   ev_timer_start(broker->parts.loop, &broker->drain_timer);
 }
 
-/* After an incomplete drain, a request may still wait for its timer, so the result is only logged.
- */
+bool broker_is_drained(const struct broker_process *broker) {
+  return broker->is_drained;
+}
+
 static void check_reservations(const struct broker_process *broker) {
   bool are_returned = reservations_check_returned();
-  if (!are_returned && !broker->is_drained) return;
   assert(are_returned);
   assert(broker->memory.used == 0);
   assert(broker->memory.accounts == 0); /* one for each client connection */
@@ -749,15 +752,14 @@ void broker_close(struct broker_process *broker) {
   if (broker->epoch_cache.loop) table_cache_stop(&broker->epoch_cache);
   broker_limits_stop(&broker->limits);
   if (broker->configured_groups) configured_groups_stop(broker->configured_groups);
-  /* First, because a large result may start a job of another pool for an HTTP request. */
+  /* First, because a large result may start a job of another pool. */
   standbys_stop(broker->parts.standbys);
   if (broker->database.bulk_workers) worker_pool_stop(broker->database.bulk_workers);
   remote_storage_stop(broker->parts.remote);
   oauth_stop(broker->parts.oauth);
   if (broker->login_workers) worker_pool_stop(broker->login_workers);
-  /* These are freed later, because a request that fails below may need a job for its response. */
-  if (broker->parts.schema_workers) worker_pool_drain(broker->parts.schema_workers);
-  if (broker->parts.workers) worker_pool_drain(broker->parts.workers);
+  if (broker->parts.schema_workers) worker_pool_stop(broker->parts.schema_workers);
+  if (broker->parts.workers) worker_pool_stop(broker->parts.workers);
   /* Connecting threads read data owned by the components below. */
   if (broker->database.connect_workers) worker_pool_stop(broker->database.connect_workers);
   if (broker->parts.append) append_close(broker->parts.append);
@@ -775,7 +777,6 @@ void broker_close(struct broker_process *broker) {
   if (broker->connectors) connector_runner_close(broker->connectors);
   if (broker->parts.heartbeats) heartbeats_close(broker->parts.heartbeats);
   if (broker->parts.control) control_close(broker->parts.control);
-  if (broker->parts.append) append_free(broker->parts.append);
   broker_limits_release(&broker->limits);
   audit_close();
   bucket_watch_close(broker->parts.bucket_watch);
@@ -797,8 +798,6 @@ void broker_close(struct broker_process *broker) {
   tail_cache_free(broker->parts.cache);
   front_ends_close(&broker->front_ends);
   remote_storage_free(broker->parts.remote);
-  if (broker->parts.schema_workers) worker_pool_stop(broker->parts.schema_workers);
-  if (broker->parts.workers) worker_pool_stop(broker->parts.workers);
   check_reservations(broker);
   endpoints_free(&broker->endpoints);
   config_free(broker->parts.config);

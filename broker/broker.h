@@ -25,13 +25,16 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config)
  * loop. */
 void broker_drain(struct broker_process *broker);
 
+/* Whether all requests have finished within the drain timeout. */
+bool broker_is_drained(const struct broker_process *broker);
+
 /* Whether the broker has stopped by itself, and must be started again. */
 bool broker_needs_restart(const struct broker_process *broker);
 
 /* Reloads the configuration. */
 void broker_reload(struct broker_process *broker);
 
-/* Closes and frees everything. The event loop must have stopped. */
+/* Closes and frees everything. The event loop must have stopped after a complete drain. */
 void broker_close(struct broker_process *broker);
 
 #endif

@@ -62,6 +62,11 @@ static bool prepare_schema(const struct config *config) {
   return false;
 }
 
+static void report_stopped(void) {
+  report_write_repeats(true);
+  report_event(REPORT_INFO, "stopped", NULL);
+}
+
 static int run(struct config *config) {
   signal(SIGTERM, on_early_stop);
   signal(SIGINT, on_early_stop);
@@ -95,10 +100,15 @@ static int run(struct config *config) {
   signal(SIGTERM, SIG_IGN);
   signal(SIGINT, SIG_IGN);
   int status = broker_needs_restart(broker) ? EXIT_FAILURE : EXIT_SUCCESS;
+  if (!broker_is_drained(broker)) {
+    /* Unfinished requests and their threads may use any component or library, so nothing can be
+     * freed, not even by exit handlers. All state is in PostgreSQL. */
+    report_stopped();
+    _exit(status);
+  }
   broker_close(broker);
   ev_loop_destroy(loop);
-  report_write_repeats(true);
-  report_event(REPORT_INFO, "stopped", NULL);
+  report_stopped();
   return status;
 }
 

@@ -1,7 +1,7 @@
 /* A queue of waiting jobs and a queue of finished jobs, protected by one mutex.
  *
  * Only the event loop thread submits jobs and calls `done`. Only worker threads call `run`, except
- * for jobs that are submitted during shutdown. The mutex is never held during either
+ * for jobs that a `done` submits during shutdown. The mutex is never held during either
  * callback. */
 #include "base/worker.h"
 
@@ -22,7 +22,6 @@ struct job_queue {
 struct worker_pool {
   struct ev_loop *loop;
   ev_async wake;
-  bool is_drained;
   pthread_mutex_t lock; /* protects all fields below */
   pthread_cond_t work;
   struct job_queue waiting, finished;
@@ -138,19 +137,13 @@ struct worker_pool *worker_pool_start(struct ev_loop *loop, unsigned threads) {
 }
 
 void worker_pool_submit(struct worker_pool *pool, struct worker_job *job) {
-  if (pool->is_drained) {
-    job->run(job);
-    job->done(job);
-    return;
-  }
   pthread_mutex_lock(&pool->lock);
   queue_push(&pool->waiting, job);
   pthread_cond_signal(&pool->work);
   pthread_mutex_unlock(&pool->lock);
 }
 
-void worker_pool_drain(struct worker_pool *pool) {
-  if (pool->is_drained) return;
+void worker_pool_stop(struct worker_pool *pool) {
   pool_join_threads(pool);
   /* The threads are gone, so jobs submitted from here on run inline. */
   pool_report_finished(pool);
@@ -159,11 +152,6 @@ void worker_pool_drain(struct worker_pool *pool) {
     job->run(job);
     job->done(job);
   }
-  pool->is_drained = true;
-}
-
-void worker_pool_stop(struct worker_pool *pool) {
-  worker_pool_drain(pool);
   ev_ref(pool->loop);
   ev_async_stop(pool->loop, &pool->wake);
   pthread_cond_destroy(&pool->work);

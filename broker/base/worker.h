@@ -35,11 +35,7 @@ bool worker_is_current_thread(void);
 /* True once the pool is stopping; blocked jobs should then abort. Thread-safe. */
 bool worker_pool_is_stopping(const struct worker_pool *pool);
 
-/* Waits for all queued jobs, calls their remaining `done` callbacks and ends the threads. From then
- * on, worker_pool_submit() calls `run` and `done` before it returns. */
-void worker_pool_drain(struct worker_pool *pool);
-
-/* Drains the pool and frees it. */
+/* Waits for all queued jobs, calls their remaining `done` callbacks and frees the pool. */
 void worker_pool_stop(struct worker_pool *pool);
 
 #endif

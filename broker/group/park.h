@@ -16,7 +16,8 @@ struct request;
 struct parked {
   struct request *request;
   struct slice group;
-  /* Queries the group's state, then responds or calls parked_wait(). */
+  /* Queries the group's state, then responds or calls parked_wait(). It must not respond before it
+   * returns. */
   void (*query)(struct request *request);
   /* Responds immediately, on shutdown or client disconnect. */
   void (*cancel)(struct request *request);

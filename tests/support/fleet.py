@@ -21,6 +21,13 @@ GENEROUS_TIMEOUTS = dict(
 )
 
 
+def check_drained(broker):
+    """After its drain timeout a broker exits without a check for leaks, which would hide a request that never ends."""
+    log = broker.log_text()
+    if "drain timeout expired" in log and "--drain-timeout-ms" not in broker.process.args:
+        raise harness.BrokerFault(f"the broker stopped with unfinished requests:\n{log[-3000:]}")
+
+
 class Fleet:
     """Starts brokers, and checks that they exit cleanly when it stops them. `defaults` are settings for all of them."""
 
@@ -42,6 +49,7 @@ class Fleet:
             try:
                 if broker.process.returncode != -signal.SIGKILL:
                     broker.stop()
+                    check_drained(broker)
             except harness.BrokerFault as fault:
                 faults.append(str(fault))
             finally:

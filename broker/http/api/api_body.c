@@ -39,8 +39,6 @@ static void on_parsed(struct worker_job *job) {
   if (!call->route->decode) buffer_release(&call->exchange->body);
   if (call->body_problem) {
     api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_body", "%s", call->body_problem);
-  } else if (worker_pool_is_stopping(call->request.front_end->services.workers)) {
-    api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "The broker is stopping.");
   } else {
     call->on_body(call);
   }

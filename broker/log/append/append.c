@@ -431,7 +431,7 @@ void append_submit(struct append *append, struct append_item *items) {
     order_put(&append->order, awaited ? awaited : &append_home(append, &key)->queues, &key, item);
     append->pending++;
   }
-  if (!append->closing) deferred_schedule(&append->deferred);
+  deferred_schedule(&append->deferred);
 }
 
 unsigned append_pending(const struct append *append) {
@@ -554,13 +554,6 @@ void append_set_log_epoch(struct append *append, int32_t log_epoch) {
   append->log_epoch = log_epoch;
 }
 
-static void fail_queues(struct append *append) {
-  struct order_queue *queue, *next;
-  HASH_ITER(hh, append->order.queues, queue, next) {
-    append_fail_queue(append, queue, APPEND_UNAVAILABLE, "the broker is shutting down");
-  }
-}
-
 void append_close(struct append *append) {
   append->closing = true;
   deferred_stop(&append->deferred);
@@ -569,11 +562,10 @@ void append_close(struct append *append) {
     db_connection_close(append->connections[i].connection);
   append_busy_close(append->busy);
   append_renew_close(append);
-  fail_queues(append);
-}
-
-void append_free(struct append *append) {
-  fail_queues(append);
+  struct order_queue *queue, *next;
+  HASH_ITER(hh, append->order.queues, queue, next) {
+    append_fail_queue(append, queue, APPEND_UNAVAILABLE, "the broker is shutting down");
+  }
   assert(append->pending == 0);
   for (unsigned i = 0; i < append->connection_count; i++)
     append_batch_release(&append->connections[i].batch);

@@ -187,9 +187,8 @@ bool append_waits_for_standby(const struct append *append);
  * connected. */
 void append_set_log_epoch(struct append *append, int32_t log_epoch);
 
-/* Fails queued items and closes the connections. Items in flight are abandoned. A request that
- * fails during the shutdown may still submit its other items, which append_free() then fails. */
+/* Fails queued items, closes the connections and frees everything. Items in flight are
+ * abandoned. */
 void append_close(struct append *append);
-void append_free(struct append *append);
 
 #endif

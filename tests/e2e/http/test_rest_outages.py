@@ -77,8 +77,11 @@ def test_the_drain_timeout_ends_requests_that_postgresql_does_not_answer(start_b
     [job] = rest.take("t", "g").records
     calls = [rest.begin_take("t", "g", wait_ms=60000) for _ in range(3)]
     wait_until(lambda: broker.metric("pgcursus_rest_waiting_requests") == 3, what="the waits")
+    console = {path: http.client.HTTPConnection(broker.http) for path in ("checks", "overview")}
     cluster.freeze()
     try:
+        for path, connection in console.items():
+            connection.request("GET", f"/api/v1/{path}")
         for topic in "t", "uncached":
             records = [{"value": "x" * 9000, "partition": partition} for partition in (0, 1)]
             calls += [
@@ -88,11 +91,11 @@ def test_the_drain_timeout_ends_requests_that_postgresql_does_not_answer(start_b
                 *(rest.begin_take(topic, "g", wait_ms=wait_ms) for wait_ms in (0, 60000, 60000)),
             ]
         wait_until(lambda: broker.metric("pgcursus_rest_waiting_requests") == 6, what="the further waits")
-        broker.stop()  # fails if the broker crashes or leaks
+        broker.stop()  # fails if the broker crashes
     finally:
         cluster.thaw()
-        for call in calls:
-            call.connection.close()
+        for connection in *console.values(), *(call.connection for call in calls):
+            connection.close()
 
 
 @pytest.mark.parametrize("way", ["silent", "stopped"])

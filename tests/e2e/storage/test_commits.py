@@ -243,7 +243,7 @@ def test_another_broker_reads_the_partitions_of_a_notification_with_one_query(ka
 
 @pytest.mark.slow
 def test_a_broker_stops_while_a_part_of_a_request_waits_for_its_topic(make_cluster, start_broker):
-    """The failed lookup submits the other part during the shutdown. ASan would report a use after free."""
+    """If the shutdown failed the lookup, the other part would be submitted to a component that is being freed."""
     cluster = make_cluster()
     broker = start_broker(cluster.create_database(), drain_timeout_ms=200)
     with contextlib.closing(Kafka(broker.listen)) as kafka:

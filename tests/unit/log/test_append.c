@@ -799,11 +799,7 @@ static void closing_completes_every_item(void **state) {
   run_iteration();
   struct publish *queued = submit(plain(1));
   append_close(append);
-  struct publish *late = submit(plain(2));
-  append_free(append);
   append = NULL;
-  run_iteration();
-  assert_completed(late, APPEND_UNAVAILABLE);
   assert_completed(in_flight, APPEND_UNKNOWN);
   assert_completed(queued, APPEND_UNAVAILABLE);
 }

@@ -58,10 +58,7 @@ int append_fixture_open(unsigned connections, size_t max_bytes, unsigned max_ite
 
 int append_fixture_close(void **state) {
   (void)state;
-  if (append) {
-    append_close(append);
-    append_free(append);
-  }
+  if (append) append_close(append);
   append = NULL;
   control_close(control);
   topics_free(topics);
