@@ -240,7 +240,7 @@ static void join_on_filtered(struct request *request, const struct control_resul
     join_end(request, classic_status_of_failure(result));
     return;
   }
-  if (request->client == NULL) { /* it has disconnected, and nothing would cancel its wait */
+  if (request->client == NULL) { /* it has disconnected */
     join_end(request, CLASSIC_CANCELLED);
     return;
   }

@@ -5,6 +5,7 @@
 #include <utlist.h>
 
 #include "base/clock.h"
+#include "server/client.h"
 #include "server/request.h"
 
 static void parked_query(struct parked *parked) {
@@ -38,6 +39,8 @@ static void parked_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
 
 void parked_begin(struct parked *parked) {
   struct front_end *front_end = parked->request->front_end;
+  const struct client *client = parked->request->client;
+  parked->is_cancelled = client == NULL || client->has_ended; /* during an earlier step */
   ev_timer_init(&parked->timer, parked_on_timer, 0., 0.);
   parked->timer.data = parked;
   DL_APPEND(front_end->parked, parked);
