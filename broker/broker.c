@@ -699,6 +699,7 @@ void broker_reload(struct broker_process *broker) {
 static void on_drain_tick(struct ev_loop *loop, ev_timer *timer, int events) {
   struct broker_process *broker = timer->data;
   (void)events;
+  front_ends_drain(&broker->front_ends); /* a request may have begun to wait meanwhile */
   bool overdue = clock_monotonic_us() > broker->drain_deadline_us;
   bool is_done = broker_registry_has_left(broker->parts.broker_registry) &&
                  front_ends_are_idle(&broker->front_ends) && status_is_idle(broker->status) &&
@@ -721,6 +722,8 @@ void broker_drain(struct broker_process *broker) {
   cancellation_set_process_deadline(clock_monotonic_us() + COMPUTATION_GRACE_US);
   stop_serving(broker);
   ev_timer_init(&broker->drain_timer, on_drain_tick, 0., DRAIN_POLL_SECONDS);
+  /* ev_break() lets the iteration finish, and no request may begin after the last tick. */
+  ev_set_priority(&broker->drain_timer, EV_MINPRI);
   broker->drain_timer.data = broker;
   ev_timer_start(broker->parts.loop, &broker->drain_timer);
 }

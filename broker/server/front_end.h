@@ -165,7 +165,7 @@ void front_ends_notify(struct front_ends *front_ends, const char *text);
 void front_ends_check_users(struct front_ends *front_ends);
 
 /* Lets running requests finish, cancels waits, and closes each connection once it has no pending
- * response. */
+ * response. May be repeated. */
 void front_ends_drain(struct front_ends *front_ends);
 
 /* True if there are no requests in progress and no connections. */

@@ -16,9 +16,11 @@ import psycopg
 import pytest
 
 import crs2client
+import srwv_wire
 from credentials import credential
 from deployment import port_of_dsn
-from harness import dsn_with
+from fleet import HOUR_MS
+from harness import SqlSession, dsn_with, sql, status_of, wait_until
 from proxy import Proxy
 from rights_cases import CASES
 from rights_clients import PASSWORD, send
@@ -78,3 +80,33 @@ def test_a_request_ends_cleanly_whenever_its_client_disconnects(database, start_
                     disconnects += 1
         broker.stop()
     assert disconnects > len(cases) / 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name, event", [("fetch", "stop"), ("share_fetch", "stop"), ("share_fetch", "reset"), ("share_fetch", "end")]
+)
+def test_a_request_does_not_begin_to_wait_after_the_event_that_ends_waits(database, start_broker, name, event):
+    sql(database, "SELECT pgcursus.create_topic('t', 1)")
+    with srwv_wire.Client(start_broker(database).listen) as client:
+        joined = client.call("share_group_heartbeat", group_id="g", topics=["t"])
+    topics = [{"topic_id": joined["assignment"][0]["topic_id"], "partitions": [{"partition": 0}]}]
+    fields = {"fetch": dict(topic="t"), "share_fetch": dict(group_id="g", member_id=joined["member_id"], topics=topics)}
+    broker = start_broker(database)  # it has to look up the topic
+    with srwv_wire.Client(broker.listen) as client:
+        with SqlSession(database) as blocker:
+            blocker.run("BEGIN; LOCK TABLE pgcursus_internal.topic_definitions")
+            request = client.begin(name, max_wait_ms=HOUR_MS, **fields[name])
+            status_of(broker, "/live")  # the broker sees each event before the HTTP request that follows it
+            if event == "stop":
+                broker.terminate()
+                wait_until(lambda: '"stopping"' in broker.log_text(), what="the shutdown")
+            elif event == "end":
+                client.socket.shutdown(socket.SHUT_WR)
+            else:
+                client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                client.close()
+            status_of(broker, "/live")
+        if event != "reset":
+            client.finish(request)
+    broker.stop()
