@@ -168,8 +168,7 @@ def test_the_exporter_can_use_a_separate_port(http_request, start_broker, databa
 def test_a_stopping_broker_finishes_a_scrape_of_the_separate_port(http_request, start_broker, database):
     sql(database, f"SELECT pgcursus.set_user('ann', '{{*}}', '{credential('secret', iterations=1_000_000)}', NULL)")
     port = free_port()
-    settings = dict(exporter_port=port, enable_sasl=True, require_metrics_auth=True, drain_timeout_ms=3600000)
-    broker = start_broker(database, **settings)
+    broker = start_broker(database, exporter_port=port, enable_sasl=True, require_metrics_auth=True)
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30 * SLOWNESS)) as scrape:
         scrape.request("GET", "/metrics", headers={"Authorization": b"Basic " + base64.b64encode(b"ann:secret")})
         assert http_request("/metrics", address=f"127.0.0.1:{port}")[0] == 401  # so the scrape has been received

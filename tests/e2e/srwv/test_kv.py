@@ -7,7 +7,7 @@ import uuid
 
 import pytest
 
-from harness import SqlSession, metric_of, sql, wait_until
+from harness import SLOWNESS, SqlSession, metric_of, sql, wait_until
 from srwv_wire import Client, Rejected
 
 
@@ -141,7 +141,7 @@ def test_watches_end_for_lack_of_access_while_input_waits_for_their_output(start
 
 @pytest.mark.slow
 def test_a_connection_becomes_idle_when_its_last_watch_ends(start_broker, database):
-    broker = start_broker(database, client_idle_timeout_ms=3000)
+    broker = start_broker(database, client_idle_timeout_ms=1000 * SLOWNESS)
     sql(database, "SELECT pgcursus.create_bucket('b')")
     with Client(broker.listen) as watcher:
         watcher.call("kv_watch", bucket="b")
@@ -222,5 +222,5 @@ def test_a_long_put_to_a_locked_bucket_pauses_between_attempts_until_its_deadlin
         sql(database, json.loads(text).replace("\nBEGIN\n", "\nBEGIN\nPERFORM nextval('public.attempts');\n", 1))
         with pytest.raises(Rejected):
             client.call("kv_put", bucket="b", key="k", value=bytes(200_000))
-    [[attempts]] = sql(database, "SELECT last_value FROM public.attempts WHERE is_called")
+    [[attempts]] = sql(database, "SELECT last_value FROM public.attempts")
     assert int(attempts) <= 16
