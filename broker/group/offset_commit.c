@@ -86,6 +86,7 @@ static void commit_query(struct request *request) {
       commit_on_done);
 }
 
+/* A retry after the client has gone could overwrite a later, acknowledged commit. */
 static void commit_cancel(struct request *request) {
   ((struct group_offsets *)request->state)->on_done(request, CLASSIC_CANCELLED);
 }

@@ -110,3 +110,20 @@ def test_a_request_does_not_begin_to_wait_after_the_event_that_ends_waits(databa
         if event != "reset":
             client.finish(request)
     broker.stop()
+
+
+@pytest.mark.slow
+def test_an_abandoned_commit_is_not_retried(database, start_broker):
+    """It could overwrite a later, acknowledged commit of the same consumer."""
+    sql(database, "SELECT pgcursus.create_topic('t', 1)")
+    broker = start_broker(database, client_request_timeout_ms=HOUR_MS)
+    with SqlSession(database) as blocker:
+        blocker.run("BEGIN; SELECT pgcursus_internal.lock_group('g')")
+        for _ in range(2):  # only the first has to look up the topic
+            with srwv_wire.Client(broker.listen) as client:
+                request = client.begin("commit_offset", group_id="g", topic="t", offset=7)
+                client.socket.shutdown(socket.SHUT_WR)
+                with pytest.raises(srwv_wire.Rejected, match="^21"):  # the coordinator is not available
+                    client.finish(request)
+    broker.stop()
+    assert sql(database, "SELECT committed FROM pgcursus.group_lag") == []
