@@ -722,7 +722,8 @@ void broker_drain(struct broker_process *broker) {
   cancellation_set_process_deadline(clock_monotonic_us() + COMPUTATION_GRACE_US);
   stop_serving(broker);
   ev_timer_init(&broker->drain_timer, on_drain_tick, 0., DRAIN_POLL_SECONDS);
-  /* ev_break() lets the iteration finish, and no request may begin after the last tick. */
+  /* ev_break() lets the iteration finish, and no request may begin after the last tick. The
+   * timers of cancelled waits also expire before the next tick would restart them. */
   ev_set_priority(&broker->drain_timer, EV_MINPRI);
   broker->drain_timer.data = broker;
   ev_timer_start(broker->parts.loop, &broker->drain_timer);

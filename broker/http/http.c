@@ -457,6 +457,10 @@ const char *http_address(const struct http_server *server) {
 }
 
 bool http_is_idle(const struct http_server *server) {
+  const struct slot *slot;
+  DL_FOREACH(server->port.slots, slot) {
+    if (slot->activity == SLOT_UPLOAD || (slot->is_trusted && slot->unsent)) return false;
+  }
   return server->port.waiting == 0;
 }
 

@@ -63,7 +63,7 @@ const char *http_address(const struct http_server *server);
  * authorized. Returns its content type. */
 const char *http_write_status(const struct exchange *exchange, struct exchange_response *response);
 
-/* True if no request is waiting for its response. */
+/* True if no request is waiting for its response, and no user's body is being received or sent. */
 bool http_is_idle(const struct http_server *server);
 
 void http_stop(struct http_server *server);

@@ -3,7 +3,10 @@
 import concurrent.futures
 import contextlib
 import http.client
+import json
 import select
+import socket
+import subprocess
 
 import pytest
 
@@ -55,6 +58,45 @@ def test_busy_producers_do_not_keep_a_stopping_broker_running(start_broker, data
     assert "drain timeout" not in broker.log_text()
     assert set(statuses) <= {200, 503, None}
     assert sql(database, "SELECT count(*) FROM pgcursus.records") == [[str(statuses.count(200))]]
+
+
+def begin_drain(broker):
+    """Returns when a broker that has no request to wait for would have exited."""
+    broker.terminate()
+    wait_until(lambda: '"stopping"' in broker.log_text(), what="the shutdown")
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        broker.process.wait(0.5 * SLOWNESS)
+
+
+def test_a_stopping_broker_receives_the_rest_of_a_body(start_broker, database):
+    broker = start_broker(database)
+    sql(database, "SELECT pgcursus.create_topic('t', 1)")
+    body = b'{"records": [{"value": 1}]}'
+    headers = {"Content-Type": "application/json", "Content-Length": len(body), "Expect": "100-continue"}
+    with contextlib.closing(http.client.HTTPConnection(broker.http, timeout=30 * SLOWNESS)) as connection:
+        connection.request("POST", "/api/v1/topics/t/records", headers=headers)
+        assert connection.sock.recv(100).startswith(b"HTTP/1.1 100")
+        begin_drain(broker)
+        connection.send(body)
+        assert connection.getresponse().status == 200
+        broker.stop()
+
+
+def test_a_stopping_broker_sends_the_rest_of_a_response(start_broker, database):
+    broker = start_broker(database)
+    sql(database, "SELECT pgcursus.create_topic('t', 1)")
+    for _ in range(4):
+        assert Rest(broker).produce("t", {"value_text": "x" * 500_000}).status == 200
+    with contextlib.closing(http.client.HTTPConnection(broker.http)) as connection:
+        connection.sock = socket.socket()
+        connection.sock.settimeout(30 * SLOWNESS)
+        connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)  # keeps the broker's send buffer small
+        connection.sock.connect((connection.host, connection.port))
+        connection.request("GET", "/api/v1/topics/t/partitions/0/records?format=base64&max_bytes=4000000")
+        response = connection.getresponse()
+        begin_drain(broker)
+        assert len(json.load(response)["records"]) == 4
+        broker.stop()
 
 
 def test_the_drain_timeout_may_interrupt_large_reads(start_broker, database):
