@@ -65,7 +65,7 @@ def begin_drain(broker):
     broker.terminate()
     wait_until(lambda: '"stopping"' in broker.log_text(), what="the shutdown")
     with contextlib.suppress(subprocess.TimeoutExpired):
-        broker.process.wait(0.5 * SLOWNESS)
+        broker.process.wait(2)  # it closes a silent HTTP connection after 10 s
 
 
 def test_a_stopping_broker_receives_the_rest_of_a_body(start_broker, database):
