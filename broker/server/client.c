@@ -23,7 +23,7 @@
 #define MAX_UNAUTHENTICATED_BYTES (64u << 10)
 
 #define CLOSE_GRACE_MS 5000
-#define EXPIRY_REPEAT_SECONDS 0.05
+#define WAIT_END_REPEAT_SECONDS 0.05
 
 /* A request beside long polls cannot queue for memory (net/admission.c), so it tries again. */
 #define MEMORY_RETRY_SECONDS 0.05
@@ -304,26 +304,34 @@ bool client_session_has_expired(const struct client *client) {
   return client_session_is_limited(client) && clock_monotonic_us() >= client->session_ends_us;
 }
 
-/* Repeats while requests are in progress, because they may begin to wait later. */
-static void client_on_expiry(struct ev_loop *loop, ev_timer *timer, int events) {
+/* Repeats, because a request may begin to wait later. After EOF, the requests that have been
+ * received may also still begin. */
+static void client_on_wait_end(struct ev_loop *loop, ev_timer *timer, int events) {
   struct client *client = timer->data;
   (void)events;
-  if (!client_session_has_expired(client)) return; /* the loop's clock lags behind */
-  if (client->requests == NULL && client->pushes == NULL) {
-    ev_timer_stop(loop, timer);
-  } else {
+  /* The loop's clock can lag behind the session's. */
+  if (!client->has_ended && !client_session_has_expired(client)) return;
+  if (client->requests || client->pushes) {
     client_interrupt(client, PUSH_STOP);
+  } else if (!client->has_ended) {
+    ev_timer_stop(loop, timer);
   }
 }
 
-void client_limit_session(struct client *client, int64_t ends_us) {
+static void client_end_waits_after(struct client *client, ev_tstamp seconds) {
   struct ev_loop *loop = client->front_end->services.loop;
-  ev_tstamp remaining = (double)(ends_us - clock_monotonic_us()) / 1e6;
+  ev_timer_stop(loop, &client->wait_end);
+  ev_timer_init(&client->wait_end, client_on_wait_end, seconds, WAIT_END_REPEAT_SECONDS);
+  /* The timers of cancelled waits expire first, because this one would restart them. */
+  ev_set_priority(&client->wait_end, EV_MINPRI);
+  client->wait_end.data = client;
+  ev_timer_start(loop, &client->wait_end);
+}
+
+void client_limit_session(struct client *client, int64_t ends_us) {
   client->session_ends_us = ends_us;
-  ev_timer_stop(loop, &client->expiry);
-  ev_timer_init(&client->expiry, client_on_expiry, remaining, EXPIRY_REPEAT_SECONDS);
-  client->expiry.data = client;
-  ev_timer_start(loop, &client->expiry);
+  if (client->has_ended) return; /* its waits are already being ended */
+  client_end_waits_after(client, (double)(ends_us - clock_monotonic_us()) / 1e6);
 }
 
 /* ------------------------------------------------------------------ quotas */
@@ -445,6 +453,7 @@ static void client_on_end_of_input(struct connection *connection, void *owner) {
   } else if (client->state == CLIENT_PUSHED) {
     connection_close(connection, "end of input");
   } else {
+    client_end_waits_after(client, WAIT_END_REPEAT_SECONDS);
     client_interrupt(client, PUSH_STOP);
   }
 }
@@ -463,7 +472,7 @@ static void client_on_closed(struct connection *connection, void *owner, const c
                reason, NULL);
   DL_DELETE(client->front_end->clients, client);
   ev_timer_stop(client->front_end->services.loop, &client->release);
-  ev_timer_stop(client->front_end->services.loop, &client->expiry);
+  ev_timer_stop(client->front_end->services.loop, &client->wait_end);
   struct request *requests = client->requests, *request, *next;
   struct client_push *push, *next_push;
   DL_FOREACH_SAFE(client->pushes, push, next_push) push->on_event(push, PUSH_CLOSED);

@@ -51,7 +51,7 @@ struct client {
   bool owes_drained;          /* send PUSH_DRAINED when throttling ends */
   ev_timer release;
   int64_t session_ends_us; /* monotonic; 0: the session has no limit */
-  ev_timer expiry;
+  ev_timer wait_end;       /* ends waits after the session's expiry or the client's EOF */
   struct client *prev, *next;
 };
 

@@ -21,6 +21,7 @@ from credentials import credential
 from deployment import port_of_dsn
 from fleet import HOUR_MS
 from harness import SqlSession, dsn_with, sql, status_of, wait_until
+from kafka_requests import Kafka
 from proxy import Proxy
 from rights_cases import CASES
 from rights_clients import PASSWORD, send
@@ -83,9 +84,8 @@ def test_a_request_ends_cleanly_whenever_its_client_disconnects(database, start_
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "name, event", [("fetch", "stop"), ("share_fetch", "stop"), ("share_fetch", "reset"), ("share_fetch", "end")]
-)
+@pytest.mark.parametrize("event", ["stop", "reset", "end"])
+@pytest.mark.parametrize("name", ["fetch", "share_fetch"])
 def test_a_request_does_not_begin_to_wait_after_the_event_that_ends_waits(database, start_broker, name, event):
     sql(database, "SELECT pgcursus.create_topic('t', 1)")
     with srwv_wire.Client(start_broker(database).listen) as client:
@@ -109,6 +109,22 @@ def test_a_request_does_not_begin_to_wait_after_the_event_that_ends_waits(databa
             status_of(broker, "/live")
         if event != "reset":
             client.finish(request)
+    broker.stop()
+
+
+@pytest.mark.slow
+def test_kafka_fetches_do_not_begin_to_wait_after_the_end_of_input(database, start_broker):
+    sql(database, "SELECT pgcursus.create_topic('t', 1)")
+    broker = start_broker(database, client_request_timeout_ms=HOUR_MS)
+    with contextlib.closing(Kafka(broker.listen)) as client:
+        with SqlSession(database) as blocker:
+            blocker.run("BEGIN; LOCK TABLE pgcursus_internal.topic_definitions")
+            for _ in range(2):  # the second begins when the first has ended
+                client.begin_fetch("t", {0: 0}, max_wait_ms=HOUR_MS, min_bytes=1)
+            client.socket.shutdown(socket.SHUT_WR)
+            status_of(broker, "/live")
+        for _ in range(2):
+            assert client.finish_fetch()[0]["error_code"] == 0
     broker.stop()
 
 
