@@ -721,6 +721,7 @@ void broker_drain(struct broker_process *broker) {
   broker->drain_deadline_us = clock_monotonic_us() + broker->parts.config->drain_timeout_ms * 1000;
   cancellation_set_process_deadline(clock_monotonic_us() + COMPUTATION_GRACE_US);
   stop_serving(broker);
+  status_set_exiting(broker->status);
   ev_timer_init(&broker->drain_timer, on_drain_tick, 0., DRAIN_POLL_SECONDS);
   /* ev_break() lets the iteration finish, and no request may begin after the last tick. The
    * timers of cancelled waits also expire before the next tick would restart them. */

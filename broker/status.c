@@ -19,6 +19,7 @@
 #include "cluster/stats.h"
 #include "db/health.h"
 #include "http/console/console.h"
+#include "http/exchange.h"
 #include "http/http.h"
 #include "http_tls.h"
 #include "log/append/append.h"
@@ -39,6 +40,7 @@
 struct status {
   struct status_options options;
   enum status_phase phase;
+  bool is_exiting;
   int64_t report_wait_at_us;
   struct http_server *http, *exporter;
   struct console *console; /* NULL until a port or a relayed request needs it */
@@ -155,7 +157,11 @@ void status_close(struct status *status) {
 
 static void status_on_exchange(void *context, struct exchange *exchange) {
   const struct status *status = context;
-  console_handle(status->console, exchange);
+  if (status->is_exiting && exchange->is_status) {
+    exchange_reject(exchange, MHD_HTTP_SERVICE_UNAVAILABLE, "broker: stopping");
+  } else {
+    console_handle(status->console, exchange);
+  }
 }
 
 static void status_open_console(struct status *status) {
@@ -320,6 +326,10 @@ void status_reload_tls(struct status *status) {
 void status_set_stopping(struct status *status) {
   status->phase = STATUS_STOPPING;
   if (status->console) console_drain(status->console);
+}
+
+void status_set_exiting(struct status *status) {
+  status->is_exiting = true;
 }
 
 void status_notify(struct status *status, const char *text) {

@@ -49,7 +49,10 @@ unsigned status_count_descriptors(const struct config *config);
 /* Reloads the certificate of the HTTP ports, if they use TLS. */
 void status_reload_tls(struct status *status);
 
+/* Fails the readiness check, and rejects new requests to the HTTP APIs. */
 void status_set_stopping(struct status *status);
+/* Also rejects new requests for health and metrics that need a login, which would delay an exit. */
+void status_set_exiting(struct status *status);
 
 /* Pass a control notification, or a change of users or ACLs, on to waiting HTTP requests. */
 void status_notify(struct status *status, const char *text);

@@ -153,6 +153,7 @@ bool exchange_admit(struct exchange *exchange, struct slice user) {
   }
   set_activity(exchange, SLOT_WORKING);
   exchange->slot->login = login;
+  exchange->is_admitted = true;
   return true;
 }
 
@@ -206,13 +207,12 @@ void exchange_read_body(struct exchange *exchange, size_t limit,
     on_body(exchange->owner, exchange->has_body ? EXCHANGE_BODY_TOO_LARGE : EXCHANGE_BODY_COMPLETE);
     return;
   }
-  bool is_admitted = exchange->slot->activity == SLOT_WORKING;
-  if (is_admitted && count_slots(exchange, SLOT_UPLOAD) >= SLOTS_PER_ACTIVITY) {
+  if (exchange->is_admitted && count_slots(exchange, SLOT_UPLOAD) >= SLOTS_PER_ACTIVITY) {
     limit_report("http_requests", "an upload was displaced");
     end_body(slots_choose_request(exchange->port->slots, SLOT_UPLOAD)->exchange,
              EXCHANGE_BODY_ABORTED);
   }
-  set_activity(exchange, is_admitted ? SLOT_UPLOAD : SLOT_IDLE);
+  set_activity(exchange, exchange->is_admitted ? SLOT_UPLOAD : SLOT_IDLE);
   exchange->body_limit = limit;
   exchange->on_body = on_body;
   resume(exchange);

@@ -71,6 +71,7 @@ struct exchange {
   struct slot *slot;
   void (*on_body)(void *owner, enum exchange_body state); /* set while the body is read */
   size_t body_limit;
+  bool is_admitted; /* by exchange_admit() */
   bool has_nul, is_past_headers, is_dispatched, is_suspended, is_waiting;
   unsigned status; /* 0 until the handler responds */
   struct MHD_Response *response;

@@ -456,10 +456,17 @@ const char *http_address(const struct http_server *server) {
   return server->acceptor.address;
 }
 
+/* For libmicrohttpd a request is complete once its response is in the tunnel. */
+static bool is_serving_user(const struct http_client *client) {
+  const struct exchange *exchange = client->slot.exchange;
+  if (exchange && exchange->is_admitted) return true;
+  return client->slot.is_trusted && client->tunnel && tunnel_has_output(client->tunnel);
+}
+
 bool http_is_idle(const struct http_server *server) {
-  const struct slot *slot;
+  struct slot *slot;
   DL_FOREACH(server->port.slots, slot) {
-    if (slot->activity == SLOT_UPLOAD || (slot->is_trusted && slot->unsent)) return false;
+    if (is_serving_user(container_of(slot, struct http_client, slot))) return false;
   }
   return server->port.waiting == 0;
 }

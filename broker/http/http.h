@@ -63,7 +63,8 @@ const char *http_address(const struct http_server *server);
  * authorized. Returns its content type. */
 const char *http_write_status(const struct exchange *exchange, struct exchange_response *response);
 
-/* True if no request is waiting for its response, and no user's body is being received or sent. */
+/* True if no request is waiting for the broker, and the response to every admitted request has been
+ * written to its client's socket. */
 bool http_is_idle(const struct http_server *server);
 
 void http_stop(struct http_server *server);

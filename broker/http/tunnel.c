@@ -191,6 +191,11 @@ bool tunnel_is_encrypted(const struct tunnel *tunnel) {
   return tunnel->transport != NULL;
 }
 
+bool tunnel_has_output(const struct tunnel *tunnel) {
+  uint8_t next;
+  return !is_empty(&tunnel->output) || recv(tunnel->server.fd, &next, 1, MSG_PEEK) > 0;
+}
+
 void tunnel_close(struct tunnel *tunnel) {
   struct ev_loop *loop = tunnel->context->loop;
   (void)relay_output(tunnel);

@@ -31,6 +31,9 @@ struct tunnel *tunnel_open(struct tunnel_context *context, int fd, const char *p
 /* Whether the client uses TLS. Valid once the tunnel has relayed input. */
 bool tunnel_is_encrypted(const struct tunnel *tunnel);
 
+/* Whether the tunnel has bytes that it has yet to write to the client's socket. */
+bool tunnel_has_output(const struct tunnel *tunnel);
+
 /* Sends pending output as far as that is possible without waiting, and closes the sockets. */
 void tunnel_close(struct tunnel *tunnel);
 

@@ -1,23 +1,28 @@
 """The REST API while the broker stops or a synchronous standby is missing."""
 
+import base64
 import concurrent.futures
 import contextlib
 import http.client
 import json
 import select
 import socket
+import ssl
 import subprocess
 
 import pytest
 
-from harness import SLOWNESS, sql, wait_until
+from certificates import CertificateAuthority
+from harness import SLOWNESS, sql, status_of, wait_until
 from rest_client import Rest
 
 pytestmark = pytest.mark.slow
 
+USERS = json.dumps([{"principal": "ann", "password": "secret", "permissions": ["*"]}])
+
 
 @contextlib.contextmanager
-def load(broker, request, threads=8):
+def load(broker, request, threads=8, expected_status=200):
     """Repeats a request until the broker has exited. Yields the statuses so far; None means no response."""
     statuses = []
 
@@ -36,7 +41,7 @@ def load(broker, request, threads=8):
     with concurrent.futures.ThreadPoolExecutor(threads) as pool:
         futures = [pool.submit(repeat) for _ in range(threads)]
         try:
-            wait_until(lambda: statuses.count(200) > 2 * threads, what="the load")
+            wait_until(lambda: statuses.count(expected_status) > 2 * threads, what="the load")
             yield statuses
         finally:
             broker.kill()
@@ -58,6 +63,40 @@ def test_busy_producers_do_not_keep_a_stopping_broker_running(start_broker, data
     assert "drain timeout" not in broker.log_text()
     assert set(statuses) <= {200, 503, None}
     assert sql(database, "SELECT count(*) FROM pgcursus.records") == [[str(statuses.count(200))]]
+
+
+@pytest.mark.parametrize("path", ["/metrics", "/health", "/api/v1/topics"])
+def test_clients_without_a_login_do_not_keep_a_stopping_broker_running(start_broker, database, path):
+    broker = start_broker(database, enable_sasl=True, sasl_users=USERS, require_metrics_auth=True)
+    # Slow writes to the audit log ensure that a denied request always arrives during one.
+    body = "BEGIN PERFORM pg_sleep(0.05); RETURN NULL; END"
+    sql(database, f"CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS '{body}'")
+    sql(database, "CREATE TRIGGER slow AFTER INSERT ON pgcursus_internal.audit_events EXECUTE FUNCTION slow()")
+    with load(broker, ("GET", path), expected_status=401) as statuses:
+        broker.stop()
+    assert set(statuses) <= {401, 503, None}
+
+
+def test_a_stopping_broker_does_not_wait_for_the_body_of_a_client_without_a_login(start_broker, database):
+    """A proxy can send it on a connection that has carried a user's request."""
+    broker = start_broker(database, enable_sasl=True, sasl_users=USERS)
+    with contextlib.closing(http.client.HTTPConnection(broker.http, timeout=30 * SLOWNESS)) as connection:
+        login = {"Authorization": b"Basic " + base64.b64encode(b"ann:secret")}
+        connection.request("GET", "/api/v1/topics", headers=login)
+        response = connection.getresponse()
+        assert response.status == 200 and response.read()
+        headers = {"Content-Type": "application/json", "Content-Length": 1_000_000}
+        connection.request("POST", "/api/v1/topics/t/records", headers=headers)
+        status_of(broker, "/live")  # the broker sees the earlier request first
+        broker.terminate()
+
+        def has_exited():
+            with contextlib.suppress(ConnectionError):
+                connection.send(b" ")  # a silent connection would time out
+            return broker.process.poll() is not None
+
+        wait_until(has_exited, what="the broker's exit")
+    broker.stop()
 
 
 def begin_drain(broker):
@@ -82,16 +121,26 @@ def test_a_stopping_broker_receives_the_rest_of_a_body(start_broker, database):
         broker.stop()
 
 
-def test_a_stopping_broker_sends_the_rest_of_a_response(start_broker, database):
-    broker = start_broker(database)
+# The smaller response fits in the socket pair between libmicrohttpd and TLS, but not in the client's connection.
+@pytest.mark.parametrize("record_bytes", [30_000, 500_000])
+@pytest.mark.parametrize("uses_tls", [False, True], ids=["plaintext", "tls"])
+def test_a_stopping_broker_sends_the_rest_of_a_response(start_broker, database, tmp_path, uses_tls, record_bytes):
+    authority = CertificateAuthority(tmp_path)
+    certificate, key = authority.issue("broker")
+    settings = {"http_use_tls": True, "tls_cert_path": certificate, "tls_key_path": key} if uses_tls else {}
+    broker = start_broker(database, **settings)
     sql(database, "SELECT pgcursus.create_topic('t', 1)")
     for _ in range(4):
-        assert Rest(broker).produce("t", {"value_text": "x" * 500_000}).status == 200
+        sql(database, f"SELECT pgcursus.publish_now('t', payload => repeat('x', {record_bytes}))")
     with contextlib.closing(http.client.HTTPConnection(broker.http)) as connection:
         connection.sock = socket.socket()
         connection.sock.settimeout(30 * SLOWNESS)
+        connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)  # keeps the broker's send buffer small
         connection.sock.connect((connection.host, connection.port))
+        if uses_tls:
+            tls = ssl.create_default_context(cafile=authority.certificate)
+            connection.sock = tls.wrap_socket(connection.sock, server_hostname=connection.host)
         connection.request("GET", "/api/v1/topics/t/partitions/0/records?format=base64&max_bytes=4000000")
         response = connection.getresponse()
         begin_drain(broker)
