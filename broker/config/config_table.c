@@ -202,7 +202,8 @@ const struct config_setting config_settings[] = {
     ROW_OF("stream_timeout", stream_timeout, CONFIG_DURATION, 0, "30m", 1, MAX_MS, NULL, NULL,
            "End a CRS2 STREAM whose client has read nothing for this long."),
     NUMBER(NULL, drain_timeout_ms, "10000", 1, MAX_MS,
-           "Time allowed for in-flight requests to finish after SIGTERM."),
+           "Time allowed for in-flight requests to finish after SIGTERM. Within it, a Kafka, CRS2 "
+           "or SRWV client has 5 seconds to read its last responses."),
     TUNING(wait_poll_interval_ms, "500", 1, MAX_MS,
            "Interval at which waiting fetches poll PostgreSQL in case a notification was lost."),
     TUNING(

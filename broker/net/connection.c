@@ -155,7 +155,7 @@ static void on_timer(struct ev_loop *loop, ev_timer *timer, int revents) {
   if (connection->deadline_us && !connection->paused_since_us && connection->deadline_us <= now) {
     connection->deadline_us = 0;
     if (connection->state == CONNECTION_CLOSING) {
-      connection_close(connection, connection->close_reason);
+      connection_close_gently(connection);
       return;
     }
     connection->handler->on_deadline(connection, connection->owner);

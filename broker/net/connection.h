@@ -90,7 +90,7 @@ void connection_request_drained(struct connection *connection);
 /* Overrides the listener's write_timeout_ms for this connection. */
 void connection_set_write_timeout(struct connection *connection, int64_t milliseconds);
 
-/* Stops reading, drops unread input, and closes once the queued output is written or after
+/* Stops reading, drops unread input, and closes once the kernel has sent all output, or after
  * `grace_ms`. Never closes synchronously. Later writes are dropped. */
 void connection_close_after_output(struct connection *connection, int64_t grace_ms,
                                    const char *reason);

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "net/connection_private.h"
+#include "net/socket.h"
 
 enum {
   PARTS_PER_WRITE = 64,
@@ -121,7 +122,7 @@ static bool write_share(struct connection *connection, size_t *written) {
 
 /* Discards pending input first. Otherwise close() sends a reset, which can destroy the last
  * response in transit. */
-static void close_gently(struct connection *connection) {
+void connection_close_gently(struct connection *connection) {
   uint8_t *scratch = connection->context->scratch;
   connection->ops->finish_output(connection->fd, connection->transport_state);
   for (size_t discarded = 0; discarded < DISCARD_PER_CLOSE;) {
@@ -133,13 +134,20 @@ static void close_gently(struct connection *connection) {
   connection_close(connection, connection->close_reason);
 }
 
+/* A closing connection also waits for the kernel, which would discard its unsent output if the peer
+ * sent another request to the closed socket. */
+static bool waits_for_socket(const struct connection *connection) {
+  if (connection->output_first) return true;
+  return connection->state == CONNECTION_CLOSING && socket_watch_unsent(connection->fd);
+}
+
 void connection_flush(struct connection *connection) {
   size_t written = 0;
   if (!write_share(connection, &written)) {
     connection_close(connection, "writing failed: connection lost");
     return;
   }
-  if (connection->output_first) {
+  if (waits_for_socket(connection)) {
     if (written || !connection->write_deadline_us) {
       connection->write_progress_us = clock_monotonic_us();
       connection->write_deadline_us = connection->write_progress_us + connection->write_timeout_us;
@@ -152,7 +160,7 @@ void connection_flush(struct connection *connection) {
   connection->write_deadline_us = 0;
   admission_note_full(connection, false);
   if (connection->state == CONNECTION_CLOSING) {
-    close_gently(connection);
+    connection_close_gently(connection);
     return;
   }
   connection_update_watcher(connection);

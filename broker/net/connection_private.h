@@ -32,7 +32,7 @@ enum connection_state {
   CONNECTION_NEW,     /* accepted, no front end yet */
   CONNECTION_OPEN,    /* both directions */
   CONNECTION_ENDED,   /* the peer has finished sending */
-  CONNECTION_CLOSING, /* nothing more is read; closes when the output is written */
+  CONNECTION_CLOSING, /* nothing more is read; closes when the output is sent */
   CONNECTION_CLOSED,  /* freed at the end of the loop iteration */
 };
 
@@ -183,6 +183,7 @@ void connection_drop_input(struct connection *connection);
 /* connection_output.c */
 
 void connection_flush(struct connection *connection);
+void connection_close_gently(struct connection *connection);
 void connection_drop_output(struct connection *connection);
 
 /* proxy_reader.c */

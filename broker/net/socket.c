@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
@@ -133,4 +135,13 @@ bool socket_is_local(int fd) {
   }
   const struct sockaddr_in *v4 = (const struct sockaddr_in *)(void *)&address;
   return address.ss_family == AF_INET && (ntohl(v4->sin_addr.s_addr) >> 24) == IN_LOOPBACKNET;
+}
+
+bool socket_watch_unsent(int fd) {
+  int low_water = 1;
+  if (setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &low_water, sizeof low_water) != 0) {
+    return false;
+  }
+  struct pollfd writable = {.fd = fd, .events = POLLOUT};
+  return poll(&writable, 1, 0) == 0;
 }

@@ -32,4 +32,8 @@ void socket_format_address(const struct sockaddr_storage *address, socklen_t len
 /* True when `fd` is bound to a loopback address. */
 bool socket_is_local(int fd);
 
+/* True if the kernel has output of a live TCP connection that it has not sent yet. From this call
+ * on, `fd` is writable only when there is none (tcp_notsent_lowat in Linux's "IP Sysctl"). */
+bool socket_watch_unsent(int fd);
+
 #endif

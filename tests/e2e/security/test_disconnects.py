@@ -8,6 +8,7 @@ import contextlib
 import http.client
 import itertools
 import socket
+import ssl
 import struct
 import threading
 from unittest import mock
@@ -17,6 +18,7 @@ import pytest
 
 import crs2client
 import srwv_wire
+from certificates import CertificateAuthority
 from credentials import credential
 from deployment import port_of_dsn
 from fleet import HOUR_MS
@@ -143,3 +145,31 @@ def test_an_abandoned_commit_is_not_retried(database, start_broker):
                     client.finish(request)
     broker.stop()
     assert sql(database, "SELECT committed FROM pgcursus.group_lag") == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("uses_tls", [False, True], ids=["plaintext", "tls"])
+def test_a_request_to_a_stopping_broker_does_not_destroy_an_earlier_response(
+    database, start_broker, tmp_path, uses_tls
+):
+    """The kernel answers input to a closed socket with a reset, and discards the output that it has not sent."""
+    authority = CertificateAuthority(tmp_path)
+    certificate, key = authority.issue("broker")
+    settings = {"use_tls": True, "tls_cert_path": certificate, "tls_key_path": key} if uses_tls else {}
+    broker = start_broker(database, **settings)
+    sql(database, "SELECT pgcursus.create_topic('t', 1)")
+    sql(database, "SELECT pgcursus.publish_now('t', payload => repeat('x', 900000))")
+    with contextlib.closing(Kafka(broker.listen)) as client, contextlib.closing(Kafka(broker.listen)) as idle:
+        for each in client, idle:
+            if uses_tls:
+                tls = ssl.create_default_context(cafile=authority.certificate)
+                each.socket = tls.wrap_socket(each.socket, server_hostname="127.0.0.1")
+            each.call("api_versions", 0)
+        client.begin_fetch("t", {0: 0})
+        (length,) = struct.unpack(">i", client.receive(4))
+        idle.call("api_versions", 0)  # meanwhile the broker writes the rest to the socket
+        broker.terminate()
+        assert idle.socket.recv(1) == b""  # the broker closes the connections in order
+        client.begin("api_versions", 0, {})
+        assert b"x" * 900_000 in client.receive(length)
+    broker.stop()
