@@ -41,30 +41,47 @@ static const struct pgcursus_tls *tls_of(const struct cli *cli) {
 
 /* ---- diagnosing failures --------------------------------------------------------------------- */
 
-/* Probes whether the port speaks HTTP. The client port also responds to an HTTP request, with a
- * status line of its own (server/sniff.c). */
-static bool speaks_http(const struct pgcursus_options *options) {
+/* Sends `request` on a new connection, and stores the first bytes of the response as a string,
+ * which is empty after any failure. */
+static void probe(const struct pgcursus_options *options, const void *request, size_t length,
+                  char *response, size_t size) {
   const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
   struct addrinfo *address = NULL;
+  *response = '\0';
   if (getaddrinfo(options->host, options->port ? options->port : "9000", &hints, &address) != 0)
-    return false;
-  static const char request[] = "GET /live HTTP/1.0\r\n\r\n";
-  static const char client_port[] = "HTTP/1.1 400 Wrong port";
-  char response[sizeof client_port] = "";
+    return;
   int fd = socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
   struct pollfd entry = {.fd = fd, .events = POLLIN};
-  bool is_http = fd >= 0 && connect(fd, address->ai_addr, address->ai_addrlen) == 0 &&
-                 write(fd, request, sizeof request - 1) == sizeof request - 1 &&
-                 poll(&entry, 1, HINT_TIMEOUT_MS) == 1 &&
-                 read(fd, response, sizeof response - 1) > 0 &&
-                 strncmp(response, "HTTP/", 5) == 0 && strcmp(response, client_port) != 0;
+  if (fd >= 0 && connect(fd, address->ai_addr, address->ai_addrlen) == 0 &&
+      write(fd, request, length) == (ssize_t)length && poll(&entry, 1, HINT_TIMEOUT_MS) == 1) {
+    ssize_t count = read(fd, response, size - 1);
+    response[count > 0 ? count : 0] = '\0';
+  }
   if (fd >= 0) close(fd);
   freeaddrinfo(address);
-  return is_http;
+}
+
+/* The client port also responds to an HTTP request, with a status line of its own
+ * (server/sniff.c). */
+static bool speaks_http(const struct pgcursus_options *options) {
+  static const char request[] = "GET /live HTTP/1.0\r\n\r\n";
+  static const char client_port[] = "HTTP/1.1 400 Wrong port";
+  char response[sizeof client_port];
+  probe(options, request, sizeof request - 1, response, sizeof response);
+  return strncmp(response, "HTTP/", 5) == 0 && strcmp(response, client_port) != 0;
+}
+
+/* PostgreSQL and its poolers respond to an SSLRequest with one letter
+ * (https://www.postgresql.org/docs/current/protocol-flow.html#PROTOCOL-FLOW-SSL). */
+static bool speaks_postgresql(const struct pgcursus_options *options) {
+  static const uint8_t ssl_request[] = {0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f};
+  char response[3];
+  probe(options, ssl_request, sizeof ssl_request, response, sizeof response);
+  return strcmp(response, "S") == 0 || strcmp(response, "N") == 0;
 }
 
 /* Returns a hint for a handshake that failed after the TCP connection succeeded, or "". Probes for
- * a TLS mismatch and for an HTTP port, without sending credentials. */
+ * a TLS mismatch and for the ports of other servers, without sending credentials. */
 static const char *find_hint(const struct pgcursus_options *options) {
   static const struct pgcursus_tls any = {.insecure = true};
   struct pgcursus_options other = *options;
@@ -83,6 +100,9 @@ static const char *find_hint(const struct pgcursus_options *options) {
   }
   if (speaks_http(options)) {
     return ". This is an HTTP port; the client port is set by --listen and defaults to 9000";
+  }
+  if (speaks_postgresql(options)) {
+    return ". This is PostgreSQL's port; the client port is set by --listen and defaults to 9000";
   }
   return "";
 }

@@ -112,19 +112,32 @@ static bool is_family(const char *word) {
   return false;
 }
 
+/* Returns the command without a family that has this name, or the one for a synonym, or NULL. */
+static const char *command_for(const char *word) {
+  for (const struct cli_command *each = cli_commands; each->name; each++) {
+    if (!each->family && strcmp(each->name, word) == 0) return each->name;
+  }
+  for (const struct cli_synonym *each = cli_program.synonyms; each && each->word; each++) {
+    if (strcmp(each->word, word) == 0) return each->command;
+  }
+  return NULL;
+}
+
 static struct text_nearest guess_command(const char *word) {
   struct text_nearest nearest = text_nearest_to(word);
   for (const struct cli_command *each = cli_commands; each->name; each++) {
     text_offer(&nearest, slice_text(each->family ? each->family : each->name));
   }
-  for (const struct cli_synonym *each = cli_program.synonyms; each && each->word; each++) {
-    if (strcmp(each->word, word) == 0) nearest.found = slice_text(each->command);
-  }
+  if (command_for(word)) nearest.found = slice_text(command_for(word));
   return nearest;
 }
 
 /* Lists the subcommands if the first word is a family. Otherwise suggests a command. */
 static int reject_command(char **words, int count, bool wants_help) {
+  if (is_family(words[0]) && count > 1 && command_for(words[1])) { /* such as rpk's topic consume */
+    return cli_error("unknown command %s %s. Did you mean %s %s?", words[0], words[1],
+                     options_program, command_for(words[1]));
+  }
   if (is_family(words[0])) {
     wants_help = wants_help || (count > 1 && strcmp(words[1], "--help") == 0);
     FILE *to = wants_help ? stdout : stderr;

@@ -8,7 +8,7 @@ import pytest
 
 from cli_command import ENVIRONMENT, command_line
 from crs2_producer import Txn
-from harness import BROKER, SLOWNESS
+from harness import BROKER, SLOWNESS, sql
 from rejection import same
 
 LINES = b"first\nsecond line = 2\n\xff\xfe bytes\tand tabs\nmessage=x acks=0\n" + b"x" * 100_000 + b"\n"
@@ -104,6 +104,7 @@ def test_a_typo_gets_a_suggestion(cli, topic):
         (["publish"], "produce"),
         (["consume", topic, "--form", "x"], "--format"),
         (["raw", "PUBLSH"], "PUBLISH"),
+        (["topic", "consume", topic], "pgcursus consume"),
     ):
         status, out, errors = cli(*words)
         assert (status, out) == (2, b"") and f"id you mean {meant}?" in errors
@@ -114,6 +115,8 @@ def test_a_typo_gets_a_suggestion(cli, topic):
 @pytest.mark.slow
 def test_connection_errors_name_their_cause(cli, broker):
     assert "an HTTP port" in cli("ping", address=broker.http)[2]
+    [[postgres_port]] = sql(broker.dsn, "SHOW port")
+    assert "PostgreSQL's port" in cli("ping", address=f"127.0.0.1:{postgres_port}")[2]
     assert "does not use TLS" in cli("--tls", "ping")[2]
 
 
