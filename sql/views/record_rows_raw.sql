@@ -84,3 +84,6 @@ SELECT r.topic,
   FROM (SELECT o.*, o.row_appended_at AS append_time, o.base_offset AS batch_offset FROM retained o WHERE NOT o.is_merged
          UNION ALL
         SELECT m.*, m.appended_at, m."offset" FROM retained m WHERE m.is_merged) r;
+
+CREATE OR REPLACE TRIGGER reject_change INSTEAD OF INSERT OR UPDATE OR DELETE ON pgcursus.raw_records
+FOR EACH ROW EXECUTE FUNCTION pgcursus_internal.reject_record_change();

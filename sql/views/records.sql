@@ -37,3 +37,6 @@ SELECT r.topic, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appe
        r.headers, r.payload_text, r.payload_json, r.batch_offset, r.key_text
   FROM pgcursus.raw_records r  -- in record_rows_raw.sql, because views are created in the order of their file names
  WHERE r.is_committed;
+
+CREATE OR REPLACE TRIGGER reject_change INSTEAD OF INSERT OR UPDATE OR DELETE ON pgcursus.records
+FOR EACH ROW EXECUTE FUNCTION pgcursus_internal.reject_record_change();

@@ -12,11 +12,15 @@ DECLARE
 BEGIN
   EXECUTE _statement;
   RETURN 'no error';
-EXCEPTION WHEN invalid_parameter_value THEN
+EXCEPTION WHEN invalid_parameter_value OR feature_not_supported THEN
   GET STACKED DIAGNOSTICS _hint = PG_EXCEPTION_HINT;
   RETURN _hint;
 END
 $$;
+SELECT alike(pg_temp.hint_of(format(s, v)), 'Add a record with pgcursus.publish(). Delete records with "pgcursus topic trim"%',
+             format(s, v))
+  FROM unnest('{records,raw_records}'::text[]) v,
+       unnest(ARRAY['INSERT INTO %s (topic) VALUES (''a'')', 'UPDATE %s SET payload = NULL', 'DELETE FROM %s']) s;
 SET LOCAL ROLE test_app;
 
 SELECT alike(pg_temp.hint_of(format($$SELECT %s('a', '{"a": 1}'%s)$$, f, c)), format('Write %s(''a'', payload => ...)%%', f),

@@ -89,6 +89,23 @@ AS $$
           OR pgcursus_internal.has_all_indexes())
 $$;
 
+-- reject_record_change: the trigger of the views records and raw_records, which cannot be changed.
+--
+-- Errors:    feature_not_supported.
+--
+-- Without it, PostgreSQL's error would advise the user to create such a trigger.
+CREATE OR REPLACE FUNCTION pgcursus_internal.reject_record_change()
+RETURNS trigger
+LANGUAGE plpgsql STABLE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  RAISE feature_not_supported USING
+    MESSAGE = format('%s is not supported on view "%s"', TG_OP, TG_TABLE_NAME),
+    HINT = 'Add a record with pgcursus.publish(). Delete records with "pgcursus topic trim", or with a tombstone in a compacted topic.';
+END
+$$;
+
 -- has_all_indexes (private): whether every table of the installation has an index; see is_restore_complete().
 --
 -- Tables:    pg_class (read).
