@@ -1,5 +1,6 @@
 """The bookkeeping of tools/release-check, in a repository whose Makefile only notes its targets."""
 
+import runpy
 import shutil
 import subprocess
 
@@ -8,15 +9,16 @@ import pytest
 from harness import ROOT
 
 MAKEFILE = """
-analyze lint site:
+lint site test test-full test-platforms:
 \t@echo $@ >>.run/targets; test ! -e .run/fail-$@
 """
+STEPS = "lint", "postgres-15", "faults", "kubernetes"
 
 
 @pytest.mark.slow
-def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_code(tmp_path):
+def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_subject(tmp_path):
     def commit(path, text="changed"):
-        (tmp_path / path).parent.mkdir(exist_ok=True)
+        (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / path).write_text(text)
         script = "git init -q && git add -A && git -c user.name=t -c user.email=t@localhost commit -qm change"
         subprocess.run(script, shell=True, cwd=tmp_path, check=True)
@@ -24,31 +26,57 @@ def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_code(tmp_pat
     def check(*arguments):
         return subprocess.run([tmp_path / "tools/release-check", *arguments], capture_output=True, text=True)
 
-    def states():
-        return [line.split()[1] for line in check("--list", "lint", "analyze").stdout.splitlines()]
+    def steps_in(state):
+        return [line.split()[0] for line in check("--list", *STEPS).stdout.splitlines() if line.endswith(state)]
 
     for path in "tools/release-check", "docs/testing.md", ".gitignore":
         (tmp_path / path).parent.mkdir(exist_ok=True)
         shutil.copy(ROOT / path, tmp_path / path)
+    commit("tools/conda-environment", "#!/bin/sh\n")
+    (tmp_path / "tools/conda-environment").chmod(0o755)
     commit("Makefile", MAKEFILE)
-    assert check("lint", "analyze").returncode == 0 and states() == ["passed", "passed"]
+    assert check(*STEPS).returncode == 0
     commit("docs/testing.md", (tmp_path / "docs/testing.md").read_text())
     shutil.rmtree(tmp_path / ".run/release-check")  # as in another clone
-    assert states() == ["passed", "passed"]
-    commit("broker/README.md")
-    commit("sql/function.sql")
-    assert states() == ["stale", "passed"]
+    assert steps_in("passed") == list(STEPS)
 
-    (tmp_path / ".run/targets").unlink()
+    for path, stale in {
+        "broker/README.md": ["lint"],
+        "client/cli/main.c": ["lint", "postgres-15"],
+        "sql/function.sql": ["lint", "postgres-15", "faults"],
+        "deploy/helm/values.yaml": ["lint", "kubernetes"],
+        "VERSION": list(STEPS),
+    }.items():
+        commit(path)
+        assert steps_in("stale") == stale, path
+        assert check(*stale).returncode == 0
+
     assert check().returncode == 1  # the Makefile lacks the other targets
-    assert (tmp_path / ".run/targets").read_text().split() == ["lint", "site"]
-    (tmp_path / ".run/fail-analyze").touch()
-    assert check("analyze").returncode == 1 and states() == ["passed", "failed"]
+    (tmp_path / ".run/targets").unlink()
+    assert check().returncode == 1
+    assert not (tmp_path / ".run/targets").exists(), "the steps that have passed are not repeated"
+
+    (tmp_path / ".run/fail-test-full").touch()
+    assert check("faults").returncode == 1 and steps_in("failed") == ["faults"]
     head = subprocess.check_output(["git", "rev-parse", "--short=8", "HEAD"], cwd=tmp_path, text=True).strip()
-    assert f"| `analyze` | `{head}` | **failed** |" in (tmp_path / "docs/testing.md").read_text()
+    assert f"| `faults` | `{head}` | 0 | **failed** |" in (tmp_path / "docs/testing.md").read_text()
+    assert (tmp_path / ".run/release-check/history").read_text().endswith(f"faults: failed at {head} after 0 min\n")
 
     (tmp_path / "docs/pictures").mkdir()
     (tmp_path / "docs/pictures/soak-volume.svg").write_text("a step has drawn it")
     assert check("lint").returncode == 0
     (tmp_path / "sql/function.sql").write_text("not committed")
     assert "sql/function.sql" in check("lint").stderr
+
+
+def test_every_subject_exists_and_every_long_suite_has_a_step():
+    steps = runpy.run_path(str(ROOT / "tools/release-check"))["STEPS"]
+    for pattern in {pattern for step in steps for pattern in step.subject if not pattern.startswith((":!", "."))}:
+        assert list(ROOT.glob(pattern)), pattern
+    words = " ".join(step.command for step in steps).replace("'", " ").split()
+    [suites] = [
+        line.split()[2:] for line in (ROOT / "Makefile").read_text().splitlines() if line.startswith("FULL_SUITES")
+    ]
+    assert set(suites) <= set(words)
+    for path in (ROOT / "tests/platforms").glob("test_*.py"):
+        assert f"TESTS={path.relative_to(ROOT)}" in words
