@@ -234,7 +234,6 @@ int cmd_queue_job(struct cli *cli, int argc, char **argv);
 int cmd_queue_retry(struct cli *cli, int argc, char **argv);
 int cmd_queue_cancel(struct cli *cli, int argc, char **argv);
 int cmd_queue_dead_letters(struct cli *cli, int argc, char **argv);
-int cmd_queue_redrive(struct cli *cli, int argc, char **argv);
 int cmd_queue_discard(struct cli *cli, int argc, char **argv);
 int cmd_queue_pause(struct cli *cli, int argc, char **argv);
 int cmd_queue_resume(struct cli *cli, int argc, char **argv);

@@ -27,12 +27,11 @@ const struct cli_command cli_commands[] = {
     {"queue", "describe", "show a queue's retry policy, backlog and members", cmd_queue_describe},
     {"queue", "jobs", "list a queue's unsettled jobs", cmd_queue_jobs},
     {"queue", "job", "show a job's state, error and payload", cmd_queue_job},
-    {"queue", "retry", "end the backoff of jobs", cmd_queue_retry},
+    {"queue", "retry", "run dead or retrying jobs now", cmd_queue_retry},
     {"queue", "cancel", "cancel jobs that are not running", cmd_queue_cancel},
     {"queue", "dead-letters", "list a queue's failed jobs with their errors",
      cmd_queue_dead_letters},
-    {"queue", "redrive", "return dead letters to their queue", cmd_queue_redrive},
-    {"queue", "discard", "discard dead letters", cmd_queue_discard},
+    {"queue", "discard", "discard dead jobs", cmd_queue_discard},
     {"queue", "pause", "stop delivering a queue's jobs", cmd_queue_pause},
     {"queue", "resume", "resume a paused queue", cmd_queue_resume},
     {"queue", "schedules", "list the recurring jobs", cmd_queue_schedules},
@@ -101,9 +100,10 @@ const struct cli_command cli_commands[] = {
 };
 
 static const struct cli_synonym synonyms[] = {
-    {"publish", "produce"},   {"send", "produce"},  {"subscribe", "consume"}, {"tail", "consume"},
-    {"status", "cluster"},    {"health", "doctor"}, {"ls", "topic list"},     {"watch", "top"},
-    {"version", "--version"}, {NULL, NULL},
+    {"publish", "produce"},     {"send", "produce"},   {"subscribe", "consume"},
+    {"tail", "consume"},        {"status", "cluster"}, {"health", "doctor"},
+    {"ls", "topic list"},       {"watch", "top"},      {"version", "--version"},
+    {"redrive", "queue retry"}, {NULL, NULL},
 };
 
 const struct cli_program cli_program = {

@@ -4,7 +4,7 @@ import { part } from './api.js';
 import { h } from './dom.js';
 import { full, number, size } from './format.js';
 import { topicLinks } from './group_parts.js';
-import { actionButtons, jobsPath, nextStep, queueUrl, statePill } from './job_parts.js';
+import { NEGATIVE_IDS, actionButtons, jobsPath, nextStep, queueUrl, statePill } from './job_parts.js';
 import { card, facts, head, muted } from './parts.js';
 import { content, headerList, shownBytes } from './record_details.js';
 
@@ -15,8 +15,13 @@ function stateCard(job, topic) {
     null,
     facts([
       ['State', [statePill(job.state), ' ', muted(nextStep(job))]],
+      job.state === 'completed' && [
+        'History',
+        muted('A queue does not keep the attempts or the end time of a completed job.'),
+      ],
+      job.id < 0 && ['ID', muted(NEGATIVE_IDS)],
       job.until && ['Until', full(job.until)],
-      job.attempts !== null && ['Attempts', [number(job.attempts), job.is_redriven && muted(' since it was redriven')]],
+      job.attempts !== null && ['Attempts', [number(job.attempts), job.is_redriven && muted(' since it was retried')]],
       job.member && ['Member', job.member],
       job.event_type && ['Event type', job.event_type],
       job.timestamp && ['Timestamp', full(job.timestamp)],

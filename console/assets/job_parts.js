@@ -13,13 +13,16 @@ export const jobsPath = (queue, topic) => `/queues/${part(queue)}/topics/${part(
 export const statePill = (state) =>
   pill(state, { running: 'accent', retrying: 'warn', dead: 'bad', completed: 'good' }[state]);
 
+export const NEGATIVE_IDS =
+  'A negative ID is made from the partition and offset, for a job that was not enqueued with publish().';
+
 // What a job is waiting for, or null.
 export function nextStep({ state, until }) {
   if (!until) return state === 'retrying' ? 'due' : null;
   return `${{ running: 'lease ends', retrying: 'retry' }[state] ?? 'due'} in ${duration(-secondsSince(until))}`;
 }
 
-// Redrives or discards dead letters in steps. `counted` is the response's member for their number.
+// Retries or discards dead letters in steps. `counted` is the response's member for their number.
 async function settle(path, counted, selection) {
   let count = 0;
   let step = {};
@@ -37,7 +40,7 @@ async function change(path, ids) {
 
 // `run` returns the number of jobs that it has changed. `whyNot` explains why it has not changed the others.
 const actions = {
-  retry: {
+  retryNow: {
     verb: 'Retry',
     states: ['retrying'],
     consequence: 'The backoff ends now, and the next free worker makes the next attempt.',
@@ -55,11 +58,11 @@ const actions = {
     outcome: 'cancelled',
     whyNot: 'already running or settled',
   },
-  redrive: {
-    verb: 'Redrive',
+  retryDead: {
+    verb: 'Retry',
     states: ['dead'],
     consequence:
-      'A redriven job returns to this queue and starts again at attempt 1. No other group receives it. Fix the cause of the failure first.',
+      'A retried job returns to this queue and starts again at attempt 1. No other group receives it. Fix the cause of the failure first.',
     run: (path, ids) => settle(`${path}/redrive`, 'redriven', { ids }),
     outcome: 'returned to the queue',
     whyNot: 'could not be returned',
@@ -68,7 +71,7 @@ const actions = {
     verb: 'Discard',
     states: ['dead'],
     isDangerous: true,
-    consequence: 'A discarded job can no longer be redriven. This cannot be undone.',
+    consequence: 'A discarded job can no longer be retried. This cannot be undone.',
     run: (path, ids) => settle(`${path}/discard`, 'discarded', { ids, all: !ids }),
     outcome: 'discarded',
     whyNot: 'no longer dead',

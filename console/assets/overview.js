@@ -23,7 +23,7 @@ function deadLetterWarning({ queues, total_queues: total }) {
   return {
     message: `${plural(total, 'queue has', 'queues have')} dead letters.`,
     advice: [
-      'Fix the cause and redrive them, or discard them: ',
+      'Fix the cause and retry them, or discard them: ',
       queues.map((queue, i) => [
         i > 0 && ', ',
         h('a', { href: `/console/queues/${encodeURIComponent(queue.group)}` }, queue.group),

@@ -4,7 +4,7 @@ import { part, post } from './api.js';
 import { h } from './dom.js';
 import { ago, duration, number, plural, secondsSince, unknown } from './format.js';
 import { membersCard, queueTabs, topicLinks } from './group_parts.js';
-import { actionButtons, jobsPath, jobUrl, nextStep, queueUrl } from './job_parts.js';
+import { NEGATIVE_IDS, actionButtons, jobsPath, jobUrl, nextStep, queueUrl } from './job_parts.js';
 import { go } from './main.js';
 import { card, dialog, facts, field, head, muted, pill, select, table, tell } from './parts.js';
 import { deadLetterCount, queueFlags } from './queues.js';
@@ -19,7 +19,7 @@ const states = {
   waiting: ['Waiting', 'not attempted yet'],
   running: ['Running', 'leased by workers'],
   retrying: ['Retrying', 'failed, will run again'],
-  dead: ['Dead', 'failed, can be redriven'],
+  dead: ['Dead', 'failed, can be retried'],
 };
 
 const note = (text) => h('p', { class: 'inside muted' }, text);
@@ -81,7 +81,7 @@ function columnsOf(state, deadLetterTopic) {
     scheduled: [payload, next],
     waiting: [
       payload,
-      ['Published', 'number', (job) => [job.is_redriven && [pill('redriven'), ' '], ago(job.timestamp)]],
+      ['Published', 'number', (job) => [job.is_redriven && [pill('retried'), ' '], ago(job.timestamp)]],
     ],
     running: [
       payload,
@@ -171,6 +171,7 @@ function jobsCard(page, state, list) {
     jobs.length
       ? jobTable(title, jobs, columnsOf(state, page.dead_letter_topic), list, state !== 'running')
       : note(footer ? 'This page has no such jobs.' : `No job${task ? ' of this task' : ''} is ${state}.`),
+    jobs.some((job) => job.id < 0) && note(NEGATIVE_IDS),
     footer,
   );
 }

@@ -71,7 +71,7 @@ def test_the_empty_pages_say_how_to_start(browser, start_broker, database):
     browser.check_page("schedules-empty")
 
 
-def test_dead_letters_are_on_the_overview_until_they_are_redriven_or_discarded(browser, mailers):
+def test_dead_letters_are_on_the_overview_until_they_are_retried_or_discarded(browser, mailers):
     reject(mailers, 27)
     browser.open(mailers)
     browser.see("1 queue has dead letters", "mailers (27)")
@@ -91,16 +91,16 @@ def test_dead_letters_are_on_the_overview_until_they_are_redriven_or_discarded(b
     browser.click("Newest")
     for number in (2, 4):
         select(browser, f"Select job {FIRST_ID + number}")
-    confirm(browser, "Redrive selected", "Redrive 2 jobs")
+    confirm(browser, "Retry selected", "Retry 2 jobs")
     browser.see("2 jobs returned to the queue", "Dead\n24")
     assert states(mailers, 0, 1, 2, 3, 4) == ["cancelled", "dead", "waiting", "dead", "waiting"]
-    confirm(browser, "Redrive all", "Redrive all dead jobs")
+    confirm(browser, "Retry all", "Retry all dead jobs")
     browser.see("24 jobs returned to the queue", "No job is dead")
     reject(mailers, 2)
     confirm(browser, "Discard all", "Discard all dead jobs")
     browser.see("2 jobs discarded", "No job is dead")
     browser.click("Waiting")
-    browser.see("Waiting jobs", "redriven")
+    browser.see("Waiting jobs", "retried")
     browser.click("Offsets")
     browser.see("Start offset", "Consumer lag\n37")
     browser.click("Overview")
@@ -115,7 +115,7 @@ def test_a_change_during_a_poll_is_shown_without_waiting_for_the_next_poll(brows
     browser.see("Dead\n2")
     browser.run("window.held = []; window.poll()")
     wait_until(lambda: browser.run("return held.length"), what="the poll's response")
-    confirm(browser, "Redrive all", "Redrive all dead jobs")
+    confirm(browser, "Retry all", "Retry all dead jobs")
     browser.see("2 jobs returned to the queue")
     browser.run("held.forEach((release) => release()); window.held = null")
     browser.see("No job is dead")
@@ -166,10 +166,10 @@ def test_jobs_and_dead_letters_are_filtered_by_task(browser, mailers):
     reject(mailers, 42)
     sql(mailers.dsn, publish.format("digest-", "digest", 101))
     browser.open(mailers, "queues/mailers")
-    browser.see("Dead jobs", "welcome", "Redrive all")
+    browser.see("Dead jobs", "welcome", "Retry all")
     browser.fill("Task", "bill & send\n")
     browser.see("Dead jobs of bill & send", "invoice-1", "invoice-2")
-    assert "welcome" not in browser.text() and "Redrive all" not in browser.text()
+    assert "welcome" not in browser.text() and "Retry all" not in browser.text()
     browser.check_page("queue-task")
     select(browser, "Select all")
     confirm(browser, "Discard selected", "Discard 2 jobs")
@@ -190,8 +190,8 @@ def test_a_job_is_found_by_its_id(browser, mailers):
     browser.fill("Job ID", f"{FIRST_ID + 2}\n")
     browser.see(f"Job {FIRST_ID + 2}", "550 mailbox <user2>", '"user2@example.com"', "key-2", "trace-id", "welcome")
     browser.check_page("job")
-    confirm(browser, "Redrive job", "Redrive 1 job")
-    browser.see("since it was redriven")
+    confirm(browser, "Retry job", "Retry 1 job")
+    browser.see("since it was retried")
     assert states(mailers, 1, 2) == ["dead", "waiting"]
 
     browser.click("mailers")

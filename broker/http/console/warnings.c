@@ -313,7 +313,7 @@ static const struct {
      "Work queues, consume() and sink connectors read only from PostgreSQL, so their unprocessed "
      "records stay there. Start or add workers, or delete the group if it is abandoned."},
     {"dead_letters", queue_has_dead_letters, SEVERITY_WARNING, "Queues with dead letters: {}.",
-     "Fix the cause and redrive them, or discard them."},
+     "Fix the cause and retry them, or discard them."},
     {"no_consumers", group_is_unattended, SEVERITY_WARNING,
      "Groups with waiting records and no active consumer: {}.",
      "Start the consumers or workers, resume a paused queue, or delete an abandoned group."},

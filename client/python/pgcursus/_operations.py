@@ -241,17 +241,11 @@ def read_pages(
 
 class Action(enum.Enum):
     RETRY = "retry"  # redrives a dead job, and ends the backoff of another
-    REDRIVE = "redrive"
     CANCEL = "cancel"
     DISCARD = "discard"
 
 
-PARTICIPLES = {
-    Action.RETRY: "retried",
-    Action.REDRIVE: "redriven",
-    Action.CANCEL: "cancelled",
-    Action.DISCARD: "discarded",
-}
+PARTICIPLES = {Action.RETRY: "retried", Action.CANCEL: "cancelled", Action.DISCARD: "discarded"}
 ARGUMENTS = "(VALUES (%s::text, %s::text, %s::bigint[])) AS a (queue, topic, ids)"
 # Each statement returns the number of changed jobs.
 CHANGES = {
@@ -262,7 +256,6 @@ CHANGES = {
                    count(*) FILTER (WHERE s.state <> 'dead' AND pgcursus.run_job_now(a.queue, a.topic, u.id))
                      AS ended_backoffs
               FROM unnest(a.ids) AS u (id), pgcursus.job_status(a.queue, a.topic, u.id) s) j""",
-    Action.REDRIVE: f"SELECT pgcursus.redrive(a.queue, a.topic, a.ids) FROM {ARGUMENTS}",
     Action.CANCEL: f"SELECT pgcursus.cancel_jobs(a.queue, a.topic, a.ids) FROM {ARGUMENTS}",
     Action.DISCARD: f"SELECT pgcursus.discard(a.queue, a.topic, a.ids) FROM {ARGUMENTS}",
 }

@@ -1,4 +1,4 @@
-"""The `queue` commands. Their words, fields and exit statuses follow client/cli/commands/queue.c."""
+"""The `queue` commands. Their words, fields and exit statuses follow client/cli/commands/queue_jobs.c and queue.c."""
 
 import dataclasses
 import re
@@ -15,6 +15,7 @@ from ._queue_options import QueueOptions
 EXIT_REJECTED = 1
 EXIT_UNUSABLE = 2  # a usage or connection error
 EXIT_INTERRUPTED = 130
+TASK_SAMPLE = 200  # jobs whose tasks are named if --task matches none
 
 BACKLOG_COLUMNS = {
     "SCHEDULED": "states.scheduled",
@@ -72,13 +73,11 @@ JOB_PROPERTIES = {
 # The states in which --task and --all look for jobs, as in JobFilter.
 SEARCHED_STATES: dict[Action, list[str | None]] = {
     Action.RETRY: ["retrying", "dead"],
-    Action.REDRIVE: ["dead"],
     Action.CANCEL: [None],
     Action.DISCARD: ["dead"],
 }
 REQUIRED_STATES = {
     Action.RETRY: "dead, in a backoff or postponed",
-    Action.REDRIVE: "dead",
     Action.CANCEL: 'scheduled, waiting or retrying. For a dead job, use "discard"',
     Action.DISCARD: 'dead. For a job that is still to run, use "cancel"',
 }
@@ -223,14 +222,28 @@ class QueueCommand:
         self.output.table(columns, self._job_rows(JobFilter(state, self.options.task)))
 
     def _job_rows(self, wanted: JobFilter) -> Iterator[Fields]:
-        for queue in self._select(topic_may_be_id=False).queues:
+        queues = self._select(topic_may_be_id=False).queues
+        found = 0
+        for queue in queues:
             for page in operations.read_pages(self.db, queue, wanted, self.options.limit):
+                found += len(page.jobs)
                 for job in page.jobs:
                     yield vars(job) | {"topic": queue.topic}
                 if self.output.write_error is not None:
                     return
             if page.next_page is not None:
                 self.output.notice(f"{queue.topic} may have more jobs; see --limit")
+        if wanted.task is not None and found == 0:
+            self._report_unknown_task(queues, [wanted.state])
+
+    def _report_unknown_task(self, queues: list[Subscription], states: list[str | None]) -> None:
+        tasks = set()
+        for queue in queues:
+            for state in states:
+                page = operations.read_page(self.db, queue, JobFilter(state), TASK_SAMPLE, None)
+                tasks.update(job.event_type for job in page.jobs if job.event_type)
+        others = f". There are jobs of {', '.join(sorted(tasks))}" if tasks else ""
+        self.output.notice(f'no job of task "{self.options.task}" was found{others}')
 
     def _show_job(self) -> None:
         selection = self._select(topic_may_be_id=False)
@@ -240,13 +253,15 @@ class QueueCommand:
         if job is None:
             raise Failure(EXIT_REJECTED, f'queue "{queue.group}" has no job {id}, or retention has removed it')
         self.output.properties(JOB_PROPERTIES, vars(job))
+        if job.state == "completed" and not self.output.is_json:
+            self.output.notice("a queue does not keep the attempts or the end time of a completed job")
 
     # ---- changing jobs -------------------------------------------------------------------------------
 
     def _change(self, action: Action) -> None:
         selection = self._select(topic_may_be_id=True)
         selectors = [given for given in (selection.ids, self.options.task, self.options.all) if given]
-        if len(selectors) > 1 or (not selectors and action is not Action.REDRIVE):
+        if len(selectors) != 1:
             raise Failure(EXIT_UNUSABLE, "specify either job IDs, --task or --all")
         if selection.ids and action in (Action.RETRY, Action.CANCEL):
             skipped = self._change_each(action, selection)
@@ -284,7 +299,7 @@ class QueueCommand:
             if rows:
                 self.output.table({"TOPIC": "topic", name.upper(): name, "SKIPPED": "skipped"}, rows)
         if self.options.task is not None and all(total.changed + total.skipped == 0 for total in totals.values()):
-            self.output.notice(f'no job of task "{self.options.task}" is {REQUIRED_STATES[action]}')
+            self._report_unknown_task(selection.queues, SEARCHED_STATES[action])
         return sum(total.skipped for total in totals.values())
 
     def _steps(self, action: Action, queue: Subscription, ids: list[int]) -> Iterator[Progress]:

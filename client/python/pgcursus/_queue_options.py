@@ -15,7 +15,6 @@ COMMANDS = {
     "job": "show a job in any state, with its arguments and its last error",
     "dead-letters": "list the dead jobs, newest first",
     "retry": "run dead jobs again, and end the backoff of retrying jobs",
-    "redrive": "run all dead jobs again, or the selected ones",
     "cancel": "cancel jobs that are scheduled, waiting or retrying",
     "discard": "discard dead jobs, which then cannot be retried",
     "pause": "stop the deliveries of a queue",
@@ -82,7 +81,7 @@ def add_queue_commands(parser: argparse.ArgumentParser, database_help: str) -> l
 
 def add_selection(command: argparse.ArgumentParser, name: str) -> None:
     lists_jobs = name in ("jobs", "dead-letters")
-    changes_jobs = name in ("retry", "redrive", "cancel", "discard")
+    changes_jobs = name in ("retry", "cancel", "discard")
     if name != "list":
         command.add_argument("group", metavar="GROUP", help="the queue")
     if lists_jobs or changes_jobs or name == "job":

@@ -74,7 +74,7 @@ def test_jobs_are_counted_and_listed_by_state(broker, topic, queue):
 
 
 @pytest.mark.parametrize("count, shown", [(10, 4), pytest.param(1100, 450, marks=pytest.mark.slow)])
-def test_redrive_returns_all_dead_letters_to_their_own_queue(broker, topic, queue, new_name, count, shown):
+def test_retry_returns_all_dead_letters_to_their_own_queue(broker, topic, queue, new_name, count, shown):
     """The larger numbers exceed a step of a redrive and a page of the listing."""
     other = new_name()
     publish(broker, topic, count)
@@ -83,9 +83,9 @@ def test_redrive_returns_all_dead_letters_to_their_own_queue(broker, topic, queu
     wait_until(lambda: backlog(broker, queue) == [0, 0, 0, 0, count], every=0.2, what="the dead letters")
     letters = rows(broker, "dead-letters", queue, "-n", shown)
     assert [(row["offset"], row["error"]) for row in letters] == [(count - 1 - n, "mine") for n in range(shown)]
-    assert rows(broker, "redrive", queue) == [{"topic": topic, "redriven": count, "skipped": 0}]
+    assert rows(broker, "retry", queue, "--all") == [{"topic": topic, "retried": count, "skipped": 0}]
     assert (backlog(broker, queue), backlog(broker, other)) == ([count, 0, 0, 0, 0], [count - 3, 0, 0, 0, 3])
-    assert rows(broker, "dead-letters", queue) == [] and rows(broker, "redrive", queue)[0]["redriven"] == 0
+    assert rows(broker, "dead-letters", queue) == [] and rows(broker, "retry", queue, "--all")[0]["retried"] == 0
     audited = f"""SELECT sum((details ->> 'records')::int) FROM pgcursus.audit_log
                    WHERE operation = 'redrive' AND object_name = '{queue}' AND protocol <> 'sql'"""
     assert sql(broker.dsn, audited) == [[str(count)]]
@@ -126,8 +126,10 @@ def test_single_jobs_are_inspected_and_changed_by_their_negative_ids(broker, top
     [job] = rows(broker, "job", queue, topic, retrying)
     assert (job["id"], job["state"], job["error"], job["payload"]) == (retrying, "retrying", "timeout", "3")
     assert rows(broker, "retry", queue, topic, retrying)[0]["is_done"]
-    assert rows(broker, "redrive", queue, topic, redriven) == [{"topic": topic, "redriven": 1, "skipped": 0}]
-    assert rows(broker, "discard", queue, topic, discarded) == [{"topic": topic, "discarded": 1}]
+    assert rows(broker, "retry", queue, redriven) == [
+        {"id": redriven, "is_done": True, "state": "waiting", "topic": topic}
+    ]
+    assert rows(broker, "discard", queue, topic, discarded) == [{"topic": topic, "discarded": 1, "skipped": 0}]
     status, out, errors = run(broker, "queue", "cancel", queue, topic, running, waiting)
     assert status == 1 and "1 of 2 jobs" in errors
     assert out.split()[3:] == [str(waiting), "yes", "cancelled", running, "no", "running"]
@@ -155,18 +157,33 @@ def test_more_ids_than_fit_in_a_request_are_all_changed(broker, topic, queue):
 
 
 @pytest.mark.slow
+def test_a_number_is_a_job_id_unless_the_queue_has_such_a_topic(broker, client, queue):
+    sql(broker.dsn, "SELECT pgcursus.create_topic('4711')")
+    publish(broker, "4711", 2)
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '4711')")
+    first, _ = (job["id"] for job in rows(broker, "jobs", queue))
+    assert [row["id"] for row in rows(broker, "cancel", queue, first, first)] == [first]
+    assert rows(broker, "cancel", queue, 4711, "--all") == [{"topic": "4711", "cancelled": 1, "skipped": 0}]
+
+
+@pytest.mark.slow
 def test_wrong_selections_change_nothing(broker, topic, queue):
     publish(broker, topic, 2)
     reject(broker, queue, topic, 1, "bad")
     wait_until(lambda: backlog(broker, queue) == [1, 0, 0, 0, 1], every=0.2, what="the dead letter")
     dead, waiting = -1, rows(broker, "jobs", queue)[0]["id"]
     for arguments, expected, message in (
-        (["discard", queue], 2, "job IDs, or --all"),
-        (["discard", queue, topic], 2, "job IDs, or --all"),
-        (["discard", queue, topic, dead, "--all"], 2, "job IDs, or --all"),
+        (["discard", queue], 2, "job IDs, --task or --all"),
+        (["discard", queue, topic], 2, "job IDs, --task or --all"),
+        (["discard", queue, topic, dead, "--all"], 2, "job IDs, --task or --all"),
         (["cancel", queue, topic, waiting, 2**63], 2, f'invalid job ID "{2**63}"'),
-        (["redrive", queue, topic, waiting], 1, "1 of 1 jobs could not be redriven"),
-        (["retry", queue, topic, dead], 1, "in their state. For a dead job, run: pgcursus queue redrive"),
+        (["retry", queue], 2, "job IDs, --task or --all"),
+        (["cancel", queue, "--task", ""], 2, "job IDs, --task or --all"),
+        (["cancel", queue, "--task", "a", "--all"], 2, "job IDs, --task or --all"),
+        (["retry", queue, waiting], 1, "1 of 1 jobs could not be retried"),
+        (["discard", queue, waiting], 1, 'For a job that is still to run, use "cancel"'),
+        (["cancel", queue, dead], 1, 'For a dead job, use "discard"'),
+        (["redrive", queue], 2, "Did you mean pgcursus queue retry?"),
         (["job", queue, topic, -(2**63)], 1, f"has no job {-(2**63)}"),
         (["jobs", queue, "--state", "delayed"], 1, "expected scheduled, waiting, running or retrying"),
         (["pause", queue + "x"], 1, f"Did you mean {queue}?"),
@@ -217,23 +234,23 @@ def test_dead_letters_need_read_access_to_their_topic(broker, client, topic, que
     wait_until(lambda: rows(broker, "dead-letters", queue), every=0.2, what="the dead letter")
     closed = {"auth_policy": "deny_read"}
     assert Api(broker).request("PATCH", f"/api/v1/topics/{topic}.dlq", closed)[0] < 300
-    for command in (["dead-letters"], ["redrive"], ["discard", "--all"]):
+    for command in (["dead-letters"], ["retry", "--all"], ["discard", "--all"]):
         status, out, errors = run(broker, "queue", *command, queue)
         assert (status, out) == (1, "") and f'dead-letter topic "{topic}.dlq" is denied' in errors
     assert backlog(broker, queue) == [0, 0, 0, 0, 1]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", ["jobs", "dead-letters", "redrive"])
+@pytest.mark.parametrize("command", ["jobs", "dead-letters", "retry --all"])
 def test_errors_name_the_object(broker, client, make_topic, queue, new_name, command):
     topic, other, group = make_topic(), make_topic(), new_name()
     sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '{topic}')")
     client.call("REGISTER_GROUP", group=group, topic=topic)
-    assert run(broker, "queue", command, queue)[0] == 0
+    assert run(broker, "queue", *command.split(), queue)[0] == 0
     for arguments, message in (
         ([queue + "x"], f"Did you mean {queue}?"),
         ([group], "not a work queue"),
         ([queue, other], f'does not consume topic "{other}"'),
     ):
-        status, out, errors = run(broker, "queue", command, *arguments)
+        status, out, errors = run(broker, "queue", *command.split(), *arguments)
         assert (status, out) == (1, "") and message in errors

@@ -88,15 +88,15 @@ def test_the_backlog_is_counted_and_listed_while_nothing_runs(mails, run, rows, 
 
 @pytest.mark.parametrize("level", ["repeatable\\ read", "serializable"])
 def test_the_commands_do_not_depend_on_the_default_isolation_level(mails, run, monkeypatch, level):
-    retried, redriven, discarded = mails.fail("dead", count=3)
+    retried, discarded = mails.fail("dead", count=2)
     [cancelled] = mails.enqueue()
     monkeypatch.setenv("PGOPTIONS", f"-c default_transaction_isolation={level}")
-    for command, id in dict(retry=retried, redrive=redriven, discard=discarded, cancel=cancelled).items():
+    for command, id in dict(retry=retried, discard=discarded, cancel=cancelled).items():
         run(command, "mails", id)
-    assert mails.states(retried, redriven, discarded, cancelled) == ["waiting", "waiting", "cancelled", "cancelled"]
+    assert mails.states(retried, discarded, cancelled) == ["waiting", "cancelled", "cancelled"]
     run("cancel", "mails", "--all")
     run("pause", "mails")
-    assert mails.states(retried, redriven) == ["cancelled", "cancelled"]
+    assert mails.states(retried) == ["cancelled"]
 
 
 def test_retry_runs_a_dead_job_again_and_ends_a_backoff(mails, rows):
@@ -108,8 +108,7 @@ def test_retry_runs_a_dead_job_again_and_ends_a_backoff(mails, rows):
 
 
 @pytest.mark.parametrize(
-    "command, counted, count",
-    [("retry", "retried", 8), ("redrive", "redriven", 5), ("discard", "discarded", 5), ("cancel", "cancelled", 10)],
+    "command, counted, count", [("retry", "retried", 8), ("discard", "discarded", 5), ("cancel", "cancelled", 10)]
 )
 def test_an_action_by_task_covers_all_pages_and_no_other_task(mails, rows, monkeypatch, command, counted, count):
     monkeypatch.setattr(_operations, "JOBS_PER_TRANSACTION", 2)
@@ -127,7 +126,7 @@ def test_an_unclear_selection_changes_nothing(mails, run):
     for command in "retry", "cancel", "discard":
         for selection in [], ["mails"], ["--task=a", "--all"]:
             run(command, "mails", *selection, status=2)
-    for command in "retry", "redrive", "cancel", "discard":
+    for command in "retry", "cancel", "discard":
         for selection in ["--task="], ["--task=a", "--task=send"], [*ids, "--all"], [*ids, ""], [*ids, 2**63]:
             run(command, "mails", *selection, status=2)
         run(command, "mails", "", "--all", status=1)
@@ -211,3 +210,55 @@ def test_ids_may_follow_an_option_and_a_task_without_jobs_is_named(mails, run):
     assert 'no job of task "sned"' in run("retry", "mails", "--task", "sned").err
     run("retry", "mails", "--json", *ids[:2])
     assert mails.states(*ids) == ["waiting", "waiting", "dead"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "command",
+    [
+        "retry mails {dead} {retrying} {waiting}",
+        "retry mails mails {dead}",
+        "retry mails --task send",
+        "retry mails --all",
+        "retry mails --task sned",
+        "retry mails",
+        "cancel mails {waiting} {dead}",
+        "cancel mails --task send",
+        "cancel mails --all",
+        "discard mails {dead} {waiting}",
+        "discard mails --task send",
+        "discard mails --all",
+        "dead-letters mails --task sned",
+    ],
+)
+def test_both_command_lines_have_the_same_effect_and_output(mails, database, start_broker, command):
+    def outcome(execute):
+        """Runs the command on new jobs. The result has names in the place of their IDs."""
+        names = ["dead", "other_dead", "retrying", "waiting", "other_waiting"]
+        ids = mails.fail("dead") + mails.fail("dead", task="other") + mails.fail("retrying")
+        ids += mails.enqueue() + mails.enqueue("other")
+        status, out, errors = execute(command.format(**dict(zip(names, ids))).split() + ["--json"])
+        found = [json.loads(line) for line in out.splitlines()]
+        for row in found:
+            if "id" in row:
+                row["id"] = names[ids.index(row["id"])]
+        result = (
+            status,
+            sorted(found, key=lambda row: row.get("id")),
+            errors.removeprefix("pgcursus: "),
+            mails.states(*ids),
+        )
+        for action in "cancel", "discard":
+            assert python([action, "mails", "--all"])[0] == 0
+        return result
+
+    def python(words):
+        command = [sys.executable, "-B", "-m", "pgcursus", "queue", *words]
+        done = subprocess.run(command, cwd=ROOT / "client/python", capture_output=True, text=True)
+        return done.returncode, done.stdout, done.stderr
+
+    broker = start_broker(database)
+    expected = outcome(python)
+    assert outcome(lambda words: cli_command.run(broker, "queue", *words)) == expected
+    if "sned" in command:
+        assert "There are jobs of other, send" in expected[2]
