@@ -78,9 +78,8 @@ def kafka(broker):
 
 
 def documented_classes():
-    rows = re.findall(
-        r"^\| (`.*?`) \| (enforced|default only|no effect) \|", (ROOT / "docs/guides/kafka.md").read_text(), re.M
-    )
+    page = (ROOT / "docs/reference/topic-configs.md").read_text()
+    rows = re.findall(r"^\| (`.*?`) \| (enforced|default only|no effect) \|", page, re.M)
     return {name: kind for names, kind in rows for name in re.findall("`(.*?)`", names)}
 
 

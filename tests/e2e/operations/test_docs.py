@@ -185,9 +185,14 @@ def test_the_event_stream_examples_work(checkout):
 
 @pytest.mark.parametrize("page", ["guides/topics.md", "guides/groups.md"])
 def test_command_examples_succeed(checkout, page):
-    commands = re.findall(r"(?m)^    ((?:seq \d+ \| )?pgcursus .*)", (DOCS / page).read_text())
+    text = re.sub(r"(?ms)^```.*?^```", "", (DOCS / page).read_text())
+    commands = re.findall(r"(?m)^    ((?:(?:seq|echo) .*\| )?pgcursus .*|SELECT .*;)", text)
     assert commands
-    run_lines(checkout, [command.replace("pgcursus ", "build/pgcursus ", 1) for command in commands])
+    for command in commands:
+        if command.startswith("SELECT"):
+            sql(checkout.dsn, command)
+        else:
+            run_lines(checkout, [command.replace("pgcursus ", "build/pgcursus ", 1)])
 
 
 def test_the_broker_works_after_the_hardening_in_the_security_guide(start_broker, database):
