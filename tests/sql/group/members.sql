@@ -51,7 +51,7 @@ SELECT leave_group('g', pg_temp.member('g', 'c'), 't', NULL) \g /dev/null
 SELECT is((SELECT (g.state, g.generation, g.members)::text FROM groups g WHERE g."group" = 'g'), '(Empty,4,0)',
           'the_last_one_leaves_a_dead_group');
 
--- The range assignment of docs/guides/groups.md#membership-and-rebalancing.
+-- The range assignment of docs/reference/crs2.md#membership-and-rebalancing.
 SELECT register_group('s', 'topics', 'b,a') \g /dev/null
 SELECT pg_temp.join_group('s', m) FROM unnest('{m1,m2,m3}'::text[]) m \g /dev/null
 SELECT is(pg_temp.assignments('s'), 'm1: a:P0 a:P1; m2: a:P2 b:P0; m3: b:P1',
