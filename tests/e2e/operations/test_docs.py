@@ -183,7 +183,7 @@ def test_the_event_stream_examples_work(checkout):
     assert sql(checkout.dsn, "SELECT max(version) FROM pgcursus.read_stream('order-events', 'order-123')") == [["3"]]
 
 
-@pytest.mark.parametrize("page", ["guides/topics.md", "guides/groups.md"])
+@pytest.mark.parametrize("page", ["guides/topics.md", "guides/groups.md", "guides/transactions.md"])
 def test_command_examples_succeed(checkout, page):
     text = re.sub(r"(?ms)^```.*?^```", "", (DOCS / page).read_text())
     commands = re.findall(r"(?m)^    ((?:(?:seq|echo) .*\| )?pgcursus .*|SELECT .*;)", text)
