@@ -112,6 +112,7 @@ def cells(text):
         "guides/clients.md",
         "guides/command-line.md",
         "guides/connectors.md",
+        "guides/kafka.md",
         "guides/schemas.md",
         "guides/key-value.md",
         "guides/libpgcursus.md",
