@@ -209,7 +209,7 @@ def test_sequence_numbers_continue_in_the_next_transaction_of_an_epoch(producer,
 
 
 def test_a_topic_cannot_be_deleted_while_an_open_transaction_has_records_in_it(kafka, producer, topic):
-    """Unlike in Kafka; see docs/guides/transactions.md."""
+    """Unlike in Kafka; see docs/guides/topics.md."""
     producer.write(topic, "a")
     assert kafka.call("delete_topics", 5, topic_names=[topic])["responses"][0]["error_code"] == Error.POLICY_VIOLATION
     producer.end(True)
