@@ -260,7 +260,7 @@ def test_sql_examples_return_the_documented_results(checkout, page):
         got = output(statement)
         assert "ERROR" not in got, (statement, got)
         if (
-            shown and cells(got) != cells(shown) and re.search(r"pgcursus\.(read|take|queues)", statement)
+            shown and cells(got) != cells(shown) and re.search(r"pgcursus\.(read|records|take|queues)", statement)
         ):  # the outbox and lease expiry are asynchronous
             wait_until(lambda: cells(output(statement)) == cells(shown), what=statement)
         elif shown:
