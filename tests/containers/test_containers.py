@@ -267,7 +267,8 @@ class ComposeDeployment(contextlib.ExitStack):
     def __init__(self, shell, directory):
         super().__init__()
         self.shell, self.directory = shell, directory
-        _build, self.add, self.migrate, self.remove = commands_of("docs/operations/upgrades.md", "docker compose")
+        commands = commands_of("docs/operations/upgrades.md", "docker compose")
+        _build, self.add, self.migrate, self.remove, self.stop_all, self.start_all = commands
         self.old = self._brokers()
         broker = build_later_release(directory)
         (directory / "Dockerfile").write_text(f"FROM pgcursus\nCOPY {broker.name} /usr/local/bin/pgcursusd\n")
@@ -314,6 +315,18 @@ def test_the_documented_commands_upgrade_compose_under_load_and_faults(shell, tm
     with project("compose.yaml"), ComposeDeployment(shell, tmp_path) as deployment:
         with SteadyLoad("upgrade", {"bootstrap.servers": address}, f"{CLI} -b {address}", deployment.superuser) as load:
             upgrade_with_faults(deployment, load)
+
+
+def test_the_documented_commands_upgrade_compose_with_all_brokers_stopped(shell, tmp_path):
+    dsn = ComposeDeployment.superuser
+    with project("compose.yaml"), ComposeDeployment(shell, tmp_path) as deployment:
+        kcat("localhost:9000", "-P", data="kept\n")
+        [[before]] = sql(dsn, "SELECT max(version) FROM pgcursus_internal.schema_migrations")
+        shell(deployment.stop_all)
+        shell(deployment.start_all)
+        wait_until_ready(9080)
+        assert sql(dsn, f"SELECT max(version) > {before} FROM pgcursus_internal.schema_migrations") == [["t"]]
+        assert kcat("localhost:9000", "-C", "-e") == "kept\n"
 
 
 def test_compose_with_garage_offloads_records_and_keeps_them():
