@@ -220,6 +220,19 @@ def test_the_broker_works_after_the_hardening_in_the_security_guide(start_broker
         assert client.publish("t", "x")["last_offset"] == 0
 
 
+def test_the_documented_command_admits_a_message_that_was_too_large(start_broker, database):
+    message_too_large = 10
+    sql(database, "SELECT pgcursus.create_topic('orders', 1)")
+    broker = start_broker(database)
+    script = "\n".join(f"{BUILD}/{line}" for line in indented("docs/operations/limits.md", "Message too large"))
+    with contextlib.closing(Kafka(broker.listen)) as client:
+        assert client.produce("orders", "x" * 2_000_000)[0] == message_too_large
+        environment = os.environ | {"PGCURSUS_BROKER": broker.listen}
+        output = subprocess.check_output(["sh", "-ec", script], env=environment, text=True, timeout=30 * SLOWNESS)
+        assert re.search(r"max.message.bytes +10485760", output)
+        assert client.produce("orders", "x" * 2_000_000)[0] == 0
+
+
 # ---- SQL -----------------------------------------------------------------------------------------
 
 
