@@ -364,6 +364,14 @@ def test_the_operator_s_commands_work_for_the_documented_roles(make_cluster, sta
         assert broker.metric(metric) > 0
 
 
+def test_the_documented_commands_count_and_limit_connections(start_broker, database):
+    count, start = indented("docs/operations/sizing.md", "Too many connections")
+    option, limit = start.split()[-2:]
+    broker = start_broker(database, **{option.removeprefix("--").replace("-", "_"): limit})
+    assert broker.metric("pgcursus_database_connections_max") == int(limit)
+    assert sum(int(connections) for _, connections in sql(database, count.split('"')[1])) > 1
+
+
 @pytest.mark.parametrize("records, size, batches", [(1, 100, 500), (20, 1000, 60)])
 def test_a_batch_takes_the_documented_disk_space(start_broker, database, records, size, batches):
     rule = re.search(r"about (\d+) bytes more for each small batch, and up to (\d+) kB and (\d+)%", SIZING)
