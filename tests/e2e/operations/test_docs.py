@@ -179,8 +179,9 @@ def test_the_sql_example_of_the_readme_publishes_only_if_it_commits(start_broker
 
 
 def test_the_event_stream_examples_work(checkout):
-    run_lines(checkout, ["build/" + line for line in indented("docs/guides/event-streams.md", "Event streams")])
-    sql(checkout.dsn, "\n".join(indented("docs/guides/event-streams.md", "In SQL")))
+    lines = re.findall(r"(?m)^    (.*)", (DOCS / "guides/event-streams.md").read_text())
+    run_lines(checkout, ["build/" + line for line in lines if line.startswith("pgcursus ")])
+    sql(checkout.dsn, "\n".join(line for line in lines if not line.startswith("pgcursus ")))
     assert sql(checkout.dsn, "SELECT max(version) FROM pgcursus.read_stream('order-events', 'order-123')") == [["3"]]
 
 
