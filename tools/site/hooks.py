@@ -1,7 +1,7 @@
 """MkDocs hooks that build the site from Markdown that is written to be read in the repository.
 
-The navigation comes from docs/README.md. A file or folder outside docs/ that a page links to becomes a page below
-repository/, so the site needs no URL of the repository.
+The navigation comes from docs/README.md, and the top of the home page from README.md. A file or folder outside docs/ that
+a page links to becomes a page below repository/, so the site needs no URL of the repository.
 """
 
 import os
@@ -18,6 +18,10 @@ DOCS = ROOT / "docs"
 MERMAID = "assets/mermaid.min.js"
 # Code is matched too, so that text in it is not taken for a link.
 CODE_OR_LINK = re.compile(r"(?ms)^ *```.*?^ *```|`[^`\n]*`|\]\((?P<path>[\w.][\w./-]*)(?=[#)])")
+# The README's sections that the home page shows after its introduction.
+HOME_SECTIONS = ["Records and jobs in your transactions"]
+# Factors for the search rank, by the start of a page's path. Most searches are for a task, which a guide describes.
+SEARCH_WEIGHTS = {"README.md": 0.1, "glossary.md": 0.3, "reference/": 0.3, "internals/": 0.1, "repository/": 0.05}
 
 
 def site_path(path):
@@ -28,8 +32,20 @@ def site_path(path):
     return f"{name}/files.md" if path.is_dir() else name.removesuffix(".md") + ".md"
 
 
+def home_page():
+    """The README's introduction and examples, followed by the index in docs/README.md."""
+    introduction, *sections = re.split(r"(?m)^(?=## )", (ROOT / "README.md").read_text())
+    by_heading = {section.splitlines()[0].removeprefix("## "): section for section in sections}
+    top = introduction + "".join(by_heading[heading] for heading in HOME_SECTIONS)
+    top = CODE_OR_LINK.sub(lambda match: f"](../{match['path']}" if match["path"] else match[0], top)
+    index = (DOCS / "README.md").read_text()
+    return top + index[index.index("\n## ") :]
+
+
 def as_markdown(path):
     """A page as it is, a list of the files in a folder, or any other file as a code block."""
+    if path == DOCS / "README.md":
+        return home_page()
     if path.suffix == ".md":
         return path.read_text()
     heading = f"---\nsearch:\n  exclude: true\n---\n# {path.relative_to(ROOT)}\n\n"
@@ -75,7 +91,14 @@ def on_files(files, config):
     files.append(File.generated(config, "assets/site.css", abs_src_path=f"{ROOT}/tools/site/site.css"))
 
 
-def on_page_markdown(markdown, **_):
+def on_page_markdown(markdown, page, **_):
+    for start, weight in SEARCH_WEIGHTS.items():
+        if page.file.src_uri.startswith(start):
+            page.meta.setdefault("search", {})["boost"] = weight
+    return with_indented_lists(markdown)
+
+
+def with_indented_lists(markdown):
     """Converts CommonMark's lists, whose content is aligned with the item's text, to those of Python-Markdown.
 
     It needs four spaces per level, and a blank line after an item that has several blocks.

@@ -1,0 +1,77 @@
+"""The documentation's web site, in a browser: its home page, its diagrams, and its own search."""
+
+import functools
+import http.server
+import subprocess
+import threading
+
+import pytest
+from selenium.webdriver.common.by import By
+
+from harness import ROOT, wait_until
+
+# What users search for, in their words, and the page that has the answer.
+SEARCHES = {
+    "change retention": "guides/topics",
+    "delete a record GDPR": "guides/topics",
+    "add partitions": "guides/topics",
+    "reset consumer offset": "guides/groups",
+    "consumer lag": "guides/groups",
+    "exactly once": "guides/transactions",
+    "migrate from kafka": "guides/migrating-from-kafka",
+    "query topic with SQL": "guides/sql",
+    "transactional outbox": "guides/outbox",
+    "retry failed job": "guides/queues",
+    "send message later": "guides/delayed-delivery",
+    "cron job": "guides/recurring-jobs",
+    "django background task": "guides/python",
+    "too many connections": "operations/sizing",
+    "message too large": "operations/limits",
+    "upgrade to new version": "operations/upgrades",
+    "restore backup": "operations/backup",
+    "enable TLS": "operations/security",
+    "create user password": "operations/authentication",
+    "disk full": "operations/runbook",
+}
+PAGES_WITH_DIAGRAMS = "concepts", "guides/outbox", "guides/queues", "guides/transactions", "operations/failover"
+
+
+class QuietHandler(http.server.SimpleHTTPRequestHandler):
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture(scope="module")
+def site():
+    """The URL of the site."""
+    subprocess.run(["make", "--silent", "site"], cwd=ROOT, check=True)
+    handler = functools.partial(QuietHandler, directory=ROOT / "build/site")
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        yield f"http://127.0.0.1:{server.server_port}/"
+        server.shutdown()
+
+
+@pytest.mark.parametrize("words", SEARCHES)
+def test_the_search_has_the_right_page_among_its_first_two(browser, site, words):
+    browser.driver.get(f"{site}?q={words}")
+    first_link_of_each_page = ".md-search-result__item > a:first-child"
+    links = wait_until(lambda: browser.driver.find_elements(By.CSS_SELECTOR, first_link_of_each_page), what="results")
+    pages = [link.get_attribute("href").removeprefix(site).split("/?")[0] for link in links]
+    assert SEARCHES[words] in pages[:2], pages
+
+
+def test_the_home_page_has_the_introduction_picture_and_example_of_the_readme(browser, site):
+    browser.driver.get(site)
+    article = browser.driver.find_element(By.TAG_NAME, "article")
+    for text in "for teams that already run PostgreSQL", "SELECT pgcursus.publish('sales'", "Quickstart":
+        assert text in article.text
+    assert article.find_element(By.TAG_NAME, "img").get_property("naturalWidth") > 0
+
+
+@pytest.mark.parametrize("page", PAGES_WITH_DIAGRAMS)
+def test_a_diagram_is_drawn(browser, site, page):
+    """The theme replaces the source with a `div` only if Mermaid can draw it."""
+    browser.driver.get(f"{site}{page}/")
+    diagrams = wait_until(lambda: browser.driver.find_elements(By.CSS_SELECTOR, "div.mermaid"), what="the diagram")
+    assert diagrams[0].size["height"] > 50
