@@ -21,7 +21,7 @@ ADDED = {
         WHILE NOT pg_try_advisory_xact_lock({PAUSE_LOCK}) LOOP PERFORM pg_sleep(0.01); END LOOP;
         ASSERT to_regclass('public.blocker') IS NULL;
     END $$;\n""",
-    "functions/partition_ends_later.sql": "CREATE OR REPLACE FUNCTION pgcursus_internal.partition_ends(_log_ids bigint[], _partitions int[], _later int)"
+    "functions/partition_bounds_later.sql": "CREATE OR REPLACE FUNCTION pgcursus_internal.partition_bounds(_log_ids bigint[], _partitions int[], _later int)"
     " RETURNS int LANGUAGE sql SECURITY DEFINER SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp"
     " AS 'SELECT _later';\n",
 }

@@ -290,7 +290,7 @@ def test_an_upgrade_is_atomic_and_old_brokers_reject_it(database, later_release)
     assert sql(
         database,
         "SELECT count(*), bool_and(has_function_privilege('pgcursus_broker', oid, 'EXECUTE'))"
-        " FROM pg_proc WHERE proname = 'partition_ends'",
+        " FROM pg_proc WHERE proname = 'partition_bounds'",
     ) == [["2", "t"]]
     assert sql(database, "SELECT prosrc LIKE '%-- later%' FROM pg_proc WHERE proname = 'list_topics'") == [["t"]]
     status, output = migrate(BROKER, database)
