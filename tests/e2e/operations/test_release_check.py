@@ -10,7 +10,7 @@ from harness import ROOT
 
 MAKEFILE = """
 lint site test test-full test-platforms:
-\t@echo $@ >>.run/targets; test ! -e .run/fail-$@
+\t@echo $@ $(TESTS) >>.run/targets; ! cat .run/fail-$@
 """
 STEPS = "lint", "postgres-15", "faults", "kubernetes"
 
@@ -56,11 +56,15 @@ def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_subject(tmp_
     assert check().returncode == 1
     assert not (tmp_path / ".run/targets").exists(), "the steps that have passed are not repeated"
 
-    (tmp_path / ".run/fail-test-full").touch()
+    (tmp_path / ".run/fail-test-full").write_text("    tests/run 'tests/a.py::test_b[c d]'\n7 passed, 1 failed\n")
     assert check("faults").returncode == 1 and steps_in("failed") == ["faults"]
     head = subprocess.check_output(["git", "rev-parse", "--short=8", "HEAD"], cwd=tmp_path, text=True).strip()
-    assert f"| `faults` | `{head}` | 0 | **failed** |" in (tmp_path / "docs/testing.md").read_text()
+    assert f"| `faults` | `{head}` | 0 | **failed** 7 passed, 1 failed |" in (tmp_path / "docs/testing.md").read_text()
     assert (tmp_path / ".run/release-check/history").read_text().endswith(f"faults: failed at {head} after 0 min\n")
+    (tmp_path / ".run/fail-test-full").unlink()
+    for expected in "tests/a.py::test_b", "fault-transactions":  # the failed test, and then the whole step
+        assert check("faults").returncode == 0
+        assert (tmp_path / ".run/targets").read_text().split()[-1] == expected
 
     (tmp_path / "docs/pictures").mkdir()
     (tmp_path / "docs/pictures/soak-volume.svg").write_text("a step has drawn it")
