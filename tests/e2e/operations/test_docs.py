@@ -271,6 +271,8 @@ def test_sql_examples_return_the_documented_results(checkout, page):
 
     output("DROP ROLE IF EXISTS shop; CREATE ROLE shop;")
     for statement, shown in statements(text):
+        if "pgcursus.take(" in statement and "\\gset" in statement:  # needs a row, and shows none to wait for
+            wait_until(lambda: sql(checkout.dsn, "SELECT 1 FROM pgcursus_internal.outbox_records") == [])
         got = output(statement)
         assert "ERROR" not in got, (statement, got)
         if (
