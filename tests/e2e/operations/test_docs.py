@@ -125,7 +125,10 @@ def test_examples_print_the_documented_output(checkout, page):
     box = re.compile(r"^```(\w+)\n(.*?)^```(?:\n```text\n(.*?)^```)?", re.MULTILINE | re.DOTALL)
     for language, code, shown in box.findall((DOCS / page).read_text()):
         if language in checkout.entered:
-            assert cells(checkout.enter(language, code)) == cells(shown), code
+            printed = checkout.enter(language, code)
+            if "FAILED AT" in shown:  # the time, and so the width of its column, differs in each run
+                printed, shown = (re.sub(r"(\d{4}-\d\d-\d\dT\S+| )+", " ", text) for text in (printed, shown))
+            assert cells(printed) == cells(shown), code
 
 
 def test_the_guide_quotes_the_exactly_once_example():
