@@ -237,7 +237,7 @@ class QueueCommand:
             self._report_unknown_task(queues, [wanted.state])
 
     def _report_unknown_task(self, queues: list[Subscription], states: list[str | None]) -> None:
-        tasks = set()
+        tasks: set[str] = set()
         for queue in queues:
             for state in states:
                 page = operations.read_page(self.db, queue, JobFilter(state), TASK_SAMPLE, None)
