@@ -10,6 +10,7 @@ import re
 import subprocess
 import sys
 
+from mkdocs.exceptions import PluginError
 from mkdocs.structure.files import File, InclusionLevel
 from mkdocs.utils import get_relative_url
 
@@ -127,3 +128,17 @@ def on_page_content(html, page, **_):
     if 'class="mermaid"' in html:
         html += f'<script src="{get_relative_url(MERMAID, page.url)}"></script>'
     return html
+
+
+def on_post_build(config):
+    """Repairs the search library, which otherwise finds nothing for some words, depending on the rest of the site.
+
+    Lunr merges the nodes of its word index that have the same key. A key joins each edge's letter and node number without a
+    separator, so different nodes collide if words have digits (https://github.com/olivernn/lunr.js/issues/503).
+    """
+    [worker] = pathlib.Path(config.site_dir).glob("assets/javascripts/workers/search.*.min.js")
+    ambiguous, separated = "e=e+s+o.id}", 'e=e+s+o.id+","}'
+    code = worker.read_text()
+    if code.count(ambiguous) != 1:
+        raise PluginError(f"{worker.name} has changed: check whether on_post_build() is still needed")
+    worker.write_text(code.replace(ambiguous, separated))
