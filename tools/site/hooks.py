@@ -23,6 +23,14 @@ CODE_OR_LINK = re.compile(r"(?ms)^ *```.*?^ *```|`[^`\n]*`|\]\((?P<path>[\w.][\w
 HOME_SECTIONS = ["Records and jobs in your transactions"]
 # Factors for the search rank, by the start of a page's path. Most searches are for a task, which a guide describes.
 SEARCH_WEIGHTS = {"README.md": 0.1, "glossary.md": 0.3, "reference/": 0.3, "internals/": 0.1, "repository/": 0.05}
+# Replacements in the theme's search script, which has no settings for these.
+SEARCH_REPAIRS = {
+    # Lunr merges the nodes of its word index that have the same key. A key joins letters and node numbers without a separator, so
+    # different nodes can collide, and some searches then find nothing (https://github.com/olivernn/lunr.js/issues/503).
+    "e=e+s+o.id}": 'e=e+s+o.id+","}',
+    # Each word of a search also matches longer words. The "a" of "delete a record" thus ranked "Availability" first.
+    r"/(^[+-]|[~^]\d+$)/.test": r"/(^[+-]|[~^]\d+$|^\w\w?$|^(the|too|for|with)$)/.test",
+}
 
 
 def site_path(path):
@@ -131,14 +139,10 @@ def on_page_content(html, page, **_):
 
 
 def on_post_build(config):
-    """Repairs the search library, which otherwise finds nothing for some words, depending on the rest of the site.
-
-    Lunr merges the nodes of its word index that have the same key. A key joins each edge's letter and node number without a
-    separator, so different nodes collide if words have digits (https://github.com/olivernn/lunr.js/issues/503).
-    """
     [worker] = pathlib.Path(config.site_dir).glob("assets/javascripts/workers/search.*.min.js")
-    ambiguous, separated = "e=e+s+o.id}", 'e=e+s+o.id+","}'
     code = worker.read_text()
-    if code.count(ambiguous) != 1:
-        raise PluginError(f"{worker.name} has changed: check whether on_post_build() is still needed")
-    worker.write_text(code.replace(ambiguous, separated))
+    for old, new in SEARCH_REPAIRS.items():
+        if code.count(old) != 1:
+            raise PluginError(f"{worker.name} does not contain {old} once: update SEARCH_REPAIRS")
+        code = code.replace(old, new)
+    worker.write_text(code)

@@ -228,7 +228,10 @@ def test_the_documented_command_admits_a_message_that_was_too_large(start_broker
     message_too_large = 10
     sql(database, "SELECT pgcursus.create_topic('orders', 1)")
     broker = start_broker(database)
-    script = "\n".join(f"{BUILD}/{line}" for line in indented("docs/operations/limits.md", "Message too large"))
+    script = "\n".join(
+        f"{BUILD}/{line}"
+        for line in indented("docs/operations/limits.md", "Message too large: increase the size limit")
+    )
     with contextlib.closing(Kafka(broker.listen)) as client:
         assert client.produce("orders", "x" * 2_000_000)[0] == message_too_large
         environment = os.environ | {"PGCURSUS_BROKER": broker.listen}
