@@ -20,7 +20,8 @@ def append_first_records(table="newest_batches"):
     """One record of one byte for each partition. In record_batches, they are rows that outlived their storage table."""
     return f"""
         INSERT INTO pgcursus_internal.{table} (
-          log_id, partition, base_offset, last_offset, appended_at, record_count, byte_count, kind, idempotent, payloads)
-        SELECT log_id, partition, 0, 0, now(), 1, 1, 0, false, '{{x}}' FROM pgcursus_internal.partition_states;
+          log_id, partition, base_offset, last_offset, appended_at, record_count, byte_count, kind, idempotent, payloads,
+          end_position)
+        SELECT log_id, partition, 0, 0, now(), 1, 1, 0, false, '{{x}}', 1 FROM pgcursus_internal.partition_states;
         INSERT INTO pgcursus_internal.retention_schedule
         SELECT log_id, partition, now() FROM pgcursus_internal.partition_states"""
