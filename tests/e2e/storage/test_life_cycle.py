@@ -325,7 +325,7 @@ def test_the_files_stay_within_one_and_a_half_times_the_limit(site):
         site.run("SELECT drop_topic(%s)", topic)
         for _ in range(3):
             site.let_pass(60)
-    assert limit * 0.8 < site.greatest_file_bytes < limit * 1.5
+    assert limit * 0.7 < site.greatest_file_bytes < limit * 1.5  # the other tables take a fifth of this limit
     site.assert_retained_records_are_present("orders")
 
 
