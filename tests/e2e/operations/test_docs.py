@@ -240,6 +240,30 @@ def test_the_documented_command_admits_a_message_that_was_too_large(start_broker
         assert client.produce("orders", "x" * 2_000_000)[0] == 0
 
 
+def test_the_documented_commands_grant_access_to_one_topic(start_broker, database, tmp_path):
+    sql(database, "SELECT pgcursus.create_topic(t, 1) FROM unnest('{orders,invoices}'::text[]) t")
+    sql(database, "SELECT pgcursus.publish_now('orders', payload => 'one')")
+    broker = start_broker(database, enable_sasl=True)
+
+    def run(script, **login):
+        environment = os.environ | {"PATH": f"{BUILD}:{os.environ['PATH']}", "PGCURSUS_BROKER": broker.listen} | login
+        return subprocess.run(["sh", "-ec", script], env=environment, cwd=tmp_path, capture_output=True, text=True)
+
+    assert (
+        run(
+            f"echo secret | pgcursus user add ops --permissions '*' --password-file - --database '{database}'"
+        ).returncode
+        == 0
+    )
+    commands = "\n".join(indented("docs/operations/authorization.md", "Grant access to a topic"))
+    assert run(commands, PGCURSUS_USER="ops", PGCURSUS_PASSWORD="secret").returncode == 0
+    billing = dict(PGCURSUS_USER="billing", PGCURSUS_PASSWORD_FILE="billing.password")
+    assert run("pgcursus consume orders -g billing -e", **billing).stdout == "one\n"
+    assert run("echo two | pgcursus produce invoices", **billing).returncode == 0
+    assert run("echo two | pgcursus produce orders", **billing).returncode == 1
+    assert sql(database, "SET ROLE pgcursus_reader; SELECT count(*) FROM pgcursus.records")[-1] == ["0"]
+
+
 # ---- SQL -----------------------------------------------------------------------------------------
 
 
