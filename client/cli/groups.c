@@ -11,8 +11,8 @@ enum { GROUPS_PER_PAGE = 1000 };
 /* ---- the broker's JSON ----------------------------------------------------------------------- */
 
 const char *group_text(struct json_object *object, const char *name) {
-  struct json_object *value;
-  return json_object_object_get_ex(object, name, &value) ? json_object_get_string(value) : "";
+  struct json_object *value = json_object_object_get(object, name);
+  return value ? json_object_get_string(value) : "";
 }
 
 /* ---- groups ---------------------------------------------------------------------------------- */

@@ -25,7 +25,7 @@ int group_print_members(const struct cli *cli, struct json_object *group)
 int group_committed(struct cli *cli, const char *group, const char *topic, int32_t partition,
                     int64_t *committed) __attribute__((warn_unused_result));
 
-/* A member of the broker's JSON as text, or "" if it is missing. */
+/* A member of the broker's JSON as text, or "" if it is missing or null. */
 const char *group_text(struct json_object *object, const char *name);
 
 #endif

@@ -1,5 +1,5 @@
 /* The `queue` commands that list, show and change jobs. `python -m pgcursus queue` has the same
- * words, fields and exit statuses (client/python/pgcursus/_queue_command.py). */
+ * arguments and exit statuses (client/python/pgcursus/_queue_command.py). */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -130,11 +130,15 @@ static void report_unknown_task(const struct visit *visit) {
   buffer_release(&names);
 }
 
+static bool is_number(const char *word) {
+  word += *word == '-';
+  return *word && word[strspn(word, "0123456789")] == '\0';
+}
+
 static bool is_id(const char *word) {
-  char *end;
   errno = 0;
-  (void)strtoll(word, &end, 10);
-  return errno == 0 && end != word && *end == '\0';
+  (void)strtoll(word, NULL, 10);
+  return is_number(word) && errno == 0;
 }
 
 /* Resolves the words "GROUP [TOPIC] [ID ...]". If the command takes IDs, a number in the place of
@@ -143,8 +147,10 @@ static bool is_id(const char *word) {
 static int select_jobs(struct visit *visit, int words, char **argv, bool takes_ids,
                        struct json_object **topics) {
   int status;
+  *topics = NULL;
+  if (visit->task && !*visit->task) return cli_error("invalid task \"\": expected a name");
   visit->group = argv[0];
-  bool names_topic = words > 1 && !(takes_ids && is_id(argv[1]));
+  bool names_topic = words > 1 && !(takes_ids && is_number(argv[1]));
   *topics = group_topics(visit->cli, visit->group, names_topic ? argv[1] : NULL, &status);
   if (status != EXIT_DONE) return status;
   if (words > 1 && !names_topic && contains(*topics, argv[1])) {
@@ -229,6 +235,14 @@ static int list_jobs(struct visit *visit, int words, char **argv) {
   return status;
 }
 
+static bool is_listed_state(const char *state) {
+  static const char *const states[] = {"scheduled", "waiting", "running", "retrying", "dead"};
+  for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
+    if (strcmp(state, states[i]) == 0) return true;
+  }
+  return false;
+}
+
 int cmd_queue_jobs(struct cli *cli, int argc, char **argv) {
   struct visit visit = {.cli = cli, .limit = DEFAULT_LIMIT};
   const struct option_spec options[] = {
@@ -253,6 +267,11 @@ int cmd_queue_jobs(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
+  if (visit.state && !is_listed_state(visit.state)) {
+    return cli_error(
+        "invalid job state \"%s\": expected scheduled, waiting, running, retrying or dead",
+        visit.state);
+  }
   return list_jobs(&visit, words, argv);
 }
 
@@ -278,6 +297,11 @@ int cmd_queue_dead_letters(struct cli *cli, int argc, char **argv) {
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
   return list_jobs(&visit, words, argv);
+}
+
+static int request_job(const struct visit *visit, const char *id, struct json_object **job) {
+  return api_request(visit->cli, "GET /queues/{group}/topics/{topic}/jobs/{id}",
+                     API_FIELDS({"group", visit->group}, {"topic", visit->topic}, {"id", id}), job);
 }
 
 int cmd_queue_job(struct cli *cli, int argc, char **argv) {
@@ -316,10 +340,8 @@ int cmd_queue_job(struct cli *cli, int argc, char **argv) {
   if (status == EXIT_DONE && visit.id_count != 1)
     status = cli_error("specify one job ID (see: pgcursus queue job --help)");
   if (status == EXIT_DONE) {
-    const char *topic = json_object_get_string(json_object_array_get_idx(topics, 0));
-    status =
-        api_request(cli, "GET /queues/{group}/topics/{topic}/jobs/{id}",
-                    API_FIELDS({"group", argv[0]}, {"topic", topic}, {"id", visit.ids[0]}), &job);
+    visit.topic = json_object_get_string(json_object_array_get_idx(topics, 0));
+    status = request_job(&visit, visit.ids[0], &job);
   }
   json_object_put(topics);
   if (status != EXIT_DONE) return status;
@@ -408,18 +430,32 @@ static int change_dead_jobs(struct visit *visit, struct json_object *jobs) {
   return status;
 }
 
-/* The route for unsettled jobs has reported `job` as dead. Retries it, and updates its row. */
-static int retry_dead_job(struct visit *visit, struct json_object *job) {
-  struct visit single = {
+static bool is_dead(struct json_object *job) {
+  return strcmp(group_text(job, "state"), "dead") == 0;
+}
+
+/* Retries the jobs that the route for unsettled jobs has reported as dead, and updates their rows.
+ * The response only counts them, so the rows come from a second look if any was left out. */
+static int retry_dead_jobs(const struct visit *visit, struct json_object *results) {
+  struct visit batch = {
       .cli = visit->cli, .group = visit->group, .topic = visit->topic, .action = visit->action};
   struct json_object *jobs = json_object_new_array();
-  json_object_array_add(jobs, json_object_get(job));
-  int status = change_dead_jobs(&single, jobs);
-  json_object_put(jobs);
-  if (single.changed > 0) {
-    json_object_object_add(job, "is_done", json_object_new_boolean(true));
-    json_object_object_add(job, "state", json_object_new_string("waiting"));
+  for (size_t i = 0; i < api_length(results); i++) {
+    struct json_object *job = json_object_array_get_idx(results, i);
+    if (is_dead(job)) json_object_array_add(jobs, json_object_get(job));
   }
+  int status = change_dead_jobs(&batch, jobs);
+  bool has_changed_all = batch.skipped == 0 && batch.changed >= (int64_t)api_length(jobs);
+  for (size_t i = 0; i < api_length(jobs) && status == EXIT_DONE; i++) {
+    struct json_object *job = json_object_array_get_idx(jobs, i), *current = NULL;
+    if (!has_changed_all) status = request_job(visit, group_text(job, "id"), &current);
+    if (status == EXIT_DONE && (has_changed_all || !is_dead(current))) {
+      json_object_object_add(job, "is_done", json_object_new_boolean(true));
+      json_object_object_add(job, "state", json_object_new_string("waiting"));
+    }
+    json_object_put(current);
+  }
+  json_object_put(jobs);
   return status;
 }
 
@@ -432,11 +468,9 @@ static int change_unsettled_jobs(struct visit *visit, struct json_object *jobs) 
     status = api_request(visit->cli, visit->action->unsettled_route, job_fields(visit, jobs, first),
                          &response);
     struct json_object *results = api_member(response, "jobs");
+    if (status == EXIT_DONE && visit->action->dead_route) status = retry_dead_jobs(visit, results);
     for (size_t i = 0; i < api_length(results); i++) {
       struct json_object *job = json_object_array_get_idx(results, i);
-      bool is_dead = strcmp(group_text(job, "state"), "dead") == 0;
-      if (status == EXIT_DONE && is_dead && visit->action->dead_route)
-        status = retry_dead_job(visit, job);
       visit->changed += api_flag(job, "is_done");
       visit->skipped += !api_flag(job, "is_done");
     }
@@ -523,8 +557,7 @@ static int change_topics(struct visit *visit, struct json_object *topics) {
       {visit->action->heading, visit->action->participle, TABLE_NUMBER},
       {"SKIPPED", "skipped", TABLE_NUMBER}};
   int selectors = (visit->id_count > 0) + (visit->task != NULL) + visit->selects_all;
-  if (selectors != 1 || (visit->task && !*visit->task))
-    return cli_error("specify either job IDs, --task or --all");
+  if (selectors != 1) return cli_error("specify either job IDs, --task or --all");
   if (visit->id_count == 0)
     return visit_topics(visit, topics, change_matching, API_COLUMNS(count_columns));
   if (visit->action->unsettled_route)

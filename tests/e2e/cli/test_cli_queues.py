@@ -151,8 +151,11 @@ def test_more_ids_than_fit_in_a_request_are_all_changed(broker, topic, queue):
     wait_until(lambda: backlog(broker, queue)[-1] == 210, every=0.2, what="the dead letters")
     waiting, dead = ([row["id"] for row in rows(broker, name, queue, "-n", 205)] for name in ("jobs", "dead-letters"))
     assert len(rows(broker, "cancel", queue, topic, *waiting)) == 205
-    assert rows(broker, "discard", queue, topic, *dead)[0]["discarded"] == 205
-    assert backlog(broker, queue) == [5, 0, 0, 0, 5]
+    assert [row["is_done"] for row in rows(broker, "retry", queue, *dead[:102])] == [True] * 102
+    audited = f"SELECT count(*) FROM pgcursus.audit_log WHERE operation = 'redrive' AND object_name = '{queue}'"
+    assert sql(broker.dsn, audited) == [["2"]]
+    assert rows(broker, "discard", queue, topic, *dead[102:])[0]["discarded"] == 103
+    assert backlog(broker, queue) == [107, 0, 0, 0, 5]
     assert rows(broker, "discard", queue, "--all")[0]["discarded"] == 5
 
 
@@ -178,14 +181,16 @@ def test_wrong_selections_change_nothing(broker, topic, queue):
         (["discard", queue, topic, dead, "--all"], 2, "job IDs, --task or --all"),
         (["cancel", queue, topic, waiting, 2**63], 2, f'invalid job ID "{2**63}"'),
         (["retry", queue], 2, "job IDs, --task or --all"),
-        (["cancel", queue, "--task", ""], 2, "job IDs, --task or --all"),
+        (["cancel", queue, "--task", ""], 2, 'invalid task ""'),
+        (["cancel", queue, "--task", "other"], 0, 'no job of task "other" was found\n'),  # these jobs have no task
+        (["retry", queue, 2**63], 2, f'invalid job ID "{2**63}"'),
         (["cancel", queue, "--task", "a", "--all"], 2, "job IDs, --task or --all"),
         (["retry", queue, waiting], 1, "1 of 1 jobs could not be retried"),
         (["discard", queue, waiting], 1, 'For a job that is still to run, use "cancel"'),
         (["cancel", queue, dead], 1, 'For a dead job, use "discard"'),
         (["redrive", queue], 2, "Did you mean pgcursus queue retry?"),
         (["job", queue, topic, -(2**63)], 1, f"has no job {-(2**63)}"),
-        (["jobs", queue, "--state", "delayed"], 1, "expected scheduled, waiting, running or retrying"),
+        (["jobs", queue, "--state", "delayed"], 2, "expected scheduled, waiting, running, retrying or dead"),
         (["pause", queue + "x"], 1, f"Did you mean {queue}?"),
     ):
         status, _, errors = run(broker, "queue", *arguments)
