@@ -19,7 +19,7 @@ import pytest
 import kafka_clients
 from fleet import Fleet
 from credentials import credential
-from harness import BUILD, ROOT, SANITIZED, SEED, SLOWNESS, SqlSession, dsn_with, make, sql, wait_until
+from harness import BUILD, ROOT, SANITIZED, SEED, SLOWNESS, SqlSession, dsn_with, free_port, make, sql, wait_until
 from kafka_requests import Kafka
 
 pytestmark = pytest.mark.slow
@@ -222,6 +222,24 @@ def test_the_broker_works_after_the_hardening_in_the_security_guide(start_broker
     with start_broker(database).client() as client:
         client.call("CREATE", topic="t", partitions=1)
         assert client.publish("t", "x")["last_offset"] == 0
+
+
+def test_the_quickstart_starts_a_broker_on_an_existing_server(make_cluster):
+    cluster, listen, http = make_cluster(is_new=True), f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"
+    [[port]] = sql(cluster.dsn, "SHOW port")
+    environment = os.environ | dict(PGHOST="127.0.0.1", PGPORT=port, PGUSER="postgres")
+    *prepare, start = indented("docs/quickstart.md", "Start a broker on your own PostgreSQL database")
+    # Without a terminal, createuser reads the password from its input.
+    script = "\n".join(prepare)
+    subprocess.run(["setsid", "-w", "sh", "-ec", script], input=b"secret\nsecret\n", env=environment, check=True)
+    command = f"exec {BUILD}/" + start.replace("127.0.0.1:9001", listen).replace("127.0.0.1:9081", http)
+    with subprocess.Popen(command, shell=True, env=environment, stderr=subprocess.PIPE, text=True) as broker:
+        try:
+            assert any(re.search(r"\bready\b", line) for line in broker.stderr)
+            subprocess.run([BUILD / "pgcursus", "-b", listen, "topic", "create", "orders"], check=True)
+        finally:
+            broker.terminate()
+            broker.communicate()
 
 
 def test_the_documented_command_admits_a_message_that_was_too_large(start_broker, database):
