@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from harness import ROOT, free_port, wait_until
+from harness import ROOT, free_port, sql, wait_until
 from python_project import Project, python_of
 
 TASK = "shop.tasks.send_welcome"
@@ -53,7 +53,9 @@ def check_layout(browser, name):
 def test_an_operator_finds_a_failed_job_and_retries_discards_and_cancels(shop, browser):
     url = start_admin(shop)
     first, second, third = [shop.publish(TASK, user_id) for user_id in (404, 405, 406)]
-    other = shop.publish("shop.tasks.<b>removed</b>")
+    # A job with an unknown task fails only once it is a day old.
+    old_job = "'default', payload => '{}', event_type => 'shop.tasks.<b>removed</b>', created_at => now() - '2 days'::interval"
+    [[other]] = sql(shop.dsn, f"SELECT pgcursus.publish({old_job})")
     log = shop.run("manage.py", "pgcursus_worker", "--until-empty")
     assert f"python manage.py pgcursus_queue retry default default {first}\n" in log
     waiting = shop.publish(TASK, 1)
