@@ -26,9 +26,10 @@ def dump_of(dsn, *options):
 
 
 def normalized(dump):
-    """A restore regroups the terms of a CHECK, and the order of an object's grants depends on the OIDs of the roles."""
+    """Removes what a restore changes: the parentheses of a CHECK, the aliases in a view's UNION, and the order of grants."""
     grants = sorted(line for line in dump if line.startswith("GRANT "))
-    return [re.sub("[()]", "", line) for line in dump if not line.startswith("GRANT ")] + grants
+    others = [line for line in dump if not line.startswith("GRANT ")]
+    return [re.sub(r'[()]| AS [\w"?]+(?=,?$)', "", line) for line in others] + grants
 
 
 def assert_is_refused_unchanged(dsn, way, *phrases):
@@ -46,6 +47,7 @@ def test_an_upgraded_release_has_the_schema_of_a_new_installation(database, empt
     newest = "CREATE OR REPLACE VIEW pgcursus_internal.newest_batches AS TABLE pgcursus_internal.record_batches_1"
     sql(empty_database, newest)
     options = ["--schema-only", "--no-comments", "--schema=pgcursus*", "--exclude-table=*.disk_reserve"]
+    options.append("--exclude-table=*.applied_migrations")  # a restore rewords its VALUES list
     assert normalized(dump_of(empty_database, *options)) == normalized(dump_of(database, *options))
 
 
