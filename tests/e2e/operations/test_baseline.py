@@ -26,10 +26,16 @@ def dump_of(dsn, *options):
 
 
 def normalized(dump):
-    """Removes what a restore changes: the parentheses of a CHECK, the aliases in a view's UNION, and the order of grants."""
+    """Removes what a restore changes, such as the order of grants, which depends on the OIDs of the roles."""
+    restored_differently = (
+        r"[()]",  # around the terms of a CHECK
+        r' AS [\w"?]+(?=,?$)',  # aliases in a view's UNION
+        r" CONSTRAINT \w+(?= NOT NULL)",  # PostgreSQL 18 names these constraints,
+        r"^    NOT NULL \w+,?$",  # and repeats inherited ones
+    )
     grants = sorted(line for line in dump if line.startswith("GRANT "))
-    others = [line for line in dump if not line.startswith("GRANT ")]
-    return [re.sub(r'[()]| AS [\w"?]+(?=,?$)', "", line) for line in others] + grants
+    others = [re.sub("|".join(restored_differently), "", line) for line in dump if not line.startswith("GRANT ")]
+    return [line for line in others if line] + grants
 
 
 def assert_is_refused_unchanged(dsn, way, *phrases):
