@@ -51,6 +51,8 @@ SCANS = [
     # The names of all groups are searched and counted.
     "GET /api/v1/(groups|queues)(\\?.*)?",
 ]
+# The check of the schema reads the system catalogs, which takes 4,000 to 7,000 buffers at any width.
+EXTRA_SLACK = {"GET /api/v1/checks": 2000}
 # Pages of the longest lists. sql/cost/width.py has those of the jobs in the other states.
 PAGES = [
     Case("console", f"GET {path}", {"path": path})
@@ -140,7 +142,10 @@ def test_every_request_is_known():
 @pytest.mark.parametrize("cases", batches())
 def test_a_request_costs_what_it_touches(server, start_broker, cases):
     narrow = costs_in(copy_of(server.templates[NARROW]), start_broker, cases)
-    limits = [1.5 * cost.buffers + SLACK + WIDE * may_scan(case) for case, cost in zip(cases, narrow)]
+    limits = [
+        1.5 * cost.buffers + SLACK + EXTRA_SLACK.get(case.name, 0) + WIDE * may_scan(case)
+        for case, cost in zip(cases, narrow)
+    ]
     wide = costs_in(copy_of(server.templates[WIDE]), start_broker, cases, limits)
     faults = [
         f"{case.protocol} {case.name} {str(case.fields)[:60]}: {few.buffers} buffers, then {many}"
