@@ -8,7 +8,7 @@
 #include "net_fixture.h"
 #include "unit.h"
 
-enum { PEERS = 24, ROUNDS = 30000, FRAME_MAX = 400000, HEAD = 4 };
+enum { PEERS = 24, FRAMES = 3000, FRAME_MAX = 400000, HEAD = 4 };
 
 struct peer {
   int fd;
@@ -129,7 +129,8 @@ static void random_traffic_arrives_intact_and_leaks_no_budget(void **state) {
   fixture = net_fixture_open((struct net_fixture_options){.memory_limit = 500000});
   struct peer peers[PEERS];
   for (int i = 0; i < PEERS; i++) start_peer(&peers[i]);
-  for (unsigned round = 0; round < ROUNDS && peers_created < 500; round++) {
+  /* The number of rounds depends on TCP's timers. If no frames arrive, the peers run out. */
+  while (frames_seen < FRAMES && peers_created < 500) {
     struct peer *peer = &peers[noise_below(&seed, PEERS)];
     bool ends = !move_bytes(peer) || noise_below(&seed, 2000) == 0;
     if (ends) {
@@ -140,7 +141,7 @@ static void random_traffic_arrives_intact_and_leaks_no_budget(void **state) {
       finish_work((unsigned)noise_below(&seed, work_count));
     ev_run(fixture->loop, EVRUN_NOWAIT);
   }
-  assert_true(frames_seen > 500);
+  assert_true(frames_seen >= FRAMES);
   assert_true(fixture->budget.peak > fixture->budget.limit);
   for (int i = 0; i < PEERS; i++) stop_peer(&peers[i]);
   while (work_count) finish_work(0);
