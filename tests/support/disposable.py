@@ -187,14 +187,20 @@ def age_cluster(cluster):
         if done.returncode:
             raise RuntimeError(f"{command}: {done.stdout}{done.stderr}")
 
+    def create_segment(xid):
+        """The server expects the ID's segment of pg_xact, which has two bits for each of 2^20 transactions."""
+        run_as_server("truncate", "--size=256K", data / "pg_xact" / f"{xid >> 20:04X}")
+
     cluster.stop()
     for xid in XID_HOPS:
         run_as_server(f"{programs}/pg_resetwal", *OLD_COUNTERS, f"--next-transaction-id={xid}", data)
-        # The server expects the ID's segment of pg_xact, which has two bits for each of 2^20 transactions.
-        run_as_server("truncate", "--size=256K", data / "pg_xact" / f"{xid >> 20:04X}")
+        create_segment(xid)
         for [name] in databases:  # single-user mode can open template0
             single_user = [f"{programs}/postgres", "--single", "-D", data, "-c", "exit_on_error=on", name]
             run_as_server(*single_user, script="VACUUM FREEZE")
+    # PostgreSQL creates the first segment only when it assigns the first ID after the wraparound. But it reads the
+    # segment at a start or a promotion just before that, and exits if it is missing.
+    create_segment(0)
     cluster.start()
 
 
