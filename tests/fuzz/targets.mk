@@ -22,7 +22,7 @@ SOURCES += $(addprefix broker/log/remote/,batch_rows.c block_layout.c block_read
 SOURCES += broker/net/proxy_header.c
 SOURCES += broker/auth/sasl_plain.c broker/auth/scram.c
 SOURCES += broker/http/credentials.c broker/http/json_body.c broker/http/rest/record_json.c
-SOURCES += $(addprefix broker/auth/,jose_json.c jwks.c jwt.c oauthbearer.c)
+SOURCES += $(addprefix broker/auth/,identity.c jose_json.c jwks.c jwt.c oauthbearer.c)
 
 .SECONDARY:
 .DELETE_ON_ERROR:
