@@ -169,6 +169,20 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
         "the_removal_includes_all_rows_that_the_step_wrote",
     )
 
+    # A log's last row in a table is deleted although another session updates it meanwhile.
+    psql(create_topic("updated", "_partitions => 1"))
+    fill("updated", 3)
+    log = observer.run("SELECT log_id FROM topic_definition('updated')")
+    cleaner.run(retain(1000))
+    observer.run("SELECT delete_topic('updated', false)")
+    cleaner.run("BEGIN")
+    cleaner.run(f"UPDATE cleaner_states SET upload_debt = 0 WHERE log_id = {log}")
+    second.send("DO $$ BEGIN WHILE (SELECT more FROM remove_old_logs()) LOOP END LOOP; END $$")
+    ok(wait_until_blocked(observer, second), "the_removal_waits_for_the_update")
+    cleaner.run("COMMIT")
+    second.response()
+    equal(observer.run(f"SELECT count(*) FROM cleaner_states WHERE log_id = {log}"), "0", "and_deletes_the_updated_row")
+
     # Notifications to brokers.
     first.run("SELECT listen_for_notifications()")
     fill("t", 2)

@@ -235,7 +235,8 @@ BEGIN
   WHEN 'rows' THEN
     SELECT c.removed, c.last_key INTO removed, next.row_key
       FROM remove_log_rows(_tables[_log.position + 1], _log.log_id, _log.row_key) c;
-    -- A chunk skips a row that another session updates meanwhile, so the last search begins at the start again.
+    -- A chunk skips a row that another session updates meanwhile, so a table is finished only when a search from its
+    -- start finds nothing.
     IF removed = 0 AND _log.row_key IS NULL THEN
       next.position := _log.position + 1;
       IF next.position = cardinality(_tables) THEN
@@ -339,9 +340,12 @@ $$;
 -- remove_log_rows (private): deletes the next chunk of a removed log's rows from one table.
 --
 -- Arguments: _table  its primary key begins with log_id; _log_id; _after  where the previous chunk ended, initially NULL.
--- Returns:   removed  rows deleted, at most 500; last_key  the primary key of the last one, NULL when finished.
+-- Returns:   removed  rows found, at most 500; last_key  the primary key of the last one, NULL when finished.
 -- Errors:    none.
 -- Tables:    _table (written).
+--
+-- A row that another session updates meanwhile moves to another ctid, and is not deleted. It counts nevertheless, so
+-- that the caller searches again.
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_log_rows(
   _table regclass, _log_id bigint, _after jsonb, OUT removed bigint, OUT last_key jsonb)
 LANGUAGE plpgsql VOLATILE
@@ -362,12 +366,13 @@ BEGIN
     _bound := format('(%1$s) > (SELECT %1$s FROM jsonb_populate_record(NULL::%2$s, $2))', _key, _table);
   END IF;
   EXECUTE format(
-    'WITH deleted AS (
-       DELETE FROM %2$s
-        WHERE ctid = ANY (ARRAY(SELECT ctid FROM %2$s WHERE log_id = $1 AND %3$s ORDER BY %1$s LIMIT $3))
-       RETURNING %1$s
+    'WITH chunk AS (
+       SELECT ctid, %1$s FROM %2$s WHERE log_id = $1 AND %3$s ORDER BY %1$s LIMIT $3
+     ), deleted AS (
+       DELETE FROM %2$s WHERE ctid = ANY (ARRAY(SELECT c.ctid FROM chunk c))
      )
-     SELECT (SELECT count(*) FROM deleted), (SELECT to_jsonb(d) FROM deleted d ORDER BY %1$s OFFSET $3 - 1)',
+     SELECT (SELECT count(*) FROM chunk),
+            (SELECT to_jsonb(k) FROM (SELECT %1$s FROM chunk ORDER BY %1$s OFFSET $3 - 1) k)',
     _key, _table, _bound)
     INTO removed, last_key USING _log_id, _after, _max_rows;
 END
