@@ -17,9 +17,11 @@ import psycopg
 import pytest
 
 import kafka_clients
+from deployment import Standby, dsn_of_both
 from fleet import Fleet
 from credentials import credential
-from harness import BUILD, ROOT, SANITIZED, SEED, SLOWNESS, SqlSession, dsn_with, free_port, make, sql, wait_until
+from harness import BUILD, ROOT, SANITIZED, SEED, SLOWNESS, SqlSession, dsn_with, free_port, make, sql
+from harness import wait_for_database, wait_until
 from kafka_requests import Kafka
 
 pytestmark = pytest.mark.slow
@@ -280,6 +282,48 @@ def test_the_documented_commands_grant_access_to_one_topic(start_broker, databas
     assert run("echo two | pgcursus produce invoices", **billing).returncode == 0
     assert run("echo two | pgcursus produce orders", **billing).returncode == 1
     assert sql(database, "SET ROLE pgcursus_reader; SELECT count(*) FROM pgcursus.records")[-1] == ["0"]
+
+
+# ---- docs/operations/failover.md and cluster.md --------------------------------------------------
+
+
+def test_the_failover_guide_s_statements_add_remove_and_promote_a_standby(make_cluster, start_broker, tmp_path):
+    def follow(heading, server):
+        for statement in indented("docs/operations/failover.md", heading):
+            sql(server.dsn, statement)
+
+    primary = make_cluster()
+    primary.create_database()
+    standby = Standby(tmp_path, primary, "db2")
+    try:
+        broker = start_broker(dsn_of_both(primary, standby, f"e2e_{primary.names}"))
+        with broker.client() as client:
+            client.call("CREATE", topic="t", partitions=1)
+            follow("Make a standby synchronous", primary)
+            wait_until(standby.is_synchronous, what="a synchronous standby")
+            with standby.stopped_receiver():
+                client.send("PUBLISH", dict(topic="t", partition=0, producerId="p", acks="all", message="waits"))
+                waiting = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+                wait_until(lambda: sql(primary.dsn, waiting), what="a commit that waits for the standby")
+                follow("When the synchronous standby fails", primary)
+                assert client.response().json["last_offset"] == 0
+            primary.stop()  # a clean shutdown sends all WAL
+            follow("When the primary fails", standby)
+            wait_for_database(broker)
+            assert client.publish("t", "resumed", acks="all")["last_offset"] == 1
+        broker.stop()
+    finally:
+        standby.crash()
+
+
+def test_the_cluster_guide_s_commands_list_the_brokers(start_broker, database):
+    brokers = [start_broker(database) for _ in range(2)]
+    command, query = indented("docs/operations/cluster.md", "List the brokers")
+    environment = os.environ | {"PGCURSUS_BROKER": brokers[0].listen}
+    output = subprocess.check_output(f"{BUILD}/{command}", shell=True, env=environment, text=True)
+    assert all(broker.listen in output for broker in brokers)
+    brokers.pop().stop()
+    assert [row[1:] for row in sql(database, query)] == [[brokers[0].listen, "t"]]
 
 
 # ---- SQL -----------------------------------------------------------------------------------------
