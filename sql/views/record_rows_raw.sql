@@ -85,5 +85,9 @@ SELECT r.topic,
          UNION ALL
         SELECT m.*, m.appended_at, m."offset" FROM retained m WHERE m.is_merged) r;
 
-CREATE OR REPLACE TRIGGER reject_change INSTEAD OF INSERT OR UPDATE OR DELETE ON pgcursus.raw_records
-FOR EACH ROW EXECUTE FUNCTION pgcursus_internal.reject_record_change();
+CREATE OR REPLACE RULE reject_insert AS ON INSERT TO pgcursus.raw_records
+  DO INSTEAD SELECT pgcursus_internal.reject_record_change('INSERT', 'raw_records');
+CREATE OR REPLACE RULE reject_update AS ON UPDATE TO pgcursus.raw_records
+  DO INSTEAD SELECT pgcursus_internal.reject_record_change('UPDATE', 'raw_records');
+CREATE OR REPLACE RULE reject_delete AS ON DELETE TO pgcursus.raw_records
+  DO INSTEAD SELECT pgcursus_internal.reject_record_change('DELETE', 'raw_records');

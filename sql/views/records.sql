@@ -38,5 +38,9 @@ SELECT r.topic, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appe
   FROM pgcursus.raw_records r  -- in record_rows_raw.sql, because views are created in the order of their file names
  WHERE r.is_committed;
 
-CREATE OR REPLACE TRIGGER reject_change INSTEAD OF INSERT OR UPDATE OR DELETE ON pgcursus.records
-FOR EACH ROW EXECUTE FUNCTION pgcursus_internal.reject_record_change();
+CREATE OR REPLACE RULE reject_insert AS ON INSERT TO pgcursus.records
+  DO INSTEAD SELECT pgcursus_internal.reject_record_change('INSERT', 'records');
+CREATE OR REPLACE RULE reject_update AS ON UPDATE TO pgcursus.records
+  DO INSTEAD SELECT pgcursus_internal.reject_record_change('UPDATE', 'records');
+CREATE OR REPLACE RULE reject_delete AS ON DELETE TO pgcursus.records
+  DO INSTEAD SELECT pgcursus_internal.reject_record_change('DELETE', 'records');

@@ -21,6 +21,9 @@ SELECT alike(pg_temp.hint_of(format(s, v)), 'Add a record with pgcursus.publish(
              format(s, v))
   FROM unnest('{records,raw_records}'::text[]) v,
        unnest(ARRAY['INSERT INTO %s (topic) VALUES (''a'')', 'UPDATE %s SET payload = NULL', 'DELETE FROM %s']) s;
+SET LOCAL session_replication_role = replica;
+SELECT throws_ok($$INSERT INTO records (topic) VALUES ('a')$$, '55000', NULL, 'a_bulk_load_does_not_lose_records_silently');
+RESET session_replication_role;
 SET LOCAL ROLE test_app;
 
 SELECT alike(pg_temp.hint_of(format($$SELECT %s('a', '{"a": 1}'%s)$$, f, c)), format('Write %s(''a'', payload => ...)%%', f),

@@ -89,19 +89,22 @@ AS $$
           OR pgcursus_internal.has_all_indexes())
 $$;
 
--- reject_record_change: the trigger of the views records and raw_records, which cannot be changed.
+-- reject_record_change: the action of the rules on the views records and raw_records, which cannot be changed.
 --
+-- Arguments: _command  INSERT, UPDATE or DELETE; _view  its name.
 -- Errors:    feature_not_supported.
 --
--- Without it, PostgreSQL's error would advise the user to create such a trigger.
-CREATE OR REPLACE FUNCTION pgcursus_internal.reject_record_change()
-RETURNS trigger
+-- PostgreSQL's own error advises the user to create a trigger. An INSTEAD OF trigger cannot raise this one: with
+-- session_replication_role = replica it does not fire, and an INSERT then succeeds without storing anything. A rule
+-- does not apply in that mode either, but then the statement gets PostgreSQL's error.
+CREATE OR REPLACE FUNCTION pgcursus_internal.reject_record_change(_command text, _view text)
+RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RAISE feature_not_supported USING
-    MESSAGE = format('%s is not supported on view "%s"', TG_OP, TG_TABLE_NAME),
+    MESSAGE = format('%s is not supported on view "%s"', _command, _view),
     HINT = 'Add a record with pgcursus.publish(). Delete records with "pgcursus topic trim", or with a tombstone in a compacted topic.';
 END
 $$;
