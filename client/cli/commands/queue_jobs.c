@@ -2,6 +2,7 @@
  * arguments and exit statuses (client/python/pgcursus/_queue_command.py). */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,6 +24,7 @@ enum {
 struct visit {
   struct cli *cli;
   const char *group;
+  const char *named_topic;  /* the argument TOPIC, or NULL */
   const char *topic;        /* the current one */
   const char *state, *task; /* NULL: any */
   int64_t limit;            /* of listed jobs per topic */
@@ -158,6 +160,7 @@ static int select_jobs(struct visit *visit, int words, char **argv, bool takes_i
     json_object_put(*topics);
     *topics = group_topics(visit->cli, visit->group, argv[1], &status);
   }
+  visit->named_topic = names_topic ? argv[1] : NULL;
   visit->ids = argv + 1 + names_topic;
   visit->id_count = words - 1 - names_topic;
   for (int i = 0; i < visit->id_count; i++) {
@@ -494,9 +497,11 @@ static int add_counts(struct visit *visit, int status) {
 static struct json_object *selected_jobs(const struct visit *visit) {
   struct json_object *jobs = json_object_new_array(), *seen = json_object_new_object();
   for (int i = 0; i < visit->id_count; i++) {
-    if (json_object_object_get_ex(seen, visit->ids[i], NULL)) continue;
-    json_object_object_add(seen, visit->ids[i], NULL);
-    json_object_array_add(jobs, API_FIELDS({"id", visit->ids[i]}));
+    char id[sizeof "-9223372036854775808"]; /* without leading zeros */
+    snprintf(id, sizeof id, "%lld", strtoll(visit->ids[i], NULL, 10));
+    if (json_object_object_get_ex(seen, id, NULL)) continue;
+    json_object_object_add(seen, id, NULL);
+    json_object_array_add(jobs, API_FIELDS({"id", id}));
   }
   json_object_put(seen);
   return jobs;
@@ -557,6 +562,10 @@ static int change_topics(struct visit *visit, struct json_object *topics) {
       {visit->action->heading, visit->action->participle, TABLE_NUMBER},
       {"SKIPPED", "skipped", TABLE_NUMBER}};
   int selectors = (visit->id_count > 0) + (visit->task != NULL) + visit->selects_all;
+  if (selectors == 0 && visit->named_topic) { /* which may be a mistyped ID */
+    return cli_error("specify either job IDs, --task or --all for topic \"%s\"",
+                     visit->named_topic);
+  }
   if (selectors != 1) return cli_error("specify either job IDs, --task or --all");
   if (visit->id_count == 0)
     return visit_topics(visit, topics, change_matching, API_COLUMNS(count_columns));

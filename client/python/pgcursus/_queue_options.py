@@ -55,14 +55,18 @@ class OneValue(argparse.Action):
 
 
 class CommandParser(argparse.ArgumentParser):
-    """Also accepts IDs after an option, where xargs puts them."""
+    """Also accepts the topic and IDs after an option, where xargs puts them."""
+
+    _is_parsing = False
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
-        arguments, rest = super().parse_known_args(args, namespace)
-        if "all" not in arguments or not all(word.removeprefix("-").isdigit() for word in rest):
-            return arguments, rest
-        arguments.ids = [*arguments.ids, *rest]
-        return arguments, []
+        if self._is_parsing:  # in older versions of Python, parse_known_intermixed_args() calls this method
+            return super().parse_known_args(args, namespace)
+        self._is_parsing = True
+        try:
+            return self.parse_known_intermixed_args(args, namespace)
+        finally:
+            self._is_parsing = False
 
 
 def add_queue_commands(parser: argparse.ArgumentParser, database_help: str) -> list[CommandParser]:

@@ -105,6 +105,7 @@ def test_jobs_are_selected_by_task_beyond_the_first_page(broker, make_topic, top
     assert run(broker, "queue", "dead-letters", queue, "--task", "rare")[1].split()[-2:] == ["rare", "bad"]
 
     assert rows(broker, "job", queue, dead["id"])[0]["event_type"] == "rare"
+    assert 'for topic "7,8"' in run(broker, "queue", "retry", queue, "7,8")[2]
     sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '{make_topic()}')")
     status, _, errors = run(broker, "queue", "job", queue, dead["id"])
     assert status == 2 and "has several topics" in errors
