@@ -132,11 +132,24 @@ static struct text_nearest guess_command(const char *word) {
   return nearest;
 }
 
+/* Returns the command that the unknown subcommand `word` of `family` stands for, or NULL. */
+static const char *subcommand_for(const char *family, const char *word) {
+  const char *command = command_for(word);
+  if (!command) return NULL;
+  size_t length = strlen(family);
+  bool is_in_family = strncmp(command, family, length) == 0 && command[length] == ' ';
+  /* rpk has "topic produce" and "topic consume". */
+  bool is_rpk_form = strcmp(family, "topic") == 0 &&
+                     (strcmp(command, "produce") == 0 || strcmp(command, "consume") == 0);
+  return is_in_family || is_rpk_form ? command : NULL;
+}
+
 /* Lists the subcommands if the first word is a family. Otherwise suggests a command. */
 static int reject_command(char **words, int count, bool wants_help) {
-  if (is_family(words[0]) && count > 1 && command_for(words[1])) { /* such as rpk's topic consume */
+  const char *meant = count > 1 ? subcommand_for(words[0], words[1]) : NULL;
+  if (meant) {
     return cli_error("unknown command %s %s. Did you mean %s %s?", words[0], words[1],
-                     options_program, command_for(words[1]));
+                     options_program, meant);
   }
   if (is_family(words[0])) {
     wants_help = wants_help || (count > 1 && strcmp(words[1], "--help") == 0);

@@ -105,11 +105,18 @@ def test_a_typo_gets_a_suggestion(cli, topic):
         (["consume", topic, "--form", "x"], "--format"),
         (["raw", "PUBLSH"], "PUBLISH"),
         (["topic", "consume", topic], "pgcursus consume"),
+        (["queue", "redrive", topic], "pgcursus queue retry"),
     ):
         status, out, errors = cli(*words)
         assert (status, out) == (2, b"") and f"id you mean {meant}?" in errors
     status, out, errors = cli("raw", "LIST_OFFSETS", f"topic={topic}", "partiton=0")
     assert status == 0 and out and "has no field partiton and ignores it. Did you mean partition?" in errors
+
+
+@pytest.mark.parametrize("words", ["queue ls", "group status", "topic status", "schema version"])
+def test_an_unknown_subcommand_is_not_referred_to_a_command_for_other_objects(cli, words):
+    status, _, errors = cli(*words.split())
+    assert status == 2 and "id you mean" not in errors and f"{words.split()[0]} list" in errors
 
 
 @pytest.mark.slow
