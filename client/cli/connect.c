@@ -141,8 +141,11 @@ static int connect_first(struct cli *cli) {
 char *cli_load_password(const struct cli *cli) {
   if (!cli->password_file && cli->password) return strdup(cli->password);
   if (!cli->password_file) {
-    (void)cli_error("no password for user %s: use --password-file FILE, or set $PGCURSUS_PASSWORD",
-                    cli->user);
+    /* After the command, the option can have another meaning, as in `user add`. */
+    (void)cli_error(
+        "no password for user %s: put --password-file FILE before the command, or set "
+        "$PGCURSUS_PASSWORD",
+        cli->user);
     return NULL;
   }
   FILE *file = fopen(cli->password_file, "r");

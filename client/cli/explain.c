@@ -20,8 +20,8 @@ static const struct {
      "$PGCURSUS_PASSWORD"},
     {"authentication_failed", "user {principal} no longer exists"},
     {"authentication_failed",
-     "authentication failed: invalid user name or password, or this broker has no users (see: "
-     "pgcursus user add --help)"},
+     "authentication failed: invalid user name or password, or authentication is disabled on this "
+     "broker (see its setting enable_sasl)"},
     {"NOT_AUTHORIZED_FOR_OPERATION", "permission denied: {permission} is required"},
     {"NOT_AUTHORIZED_FOR_TOPIC", "access to group {group} or to one of its topics is denied"},
     {"NOT_AUTHORIZED_FOR_TOPIC", "the access policy of topic {topic} denies {operation} access"},
