@@ -185,6 +185,7 @@ class PytestFile(Job):
             signal.signal(signal.SIGALRM, interrupt)
             signal.alarm(60)  # in case the cleanup hangs too
             session.shouldfail = f"{self.name} timed out after {self.timeout} s"
+            self.outcome.failures.append((self.name, "its remaining tests have not run"))
             pytest.fail(session.shouldfail)
 
         interrupt = signal.signal(signal.SIGALRM, time_out)

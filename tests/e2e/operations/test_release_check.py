@@ -1,16 +1,20 @@
 """The bookkeeping of tools/release-check, in a repository whose Makefile only notes its targets."""
 
+import os
+import pathlib
 import runpy
 import shutil
 import subprocess
+import sys
+import tempfile
 
 import pytest
 
-from harness import ROOT
+from harness import BUILD, ROOT
 
 MAKEFILE = """
 lint site test test-full test-platforms:
-\t@echo $@ $(TESTS) >>.run/targets; ! cat .run/fail-$@
+\t@echo $@ $(TESTS) >>.run/targets; cat .run/output-$@ || true; ! cat .run/fail-$@
 """
 STEPS = "lint", "postgres-15", "faults", "kubernetes"
 
@@ -66,11 +70,25 @@ def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_subject(tmp_
         assert check("faults").returncode == 0
         assert (tmp_path / ".run/targets").read_text().split()[-1] == expected
 
+    (tmp_path / ".run/output-test-full").write_text("1 skipped: the Patroni cluster\n7 passed, 0 failed\n")
+    assert check("faults").returncode == 1, "a step that has skipped a part has not passed"
+
     (tmp_path / "docs/pictures").mkdir()
     (tmp_path / "docs/pictures/soak-volume.svg").write_text("a step has drawn it")
     assert check("lint").returncode == 0
     (tmp_path / "sql/function.sql").write_text("not committed")
     assert "sql/function.sql" in check("lint").stderr
+
+
+def test_a_file_that_has_timed_out_is_repeated_as_a_whole():
+    """Its later tests have not run, so repeating only the interrupted one would let the step pass without them."""
+    program = "import jobs, pathlib, sys; print(*dict(jobs.PytestFile(pathlib.Path(sys.argv[1])).run().failures))"
+    with tempfile.TemporaryDirectory(dir=BUILD) as folder:
+        path = pathlib.Path(folder) / "test_hanging.py"
+        path.write_text("import signal\ndef test_hangs(): signal.raise_signal(signal.SIGALRM)\n")
+        environment = os.environ | {"PYTHONPATH": str(ROOT / "tests/support"), "TMPDIR": folder}
+        output = subprocess.check_output([sys.executable, "-Bc", program, path], cwd=ROOT, env=environment, text=True)
+    assert str(path.relative_to(ROOT)) in output.splitlines()[-1].split()
 
 
 def test_every_subject_exists_and_every_long_suite_has_a_step():
