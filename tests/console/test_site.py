@@ -32,6 +32,11 @@ SEARCHES = {
     "enable TLS": "operations/security",
     "create user password": "operations/authentication",
     "disk full": "operations/runbook",
+    # A common word, another form of a word, "message" for "record", and a word that is not yet complete.
+    "run on RDS": "operations/managed-postgresql",
+    "deleting topics": "guides/topics",
+    "are messages ordered": "concepts",
+    "kuberne": "operations/deployment",
 }
 PAGES_WITH_DIAGRAMS = "concepts", "guides/outbox", "guides/queues", "guides/transactions", "operations/failover"
 

@@ -23,13 +23,20 @@ CODE_OR_LINK = re.compile(r"(?ms)^ *```.*?^ *```|`[^`\n]*`|\]\((?P<path>[\w.][\w
 HOME_SECTIONS = ["Records and jobs in your transactions"]
 # Factors for the search rank, by the start of a page's path. Most searches are for a task, which a guide describes.
 SEARCH_WEIGHTS = {"README.md": 0.1, "glossary.md": 0.3, "reference/": 0.3, "internals/": 0.1, "repository/": 0.05}
+# Converts a word of a search to Lunr's syntax (https://lunrjs.com/guides/searching.html). The last word may be unfinished.
+SEARCH_TERMS = r"""(word, index, words) => {
+  if (/^[+-]|[~^]\d+$/.test(word)) return word;
+  if (/^messages?$/i.test(word)) return "message^10 record^10";
+  return index === words.length - 1 ? `${word}^20 ${word}*` : `${word}^20`;
+}"""
 # Replacements in the theme's search script, which has no settings for these.
 SEARCH_REPAIRS = {
     # Lunr merges the nodes of its word index that have the same key. A key joins letters and node numbers without a separator, so
     # different nodes can collide, and some searches then find nothing (https://github.com/olivernn/lunr.js/issues/503).
     "e=e+s+o.id}": 'e=e+s+o.id+","}',
-    # Each word of a search also matches longer words. The "a" of "delete a record" thus ranked "Availability" first.
-    r"/(^[+-]|[~^]\d+$)/.test": r"/(^[+-]|[~^]\d+$|^\w\w?$|^(the|too|for|with)$)/.test",
+    # The theme searches each word as a prefix, which turns off stemming: "ordered" did not find "ordering", and the "a" of
+    # "delete a record" found "availability".
+    r".map(r=>/(^[+-]|[~^]\d+$)/.test(r)?r:`${r}*`)": f".map({SEARCH_TERMS})",
 }
 
 

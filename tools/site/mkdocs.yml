@@ -6,6 +6,14 @@ strict: true
 hooks: [hooks.py]
 extra_css: [assets/site.css]
 
+plugins:
+  - search:
+      pipeline: [stemmer, stopWordFilter, trimmer]
+      separator: '[\s\-,:!=\[\]()"/]+'
+      # With the default of 1000, one common word in a heading outranks a section that has all the words.
+      fields:
+        title: {boost: 4}
+
 validation:
   absolute_links: warn
   anchors: warn
