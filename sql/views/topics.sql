@@ -23,7 +23,7 @@
 --   created_at            time of creation
 --   log_id                internal ID of the topic's log; changes when the topic is truncated
 --   records_upper_bound   upper bound on the number of records
---   bytes                 total size of the records in PostgreSQL; packed records count with their compressed size
+--   bytes                 total size of the records in PostgreSQL, before it compresses them; packed records count with their compressed size
 --   retention_ms          retention.ms; -1: unlimited; NULL: the broker default
 --   max_batch_bytes       max.message.bytes; NULL: the broker setting message_max_bytes applies
 --   storage_format        pgcursus.storage.format: arrays or packed

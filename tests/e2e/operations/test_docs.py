@@ -284,6 +284,37 @@ def test_the_documented_commands_grant_access_to_one_topic(start_broker, databas
     assert sql(database, "SET ROLE pgcursus_reader; SELECT count(*) FROM pgcursus.records")[-1] == ["0"]
 
 
+def test_the_documented_commands_add_tls_and_then_logins(start_broker, database, tmp_path):
+    def commands(page, heading):
+        return "\n".join(indented(f"docs/operations/{page}.md", heading)).replace("\\\n", "").splitlines()
+
+    def restart(command):
+        """Starts a broker with the variables that `command` gives to `make run`."""
+        for name, value in re.findall(r"PGCURSUS_(\w+)=(\S+)", command):
+            settings[name.lower()] = tmp_path / value if name.endswith("PATH") else value
+        return start_broker(database, **settings)
+
+    def run(command, **variables):
+        command = re.sub(r"(127\.0\.0\.1|broker):9000", broker.listen, command)
+        environment = os.environ | {"PATH": f"{BUILD}:{os.environ['PATH']}", "PGCURSUS_BROKER": broker.listen}
+        return subprocess.check_output(command, shell=True, env=environment | variables, cwd=tmp_path, text=True)
+
+    settings, broker = {}, start_broker(database)
+    create_certificate, start, ping, list_topics = commands("security", "Try TLS with a self-signed certificate")
+    sql(database, "SELECT pgcursus.create_topic('orders', 1)")
+    run(create_certificate)
+    broker = restart(start)
+    assert "response in" in run(ping) and '"orders"' in run(list_topics)
+
+    add_user, start, list_topics, _ = commands("authentication", "Require authentication")
+    run(add_user, PGCURSUS_TLS_CA="server.pem")
+    broker = restart(start)
+    assert run(list_topics, PGCURSUS_TLS_CA="server.pem") == "orders\n"
+    [list_topics] = [line for line in commands("authentication", "Kafka clients") if line.startswith("kcat")]
+    list_topics = list_topics.replace("billing", "ops").replace("ca.pem", "server.pem")
+    assert '"orders"' in run(list_topics)
+
+
 # ---- docs/operations/failover.md and cluster.md --------------------------------------------------
 
 
@@ -387,6 +418,7 @@ CREATE ROLE shop LOGIN IN ROLE pgcursus_writer;
 CREATE ROLE replicator LOGIN REPLICATION;
 CREATE ROLE guest LOGIN;
 SELECT pgcursus.create_topic('orders', 1);
+SELECT pgcursus.commit_offset('billing', 'orders', 0, 0);
 SELECT pgcursus.set_user('unused', '{{group}}', '{credential('x')}', NULL, true);
 SELECT pg_create_physical_replication_slot('unused');
 """
@@ -403,6 +435,7 @@ OPERATOR_COMMANDS = [
     ("ALTER ROLE shop", "shop", "ALTER ROLE"),
     ("NOLOGIN", "postgres", "ALTER ROLE"),
     (" doctor", None, "single_broker"),
+    ("group describe", None, "COMMITTED"),
     (" top ", None, "orders"),
     ("ss -tnH", None, " 127.0.0.1"),
     ("--auth-policy", None, "updated"),
@@ -437,6 +470,7 @@ def test_the_operator_s_commands_work_for_the_documented_roles(make_cluster, sta
         forgotten.run("BEGIN; SELECT pgcursus.publish_now('orders', 'key', 'value')")
         placeholders = {"broker:9080": broker.http, "broker:9000": broker.listen, "$(pidof pgcursusd)": str(broker.pid)}
         placeholders |= {":9000": f":{broker.listen.split(':')[1]}", "PID": pid, "TOPIC": "orders", "NAME": "unused"}
+        placeholders |= {"describe GROUP": "describe billing"}
         for part, role, expected in OPERATOR_COMMANDS:
             [command] = [each for each in remaining if part in each]
             remaining.remove(command)
