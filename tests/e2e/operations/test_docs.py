@@ -17,6 +17,7 @@ import psycopg
 import pytest
 
 import kafka_clients
+from crs2client import BrokerError
 from deployment import Standby, dsn_of_both
 from fleet import Fleet
 from credentials import credential
@@ -332,12 +333,16 @@ def test_the_failover_guide_s_statements_add_remove_and_promote_a_standby(make_c
             client.call("CREATE", topic="t", partitions=1)
             follow("Make a standby synchronous", primary)
             wait_until(standby.is_synchronous, what="a synchronous standby")
+            sql(broker.dsn, """SELECT pgcursus.create_topic('strict', 1, '{"min.insync.replicas": 2}')""")
+            client.publish("strict", "replicated", acks="all")
             with standby.stopped_receiver():
                 client.send("PUBLISH", dict(topic="t", partition=0, producerId="p", acks="all", message="waits"))
                 waiting = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
                 wait_until(lambda: sql(primary.dsn, waiting), what="a commit that waits for the standby")
                 follow("When the synchronous standby fails", primary)
                 assert client.response().json["last_offset"] == 0
+                with pytest.raises(BrokerError, match="insufficient_in_sync_replicas"):
+                    client.publish("strict", "rejected", acks="all")
             primary.stop()  # a clean shutdown sends all WAL
             follow("When the primary fails", standby)
             wait_for_database(broker)
