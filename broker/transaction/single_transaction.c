@@ -130,6 +130,7 @@ struct single_txn_listings single_txn_listed(struct request *request,
         .messages = db_get_int8(rows, row, TRANSACTION_LIST_MESSAGES),
         .offsets = db_get_int8(rows, row, TRANSACTION_LIST_OFFSETS),
         .holds_back = db_get_int8(rows, row, TRANSACTION_LIST_HOLDS_BACK),
+        .are_messages_counted = !db_is_null(rows, row, TRANSACTION_LIST_MESSAGES),
         .touched = touched,
         .touched_count = touched_count};
   }

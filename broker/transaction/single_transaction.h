@@ -54,6 +54,7 @@ struct slice single_txn_found_id(const struct control_result *result);
 struct single_txn_listing {
   struct slice id, producer_id, state;
   int64_t epoch, age_ms, messages, offsets, holds_back;
+  bool are_messages_counted; /* false if they were appended in batches, as Kafka's are */
   struct slice *touched;
   size_t touched_count;
 };

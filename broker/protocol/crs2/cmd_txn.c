@@ -92,7 +92,8 @@ static struct json_object *listing_json(const struct single_txn_listing *item) {
   json_add_number(object, "epoch", item->epoch);
   json_add_slice(object, "state", item->state);
   json_add_number(object, "age_ms", item->age_ms);
-  json_add_number(object, "messages", item->messages);
+  json_object_object_add(object, "messages",
+                         item->are_messages_counted ? json_object_new_int64(item->messages) : NULL);
   json_add_number(object, "offsets", item->offsets);
   json_add_number(object, "blocked_records", item->holds_back);
   struct json_object *touched = json_object_new_array();

@@ -65,7 +65,8 @@ int cmd_txn_list(struct cli *cli, int argc, char **argv) {
       .synopsis = "",
       .description =
           "Lists unfinished transactions, oldest first, with their age, their contents, and the "
-          "number of records that they hold back from read_committed consumers.",
+          "number of records that they hold back from read_committed consumers. The records of a "
+          "Kafka transaction are not counted.",
       .examples = "  pgcursus txn list\n",
   };
   int words, status;

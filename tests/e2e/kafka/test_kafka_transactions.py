@@ -1,9 +1,11 @@
 """Transactions (KIP-98): atomicity, isolation, fencing, and the offsets that commit with them (KIP-447)."""
 
 import hashlib
+import json
 
 import pytest
 
+import cli_command
 import kafka_wire
 from crs2client import Batch, BrokerError, Record
 from group_member import ClassicMember
@@ -339,3 +341,11 @@ def test_a_crs2_publish_cannot_change_the_sequence_of_a_transactional_producer(c
     producer.write(topic, "real")
     producer.end(committed=True)
     assert [record.payload for record in client.consume(topic).records] == [b"real"]
+
+
+def test_the_cli_does_not_list_uncounted_records_as_none(broker, producer, topic):
+    producer.write(topic, "open")
+    listed = map(json.loads, cli_command.run(broker, "txn", "list", "--json")[1].splitlines())
+    [row] = [row for row in listed if row["transactional_id"] == producer.name]
+    assert (row["records"], row["holds_back"]) == (None, 1)
+    producer.end(committed=False)
