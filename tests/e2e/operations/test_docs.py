@@ -270,14 +270,9 @@ def test_the_documented_commands_grant_access_to_one_topic(start_broker, databas
         environment = os.environ | {"PATH": f"{BUILD}:{os.environ['PATH']}", "PGCURSUS_BROKER": broker.listen} | login
         return subprocess.run(["sh", "-ec", script], env=environment, cwd=tmp_path, capture_output=True, text=True)
 
-    assert (
-        run(
-            f"echo secret | pgcursus user add ops --permissions '*' --password-file - --database '{database}'"
-        ).returncode
-        == 0
-    )
-    commands = "\n".join(indented("docs/operations/authorization.md", "Grant access to a topic"))
-    assert run(commands, PGCURSUS_USER="ops", PGCURSUS_PASSWORD="secret").returncode == 0
+    assert run(f"pgcursus user add ops --permissions '*' --database '{database}' > ops.password").returncode == 0
+    commands = "\n".join(indented("docs/operations/authorization.md", "Let a user read or write only one topic"))
+    assert run(commands).returncode == 0
     billing = dict(PGCURSUS_USER="billing", PGCURSUS_PASSWORD_FILE="billing.password")
     assert run("pgcursus consume orders -g billing -e", **billing).stdout == "one\n"
     assert run("echo two | pgcursus produce invoices", **billing).returncode == 0
