@@ -337,8 +337,9 @@ BROKER_CALLS = {
         "* FROM show_job('plain', 'plain', $1, 'plain.dlq', 100)", "CALL add_job('plain')", "CALL finish_jobs('plain')"
     ),
 }
+# The pause exceeds the helpers' times to live of 1 ms. Otherwise the machine's speed decides whether a task is due.
 for task in psql("SELECT name FROM pgcursus_internal.housekeeping_tasks()").split():
-    BROKER_CALLS[f"housekeeping_of_{task}"] = Call(f"* FROM run_housekeeping_task('{task}')")
+    BROKER_CALLS[f"housekeeping_of_{task}"] = Call(f"* FROM run_housekeeping_task('{task}')", "SELECT pg_sleep(0.002)")
 
 # ---- measuring -------------------------------------------------------------------------------------------------------
 
