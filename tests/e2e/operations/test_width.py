@@ -23,7 +23,9 @@ pytestmark = pytest.mark.slow
 
 NARROW, WIDE = 3, 600
 SLACK = 100  # buffers, for deeper indexes
-ATTEMPTS = 4  # a session's first call also reads the catalog
+# A session's first calls also read the catalog, and a request may get any of the broker's connections. That only loosens a
+# limit in the narrow installation, but must not fail the wide one.
+NARROW_ATTEMPTS, WIDE_ATTEMPTS = 4, 24
 SETTINGS = dict(enable_sasl=True, nack_max_retries=0, group_initial_rebalance_delay_ms=0, max_database_connections=8)
 PREVENT_HOUSEKEEPING = """SET search_path = public, pgcursus_internal;
                           SELECT pg_advisory_lock(lock_class('task'), task_lock_key('housekeeping'))"""
@@ -106,16 +108,16 @@ def cost_of(case, broker, root, session):
     return Cost(buffers, [" ".join(query.split()) for [query] in session.execute(DEAREST, [BACKGROUND])])
 
 
-def costs_in(dsn, start_broker, cases, limits=None):
+def costs_in(dsn, start_broker, cases, attempts, limits):
     """The lowest cost of each case. The attempts end once it is within its limit."""
     costs = []
     with psycopg.connect(dsn, autocommit=True) as session, contextlib.ExitStack() as stack:
         session.execute(PREVENT_HOUSEKEEPING)
         broker = start_broker(dsn, **SETTINGS)
         root = stack.enter_context(Administrator(broker))
-        for case, limit in zip(cases, limits or itertools.repeat(SLACK)):
+        for case, limit in zip(cases, limits):
             found = []
-            while len(found) < ATTEMPTS and not (found and min(found).buffers <= limit):
+            while len(found) < attempts and not (found and min(found).buffers <= limit):
                 found.append(cost_of(case, broker, root, session))
             costs.append(min(found))
     broker.stop()
@@ -141,12 +143,12 @@ def test_every_request_is_known():
 
 @pytest.mark.parametrize("cases", batches())
 def test_a_request_costs_what_it_touches(server, start_broker, cases):
-    narrow = costs_in(copy_of(server.templates[NARROW]), start_broker, cases)
+    narrow = costs_in(copy_of(server.templates[NARROW]), start_broker, cases, NARROW_ATTEMPTS, [SLACK] * len(cases))
     limits = [
         1.5 * cost.buffers + SLACK + EXTRA_SLACK.get(case.name, 0) + WIDE * may_scan(case)
         for case, cost in zip(cases, narrow)
     ]
-    wide = costs_in(copy_of(server.templates[WIDE]), start_broker, cases, limits)
+    wide = costs_in(copy_of(server.templates[WIDE]), start_broker, cases, WIDE_ATTEMPTS, limits)
     faults = [
         f"{case.protocol} {case.name} {str(case.fields)[:60]}: {few.buffers} buffers, then {many}"
         for case, few, limit, many in zip(cases, narrow, limits, wide)
