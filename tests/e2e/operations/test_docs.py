@@ -9,6 +9,7 @@ import contextlib
 import os
 import random
 import re
+import shlex
 import socket
 import subprocess
 import sys
@@ -18,7 +19,7 @@ import pytest
 
 import kafka_clients
 from crs2client import BrokerError
-from deployment import Standby, dsn_of_both
+from deployment import Process, Standby, dsn_of_both
 from fleet import Fleet
 from credentials import credential
 from harness import BUILD, ROOT, SANITIZED, SEED, SLOWNESS, SqlSession, dsn_with, free_port, make, sql
@@ -37,7 +38,7 @@ class Checkout:
     entered = {"sh": "{}", "python": "python3 - <<'END'\n{}END", "c": "cat >.run/parcels.c <<'END'\n{}END"}
 
     def __init__(self, directory, cluster, broker):
-        self.broker, self.dsn = broker, cluster.dsn
+        self.directory, self.broker, self.dsn = directory, broker, cluster.dsn
         (directory / ".run").mkdir(parents=True)
         links = {
             "build": BUILD,
@@ -311,6 +312,32 @@ def test_the_documented_commands_add_tls_and_then_logins(start_broker, database,
     assert '"orders"' in run(list_topics)
 
 
+# ---- docs/operations/listeners.md ----------------------------------------------------------------
+
+
+def documented_settings(heading):
+    """The options of a section as settings. The documented ports become free ones."""
+    [options] = indented("docs/operations/listeners.md", heading)
+    for port in set(re.findall(r":\d{4}", options)):
+        options = options.replace(port, f":{free_port()}")
+    words = shlex.split(options)
+    return {option.removeprefix("--"): value for option, value in zip(words[::2], words[1::2])}
+
+
+def test_the_documented_options_admit_a_client_under_another_address(start_broker, database):
+    settings = documented_settings("Connect from another machine")
+    address = settings["advertise"] = settings["advertise"].replace("broker.example.com", "127.0.0.2")
+    start_broker(database, **settings)
+    subprocess.run(["kcat", "-b", address, "-P", "-t", "orders"], input=b"one\n", check=True, timeout=30 * SLOWNESS)
+    assert f" at {address}" in subprocess.check_output(["kcat", "-b", address, "-L"], text=True)
+
+
+def test_the_documented_options_change_both_ports(start_broker, database):
+    settings = documented_settings("Change the port")
+    broker = start_broker(database, **settings)
+    assert dict(listen=broker.listen, http=broker.http) == settings
+
+
 # ---- docs/operations/failover.md and cluster.md --------------------------------------------------
 
 
@@ -345,6 +372,19 @@ def test_the_failover_guide_s_statements_add_remove_and_promote_a_standby(make_c
         broker.stop()
     finally:
         standby.crash()
+
+
+def test_the_cluster_guide_s_command_adds_a_broker_beside_make_run(checkout, tmp_path):
+    _, command = indented("docs/operations/cluster.md", "Add a broker")
+    listen = f"127.0.0.1:{free_port()}"
+    command = command.replace("127.0.0.1:9001", listen).replace("127.0.0.1:9081", f"127.0.0.1:{free_port()}")
+    live_brokers = "SELECT address FROM pgcursus.brokers WHERE alive"
+    with Process(["sh", "-c", f"exec build/{command}"], tmp_path / "broker.log", cwd=checkout.directory) as broker:
+        wait_until(lambda: re.search(r"\bready\b", broker.log_text()), what="the second broker")
+        assert sorted(sql(checkout.dsn, live_brokers)) == sorted([[checkout.broker.listen], [listen]])
+        broker.process.terminate()
+        assert broker.process.wait(20 * SLOWNESS) == 0
+    assert sql(checkout.dsn, live_brokers) == [[checkout.broker.listen]]
 
 
 def test_the_cluster_guide_s_commands_list_the_brokers(start_broker, database):
