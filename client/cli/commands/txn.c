@@ -20,7 +20,7 @@ int cmd_txn_status(struct cli *cli, int argc, char **argv) {
       .description =
           "Shows the state of a transactional ID (open, prepare_commit, prepare_abort, committed, "
           "or aborted, which also means that none was started) and the number of its records and "
-          "pending offsets.",
+          "pending offsets. The records of a Kafka transaction are not counted.",
       .examples = "  pgcursus txn status billing-1\n",
   };
   int words, status;
@@ -29,8 +29,16 @@ int cmd_txn_status(struct cli *cli, int argc, char **argv) {
   struct pgcursus_reply reply;
   status = cli_request(cli, "TXN_STATUS", fields, 1, &reply);
   if (status != EXIT_DONE) return status;
+  struct pgcursus_bytes messages = pgcursus_ok_field(reply.payload, "messages");
+  struct pgcursus_bytes participants = pgcursus_ok_field(reply.payload, "participants");
+  /* CRS2 requires a number, so the broker reports 0 for the records of a Kafka transaction. */
+  bool is_counted = cli_read_number(messages) > 0 || cli_read_number(participants) == 0;
   struct table table = TABLE(columns);
-  table_add_response(&table, reply.payload);
+  table_add(&table, argv[0]);
+  table_add_bytes(&table, pgcursus_ok_field(reply.payload, "state"));
+  table_add_bytes(&table, is_counted ? messages : (struct pgcursus_bytes){0});
+  table_add_bytes(&table, participants);
+  table_add_bytes(&table, pgcursus_ok_field(reply.payload, "offsets"));
   return table_print(&table, cli);
 }
 

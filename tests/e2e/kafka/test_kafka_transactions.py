@@ -348,4 +348,6 @@ def test_the_cli_does_not_list_uncounted_records_as_none(broker, producer, topic
     listed = map(json.loads, cli_command.run(broker, "txn", "list", "--json")[1].splitlines())
     [row] = [row for row in listed if row["transactional_id"] == producer.name]
     assert (row["records"], row["holds_back"]) == (None, 1)
+    status = json.loads(cli_command.run(broker, "txn", "status", producer.name, "--json")[1])
+    assert (status["messages"], status["participants"]) == (None, 1)
     producer.end(committed=False)
