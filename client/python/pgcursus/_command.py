@@ -97,7 +97,13 @@ def load_queues(modules: list[str]) -> list[Queue]:
     for module in modules:
         if module.endswith(".py") and os.path.isfile(module):
             sys.exit(f'"{module}" is a file: specify the module, "{module[:-3].replace("/", ".")}"')
-        for value in vars(importlib.import_module(module)).values():
+        try:
+            variables = vars(importlib.import_module(module))
+        except ModuleNotFoundError as error:
+            if not f"{module}.".startswith(f"{error.name}."):
+                raise  # the module exists, and the traceback shows which of its imports has failed
+            sys.exit(f'module "{module}" not found: run the command in the directory of the application')
+        for value in variables.values():
             if issubclass(type(value), Queue):  # isinstance() would evaluate lazy objects
                 queues.append(value)
     if not queues:

@@ -6,6 +6,7 @@ import itertools
 import os
 import signal
 import subprocess
+import sys
 
 import psycopg
 import pytest
@@ -13,7 +14,7 @@ from psycopg.conninfo import conninfo_to_dict
 from worker_app import SHORT_LEASE, is_running, stop
 
 from deployment import PgBouncer
-from harness import SLOWNESS, dsn_with, sql, wait_until
+from harness import ROOT, SLOWNESS, dsn_with, sql, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -157,6 +158,24 @@ def test_an_empty_option_does_not_select_the_default(app, option, message):
 def test_an_unknown_queue_is_rejected(app):
     assert app.start("--queues=mials").wait(10 * SLOWNESS) == 1
     assert 'unknown queue "mials"' in app.log()
+
+
+@pytest.mark.parametrize(
+    "module, message",
+    [
+        ("task", 'module "task" not found'),
+        ("shop.tasks", 'module "shop.tasks" not found'),
+        ("broken.py", 'specify the module, "broken"'),
+        ("broken", "ModuleNotFoundError: No module named 'missing'"),
+    ],
+)
+def test_a_module_that_cannot_be_imported_is_named(tmp_path, module, message):
+    (tmp_path / "broken.py").write_text("import missing\n")
+    environment = os.environ | {"PYTHONPATH": str(ROOT / "client/python")}
+    command = [sys.executable, "-m", "pgcursus", "worker", module]
+    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
+    assert done.returncode == 1 and message in done.stderr
+    assert ("Traceback" in done.stderr) == (module == "broken")
 
 
 # ---- failures ------------------------------------------------------------------------------------
