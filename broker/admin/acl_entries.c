@@ -1,5 +1,6 @@
 #include "admin/acl_entries.h"
 
+#include "auth/operations.h"
 #include "base/subnet.h"
 
 #include "db/control.h"
@@ -194,6 +195,27 @@ static const char *check_part(struct arena *arena, const struct acl_message *mes
   return NULL;
 }
 
+static const char *check_host(struct arena *arena, struct slice host) {
+  struct subnet range;
+  if (slice_equals_text(host, "*") || subnet_parse_leniently(host, &range)) return NULL;
+  return arena_format(
+      arena, "invalid ACL host \"%.*s\": expected *, an address or a range such as 10.0.0.0/8",
+      SLICE_PRINT(host));
+}
+
+/* Rejects a pattern or a list in place of a topic's name. A subject may have any name. */
+static const char *check_topic_name(struct arena *arena, struct slice name) {
+  if (name.length == 0 || slice_equals_text(name, "*") ||
+      slice_starts_with(name, slice_text(resource_namings[ON_SUBJECT].prefix)) ||
+      !(memchr(name.data, '*', name.length) || memchr(name.data, ',', name.length))) {
+    return NULL;
+  }
+  return arena_format(arena,
+                      "invalid ACL resource name \"%.*s\": expected *, or one topic or prefix. "
+                      "A prefix has no *, and the pattern type \"prefixed\"",
+                      SLICE_PRINT(name));
+}
+
 const char *acl_change_add(struct acl_change *change, const struct acl_numbers *numbers,
                            const struct acl_message *message) {
   struct arena *arena = &change->request->arena;
@@ -208,12 +230,9 @@ const char *acl_change_add(struct acl_change *change, const struct acl_numbers *
     return arena_format(arena, "invalid ACL principal \"%.*s\": expected the form User:NAME",
                         SLICE_PRINT(message->principal));
   }
-  struct subnet range;
-  if (memchr(message->host.data, '/', message->host.length) &&
-      !subnet_parse_leniently(message->host, &range)) {
-    return arena_format(
-        arena, "invalid ACL host \"%.*s\": expected *, an address or a range such as 10.0.0.0/8",
-        SLICE_PRINT(message->host));
+  if (memchr(message->host.data, '/', message->host.length)) {
+    const char *error = check_host(arena, message->host);
+    if (error) return error;
   }
   if (slice_equals_text(parts[ACL_PART_RESOURCE], "cluster") &&
       !slice_equals_text(message->name, "kafka-cluster")) {
@@ -229,7 +248,12 @@ const char *acl_change_add(struct acl_change *change, const struct acl_numbers *
 
 const char *acl_change_add_named(struct acl_change *change, const struct acl_entry *entry) {
   const struct acl_message message = acl_entry_show(&own_numbers, entry);
-  const char *problem = acl_entry_check_words(&change->request->arena, entry);
+  struct arena *arena = &change->request->arena;
+  const char *problem = acl_entry_check_words(arena, entry);
+  if (!problem) problem = check_host(arena, entry->parts[ACL_PART_HOST]);
+  if (!problem && slice_equals_text(entry->parts[ACL_PART_RESOURCE], "topic")) {
+    problem = check_topic_name(arena, entry->parts[ACL_PART_NAME]);
+  }
   return problem ? problem : acl_change_add(change, &own_numbers, &message);
 }
 

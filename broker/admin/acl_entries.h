@@ -83,7 +83,8 @@ struct acl_change *acl_change_begin(struct request *request) __attribute__((retu
 /* Adds the entry that a message describes. Returns NULL, or an error message if it is invalid. */
 const char *acl_change_add(struct acl_change *change, const struct acl_numbers *numbers,
                            const struct acl_message *message) __attribute__((warn_unused_result));
-/* Likewise for an entry whose enumerated parts are names from a client. */
+/* Likewise for an entry whose enumerated parts are names from a client. It also rejects a host name
+ * and a topic such as "order*", which Kafka accepts although they match no request. */
 const char *acl_change_add_named(struct acl_change *change, const struct acl_entry *entry)
     __attribute__((warn_unused_result));
 /* Adds an entry from acl_entries_list(). */

@@ -103,7 +103,8 @@ $$;
 --            host           the client's address, a range in CIDR notation, or '*' for any.
 -- Returns:   false if the entry already exists.
 -- Example:   SELECT pgcursus.add_acl_entry('topic', 'orders', 'User:role:analyst', 'read');
--- Errors:    check_violation for an invalid entry; topic_in_use if an outbox() table could no longer publish.
+-- Errors:    check_violation for an invalid entry, or one that could match no request, such as a principal without
+--            User: or the topic 'order*'; topic_in_use if an outbox() table could no longer publish.
 -- Tables:    as add_acl_entries().
 CREATE OR REPLACE FUNCTION pgcursus.add_acl_entry(
   resource_type text, resource_name text, principal text, operation text,

@@ -43,5 +43,21 @@ SELECT alike(pg_temp.entries(), '%; topic v literal User:b * write allow; topic 
 SELECT is(ARRAY[drop_acl_entry('topic', 'v', 'User:b', 'write'), drop_acl_entry('topic', 'w', 'User:b', 'read'),
                 drop_acl_entry('topic', 'w', 'User:b', 'read', 'deny', 'prefixed', '10.0.0.0/8')], '{t,f,t}',
           'drop_acl_entry_deletes_only_an_equal_entry');
+SELECT throws_like(format($$SELECT add_acl_entry(%s, 'read', 'deny', host => %L)$$, arguments, host), message,
+                   format('an_entry_that_could_deny_nothing_is_rejected: %s, %s', arguments, host))
+  FROM (VALUES ($$'topic', 't', 'billing'$$, '*', 'invalid ACL principal "billing"%'),
+               ($$'topic', 't', 'role:shop'$$, '*', 'invalid ACL principal "role:shop"%'),
+               ($$'topic', 't', 'User:'$$, '*', 'invalid ACL principal "User:"%'),
+               ($$'topic', 'order*', 'User:a'$$, '*', 'invalid ACL resource name "order*"%'),
+               ($$'topic', 'a,b', 'User:a'$$, '*', 'invalid ACL resource name "a,b"%'),
+               ($$'cluster', 'mine', 'User:a'$$, '*', 'invalid ACL resource name "mine"%'),
+               ($$'topic', 't', 'User:a'$$, '10.0.0.0/99', 'invalid ACL host "10.0.0.0/99"%'),
+               ($$'topic', 't', 'User:a'$$, 'db.example.com', 'invalid ACL host "db.example.com"%'))
+       AS cases (arguments, host, message);
+SELECT is(ARRAY[add_acl_entry('topic', '_schema_a,b*', 'User:a', 'read'), add_acl_entry('group', 'a,b*', 'User:a', 'read'),
+                add_acl_entry('cluster', 'kafka-cluster', 'User:a', 'describe', host => '::1')], '{t,t,t}',
+          'subjects_and_groups_may_have_any_name');
+SELECT pg_temp.call('add_acl_entries', '{topic t literal billing * read deny}') \g /dev/null
+SELECT ok(drop_acl_entry('topic', 't', 'billing', 'read', 'deny'), 'an_invalid_entry_that_is_stored_can_be_dropped');
 SELECT * FROM finish();
 ROLLBACK;

@@ -65,16 +65,19 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.add_acl_entry');
-  RETURN add_acl_entries(
-    _resource_types => ARRAY[resource_type], _resource_names => ARRAY[resource_name],
-    _pattern_types => ARRAY[pattern_type], _principals => ARRAY[principal], _hosts => ARRAY[host],
-    _operations => ARRAY[operation], _permissions => ARRAY[permission]) > 0;
-EXCEPTION WHEN check_violation OR not_null_violation THEN
-  RAISE EXCEPTION USING ERRCODE = 'check_violation',
-    MESSAGE = format('invalid ACL entry (%L, %L, %L, %L, %L, %L, %L)',
-                     resource_type, resource_name, principal, operation, permission, pattern_type, host),
-    HINT = 'The function''s reference lists the values, which are lowercase. '
-           'The resource name must have 1 to 1000 bytes, the principal 1 to 500, and the host 1 to 100.';
+  PERFORM check_acl_entry_can_match(resource_type, resource_name, principal, host);
+  BEGIN
+    RETURN add_acl_entries(
+      _resource_types => ARRAY[resource_type], _resource_names => ARRAY[resource_name],
+      _pattern_types => ARRAY[pattern_type], _principals => ARRAY[principal], _hosts => ARRAY[host],
+      _operations => ARRAY[operation], _permissions => ARRAY[permission]) > 0;
+  EXCEPTION WHEN check_violation OR not_null_violation THEN
+    RAISE EXCEPTION USING ERRCODE = 'check_violation',
+      MESSAGE = format('invalid ACL entry (%L, %L, %L, %L, %L, %L, %L)',
+                       resource_type, resource_name, principal, operation, permission, pattern_type, host),
+      HINT = 'The function''s reference lists the values, which are lowercase. '
+             'The resource name must have 1 to 1000 bytes, the principal 1 to 500, and the host 1 to 100.';
+  END;
 END
 $$;
 
@@ -132,5 +135,34 @@ BEGIN
     _resource_types => ARRAY[resource_type], _resource_names => ARRAY[resource_name],
     _pattern_types => ARRAY[pattern_type], _principals => ARRAY[principal], _hosts => ARRAY[host],
     _operations => ARRAY[operation], _permissions => ARRAY[permission]));
+END
+$$;
+
+-- check_acl_entry_can_match (private): rejects an entry that no request could match, as acl_change_add_named() does in
+-- the broker. Such an entry would be listed, but deny nothing.
+-- Errors:    check_violation.
+-- It is not a constraint of acl_entries, because Kafka stores such entries, and so do its protocol and `import`.
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_acl_entry_can_match(
+  _resource_type text, _resource_name text, _principal text, _host text)
+RETURNS void
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  IF _principal NOT LIKE 'User:_%' THEN
+    RAISE check_violation USING MESSAGE = format('invalid ACL principal "%s": expected the form User:NAME', _principal),
+      HINT = 'A database role is User:role:NAME, and any principal is User:*.';
+  ELSIF _resource_type = 'cluster' AND _resource_name <> 'kafka-cluster' THEN
+    RAISE check_violation USING
+      MESSAGE = format('invalid ACL resource name "%s": the cluster must be named kafka-cluster', _resource_name);
+  ELSIF _resource_type = 'topic' AND _resource_name <> '*' AND _resource_name ~ '[*,]'
+        AND NOT starts_with(_resource_name, '_schema_') THEN  -- a subject may have any name
+    RAISE check_violation USING
+      MESSAGE = format('invalid ACL resource name "%s": expected *, or one topic or prefix', _resource_name),
+      HINT = 'Pass a prefix without *, and with pattern_type => ''prefixed''.';
+  END IF;
+  PERFORM nullif(_host, '*')::inet;
+EXCEPTION WHEN invalid_text_representation THEN
+  RAISE check_violation USING
+    MESSAGE = format('invalid ACL host "%s": expected *, an address or a range such as 10.0.0.0/8', _host);
 END
 $$;
