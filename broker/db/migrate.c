@@ -422,7 +422,8 @@ static bool apply_grants(struct migration *migration, bool is_new) {
   if (missing == NULL) return false;
   if (!is_new) {
     report_revocation(missing, "revoking privileges on objects of pgcursus",
-                      "A role that makes backups needs pg_read_all_data instead.");
+                      "This is expected in a copy of a database, which gets its own roles. A role "
+                      "that makes backups needs pg_read_all_data instead.");
   }
   struct buffer sql = {0};
   for (int row = 0; row < PQntuples(missing); row++) {

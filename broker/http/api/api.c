@@ -124,7 +124,7 @@ static const struct {
     {DB_ERROR_TOPIC_REVISION_CONFLICT, 409,
      "Topic \"{topic}\" was changed concurrently: {reason}."},
     {DB_ERROR_TOPIC_ACCESS_DENIED, 403,
-     "The access policy of topic \"{topic}\" denies {operation} access."},
+     "An ACL or the access policy of topic \"{topic}\" denies {operation} access."},
     {DB_ERROR_INVALID_TOPIC_POLICY, 400, "{reason}."},
     {DB_ERROR_INVALID_MIN_IN_SYNC_REPLICAS, 400,
      "min_in_sync_replicas must be between 1 and {replication_factor}."},
@@ -353,7 +353,7 @@ static void on_topic(struct topic_load *load, enum control_status status, struct
     api_reject_result(call, &(struct control_result){.status = status, .code = reason});
   } else if (topic && !access_allows_topic(&call->request, topic)) {
     api_reject(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
-               "The access policy of topic \"%s\" denies read access.", topic->name);
+               "An ACL or the access policy of topic \"%s\" denies read access.", topic->name);
   } else {
     run_route_on(call, topic); /* reports a missing topic itself */
   }

@@ -256,7 +256,8 @@ static struct failure plan_round(struct batch *batch, const struct topic *topic)
   if (!access_allows_topic(request, topic)) {
     return (struct failure){
         MHD_HTTP_FORBIDDEN, "topic_access_denied",
-        arena_format(arena, "The access policy of topic \"%s\" denies write access.", topic->name)};
+        arena_format(arena, "An ACL or the access policy of topic \"%s\" denies write access.",
+                     topic->name)};
   }
   struct record_rules rules = record_rules_for(
       topic, (struct record_sender){.max_message_bytes = request->config->message_max_bytes,

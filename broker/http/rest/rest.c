@@ -47,7 +47,7 @@ static void on_topic(struct topic_load *load, enum control_status status, struct
                SLICE_PRINT(api_text(call, "topic")));
   } else if (!access_allows_topic(&call->request, topic)) {
     api_reject(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
-               "The access policy of topic \"%s\" denies read access.", topic->name);
+               "An ACL or the access policy of topic \"%s\" denies read access.", topic->name);
   } else if (topic->partition_count < search->min_partitions) {
     api_reject(call, MHD_HTTP_NOT_FOUND, "partition_not_found",
                "Partition %lld of topic \"%s\" does not exist.",

@@ -85,7 +85,7 @@ BEGIN
       IF NOT entries_allow(_type, _acl_name, _right ->> 'acl_operation', _role) THEN
         RETURN ARRAY[format('the ACL of %s "%s" denies %s access to role "%s"', replace(_resource, 'store', 'object store'),
                             _name, _right ->> 'acl_operation', _role),
-                     format('Add an ACL entry for principal "User:role:%s" on %s "%s" with kafka-acls or add_acl_entry().',
+                     format('Principal "User:role:%s" needs an allow entry on %s "%s", and no deny entry. See add_acl_entry().',
                             _role, _type, _acl_name)];
       END IF;
     ELSIF _access IS NOT NULL THEN

@@ -67,7 +67,8 @@ BEGIN
     'share.ordered', ordered, 'share.paused', paused, _hold_config, _hold_ms)), false, false);
   IF _reason IS NOT NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = _reason,
-      HINT = 'Durations are stored in milliseconds, under the names of the share group configs.';
+      HINT = 'The arguments are stored as share group configs: max_attempts as share.delivery.count.limit, and '
+             'durations in milliseconds.';
   END IF;
   IF configure_queue_as.topic IS NOT NULL THEN  -- taking no records sets the start offsets
     _group_id := lock_queue(configure_queue_as."group", ARRAY[_topic.name]);

@@ -51,7 +51,7 @@ BEGIN
   IF NOT FOUND THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object',
       MESSAGE = format('group "%s" is not a work queue of topic "%s"', _name, _topic.name),
-      HINT = 'Pass the source topic, not its dead-letter topic.';
+      HINT = 'The view pgcursus.queues lists the queues. Pass the source topic, not its dead-letter topic.';
   ELSIF topic_of_log(_topic.log_id) IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
       MESSAGE = format('topic "%s" was deleted or truncated concurrently', _topic.name), HINT = 'Retry the transaction.';
