@@ -212,7 +212,7 @@ static const char *check_topic_name(struct arena *arena, struct slice name) {
   }
   return arena_format(arena,
                       "invalid ACL resource name \"%.*s\": expected *, or one topic or prefix. "
-                      "A prefix has no *, and the pattern type \"prefixed\"",
+                      "For a prefix, omit the * and make the entry prefixed",
                       SLICE_PRINT(name));
 }
 
