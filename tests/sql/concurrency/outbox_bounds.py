@@ -169,6 +169,9 @@ with Session() as one, Session() as two, Session() as relay:
            UPDATE schedule_definitions SET due_at = next_run_at;"""
         + PASS
     )
+    # A search passes the rows that the last step has held. Their number depends on timing,
+    # so end with a step that holds none.
+    relay.run(publish("x", "busy"))
     compare("an_old_snapshot_adds_no_cost", costs())
     one.run(publish("flushed", "busy", 5000) + ";" + NOW.format("busy"))
     compare("nor_do_records_that_the_relay_has_never_seen", costs())

@@ -328,9 +328,10 @@ $$;
 --
 -- Tables:    outbox_records, skipped_outbox_records (read), and as relay_position().
 --
--- It passes none of the rows that the relay has deleted, except during a backlog. A step of the relay stores its position
--- in the transaction that deletes, holds or skips the rows. In every snapshot, a row is therefore either of a transaction
--- that the position does not cover, or in one of its holds. There is no SET clause, so that it can be inlined.
+-- A step of the relay stores its position in the transaction that deletes, holds or skips the rows. In every snapshot, a row
+-- is therefore either of a transaction that the position does not cover, or in one of its holds. Except during a backlog,
+-- the only rows that it passes after the relay has deleted them are those that the last step has held: they have the
+-- transaction ID of that step, which the next position covers. There is no SET clause, so that it can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus_internal.unrelayed_records(_log_id bigint, _partition int)
 RETURNS SETOF pgcursus_internal.outbox_records
 LANGUAGE sql STABLE
