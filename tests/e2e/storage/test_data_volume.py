@@ -22,6 +22,9 @@ PHASE = """
     SELECT to_regclass('disk_reserve') IS NULL, EXISTS (SELECT FROM removed_logs),
            ARRAY(SELECT concat_ws(' ', table_number, state, step) FROM storage_tables
                   WHERE state IN ('moving', 'expired', 'released') OR step = 'erase' ORDER BY 1)::text"""
+HAS_WORK = """
+    SELECT EXISTS (SELECT FROM storage_tables s
+                    WHERE state IN ('moving', 'expired', 'released') OR state = 'closed' AND is_sparse(s) IS NOT FALSE)"""
 STATE = """
     SET search_path = pgcursus_internal;
     SELECT to_json(b) FROM disk_budget b;
@@ -107,6 +110,7 @@ class Site(Installation):
         for _ in range(2):
             self.let_pass(DAY)
         self.run("CHECKPOINT")
+        self._initial_bytes = self.file_bytes()
 
     def _shrink_wal(self):
         """Segments of 1 MB are in proportion to the volume."""
@@ -140,6 +144,15 @@ class Site(Installation):
             time.sleep(pause / 50)
             self.clock.advance(pause)
 
+    def has_returned_space(self):
+        """Whether the files have lost most of the size of the topic logs.
+
+        A move begins as soon as it fits. If autovacuum has freed only some pages by then, the move fills those and takes
+        new ones for the rest. No table may be sparse afterwards, so the pages that are freed later stay in the files.
+        """
+        returned = (1 - self.file_bytes() / self._initial_bytes) / LOGS_SHARE
+        return returned > 0.8 or returned > 0.5 and not self.value(HAS_WORK)
+
     def wait_for(self, condition):
         try:
             wait_until(condition, 24 * SLOWNESS, every=0.001, what="the space of the topic")
@@ -166,7 +179,7 @@ def site(scratch):
 def test_a_deleted_topic_returns_its_space_without_taking_the_applications(site, percent):
     """PostgreSQL crashes once in each phase of the work, which also resets the statistics that autovacuum uses."""
     site.volume.fill(percent)
-    goal, least_free, phases = site.file_bytes() * (1 - LOGS_SHARE * 0.8), [site.volume.free()], set()
+    least_free, phases = [site.volume.free()], set()
 
     def has_returned():
         try:
@@ -175,7 +188,7 @@ def test_a_deleted_topic_returns_its_space_without_taking_the_applications(site,
             if (phase := site.run(PHASE).fetchone()) not in phases:
                 phases.add(phase)
                 site.crash()
-            return site.file_bytes() < goal
+            return site.has_returned_space()
         except psycopg.OperationalError:
             assert percent == 100, "only a disk that was full at the start may crash PostgreSQL"
             site.crash()
@@ -196,7 +209,7 @@ def test_a_deleted_topic_returns_its_space_without_taking_the_applications(site,
 def test_with_a_large_max_wal_size_housekeeping_waits_for_checkpoints(site, min_wal_size):
     """PostgreSQL would otherwise add segments until it crashes. It does not create those of min_wal_size in advance."""
     site.volume.fill(90)
-    goal, least_free = site.file_bytes() * (1 - LOGS_SHARE * 0.8), [site.volume.free()]
+    least_free = [site.volume.free()]
     site.configure(min_wal_size=min_wal_size, max_wal_size="1GB")
     site.run("SELECT drop_topic('logs')")
 
@@ -215,7 +228,7 @@ def test_with_a_large_max_wal_size_housekeeping_waits_for_checkpoints(site, min_
     site.configure(min_wal_size="16MB", max_wal_size="16MB")  # the runbook's advice, in proportion
     site.run("SET vacuum_cost_delay = 20")
     site.run("VACUUM")
-    site.wait_for(lambda: is_erased() and site.file_bytes() < goal)
+    site.wait_for(lambda: is_erased() and site.has_returned_space())
     site.assert_retained_records_are_present("orders")
     assert min(least_free) > least_free[0] * 0.25 and "housekeeping leaves half" in site.server_log()
 
@@ -223,7 +236,7 @@ def test_with_a_large_max_wal_size_housekeeping_waits_for_checkpoints(site, min_
 def test_housekeeping_stops_writing_wal_that_a_slot_keeps(site):
     site.run("SELECT pg_create_physical_replication_slot('forgotten', true)")
     site.volume.fill(90)
-    goal, free = site.file_bytes() * (1 - LOGS_SHARE * 0.8), site.volume.free()
+    free = site.volume.free()
     site.run("SELECT drop_topic('logs')")
     site.wait_for(lambda: site.step() or site.value("SELECT is_wal_exhausted(pg_current_wal_insert_lsn())"))
     for _ in range(3):
@@ -234,15 +247,15 @@ def test_housekeeping_stops_writing_wal_that_a_slot_keeps(site):
     assert site.value("""SELECT count(*) FROM check_installation(1) WHERE "check" = 'disk_space_low'""") == 1
 
     site.run("SELECT pg_drop_replication_slot('forgotten')")
-    site.wait_for(lambda: site.step() or site.file_bytes() < goal)
+    site.wait_for(lambda: site.step() or site.has_returned_space())
 
 
 def test_space_that_cannot_be_measured_does_not_count_as_free(site):
     site.volume.fill(92)
-    goal, least_free = site.file_bytes() * (1 - LOGS_SHARE * 0.8), [site.volume.free()]
+    least_free = [site.volume.free()]
     site.configure(temp_file_limit="10MB")
     site.run("SELECT drop_topic('logs')")
-    site.wait_for(lambda: site.step() or least_free.append(site.volume.free()) or site.file_bytes() < goal)
+    site.wait_for(lambda: site.step() or least_free.append(site.volume.free()) or site.has_returned_space())
     assert min(least_free) > least_free[0] * 0.4 and "could be measured" in site.server_log()
 
 
@@ -253,7 +266,7 @@ def test_a_move_that_is_too_large_for_one_measurement_is_measured_before_it_begi
     site.run("ALTER SYSTEM SET autovacuum = off")
     site.run("SELECT pg_reload_conf()")
     site.volume.fill(93)
-    goal, free = site.file_bytes() * (1 - LOGS_SHARE * 0.8), site.volume.free()
+    free = site.volume.free()
     start_broker(site.dsn, no_migrate=True, removal_check_interval_ms=50)
     site.run("SELECT drop_topic('logs')")
     wait_until(lambda: site.value("SELECT is_disk_short()"), what="the measurement")
@@ -263,7 +276,7 @@ def test_a_move_that_is_too_large_for_one_measurement_is_measured_before_it_begi
 
     site.run("ALTER SYSTEM RESET autovacuum")
     site.run("SELECT pg_reload_conf()")
-    wait_until(lambda: site.clock.advance(1) or site.file_bytes() < goal, 10 * SLOWNESS, every=0.1, what="the space")
+    wait_until(lambda: site.clock.advance(1) or site.has_returned_space(), 10 * SLOWNESS, every=0.1, what="the space")
 
 
 def test_a_broker_serves_reads_and_frees_the_disk_after_a_crash(site, start_broker):
