@@ -56,7 +56,7 @@ struct record_summary {
   int64_t max_decompressed_bytes; /* the encoded size of a record in a compressed Kafka batch */
   int64_t max_bytes, max_headers, max_deliver_at;
   int64_t min_timestamp, max_timestamp; /* if `has_timestamp` */
-  bool has_timestamp, lacks_key, has_invalid_delay;
+  bool has_timestamp, lacks_key, has_keyless_tombstone, has_invalid_delay;
 };
 
 static inline struct record_summary record_summary_of(const struct log_record *record) {
@@ -69,6 +69,7 @@ static inline struct record_summary record_summary_of(const struct log_record *r
       .max_timestamp = record->timestamp,
       .has_timestamp = record->has_timestamp && record->timestamp != -1, /* Kafka's "none" */
       .lacks_key = record->key.data == NULL,
+      .has_keyless_tombstone = record->key.data == NULL && record->payload.data == NULL,
       .has_invalid_delay = record->deliver_at == DELIVER_AT_INVALID};
 }
 
@@ -78,6 +79,7 @@ static inline void record_summary_add(struct record_summary *all, struct record_
   all->max_headers = MAX(all->max_headers, more.max_headers);
   all->max_deliver_at = MAX(all->max_deliver_at, more.max_deliver_at);
   all->lacks_key |= more.lacks_key;
+  all->has_keyless_tombstone |= more.has_keyless_tombstone;
   all->has_invalid_delay |= more.has_invalid_delay;
   if (!more.has_timestamp) return;
   all->min_timestamp = MIN(all->has_timestamp ? all->min_timestamp : INT64_MAX, more.min_timestamp);

@@ -285,7 +285,7 @@ CREATE TABLE cleaner_states (
   closed_bytes bigint NOT NULL DEFAULT 0,
   -- No batch is stored below this offset.
   removed_offset bigint NOT NULL,
-  -- latest_keys and latest_producers cover the batches below this offset. NULL: compaction has not started.
+  -- latest_keys covers the batches below this offset. NULL: compaction has not started.
   indexed_offset bigint,
   -- Sum of log_segments.keyed_bytes.
   keyed_bytes bigint NOT NULL DEFAULT 0,
@@ -295,8 +295,6 @@ CREATE TABLE cleaner_states (
   pass_offset bigint,
   -- Offset at which the pass ends.
   pass_end bigint,
-  -- Whether the partition has a keyed record that compaction never removes. If so, tombstones are kept too.
-  keeps_keys boolean NOT NULL DEFAULT false,
   -- Oldest latest_keys.deleted_at of a tombstone that can still be removed.
   deleted_since timestamp with time zone,
   -- The same for the running pass.
@@ -1063,23 +1061,6 @@ CREATE TABLE latest_keys (
   -- When the record was found to be a tombstone. NULL: it is not one.
   deleted_at timestamp with time zone,
   CONSTRAINT latest_keys_pkey PRIMARY KEY (log_id, partition, record_key)
-) WITH (fillfactor=80);
-
--- For compaction: the latest record of each producer in the closed segments.
-CREATE TABLE latest_producers (
-  -- Log ID.
-  log_id bigint NOT NULL,
-  -- Partition number.
-  partition integer NOT NULL,
-  -- Size of the record.
-  byte_count integer NOT NULL,
-  -- Offset of the record.
-  record_offset bigint NOT NULL,
-  -- The producer ID, shortened by short_key().
-  producer_key bytea NOT NULL,
-  -- NULL: the record has no key or is exempt from compaction.
-  record_key bytea,
-  CONSTRAINT latest_producers_pkey PRIMARY KEY (log_id, partition, producer_key)
 ) WITH (fillfactor=80);
 
 -- Rows that serialize the creation of objects by one principal; see charge_principal().
@@ -2123,8 +2104,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_64 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_64)
+  version_65 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_65)
 );
 
 -- Applied migrations. The greatest version is the schema version.

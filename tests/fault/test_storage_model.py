@@ -48,7 +48,7 @@ APPENDED, DUPLICATE, STALE_EPOCH, GAP = "appended", "duplicate", "stale_epoch", 
 
 APPEND_ARGUMENTS = """
     _log_id => %(log_id)s, _revision => NULL, _partition => %(partition)s, _record_count => %(count)s,
-    _byte_count => NULL, _idempotent => %(producer)s::text IS NOT NULL,
+    _byte_count => NULL, _idempotent => %(idempotent)s,
     _require_isr => false, _min_insync => 1, _strict => false, _producer_id => %(producer)s::text, _producer_epoch => %(epoch)s::bigint,
     _first_sequence => %(first)s::bigint, _last_sequence => %(first)s::bigint + %(count)s - 1, _payloads => %(payloads)s::bytea[],
     _keys => %(keys)s::bytea[], _timestamps => %(timestamps)s::bigint[], _sequences => NULL, _producer_ids => NULL,
@@ -136,6 +136,12 @@ class Log:
                 assert record.payload is None, f"{self}: compaction removed the latest value {record}"
                 assert not remaining & {r.offset for r in versions}, f"{self}: a value outlived its tombstone {record}"
         self.records = [r for r in self.records if r.offset in remaining]
+
+    def check_is_compacted(self):
+        """After a complete pass, each key has at most one record below the last stable offset, and none that was aborted."""
+        keyed = [r for r in self.records if r.key is not None and r.offset < self.stable]
+        assert len({r.key for r in keyed}) == len(keyed), f"{self}: compaction kept a superseded record of {keyed}"
+        assert all(r.is_committed for r in keyed), f"{self}: compaction kept an aborted record of {keyed}"
 
 
 # ---- the operations -------------------------------------------------------------------------------
@@ -228,6 +234,7 @@ class Storage(stateful.RuleBasedStateMachine):
             keys=keys if set(keys) != {None} else None,
             timestamps=timestamps if any(timestamps) else None,
             producer=producer,
+            idempotent=producer is not None,
             epoch=epoch,
             first=first,
             whole=whole,
@@ -265,7 +272,7 @@ class Storage(stateful.RuleBasedStateMachine):
                 transaction=transaction,
                 timestamp=EPOCH + timestamp * MILLISECOND if timestamp else result.appended_at,
             )
-        if arguments["producer"]:
+        if arguments["idempotent"]:
             producer = log.producers[arguments["producer"]]
             producer.next_sequence += count
             producer.batches.append((arguments, offsets))
@@ -345,6 +352,12 @@ class Storage(stateful.RuleBasedStateMachine):
                 log, self.batch_arguments(log, batch, producer_id, producer.epoch, producer.next_sequence, whole)
             )
 
+    @stateful.rule(name=logs, batch=batches)
+    def append_with_producer_id(self, name, batch):
+        """The producer has an ID, but is not idempotent."""
+        log = self.logs[name]
+        self.store(log, dict(self.batch_arguments(log, batch, "signup", 0), idempotent=False))
+
     @stateful.rule(name=logs, batch=batches, transactional_id=st.sampled_from(["x", "y"]))
     def append_transactional(self, name, batch, transactional_id):
         if transactional_id not in self.sessions:
@@ -353,7 +366,9 @@ class Storage(stateful.RuleBasedStateMachine):
         log, (producer_id, epoch) = self.logs[name], self.sessions[transactional_id]
         transaction = self.transactions.setdefault(transactional_id, Transaction())
         arguments = self.batch_arguments(log, batch, producer_id, epoch, log.producers[producer_id].next_sequence, True)
-        self.store(log, dict(arguments, transactional_id=transactional_id), transaction)
+        # As in CRS2, the records of one of the producers are not idempotent.
+        arguments.update(transactional_id=transactional_id, idempotent=transactional_id == "x")
+        self.store(log, arguments, transaction)
         if log not in transaction.logs:
             transaction.logs.append(log)
 
@@ -483,6 +498,12 @@ class Storage(stateful.RuleBasedStateMachine):
         self.counts["compacted"] += len(log.records) - len(remaining)
         log.compact(remaining)
         self.changed = list(self.logs.values())
+
+    @stateful.rule(segment_bytes=segment_sizes)
+    def compact_completely(self, segment_bytes):
+        self.run_to_end("retain_logs(168, -1, %s, %s)", segment_bytes, HUGE)  # compaction waits for trimmed rows to go
+        self.compact(segment_bytes, 0)
+        self.logs["compacted", 0].check_is_compacted()
 
     @stateful.rule()
     def clean_transactions(self):

@@ -82,12 +82,13 @@ def srwv_records(records):
 def crs2_record(topic, record):
     """Version 500, whose headers follow the fields of version 2."""
     fields = {name: getattr(record, name) for name in ("event_type", "metadata", "producer_id", "timestamp")}
-    plain = crs2client.Record(record.value, key=record.key or b"", **fields)
+    plain = crs2client.Record(record.value or b"", key=record.key or b"", **fields)
     encoded = crs2client.encode_record(plain, topic, 0)
-    if not record.headers:
+    if not record.headers and record.value is not None:
         return encoded
-    presence = crs2client.presence_of(plain) | 1 << 24
-    return struct.pack(">HQ", 500, presence) + encoded[10:] + crs2client.sized(record.header_block)
+    presence = crs2client.presence_of(plain) | bool(record.headers) << 24 | (record.value is None) << 25
+    headers = crs2client.sized(record.header_block) if record.headers else b""
+    return struct.pack(">HQ", 500, presence) + encoded[10:] + headers
 
 
 def sql_text(data):
@@ -140,7 +141,8 @@ class Senders(contextlib.ExitStack):
 
     def rest(self, topic, records):
         listed = [
-            dict(key=r.key and r.key.decode(), value_text=r.value.decode(), headers=r.text_headers, partition=0)
+            dict(key=r.key and r.key.decode(), headers=r.text_headers, partition=0)
+            | ({"value": None} if r.value is None else {"value_text": r.value.decode()})
             | ({"timestamp": r.timestamp} if r.timestamp else {})
             for r in records
         ]
@@ -177,7 +179,8 @@ class Senders(contextlib.ExitStack):
         [r] = records
         fields = dict(key=r.key, event_type=r.event_type, metadata=r.metadata, header_block=r.header_block)
         fields = {name: value for name, value in fields.items() if value}
-        fields |= dict(topic=topic, message=r.value, producerId=r.producer_id or unique_name()) | more
+        fields |= dict(message_is="null") if r.value is None else dict(message=r.value)
+        fields |= dict(topic=topic, producerId=r.producer_id or unique_name()) | more
         self._call_crs2(command, crs2client.encode_request(fields))
 
     def crs2_publish(self, topic, records):

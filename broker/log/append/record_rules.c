@@ -8,17 +8,19 @@ struct record_rules record_rules_for(const struct topic *topic, struct record_se
   int64_t now = clock_wall_us() / 1000;
   int64_t limit = topic->max_batch_bytes >= 0 ? topic->max_batch_bytes : sender.max_message_bytes;
   bool checks_time = !sender.is_lenient && !topic->stamps_on_append;
-  return (struct record_rules){
-      .rejects_all = topic->aggregate_replay && !sender.is_event,
-      .needs_key = !sender.is_lenient && strstr(topic->cleanup_policy, "compact"),
-      .max_message_bytes = limit >= 0 ? limit : INT64_MAX,
-      .max_decompressed_bytes = topic->max_record_bytes,
-      .earliest_time =
-          checks_time && topic->max_behind_ms < INT64_MAX ? now - topic->max_behind_ms : INT64_MIN,
-      .latest_time = checks_time && topic->max_ahead_ms < INT64_MAX - now
-                         ? now + topic->max_ahead_ms
-                         : INT64_MAX,
-      .latest_delivery = sender.may_delay ? INT64_MAX : now};
+  bool is_compacted = strstr(topic->cleanup_policy, "compact");
+  return (struct record_rules){.rejects_all = topic->aggregate_replay && !sender.is_event,
+                               .is_compacted = is_compacted,
+                               .needs_key = is_compacted && !sender.is_lenient,
+                               .max_message_bytes = limit >= 0 ? limit : INT64_MAX,
+                               .max_decompressed_bytes = topic->max_record_bytes,
+                               .earliest_time = checks_time && topic->max_behind_ms < INT64_MAX
+                                                    ? now - topic->max_behind_ms
+                                                    : INT64_MIN,
+                               .latest_time = checks_time && topic->max_ahead_ms < INT64_MAX - now
+                                                  ? now + topic->max_ahead_ms
+                                                  : INT64_MAX,
+                               .latest_delivery = sender.may_delay ? INT64_MAX : now};
 }
 
 #define REQUIRE(condition, broken, ...)                \
@@ -38,6 +40,8 @@ struct record_violation record_rules_check(const struct record_rules *rules,
                   "the record is too large to be fetched");
   REQUIRE(!rules->needs_key || !records->lacks_key, RULE_CONTENT,
           "compacted topic cannot accept a record without a key");
+  REQUIRE(!rules->is_compacted || !records->has_keyless_tombstone, RULE_CONTENT,
+          "compacted topic cannot accept a tombstone without a key");
   if (records->has_timestamp) {
     REQUIRE_AT_MOST("timestamp", records->max_timestamp, rules->latest_time, RULE_TIMESTAMP,
                     "record timestamp is later than message.timestamp.after.max.ms allows");

@@ -26,7 +26,7 @@ struct record_sender {
 
 /* A copy of the topic's rules at one time, which a worker thread may use. Times are Unix ms. */
 struct record_rules {
-  bool rejects_all, needs_key;
+  bool rejects_all, is_compacted, needs_key;
   int64_t max_message_bytes, max_decompressed_bytes;
   int64_t earliest_time, latest_time, latest_delivery;
 };

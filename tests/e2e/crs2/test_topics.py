@@ -313,7 +313,7 @@ def test_create_accepts_every_field(client, new_name):
         cleanup_policy=" Compact , DELETE,delete",
         retention_hours=24,
         retention_bytes=1 << 40,
-        partitioner="round_robin",
+        partitioner="murmur2",
         auth_policy="acl",
         read_acl="a, b,,a",
         write_acl="*",
@@ -328,7 +328,7 @@ def test_create_accepts_every_field(client, new_name):
         cleanup_policy="delete,compact",
         retention_hours=24,
         retention_bytes=1 << 40,
-        partitioner="round_robin",
+        partitioner="murmur2",
         auth_policy="acl",
         read_acl="a,b,a",
         write_acl="*",
@@ -376,14 +376,14 @@ def test_patches_raise_the_revision_once_per_effective_change(client, new_name):
     assert create(retention_hours=24, partitions=2, replication_factor=3, idempotent=False) == line(
         name, **now, auth_policy="acl", revision=4
     )
-    assert create(retention_bytes=7, auth_policy="open", partitioner="round_robin", cleanup_policy="compact") == line(
-        name, **now, retention_bytes=7, partitioner="round_robin", cleanup_policy="compact", revision=5
+    assert create(retention_bytes=7, auth_policy="open", partitioner="murmur2", cleanup_policy="compact") == line(
+        name, **now, retention_bytes=7, partitioner="murmur2", cleanup_policy="compact", revision=5
     )
     assert create(min_in_sync_replicas=2) == line(
         name,
         **now,
         retention_bytes=7,
-        partitioner="round_robin",
+        partitioner="murmur2",
         cleanup_policy="compact",
         min_in_sync_replicas=2,
         effective_min_in_sync_replicas=2,

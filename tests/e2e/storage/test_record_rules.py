@@ -136,6 +136,11 @@ def key_required(interface):
         yield [Attempt(Record(key=key), {"cleanup.policy": "compact"}) for key in (b"k", None)]
 
 
+def tombstone_key(interface):
+    if "event" not in interface.traits and interface.name not in ("crs2_publish", "srwv_cross_topic"):
+        yield [Attempt(Record(key=key, value=None), {"cleanup.policy": "compact"}) for key in (b"k", None)]
+
+
 def timestamps(interface):
     for config, sign in ("message.timestamp.before.max.ms", -1), ("message.timestamp.after.max.ms", 1):
         times = [int(time.time() * 1000) + sign * minutes * MINUTE_MS for minutes in (85, 95)]
@@ -171,6 +176,7 @@ RULES = {
     "aggregate_replay": only_events,
     "import": read_only,
     "requires a key": key_required,
+    "A tombstone": tombstone_key,
     "message.timestamp": timestamps,
     "max.decompressed.message.bytes": decompressed_size,
     "cursus-deliver-at": delivery_time,

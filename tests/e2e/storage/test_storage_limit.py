@@ -158,6 +158,7 @@ def test_tombstones_for_a_compacted_topic_are_accepted_at_the_limit(database, st
             assert kafka.produce_batch(topic, kafka_wire.encode_batch(records))["error_code"] == error
     assert Api(broker).post("/topics/state/records", {"records": [{"key": "k", "value": None}]})[0] == 200
     assert cli_command.run(broker, "produce", "state", "-Z", "-K:", data=b"k:\n")[0] == 0  # CRS2
+    assert cli_command.run(broker, "produce", "state", "-Z", "-K:", "--transactional-id", "x", data=b"k:\n")[0] == 0
     with srwv_wire.Client(broker.listen) as srwv:  # concurrent requests, which the broker could merge
         values = [b"x", None] * 10
         requests = [srwv.begin("produce", topic="state", records=[(b"k", value)]) for value in values]

@@ -64,18 +64,18 @@ SELECT count(pg_temp.keyed('emptied', ARRAY['d=' || n])), max(pg_temp.compacted(
 SELECT pg_temp.compacted(0.001, 1) \g /dev/null
 SELECT is(pg_temp.segments('emptied'), '4-6:0 6-7:2 7-8:0 8-9:2 9-10:0 10-60:0 60-61:3 61+3', 'updates_of_one_key_add_no_segments');
 
--- Producers: the newest record of each is kept as an anchor.
+-- A producer's sequence outlasts its records.
 SELECT count(*) FROM pg_temp.create_topic('p', 1, _cleanup_policy => 'compact') \g /dev/null
-SELECT pg_temp.append('p', '{1,2,3}', 0, 'idem', 1, 1, _keys => '{a,b,c}') \g /dev/null
+SELECT pg_temp.append('p', '{1,2,3}', 0, 'idem', 1, 1, _keys => '{a,b,d}') \g /dev/null
 SELECT pg_temp.append('p', '{4}', 0, 'free', 0, 7, _idempotent => false, _keys => '{a}') \g /dev/null
 SELECT pg_temp.append('p', '{5,6}', _producer_ids => '{free,other}', _producer_epochs => '{0,0}',
                       _keys => '{b,a}') \g /dev/null
 SELECT pg_temp.append('p', '{7}', _keys => '{c}') \g /dev/null
 SELECT pg_temp.append('p', '{8}', _keys => '{b}') \g /dev/null
 SELECT pg_temp.close('p') \g /dev/null
-SELECT is(pg_temp.compacted(0.01, 900), '2 3 6', 'records_needed_by_neither_key_nor_producer_are_removed');
-SELECT is(pg_temp.shown('p'), '2:c=3 4:b=5 5:a=6 6:c=7 7:b=8', 'the_newest_of_a_producer_stays');
-SELECT is(pg_temp.batches('p'), '0-2:1 4-5:2 6-6:1 7-7:1 8-8:1', 'a_batch_keeps_its_offsets');
+SELECT is(pg_temp.compacted(0.01, 900), '3 4 8', 'superseded_records_of_any_producer_are_removed');
+SELECT is(pg_temp.shown('p'), '2:d=3 5:a=6 6:c=7 7:b=8', 'the_newest_record_of_a_producer_is_no_exception');
+SELECT is(pg_temp.batches('p'), '0-2:1 4-5:1 6-6:1 7-7:1 8-8:1', 'a_batch_keeps_its_offsets');
 SELECT is((SELECT r.sequence FROM read('p', 0, 0) r WHERE r."offset" = 2), 3::bigint, 'a_batch_keeps_its_sequences');
 SELECT is((SELECT (b.first_sequence, b.last_sequence, b.offset_deltas, b.sequences)::text FROM record_batches b
             WHERE b.producer_id = 'idem'), '(1,3,{2},{3})', 'a_batch_keeps_its_sequence_range');
@@ -84,15 +84,15 @@ SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 1)), 'duplica
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 5)), 'gap, expected 4 got 5', 'gaps_are_rejected');
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 4, _keys => '{c}')), 'appended 9-9',
           'the_next_is_appended');
-SELECT pg_temp.append('p', '{y}', 0, 'idem', 1, 1, _idempotent => false, _keys => '{y}') \g /dev/null
+SELECT pg_temp.append('p', '{NULL}', _keys => '{d}') \g /dev/null
 SELECT pg_temp.append('p', '{z}', 0, NULL, _keys => '{c}') \g /dev/null
 SELECT pg_temp.close('p') \g /dev/null
-SELECT is(pg_temp.compacted(0.001, 900), '3 3 6', 'a_newer_record_that_is_not_idempotent_takes_the_anchor');
+SELECT is(pg_temp.compacted(0.001, 900), '3 3 6', 'all_records_of_a_producer_can_be_removed');
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 4)), 'duplicate of 9', 'the_state_is_kept_all_the_same');
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 2)), 'duplicate of 1', 'a_duplicate_of_an_earlier_record_is_detected');
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 5)), 'appended 13-13', 'the_producer_continues_after_compaction');
 
--- Each run of a program has a new generated ID, whose last record would otherwise stay for ever.
+-- Each run of a program has a new generated ID.
 SELECT count(*) FROM pg_temp.create_topic('runs', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT count(pg_temp.append('runs', ARRAY[n::text], 0, 'pgcursus-lib-000000000000000' || n, 0, 1, _keys => '{k}'))
   FROM generate_series(1, 3) n \g /dev/null
@@ -100,7 +100,7 @@ SELECT pg_temp.close('runs'), pg_temp.append('runs', '{late}', _keys => '{other}
 SELECT pg_temp.compacted(0.001, 900) \g /dev/null
 SELECT is(pg_temp.shown('runs'), '2:k=3 4:other=late', 'the_last_record_of_a_generated_id_is_not_kept');
 
--- Transactional records are not removed and supersede nothing.
+-- The records of CRS2 transactions have no sequence numbers, and are compacted like any others.
 SELECT count(*) FROM pg_temp.create_topic('x', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('x', '{1}', _keys => '{k}') \g /dev/null
 SELECT pg_temp.init('id') \g /dev/null
@@ -109,11 +109,15 @@ SELECT pg_temp.add('id', 0, 'x', 0, 1, '2', 'k'), pg_temp.add('id', 0, 'x', 0, 2
 SELECT pg_temp.finish('id', 0, true) \g /dev/null
 SELECT pg_temp.append('x', '{4}', _keys => '{l}') \g /dev/null
 SELECT pg_temp.close('x') \g /dev/null
-SELECT is(pg_temp.compacted(0.001, 900), '0 0 0', 'transactional_records_and_markers_stay_and_do_not_supersede');
-SELECT pg_temp.append('x', '{5}', _keys => '{k}') \g /dev/null
+SELECT is(pg_temp.compacted(0.001, 900), '2 2 4', 'committed_records_supersede_and_are_superseded');
+SELECT pg_temp.init('id'), begin_transaction('id', pg_temp.producer('id'), 1, 60000), pg_temp.add('id', 1, 'x', 0, 1, NULL, 'l'),
+       pg_temp.finish('id', 1, false) \g /dev/null
+SELECT pg_temp.init('id'), begin_transaction('id', pg_temp.producer('id'), 2, 60000), pg_temp.add('id', 2, 'x', 0, 1, NULL, 'k'),
+       pg_temp.finish('id', 2, true) \g /dev/null
 SELECT pg_temp.close('x') \g /dev/null
-SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'ordinary_records_around_transactional_ones_are_removed');
-SELECT is((SELECT array_agg(r."offset") FROM read('x', 0) r WHERE r.key = 'k'), '{1,2,6}', 'transactional_records_and_the_newest_ordinary_one_stay');
+SELECT is(pg_temp.compacted(0.001, 900), '2 2 3', 'a_deleted_value_and_an_aborted_tombstone_are_removed');
+SELECT is((SELECT string_agg(concat_ws('=', r.key_text, r.payload_text), ' ' ORDER BY r."offset") FROM records('x') r WHERE r.key IS NOT NULL),
+          'l=4 k', 'only_a_committed_tombstone_deletes_its_key');
 
 -- Dirty ratio: no pass has seen any byte of the closed segments.
 SELECT count(*) FROM pg_temp.create_topic('r', 1, _cleanup_policy => 'compact') \g /dev/null
@@ -121,20 +125,12 @@ SELECT pg_temp.keyed('r', '{k=1,k=2,k=3,k=4,k=5,-=0123456789}') \g /dev/null
 SELECT pg_temp.close('r') \g /dev/null
 SELECT is(pg_temp.compacted(1, 900), '0 0 0', 'at_the_ratio_nothing_is_removed');
 SELECT is(pg_temp.compacted(0.99, 900), '4 4 8', 'above_the_ratio_it_is');
-SELECT count(*) FROM pg_temp.create_topic('ra', 1, _cleanup_policy => 'compact') \g /dev/null
-SELECT pg_temp.append('ra', '{1}', 0, 'p', 1, 1, _keys => '{k}') \g /dev/null
-SELECT pg_temp.append('ra', '{2}', _keys => '{k}') \g /dev/null
-SELECT pg_temp.close('ra') \g /dev/null
-SELECT is(pg_temp.compacted(0.5, 900), '0 0 0', 'an_anchor_does_not_count');
-SELECT pg_temp.append('ra', '{3}', 0, 'p', 1, 2) \g /dev/null
-SELECT pg_temp.close('ra') \g /dev/null
-SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'an_anchor_is_removed_once_there_is_a_newer_one');
 
 -- The last batch is kept intact even if some of its records are superseded.
 SELECT count(*) FROM pg_temp.create_topic('whole', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('whole', '{1,2,3,4}', _keys => '{k,k,k,k}'), pg_temp.age('whole', '10 days') \g /dev/null
 SELECT pg_temp.compacted() \g /dev/null
-SELECT lives_ok($$SELECT pg_temp.run_steps('compact_logs(0.5, 100, 604800000)')$$, 'an_anchor_does_not_prolong_a_pass');
+SELECT lives_ok($$SELECT pg_temp.run_steps('compact_logs(0.5, 100, 604800000)')$$, 'the_last_record_does_not_prolong_a_pass');
 
 -- Wide rows with every column.
 SELECT count(*) FROM pg_temp.create_topic('w', 1, _cleanup_policy => 'compact') \g /dev/null
@@ -211,10 +207,6 @@ SELECT pg_temp.close('k') \g /dev/null
 SELECT is(pg_temp.compacted(0.01, 900), '2 2 4', 'changelogs_of_transactions_shrink');
 SELECT is((SELECT string_agg(convert_from(r.payload, 'UTF8'), ' ') FROM read('k', 0) r WHERE r.key = 'a'), '2',
           'to_the_newest_that_was_committed');
-UPDATE topic_definitions SET cleanup_policy = 'delete', configs = '{"retention.bytes": "-1"}' WHERE name = 'k';  -- the final checks do not cover these records
-DELETE FROM latest_keys k WHERE k.log_id = (SELECT log_id FROM topic_definition('k'));
-DELETE FROM cleaner_states u WHERE u.log_id = (SELECT log_id FROM topic_definition('k'));
-DELETE FROM log_segments s WHERE s.log_id = (SELECT log_id FROM topic_definition('k'));
 
 -- Both policies.
 SELECT count(*) FROM pg_temp.create_topic('b', 1, _cleanup_policy => 'delete,compact') \g /dev/null
@@ -259,18 +251,14 @@ UPDATE record_batches b SET transaction_id = -1
 SELECT pg_temp.retain(_segment_bytes => 200) \g /dev/null
 CREATE TEMPORARY TABLE expected AS
 SELECT c.partition, c."offset", c.payload
-  FROM (SELECT r.partition, r."offset", r.payload, r.key, r.transaction_state,
+  FROM (SELECT r.partition, r."offset", r.payload, r.key,
                r."offset" < u.active_base AS is_closed,
-               count(*) FILTER (WHERE r.transaction_state IS NULL AND r."offset" < u.active_base)
-                 OVER (PARTITION BY r.partition, r.key ORDER BY r."offset" DESC) AS newer_of_key,
                count(*) FILTER (WHERE r."offset" < u.active_base)
-                 OVER (PARTITION BY r.partition, r.producer_id ORDER BY r."offset" DESC) AS newer_of_producer,
-               r.producer_id
+                 OVER (PARTITION BY r.partition, r.key ORDER BY r."offset" DESC) AS newer_of_key
           FROM raw_records r
           JOIN topic_definition('any') t ON t.topic = r.topic
           JOIN cleaner_states u ON u.log_id = t.log_id AND u.partition = r.partition) c
- WHERE (c.is_closed AND c.key IS NOT NULL AND c.transaction_state IS NULL AND c.newer_of_key > 1
-            AND (c.producer_id IS NULL OR c.newer_of_producer > 1)) IS NOT TRUE;
+ WHERE (c.is_closed AND c.key IS NOT NULL AND c.newer_of_key > 1) IS NOT TRUE;
 SELECT cmp_ok((SELECT count(*) FROM expected), '<', (SELECT count(*) / 2 FROM raw_records WHERE topic = 'any'),
               'many_records_are_removable');
 CREATE TEMPORARY TABLE before AS
@@ -283,7 +271,7 @@ SELECT is((SELECT count(*) FROM (TABLE expected
                                  EXCEPT ALL SELECT partition, "offset", payload FROM raw_records WHERE topic = 'any') e),
           0::bigint, 'no_live_record_is_removed');
 
--- The recorded segments, keys and producers match the stored batches.
+-- The recorded segments and keys match the stored batches.
 CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$
   SELECT concat_ws(', ',
     (SELECT 'segment at ' || min(s.base_offset)
@@ -313,7 +301,7 @@ CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$
                FROM record_rows r
                JOIN partition_states p USING (log_id, partition)
               WHERE r.log_id = u.log_id AND r.partition = u.partition AND r."offset" >= p.earliest_offset
-                AND r."offset" < u.indexed_offset AND r.key IS NOT NULL AND r.transaction_state IS NULL)),
+                AND r."offset" < u.indexed_offset AND r.key IS NOT NULL AND NOT r.is_control)),
     (SELECT 'keys: ' || count(*)
        FROM (SELECT log_id, partition, record_key, record_offset FROM latest_keys) k
        FULL JOIN (SELECT r.log_id, r.partition, short_key(r.key) AS record_key, max(r."offset") AS record_offset
@@ -321,21 +309,9 @@ CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$
                     JOIN partition_states p USING (log_id, partition)
                     JOIN cleaner_states u USING (log_id, partition)
                    WHERE r."offset" >= p.earliest_offset AND r."offset" < u.indexed_offset AND r.key IS NOT NULL
-                     AND r.transaction_state IS NULL
+                     AND NOT r.is_control
                    GROUP BY 1, 2, 3) n USING (log_id, partition, record_key, record_offset)
       WHERE k.record_key IS NULL OR n.record_key IS NULL
-     HAVING count(*) > 0),
-    (SELECT 'producers: ' || count(*)
-       FROM (SELECT log_id, partition, producer_key, record_offset FROM latest_producers) k
-       FULL JOIN (SELECT r.log_id, r.partition, short_key(convert_to(r.producer_id, 'UTF8')) AS producer_key,
-                         max(r."offset") AS record_offset
-                    FROM record_rows r
-                    JOIN partition_states p USING (log_id, partition)
-                    JOIN cleaner_states u USING (log_id, partition)
-                   WHERE r."offset" >= p.earliest_offset AND r."offset" < u.indexed_offset
-                     AND NOT is_generated_producer_id(r.producer_id) AND NOT r.is_control
-                   GROUP BY 1, 2, 3) n USING (log_id, partition, producer_key, record_offset)
-      WHERE k.producer_key IS NULL OR n.producer_key IS NULL
      HAVING count(*) > 0))
 $$;
 SELECT is(pg_temp.faults(), '', 'cleaner_state_matches_the_stored_batches');

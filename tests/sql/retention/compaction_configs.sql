@@ -105,5 +105,22 @@ SELECT pg_temp.make_compacted('again', '{"delete.retention.ms": 3600000, "min.cl
 SELECT pg_temp.after('1 second', 'again'), pg_temp.after('2 minutes', 'again'), pg_temp.put('again', 'deleted', 'revived=1') \g /dev/null
 SELECT pg_temp.after('1 second', 'again'), pg_temp.after('2 minutes', 'again'), pg_temp.after('2 hours', 'again') \g /dev/null
 SELECT is(pg_temp.forced('again'), 'revived=1', 'only_the_latest_record_decides_whether_a_key_expires_as_deleted');
+
+-- With default configs, tombstones start a pass although the log is almost clean.
+SELECT pg_temp.make('quiet', '{"cleanup.policy": "compact"}'),
+       pg_temp.put('quiet', 'ann=old', 'bob=old', 'large=' || repeat('x', 1000), 'eve=1', 'eve=2') \g /dev/null
+SELECT pg_temp.after('8 days', 'quiet'), pg_temp.put('quiet', 'ann', 'ann=new'), pg_temp.after('8 days', 'quiet') \g /dev/null
+SELECT unalike(pg_temp.after('49 hours', 'quiet'), '%ann=old%', 'a_tombstone_deletes_a_value_although_its_key_has_a_new_one');
+SELECT pg_temp.put('quiet', 'bob'), pg_temp.after('8 days', 'quiet') \g /dev/null
+SELECT unalike(pg_temp.after('49 hours', 'quiet'), '%bob=old%', 'a_tombstone_deletes_a_value_although_it_is_the_last_record');
+
+-- A tombstone that could not reach its key is rejected.
+SELECT throws_like($$SELECT alter_topic('quiet', settings => '{"partitioner": "round_robin"}')$$, '%cannot have the partitioner round_robin%',
+                   'a_compacted_topic_partitions_by_key');
+SELECT throws_ok('SELECT ' || call, '22023', 'compacted topic "quiet" cannot accept a tombstone without a key', call)
+  FROM unnest(ARRAY[$$publish('quiet', payload => NULL::text)$$, $$publish_now('quiet', payload => NULL::text)$$,
+                    $$publish_batch('quiet', '{k,NULL}'::text[], '{v,NULL}'::text[])$$,
+                    $$publish_batch_now('quiet', '{k,NULL}'::text[], '{v,NULL}'::text[])$$,
+                    $$schedule('s', 'quiet', '* * * * *', payload => NULL::text)$$]) call;
 SELECT * FROM finish();
 ROLLBACK;

@@ -20,7 +20,7 @@ END
 $$;
 
 SELECT cmp_ok(pg_temp.reads_per_record('first'), '<', 6.0, 'a_record_costs_a_few_lookups_without_statistics');
-ANALYZE latest_keys, latest_producers;
+ANALYZE latest_keys;
 SELECT cmp_ok(pg_temp.reads_per_record('second'), '<', 6.0, 'and_with_statistics_that_do_not_know_the_log');
 SELECT * FROM finish();
 ROLLBACK;

@@ -5,7 +5,7 @@ SELECT no_plan();
 SET enable_seqscan = off;  -- the helpers inherit these from their entry points
 SET enable_bitmapscan = off;
 SET jit = off;
-ANALYZE producer_states, published_keys, srwv_transactions, srwv_transaction_writes, latest_keys, latest_producers;
+ANALYZE producer_states, published_keys, srwv_transactions, srwv_transaction_writes, latest_keys;
 
 -- The rows and index entries of a table that this transaction has read.
 CREATE FUNCTION pg_temp.reads(_table regclass) RETURNS numeric LANGUAGE sql AS $$
@@ -38,11 +38,11 @@ SELECT pg_temp.is_linear('srwv_transaction_writes', 'SELECT expire_srwv_transact
   INSERT INTO srwv_transactions (transaction_id, deadline, state) VALUES ('x', now() - interval '1 day', 'aborted');
   INSERT INTO srwv_transaction_writes SELECT 'x', n, 3, 0, n, NULL, ''$$);
 -- The statistics do not know the log.
-INSERT INTO latest_producers SELECT 5, 0, 1, n, n::text::bytea FROM generate_series(1, 3000) n;
-ANALYZE latest_producers;
-DELETE FROM latest_producers;
-SELECT pg_temp.is_linear('latest_producers', $$SELECT remove_log_rows('latest_producers', 4, NULL)$$,
-                         $$INSERT INTO latest_producers SELECT 4, 0, 1, n, n::text::bytea$$);
+INSERT INTO latest_keys SELECT 5, 0, 1, n, n::text::bytea FROM generate_series(1, 3000) n;
+ANALYZE latest_keys;
+DELETE FROM latest_keys;
+SELECT pg_temp.is_linear('latest_keys', $$SELECT remove_log_rows('latest_keys', 4, NULL)$$,
+                         $$INSERT INTO latest_keys SELECT 4, 0, 1, n, n::text::bytea$$);
 
 SELECT create_topic('t', 1, '{"cleanup.policy": "compact,delete"}') \g /dev/null
 SELECT log_id FROM topic_definitions WHERE name = 't' \gset

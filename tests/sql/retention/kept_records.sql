@@ -26,19 +26,6 @@ SELECT pg_temp.delete_records('events', 1) \g /dev/null
 SELECT alike(pg_temp.findings(), 'Topic events has removed events, but keeps%', 'a_stream_outlasts_its_events');
 SELECT drop_topic('events') \g /dev/null
 
--- Compaction
-SELECT pg_temp.make('state', '{"cleanup.policy": "compact"}') \g /dev/null
-SELECT pg_temp.append('state', '{secret}', _keys => '{k}', _producer => 'gone', _idempotent => false) \g /dev/null
-SELECT pg_temp.append('state', ARRAY[p], _keys => ARRAY[k]) FROM (VALUES ('k', NULL), ('l', 'x'), ('m', 'y')) AS r (k, p) \g /dev/null
-SELECT pg_temp.compacted(0, 1) \g /dev/null
-SELECT alike(pg_temp.contents('state'), '0:secret %', 'the_newest_record_of_a_producer_outlasts_a_tombstone');
-SELECT alike(pg_temp.findings(), 'Compaction of topic state keeps % newest record of its producer.', 'that_is_a_finding');
-UPDATE cleaner_states SET keeps_keys = true;
-SELECT alike(pg_temp.findings(), '% CRS2 or SRWV transactions.', 'so_are_records_that_compaction_ignores');
-UPDATE cleaner_states SET keeps_keys = false;
-SELECT pg_temp.delete_records('state', 1), pg_temp.retained() \g /dev/null
-SELECT is(pg_temp.findings(), NULL, 'deleting_the_records_ends_it');
-
 -- Transactions
 SELECT create_topic('orders', 1) \g /dev/null
 SELECT pg_temp.append_in_transaction('shop', p.producer_id::bigint, p.producer_epoch, 'orders', 1, '{x}')

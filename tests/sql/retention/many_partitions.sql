@@ -22,7 +22,7 @@ CREATE TEMP TABLE expected (LIKE cleaner_states);
 INSERT INTO expected
 SELECT (jsonb_populate_record(NULL::cleaner_states, jsonb_build_object(
           'log_id', :log, 'partition', p, 'active_base', 0, 'measured_offset', 0, 'active_bytes', 0, 'closed_bytes', 0,
-          'removed_offset', 0, 'keyed_bytes', 0, 'latest_bytes', 0, 'keeps_keys', false, 'timestamp_lead_ms', 0,
+          'removed_offset', 0, 'keyed_bytes', 0, 'latest_bytes', 0, 'timestamp_lead_ms', 0,
           'cleaned_offset', 0, 'transfer_failures', 0, 'upload_debt', 0))).*
   FROM generate_series(0, 119) p;
 CREATE FUNCTION pg_temp.check_pass(_name text) RETURNS text LANGUAGE sql AS $$

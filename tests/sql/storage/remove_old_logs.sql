@@ -26,8 +26,6 @@ VALUES (:old, '', 1, 0, 0, 0, 1), (:old, '\xff', 1, 0, 0, 0, 1);
 INSERT INTO latest_keys
 SELECT l, p, 1, n, convert_to('k' || n, 'UTF8')
   FROM unnest(ARRAY[:old, :kept]) l, generate_series(0, 1) p, generate_series(1, 600) n;
-INSERT INTO latest_producers
-SELECT l, 2, 1, n, convert_to('p' || n, 'UTF8') FROM unnest(ARRAY[:old, :kept]) l, generate_series(1, 600) n;
 INSERT INTO log_segments (log_id, partition, base_offset, end_offset, byte_count, last_appended_at)
 SELECT l, p, n, n + 1, 1, now() FROM unnest(ARRAY[:old, :kept]) l, generate_series(0, 2) p, generate_series(1, 600) n;
 INSERT INTO cleaner_states (log_id, partition, active_base, measured_offset, removed_offset)
@@ -45,11 +43,10 @@ CREATE FUNCTION pg_temp.rows_of(_log_id bigint) RETURNS text LANGUAGE sql AS $$
     (SELECT count(*) FROM stream_snapshots s WHERE s.log_id = _log_id),
     (SELECT count(*) FROM partition_states p WHERE p.log_id = _log_id),
     (SELECT count(*) FROM latest_keys k WHERE k.log_id = _log_id),
-    (SELECT count(*) FROM latest_producers l WHERE l.log_id = _log_id),
     (SELECT count(*) FROM log_segments s WHERE s.log_id = _log_id),
     (SELECT count(*) FROM cleaner_states u WHERE u.log_id = _log_id))
 $$;
-SELECT is(pg_temp.rows_of(:old), '2100 1800 1202 32 3 1200 600 1800 3', 'the_old_log_has_rows_everywhere');
+SELECT is(pg_temp.rows_of(:old), '2100 1800 1202 32 3 1200 1800 3', 'the_old_log_has_rows_everywhere');
 
 INSERT INTO removed_logs (log_id, partition_count) VALUES (:old, 3);
 SELECT throws_like('SELECT * FROM remove_old_logs()', '%still belongs to a topic',
@@ -74,10 +71,10 @@ BEGIN
   END LOOP;
 END
 $$;
-SELECT is((SELECT r.removed FROM pg_temp.remove_everything() r), (2100 - 500 + 1800 + 1202 + 32 + 3 + 1200 + 600 + 1800 + 3 + 3)::bigint,
+SELECT is((SELECT r.removed FROM pg_temp.remove_everything() r), (2100 - 500 + 1800 + 1202 + 32 + 3 + 1200 + 1800 + 3 + 3)::bigint,
           'steps_remove_and_count_everything_else');
-SELECT is(pg_temp.rows_of(:old), '0 0 0 0 0 0 0 0 0', 'nothing_of_the_removed_log_is_left');
-SELECT is(pg_temp.rows_of(:kept), '1 1800 1200 30 1 1200 600 1800 3', 'another_log_keeps_all_it_has');
+SELECT is(pg_temp.rows_of(:old), '0 0 0 0 0 0 0 0', 'nothing_of_the_removed_log_is_left');
+SELECT is(pg_temp.rows_of(:kept), '1 1800 1200 30 1 1200 1800 3', 'another_log_keeps_all_it_has');
 SELECT is((SELECT count(*) FROM removed_logs), 0::bigint, 'the_log_is_then_forgotten');
 
 INSERT INTO removed_logs (log_id, partition_count) VALUES (999999, 2), (999998, 0);

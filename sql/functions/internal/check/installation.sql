@@ -345,8 +345,8 @@ $$;
 
 -- check_kept_records (private): the findings of check_installation() about data that remains after its deletion or expiry by design.
 --
--- Tables:    transaction_states, transaction_partitions, redriven_records, cleaner_states, latest_producers, latest_keys,
---            group_definitions, topic_definitions, partition_states (read).
+-- Tables:    transaction_states, transaction_partitions, redriven_records, group_definitions, topic_definitions,
+--            partition_states (read).
 --
 -- The commands omit names, which a client has chosen and which may contain shell syntax.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_kept_records()
@@ -386,24 +386,6 @@ BEGIN
          'To erase a snapshot, replace it. To erase the keys, truncate or delete the topic.'
     FROM topic_definitions t
    WHERE t.event_sourcing AND EXISTS (SELECT FROM partition_states p WHERE p.log_id = t.log_id AND p.log_start_offset > 0)
-   ORDER BY t.name
-   LIMIT 10;
-
-  RETURN QUERY
-  SELECT 'removed_records_kept', 'notice',
-         format('Compaction of topic %s keeps records whose keys have a tombstone, because %s.', t.name, k.reason),
-         'To erase them, delete the partition''s records up to the tombstone: pgcursus topic trim'
-    FROM topic_definitions t
-   CROSS JOIN LATERAL (
-      SELECT CASE WHEN EXISTS (SELECT FROM cleaner_states u WHERE u.log_id = t.log_id AND u.keeps_keys AND u.deleted_since IS NOT NULL)
-                  THEN 'it has records of CRS2 or SRWV transactions'
-                  WHEN EXISTS (SELECT
-                                 FROM latest_producers p
-                                 JOIN latest_keys l USING (log_id, partition, record_key)
-                                WHERE p.log_id = t.log_id AND l.deleted_at IS NOT NULL AND l.record_offset > p.record_offset)
-                  THEN 'each is the newest record of its producer' END
-      OFFSET 0) AS k (reason)
-   WHERE t.cleanup_policy LIKE '%compact' AND k.reason IS NOT NULL
    ORDER BY t.name
    LIMIT 10;
 END

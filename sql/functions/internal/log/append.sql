@@ -244,8 +244,7 @@ BEGIN
 
   -- Callers without a revision move records that were accepted earlier, or have called check_storage_limit().
   IF pg_sequence_last_value('storage_over_limit') > 0 AND _revision IS NOT NULL AND _status = 'appended' THEN
-    -- Compaction ignores the tombstones of a transaction that is not idempotent.
-    IF (_transaction_id IS NOT NULL AND NOT _idempotent) OR NOT is_exempt_from_storage_limit(_log_id, _keys, _payloads) THEN
+    IF NOT is_exempt_from_storage_limit(_log_id, _keys, _payloads) THEN
       _status := 'storage_limit';
       SELECT pg_sequence_last_value('storage_used'), l.max_storage_bytes INTO _current_value, _expected_value FROM broker_limits l;
     END IF;

@@ -176,7 +176,7 @@ DECLARE
   -- The tables of the last stage. A log's position is an index into this list, so add new ones at the end.
   _tables CONSTANT regclass[] := '{
     retention_schedule, cleaner_states, queue_holds, queue_positions, queue_deliveries, queue_changes, producer_states,
-    latest_keys, latest_producers, log_segments, stable_offset_floors, log_epoch_ends, high_watermarks, record_ids,
+    latest_keys, log_segments, stable_offset_floors, log_epoch_ends, high_watermarks, record_ids,
     job_outcomes, dropped_records, lost_offsets, redriven_records, redrive_progress, nack_retries, job_state_cleanups}'::text[]::regclass[];
 BEGIN
   next := _log;

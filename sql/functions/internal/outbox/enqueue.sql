@@ -72,7 +72,7 @@ BEGIN
     _timestamp := floor(extract(epoch FROM _created_at) * 1000)::bigint;
   END IF;
   _bytes := admit_record(_topic, _max_bytes, record_size(_key, _payload, _block, _event_type, _metadata), _count,
-                         octet_length(_idempotency_key));
+                         octet_length(_idempotency_key), _is_keyless_tombstone => coalesce(_key, _payload) IS NULL);
   _partition := choose_partition(_partitioner, _partitions, _partition, _key);
   IF is_delayed(_deliver_at) THEN
     _limit := exceeded_delay_limit(_log_id, 1);
@@ -173,10 +173,12 @@ BEGIN
               FROM unnest(_keys, _payloads, _event_types, _metadata, _created_at, _headers, _idempotency_keys)
                    WITH ORDINALITY AS u (key, payload, event_type, metadata, created_at, headers, idempotency_key, ordinal)
              ORDER BY u.ordinal) r
-    RETURNING id, byte_count, int_at(headers, 1) AS header_count, octet_length(idempotency_key) AS key_bytes
+    RETURNING id, byte_count, int_at(headers, 1) AS header_count, octet_length(idempotency_key) AS key_bytes,
+              coalesce(key, payload) IS NULL AS is_keyless_tombstone
   )
   SELECT array_agg(s.id ORDER BY s.id) AS ids,
-         admit_record(_found.name, _found.max_batch_bytes, max(s.byte_count), max(s.header_count), max(s.key_bytes))
+         admit_record(_found.name, _found.max_batch_bytes, max(s.byte_count), max(s.header_count), max(s.key_bytes),
+                      bool_or(s.is_keyless_tombstone))
     INTO _staged
     FROM staged s;
   RETURN _staged.ids;

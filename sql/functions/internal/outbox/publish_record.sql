@@ -109,15 +109,16 @@ $$;
 -- admit_record: applies the rules for records to one from SQL (docs/operations/limits.md#rules-for-records).
 --
 -- Arguments: _topic, _max_batch_bytes  the topic's name and its own limit, which may be NULL;
---            _bytes  the record_size(); _header_count, _idempotency_key_bytes  NULL if there are none.
---            For several records, pass the maximum of each.
+--            _bytes  the record_size(); _header_count, _idempotency_key_bytes  NULL if there are none;
+--            _is_keyless_tombstone  the key and the payload are NULL. For several records, pass the maximum of each.
 -- Returns:   _bytes.
 -- Errors:    invalid_parameter_value.
--- Tables:    topic_defaults (read).
+-- Tables:    topic_defaults, topic_definitions (read).
 --
 -- record_rules_check() in the broker is the counterpart. A record must fit in one 64 MiB frame with its other fields.
 CREATE OR REPLACE FUNCTION pgcursus_internal.admit_record(
-  _topic text, _max_batch_bytes int, _bytes int, _header_count int, _idempotency_key_bytes int DEFAULT NULL)
+  _topic text, _max_batch_bytes int, _bytes int, _header_count int, _idempotency_key_bytes int DEFAULT NULL,
+  _is_keyless_tombstone boolean DEFAULT false)
 RETURNS int
 LANGUAGE plpgsql STABLE
 AS $$
@@ -138,6 +139,11 @@ BEGIN
       MESSAGE = format('the record has too many headers (headers %s, limit 1024)', _header_count);
   ELSIF _idempotency_key_bytes > 255 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'idempotency_key must not be longer than 255 bytes';
+  ELSIF _is_keyless_tombstone THEN
+    IF EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic AND t.cleanup_policy LIKE '%compact') THEN
+      RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+        MESSAGE = format('compacted topic "%s" cannot accept a tombstone without a key', _topic);
+    END IF;
   END IF;
   RETURN _bytes;
 END

@@ -384,8 +384,7 @@ DECLARE
   _cleanable bigint;
   _dirty     bigint;
 BEGIN
-  IF _cleaner.deleted_since < _now - 2 * bounded_interval(coalesce(_topic.delete_retention_ms, topic_config_default('delete.retention.ms')))
-     AND NOT _cleaner.keeps_keys THEN
+  IF _cleaner.deleted_since < _now - 2 * bounded_interval(coalesce(_topic.delete_retention_ms, topic_config_default('delete.retention.ms'))) THEN
     RETURN true;
   END IF;
   IF _removable <= 0 THEN

@@ -6,9 +6,9 @@
 --   records must also leave offsets and duplicate detection intact.
 --
 -- Design
---   index_latest() adds a chunk of a closed segment to latest_keys and latest_producers, and unindex_latest() removes
---   the entries of records that retention deletes. The difference between keyed_bytes and latest_bytes in the cleaner
---   state tells how much a pass can remove.
+--   index_latest() adds a chunk of a closed segment to latest_keys, and unindex_latest() removes the entries of records
+--   that retention deletes. The difference between keyed_bytes and latest_bytes in the cleaner state tells how much a
+--   pass can remove.
 --
 --   compact_batches() looks up each key of a chunk in the index. It deletes the rows that lose all their records, and
 --   rewrites the others with keep_records(). compact_markers() then removes the markers of transactions that have no
@@ -17,7 +17,8 @@
 -- Invariants
 --   * Rows are indexed in offset order, so a new entry in latest_keys always replaces the existing one (indexed_offset
 --     in index_latest()). A record of an aborted transaction supersedes nothing.
---   * compact_batches() keeps the partition's last record, and every record that latest_producers names.
+--   * Only its key, its offset and the outcome of its transaction decide whether a record stays, and never the client that
+--     wrote it. compact_batches() saves the producer's state before it deletes a row, and keeps the partition's last record.
 --   * A row that keep_records() rewrites keeps its offset range and its sequence range. The function must filter every
 --     column of record_batches that has one element per record.
 --   * A tombstone stays for delete.retention.ms after the removal of the last older record of its key, because
@@ -31,12 +32,11 @@
 -- Returns:   cleaner  the new state, in which pass_offset and pass_end are NULL if the pass has finished;
 --            done  the number of rows rewritten or deleted; records, bytes  the amounts removed.
 -- Errors:    none.
--- Tables:    record_batches, log_segments, partition_states, latest_keys (written), latest_producers,
---            transaction_states (read), and as save_producer_states(), compact_markers(), forget_compacted_jobs() and
---            merge_empty_segments().
+-- Tables:    record_batches, log_segments, partition_states, latest_keys (written), transaction_states (read), and as
+--            save_producer_states(), compact_markers(), forget_compacted_jobs() and merge_empty_segments().
 --
 -- Once index_latest() has indexed its key, a record is removed if a closed segment has a later record with that key, or
--- if its transaction was aborted. Each producer's latest record is kept.
+-- if its transaction was aborted.
 --
 -- A tombstone is removed when delete.retention.ms has passed since the last older record of its key was removed: a
 -- consumer that has read such a record has that long to reach the tombstone.
@@ -98,34 +98,20 @@ BEGIN
              FROM (SELECT e.n, e.byte_count, k.record_key, k.deleted_at, k.record_offset = o.record_offset AS is_newest,
                           o.record_offset = _last AS is_last,
                           coalesce(e.key IS NOT NULL AND o.record_offset <> _last
-                                   AND p.record_offset IS DISTINCT FROM o.record_offset
                                    AND (k.record_offset > o.record_offset
                                         OR x.state IN ('prepare_abort', 'aborted')
-                                        OR (k.record_offset = o.record_offset AND k.deleted_at < _before
-                                            AND NOT _cleaner.keeps_keys
-                                            AND NOT EXISTS (SELECT  -- an older record is kept
-                                                              FROM latest_producers a
-                                                             WHERE a.log_id = k.log_id AND a.partition = k.partition
-                                                               AND a.record_key = k.record_key))), false) AS is_removed
-                     FROM unnest(record_sizes(b), b.keys, b.offset_deltas, b.producer_ids)
-                          WITH ORDINALITY AS e (byte_count, key, offset_delta, producer_id, n)
+                                        OR (k.record_offset = o.record_offset AND k.deleted_at < _before)), false) AS is_removed
+                     FROM unnest(record_sizes(b), b.keys, b.offset_deltas) WITH ORDINALITY AS e (byte_count, key, offset_delta, n)
                     CROSS JOIN LATERAL (SELECT b.base_offset + coalesce(e.offset_delta, e.n - 1) AS record_offset) o
                      LEFT JOIN LATERAL (
-                          SELECT l.log_id, l.partition, l.record_key, l.record_offset, l.deleted_at
+                          SELECT l.record_key, l.record_offset, l.deleted_at
                             FROM latest_keys l
                            WHERE l.log_id = _cleaner.log_id AND l.partition = _cleaner.partition
                              AND l.record_key = short_key(e.key)
-                          OFFSET 0) k ON true
-                     LEFT JOIN LATERAL (
-                          SELECT l.record_offset
-                            FROM latest_producers l
-                           WHERE l.log_id = _cleaner.log_id AND l.partition = _cleaner.partition
-                             AND l.producer_key = short_key(convert_to(
-                                   CASE WHEN b.producer_ids IS NULL THEN b.producer_id ELSE e.producer_id END, 'UTF8'))
-                          OFFSET 0) p ON true) r) j
+                          OFFSET 0) k ON true) r) j
      WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
        AND b.base_offset >= _cleaner.pass_offset AND b.base_offset < _to
-       AND b.kind = batch_kind('data') AND (b.transaction_id IS NULL OR b.idempotent) AND b.keys IS NOT NULL
+       AND b.kind = batch_kind('data') AND b.keys IS NOT NULL
        AND (j.removed_count > 0 OR j.deleted_since IS NOT NULL OR j.last_deleted_at IS NOT NULL)
   LOOP
     cleaner.pass_deleted_since := least(cleaner.pass_deleted_since, _batch.deleted_since);
@@ -196,12 +182,10 @@ $$;
 --            _stable  the last stable offset.
 -- Returns:   the new state, for store_cleaner_state().
 -- Errors:    none.
--- Tables:    record_batches, transaction_states (read), latest_keys, latest_producers, log_segments (written).
+-- Tables:    record_batches, transaction_states (read), latest_keys, log_segments (written).
 --
--- Rows are indexed in offset order, so a new entry always supersedes the existing one. Transactional records are
--- compacted only if they are idempotent, as those of Kafka producers are; other transactional records are never
--- removed and supersede nothing. A producer whose state save_producer_states() preserves for long enough does not
--- need its latest record kept.
+-- Rows are indexed in offset order, so a new entry always supersedes the existing one. Every tombstone sets deleted_since,
+-- even if its key has a value again, so that a pass removes the deleted values whatever the dirty ratio.
 CREATE OR REPLACE FUNCTION pgcursus_internal.index_latest(_cleaner pgcursus_internal.cleaner_states, _stable bigint)
 RETURNS pgcursus_internal.cleaner_states
 LANGUAGE plpgsql VOLATILE
@@ -218,17 +202,13 @@ BEGIN
   _cleaner.indexed_offset := coalesce(_to, _end);
   WITH records AS MATERIALIZED (
     SELECT b.base_offset + coalesce(r.offset_delta, r.n - 1) AS record_offset, r.byte_count,
-           CASE WHEN (b.transaction_id IS NULL OR b.idempotent) THEN short_key(r.key) END AS record_key,
+           short_key(r.key) AS record_key,
            coalesce(x.state, '') NOT IN ('prepare_abort', 'aborted') AS is_valid,
-           r.payload IS NULL AS is_deletion,
-           b.transaction_id IS NOT NULL AND NOT b.idempotent AND r.key IS NOT NULL AS stays,
-           CASE WHEN NOT b.idempotent OR (b.transaction_id IS NULL AND NOT is_generated_producer_id(b.producer_id))
-                THEN short_key(convert_to(nullif(CASE WHEN b.producer_ids IS NULL THEN b.producer_id
-                                                      ELSE r.producer_id END, ''), 'UTF8')) END AS producer_key
+           r.payload IS NULL AS is_deletion
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
-     CROSS JOIN LATERAL unnest(record_sizes(b), b.payloads, b.keys, b.offset_deltas, b.producer_ids)
-           WITH ORDINALITY AS r (byte_count, payload, key, offset_delta, producer_id, n)
+     CROSS JOIN LATERAL unnest(record_sizes(b), b.payloads, b.keys, b.offset_deltas)
+           WITH ORDINALITY AS r (byte_count, payload, key, offset_delta, n)
      WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
        AND b.base_offset >= _from AND b.base_offset < _cleaner.indexed_offset AND b.kind = batch_kind('data')
   ), newest AS MATERIALIZED (
@@ -251,25 +231,12 @@ BEGIN
       FROM newest n
         ON CONFLICT (log_id, partition, record_key) DO UPDATE
        SET (byte_count, record_offset, deleted_at) = (excluded.byte_count, excluded.record_offset, excluded.deleted_at)
-  ), anchored AS (
-    INSERT INTO latest_producers (
-      log_id, partition, byte_count, record_offset, producer_key, record_key)
-    SELECT DISTINCT ON (r.producer_key) _cleaner.log_id, _cleaner.partition, r.byte_count,
-           r.record_offset, r.producer_key, r.record_key
-      FROM records r
-     WHERE r.producer_key IS NOT NULL
-     ORDER BY r.producer_key, r.record_offset DESC
-        ON CONFLICT (log_id, partition, producer_key) DO UPDATE
-       SET (byte_count, record_offset, record_key) =
-           (excluded.byte_count, excluded.record_offset, excluded.record_key)
   )
   SELECT (SELECT coalesce(sum(r.byte_count), 0) FROM records r WHERE r.record_key IS NOT NULL) AS keyed,
          (SELECT coalesce(sum(n.byte_count), 0) FROM newest n) AS latest,
          (SELECT coalesce(sum(s.byte_count), 0) FROM superseded s) AS superseded,
-         (SELECT min(n.deleted_at) FROM newest n) AS deleted_since,
-         (SELECT coalesce(bool_or(r.stays), false) FROM records r) AS stays
+         (SELECT min(clock_timestamp()) FROM records r WHERE r.record_key IS NOT NULL AND r.is_valid AND r.is_deletion) AS deleted_since
     INTO _seen;
-  _cleaner.keeps_keys := _cleaner.keeps_keys OR _seen.stays;
   _cleaner.deleted_since := least(_cleaner.deleted_since, _seen.deleted_since);
   _cleaner.keyed_bytes := _cleaner.keyed_bytes + _seen.keyed;
   _cleaner.latest_bytes := _cleaner.latest_bytes + _seen.latest - _seen.superseded;
@@ -287,7 +254,7 @@ $$;
 --            _from, _to  the range of base offsets to be deleted, excluding _to. No row exists below _from.
 -- Returns:   the new state, for store_cleaner_state().
 -- Errors:    none.
--- Tables:    record_batches (read), latest_keys, latest_producers (written).
+-- Tables:    record_batches (read), latest_keys (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.unindex_latest(
   _cleaner pgcursus_internal.cleaner_states, _from bigint, _to bigint)
 RETURNS pgcursus_internal.cleaner_states
@@ -317,14 +284,6 @@ BEGIN
   )
   SELECT coalesce(sum(g.byte_count), 0) INTO _bytes FROM gone g;
   _cleaner.latest_bytes := _cleaner.latest_bytes - _bytes;
-  DELETE FROM latest_producers p
-   USING (SELECT DISTINCT short_key(convert_to(i.producer_id, 'UTF8')) AS producer_key
-            FROM record_batches b
-           CROSS JOIN LATERAL unnest(coalesce(b.producer_ids, ARRAY[b.producer_id])) AS i (producer_id)
-           WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
-             AND b.base_offset >= _from AND b.base_offset < _to) r
-   WHERE p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition
-     AND p.producer_key = r.producer_key AND p.record_offset < _to;
   RETURN _cleaner;
 END
 $$;

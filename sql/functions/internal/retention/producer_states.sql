@@ -94,20 +94,6 @@ BEGIN
 END
 $$;
 
--- is_generated_producer_id: whether a producer ID was generated, and not chosen by an application.
---
--- Returns:   true for "producer N" from a broker, and for a random ID of libpgcursus or of the CLI of 0.4.0.
--- Errors:    none.
--- Tables:    none.
---
--- Such an ID is never reused, and its producer can continue in a partition that does not know it.
-CREATE OR REPLACE FUNCTION pgcursus_internal.is_generated_producer_id(_id text)
-RETURNS boolean
-LANGUAGE sql IMMUTABLE
-AS $$
-  SELECT _id ~ '^(producer [0-9]+|pgcursus-(cli|lib)-[0-9a-f]{16})$'
-$$;
-
 -- save_producer_states: store_producer_states() for rows of one partition that are about to be deleted.
 --
 -- Arguments: _log_id, _partition; _bases  the base offsets of the rows to be deleted.
@@ -123,4 +109,18 @@ AS $$
                                              b.last_sequence, b.last_offset)::producer_batch))
     FROM record_batches b
    WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = ANY (_bases) AND b.idempotent
+$$;
+
+-- is_generated_producer_id (private): whether a producer ID was generated, and not chosen by an application.
+--
+-- Returns:   true for "producer N" from a broker, and for a random ID of libpgcursus or of the CLI of 0.4.0.
+-- Errors:    none.
+-- Tables:    none.
+--
+-- Such an ID is never reused, and its producer can continue in a partition that does not know it.
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_generated_producer_id(_id text)
+RETURNS boolean
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT _id ~ '^(producer [0-9]+|pgcursus-(cli|lib)-[0-9a-f]{16})$'
 $$;

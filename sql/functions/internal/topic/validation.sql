@@ -67,6 +67,11 @@ BEGIN
   ELSIF _wanted.cleanup_policy <> 'delete' AND (_wanted.event_sourcing OR _wanted.is_packed) THEN
     PERFORM reject_topic_setting('cleanup_policy', 'cleanup_policy of %s must be delete', CASE
       WHEN _wanted.is_packed THEN format('a topic with %s=packed', _format) ELSE 'an event_sourcing topic' END);
+  ELSIF _wanted.cleanup_policy LIKE '%compact' AND _wanted.partitioner = 'round_robin'
+        AND (_current.cleanup_policy LIKE '%compact' AND _current.partitioner = 'round_robin') IS NOT TRUE THEN
+    PERFORM reject_topic_setting(
+      'partitioner', 'compacted topic "%s" cannot have the partitioner round_robin, because a tombstone must reach the partition of its key',
+      _wanted.name);
   ELSIF _wanted.aggregate_replay AND NOT (_wanted.event_sourcing AND _wanted.idempotent) THEN
     PERFORM raise_error('topic_rejected', jsonb_build_object(
       'topic', _wanted.name, 'reason', 'aggregate_replay requires event_sourcing and idempotent'));
