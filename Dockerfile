@@ -30,6 +30,8 @@ RUN apt-get update && apt-get install -y --no-install-recommends \
 COPY --from=build /src/build/pgcursusd /src/build/pgcursus /usr/local/bin/
 COPY --from=build /src/build/pgcursus.sql /usr/local/share/pgcursus/
 USER pgcursus
+# The broker starts only with PGCURSUS_ENABLE_SASL or PGCURSUS_ALLOW_UNAUTHENTICATED, because it cannot know on which
+# addresses its ports are published.
 ENV PGCURSUS_LISTEN=*:9000 PGCURSUS_HTTP=*:9080
 EXPOSE 9000 9080
 STOPSIGNAL SIGTERM

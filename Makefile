@@ -135,7 +135,7 @@ UNIT_PROGRAMS   := $(patsubst tests/unit/%.c,$(BUILD)/tests/%,$(UNIT_SOURCES))
 
 # These tests replace single functions, for example to make allocations fail.
 $(BUILD)/tests/library/test_memory: private OWN_LDFLAGS += -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc
-$(BUILD)/tests/http/test_warnings: private OWN_LDFLAGS += -Wl,--wrap=listener_is_local,--wrap=listener_connection_count
+$(BUILD)/tests/http/test_warnings: private OWN_LDFLAGS += -Wl,--wrap=listener_connection_count
 
 .PHONY: build
 build: $(BUILD)/pgcursusd $(BUILD)/pgcursus $(BUILD)/libpgcursus.a $(BUILD)/pgcursus.sql ## the broker, the CLI, the client library and the schema

@@ -88,6 +88,8 @@ services:
       # A broker of a newer version waits for the migration; see docs/operations/upgrades.md.
       PGCURSUS_REPLACE_BROKERS: "true"
       PGCURSUS_ENABLE_SASL: ${PGCURSUS_ENABLE_SASL:-false}
+      # The ports below are published on 127.0.0.1 only. Remove this setting if you publish them on another address.
+      PGCURSUS_ALLOW_UNAUTHENTICATED: "true"
       # Clients on the host connect through HAProxy, which passes on their addresses. Other containers in this
       # network connect to broker:9001.
       PGCURSUS_LISTEN: ""

@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "cluster/port_sharing.h"
+#include "exposure.h"
 #include "net/host.h"
 #include "net/listener.h"
 #include "net/socket.h"
@@ -70,7 +71,10 @@ static bool open_endpoint(struct endpoint *endpoint, const struct config *config
   char *reason = NULL;
   const char *host = settings->address.host ? settings->address.host : "";
   const struct socket_sharing sharing = port_sharing_rule(config->database);
-  if (!listener_bind(listener, endpoint, host, settings->address.port, &sharing, &reason)) {
+  if (listener_bind(listener, endpoint, host, settings->address.port, &sharing, &reason)) {
+    reason = exposure_check_listener(config, settings, endpoint->acceptor.is_local);
+  }
+  if (reason) {
     report_event(REPORT_ERROR, "cannot start", "listener", endpoint->name, "reason", reason, NULL);
     free(reason);
     return false;

@@ -15,6 +15,7 @@
 #include "config/config.h"
 #include "db/embedded_sql.h"
 #include "db/migrate.h"
+#include "exposure.h"
 #include "security.h"
 #include "status.h"
 
@@ -68,12 +69,21 @@ static void report_stopped(void) {
   report_event(REPORT_INFO, "stopped", NULL);
 }
 
+static bool may_serve(const struct config *config) {
+  char *reason = exposure_check(config);
+  if (reason == NULL) return true;
+  report_event(REPORT_ERROR, "cannot start", "reason", reason, NULL);
+  free(reason);
+  return false;
+}
+
 static int run(struct config *config) {
   signal(SIGTERM, on_early_stop);
   signal(SIGINT, on_early_stop);
   struct ev_loop *loop = ev_default_loop(EVFLAG_AUTO);
   /* The migration ends the service of the older brokers, so this one must be able to take over. */
-  if ((config->replace_brokers && !broker_can_open(loop, config)) || !prepare_schema(config)) {
+  if (!may_serve(config) || (config->replace_brokers && !broker_can_open(loop, config)) ||
+      !prepare_schema(config)) {
     config_free(config);
     return EXIT_FAILURE;
   }
@@ -136,6 +146,7 @@ static int print_schema(struct config *config) {
 
 static int check_config(struct config *config) {
   char *error = security_check_tls(config);
+  if (!error) error = exposure_check(config);
   int status = error ? 2 : EXIT_SUCCESS;
   if (error) {
     fprintf(stderr, "pgcursusd: %s\n", error);

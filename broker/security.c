@@ -102,7 +102,7 @@ void security_reload_tls(const struct config *config, const struct config_listen
 
 void security_warn_unencrypted(const struct endpoint *endpoints) {
   for (const struct endpoint *endpoint = endpoints; endpoint; endpoint = endpoint->next) {
-    if (endpoint->tls || endpoint->is_local || endpoint->allows_anonymous) continue;
+    if (endpoint->tls || endpoint->acceptor.is_local || endpoint->allows_anonymous) continue;
     report_event(
         REPORT_WARN,
         "passwords and records are sent unencrypted: authentication is enabled, use_tls is "

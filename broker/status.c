@@ -19,8 +19,10 @@
 #include "cluster/housekeeping.h"
 #include "cluster/stats.h"
 #include "db/health.h"
+#include "exposure.h"
 #include "http/console/console.h"
 #include "http/exchange.h"
+#include "http/host.h"
 #include "http/http.h"
 #include "http_tls.h"
 #include "log/append/append.h"
@@ -185,6 +187,7 @@ static void status_on_exchange(void *context, struct exchange *exchange) {
 }
 
 static void status_open_console(struct status *status) {
+  if (status->console) return;
   status->console = console_open(&(struct console_options){.parts = status->options.parts,
                                                            .health = status->options.health,
                                                            .listener = status->options.listener});
@@ -192,7 +195,7 @@ static void status_open_console(struct status *status) {
 
 static void status_on_relayed(void *context, const struct relayed_request *relayed) {
   struct status *status = context;
-  if (status->console == NULL) status_open_console(status);
+  status_open_console(status);
   console_relay(status->console, relayed);
 }
 
@@ -201,32 +204,50 @@ const struct api_relay *status_api_relay(struct status *status) {
   return &status->api_relay;
 }
 
-static struct http_server *status_open_port(struct status *status, const char *host,
-                                            const char *port, unsigned serves, char **reason) {
+static bool status_is_known_host(void *context, const char *host) {
+  const struct status *status = context;
+  return host_header_is_known(status->options.parts->config, host);
+}
+
+static struct http_server *status_open_port(struct status *status, const char *setting,
+                                            const char *host, const char *port, unsigned serves,
+                                            char **reason) {
+  const struct config *config = status->options.parts->config;
   const struct http_options options = {
       .host = host,
       .port = port,
       .serves = serves,
-      .max_long_polls = status->options.parts->config->rest_max_waiting_requests,
+      .max_long_polls = config->rest_max_waiting_requests,
       .budget = status->options.parts->budget,
       .tls = status->tls,
-      .protects_status = status->options.parts->config->require_metrics_auth,
+      .requires_login = config->enable_sasl,
+      .is_known_host = status_is_known_host,
       .readiness = status_check,
       .storage_problem = status_storage_problem,
       .write_metrics = status_write_metrics,
       .on_exchange = status_on_exchange,
       .context = status,
   };
-  return http_start(status->options.parts->loop, &options, reason);
+  struct http_server *server = http_start(status->options.parts->loop, &options, reason);
+  if (server == NULL) return NULL;
+  *reason = exposure_check_http(config, setting, http_is_local(server));
+  if (*reason) {
+    http_stop(server);
+    return NULL;
+  }
+  if (exposure_protects_status(config, http_is_local(server))) {
+    status_open_console(status);
+    http_protect_status(server);
+  }
+  return server;
 }
 
 /* Returns false if the metrics have no port of their own. */
 static bool find_exporter_address(const struct config *config, const char **host,
                                   char port[PORT_SIZE]) {
-  if (!config->enable_exporter || !config->exporter_port) return false;
-  *host = config->http.host ? config->http.host : config->listeners.items[0].address.host;
+  *host = exposure_exporter_host(config);
   snprintf(port, PORT_SIZE, "%lld", (long long)config->exporter_port);
-  return true;
+  return *host != NULL;
 }
 
 bool status_open_ports(struct status *status, char **reason) {
@@ -236,9 +257,8 @@ bool status_open_ports(struct status *status, char **reason) {
     status->tls = http_tls_open(config, reason);
     if (!status->tls) return false;
   }
-  if (config->require_metrics_auth ||
-      (host &&
-       (config->enable_console || config->enable_schema_registry || config->enable_rest_api))) {
+  if (host &&
+      (config->enable_console || config->enable_schema_registry || config->enable_rest_api)) {
     status_open_console(status);
   }
   if (host) {
@@ -246,12 +266,12 @@ bool status_open_ports(struct status *status, char **reason) {
                       (config->enable_console ? HTTP_CONSOLE : 0) |
                       (config->enable_schema_registry ? HTTP_SCHEMAS : 0) |
                       (config->enable_rest_api ? HTTP_REST : 0);
-    status->http = status_open_port(status, host, config->http.port, serves, reason);
+    status->http = status_open_port(status, "http", host, config->http.port, serves, reason);
     if (!status->http) return false;
   }
   char port[PORT_SIZE];
   if (!find_exporter_address(config, &host, port)) return true;
-  status->exporter = status_open_port(status, host, port, HTTP_METRICS, reason);
+  status->exporter = status_open_port(status, "exporter_port", host, port, HTTP_METRICS, reason);
   return status->exporter != NULL;
 }
 

@@ -174,6 +174,7 @@ struct config {
   char *tls13_ciphers;
   unsigned tls_min_version; /* enum config_tls_version */
   bool enable_sasl;
+  bool allow_unauthenticated;
   struct config_users sasl_users;
   bool allow_everyone_if_no_acl_found;
 
@@ -374,5 +375,8 @@ const char *config_origin_of(const struct config *config, const char *name);
 
 /* The connection string with its passwords replaced by ***, for logs. The caller frees it. */
 char *config_mask_database(const char *database) __attribute__((warn_unused_result));
+
+/* Whether a flag, a variable or the file has set the setting `name`, which must exist. */
+bool config_is_set(const struct config *config, const char *name);
 
 #endif

@@ -14,6 +14,10 @@ static enum config_source source_of(const struct config *config, const char *nam
   return config->values[config_setting_find(name)].source;
 }
 
+bool config_is_set(const struct config *config, const char *name) {
+  return source_of(config, name) != CONFIG_FROM_DEFAULT;
+}
+
 int64_t config_retention_ms(const struct config *config) {
   return config->log_retention_hours < 0 ? -1 : config->log_retention_hours * 3600000;
 }

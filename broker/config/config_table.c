@@ -96,11 +96,11 @@ const struct config_setting config_settings[] = {
     ROW(NULL, http_tls_key_path, CONFIG_TEXT, CONFIG_RELOADABLE, "",
         "PEM file with the private key of --http-tls-cert-path."),
     TEXT(NULL, http_allowed_hosts, "",
-         "Comma-separated DNS names under which the schema registry and the REST API are served "
-         "without TLS and "
-         "authentication. * allows all."),
+         "Comma-separated DNS names under which HTTP is served on a loopback address, or without "
+         "TLS and authentication. * allows all."),
     BOOLEAN(NULL, require_metrics_auth, "false",
-            "Require a user with the permission topic.read for /metrics and /health."),
+            "Require a user with the permission topic.read for /metrics and /health, even on a "
+            "loopback address or with allow_unauthenticated."),
     BOOLEAN(NULL, enable_schema_registry, "true",
             "Serve the schema registry API on the HTTP listener."),
     BOOLEAN(NULL, enable_rest_api, "true",
@@ -141,6 +141,10 @@ const struct config_setting config_settings[] = {
     BOOLEAN(NULL, enable_sasl, "false",
             "Require clients to authenticate. Once enabled, it applies to every broker on this "
             "database."),
+    BOOLEAN(NULL, allow_unauthenticated, "false",
+            "Serve clients without authentication on addresses other than loopback. With "
+            "enable_sasl, this opens only the metrics, /health and listeners with "
+            "\"authentication: none\"."),
     BOOLEAN(NULL, allow_everyone_if_no_acl_found, "true",
             "If false, users without the admin permission may do only what ACLs allow. Once "
             "false, it applies to every broker on this database."),

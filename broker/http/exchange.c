@@ -80,17 +80,6 @@ bool exchange_credentials(const struct exchange *exchange, struct arena *arena, 
   return header && credentials_decode_basic(header, arena, user, password);
 }
 
-/* An IPv4 client of an IPv6 socket has an IPv4-mapped address. */
-static bool is_loopback(const struct sockaddr *address) {
-  if (address->sa_family == AF_INET) {
-    const struct sockaddr_in *four = (const struct sockaddr_in *)address;
-    return ntohl(four->sin_addr.s_addr) >> 24 == 127;
-  }
-  if (address->sa_family != AF_INET6) return false;
-  const struct in6_addr *six = &((const struct sockaddr_in6 *)address)->sin6_addr;
-  return IN6_IS_ADDR_LOOPBACK(six) || (IN6_IS_ADDR_V4MAPPED(six) && six->s6_addr[12] == 127);
-}
-
 static void note_peer(struct exchange *exchange) {
   const union MHD_ConnectionInfo *info =
       MHD_get_connection_info(exchange->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
@@ -101,7 +90,7 @@ static void note_peer(struct exchange *exchange) {
   struct sockaddr_storage copy = {0};
   memcpy(&copy, address, length);
   socket_format_address(&copy, length, exchange->peer);
-  exchange->is_local = is_loopback(address);
+  exchange->is_local = socket_is_loopback(address);
 }
 
 /* ------------------------------------------------------------------ slots */

@@ -52,6 +52,7 @@ struct http_server {
   ev_io watcher;  /* of the daemon's epoll descriptor */
   ev_timer timer; /* the daemon's next timeout */
 
+  bool protects_status;  /* see http_protect_status() */
   unsigned client_count; /* excluding evicted ones */
   struct tunnel_context tunnels;
   struct exchange_port port;
@@ -223,6 +224,25 @@ static void reject_plaintext(void *context, struct exchange *exchange) {
   exchange_reject(exchange, MHD_HTTP_BAD_REQUEST, "this port requires TLS: use https://");
 }
 
+static void reject_host(void *context, struct exchange *exchange) {
+  (void)context;
+  exchange_reject(exchange, MHD_HTTP_FORBIDDEN,
+                  "The name in the Host header is unknown. Add it to http_allowed_hosts.");
+}
+
+/* A loopback port serves only known hosts. So does any other port, unless TLS or a login already
+ * keeps web pages out: a container's port may be published on a loopback address. Load balancers
+ * probe under any name. */
+static bool accepts_host(const struct http_server *server, const struct exchange *exchange,
+                         handler_function *function) {
+  const struct http_options *options = &server->options;
+  bool is_probe = function == respond_live || function == respond_ready;
+  bool is_status = function == respond_health || function == respond_metrics;
+  bool needs_login = is_status ? server->protects_status : options->requires_login;
+  if (!server->acceptor.is_local && (is_probe || needs_login || options->tls)) return true;
+  return options->is_known_host(options->context, exchange_header(exchange, MHD_HTTP_HEADER_HOST));
+}
+
 static void evict(struct http_client *client);
 
 /* /metrics is large and may need no login, so its slow readers must not exhaust the budget. */
@@ -247,11 +267,14 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
   if (client->tunnel && tunnel_is_encrypted(client->tunnel)) exchange->is_encrypted = true;
   bool lacks_tls = options->tls && !exchange->is_encrypted;
   handler_function *function = find_handler(options->serves, path, method);
+  if (!accepts_host(server, exchange, function)) {
+    return exchange_run(exchange, method, upload, upload_size, reject_host, NULL);
+  }
   if (lacks_tls && function != respond_live && function != respond_ready) {
     return exchange_run(exchange, method, upload, upload_size, reject_plaintext, NULL);
   }
   bool is_protected =
-      options->protects_status && (function == respond_health || function == respond_metrics);
+      server->protects_status && (function == respond_health || function == respond_metrics);
   exchange->is_status = is_protected && !is_for_console(server, exchange, function);
   if (is_protected || is_for_console(server, exchange, function)) {
     return exchange_run(exchange, method, upload, upload_size, options->on_exchange,
@@ -259,7 +282,7 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
   }
   struct response response = {.status = MHD_HTTP_OK,
                               .content_type = text_plain,
-                              .is_terse = options->protects_status || lacks_tls};
+                              .is_terse = server->protects_status || lacks_tls};
   function(server, &response);
   exchange_charge_response(exchange, response.body.length);
   evict_slow_readers(server, client);
@@ -454,6 +477,14 @@ struct http_server *http_start(struct ev_loop *loop, const struct http_options *
 
 const char *http_address(const struct http_server *server) {
   return server->acceptor.address;
+}
+
+bool http_is_local(const struct http_server *server) {
+  return server->acceptor.is_local;
+}
+
+void http_protect_status(struct http_server *server) {
+  server->protects_status = true;
 }
 
 /* For libmicrohttpd a request is complete once its response is in the tunnel. */

@@ -40,7 +40,9 @@ struct http_options {
   unsigned max_long_polls;      /* connections in addition to HTTP_CONNECTIONS_MAX */
   struct memory_budget *budget; /* charged for responses until they have been sent */
   struct tls_server *tls;       /* if set, only /live and /ready are also served without TLS */
-  bool protects_status; /* /health, / and /metrics go to `on_exchange`, and /ready has no details */
+  bool requires_login;          /* for the console, the schema registry and the REST API */
+  /* Decides on a Host header, which may be NULL (http/host.h). */
+  bool (*is_known_host)(void *context, const char *host);
   /* Fills at most `capacity` checks and returns how many there are. All "ok" means ready. */
   unsigned (*readiness)(void *context, struct http_check *checks, unsigned capacity);
   /* Optional. A storage problem for /health to show, or NULL. It does not affect readiness, because
@@ -58,6 +60,12 @@ struct http_server *http_start(struct ev_loop *loop, const struct http_options *
 
 /* The bound "host:port". */
 const char *http_address(const struct http_server *server);
+
+/* True if the port is bound to loopback addresses only. */
+bool http_is_local(const struct http_server *server);
+
+/* From now on /health, / and /metrics go to `on_exchange`, and /ready has no details. */
+void http_protect_status(struct http_server *server);
 
 /* Fills the status and body of the response for /health, / or /metrics, which `on_exchange` has
  * authorized. Returns its content type. */

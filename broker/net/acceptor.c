@@ -67,7 +67,9 @@ bool acceptor_open(struct acceptor *acceptor, struct ev_loop *loop, const char *
   acceptor->socket_count = socket_listen(host, port, sharing, fds, reason);
   if (!acceptor->socket_count) return false;
   socket_local_address(fds[0], acceptor->address);
+  acceptor->is_local = true;
   for (unsigned i = 0; i < acceptor->socket_count; i++) {
+    if (!socket_is_local(fds[i])) acceptor->is_local = false;
     ev_io_init(&acceptor->sockets[i], on_acceptable, fds[i], EV_READ);
     acceptor->sockets[i].data = acceptor;
   }

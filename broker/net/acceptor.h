@@ -16,6 +16,7 @@ struct acceptor {
 
   /* Set by acceptor_open(). */
   char address[SOCKET_ADDRESS_SIZE]; /* the bound "host:port" */
+  bool is_local;                     /* bound to loopback addresses only */
   struct ev_loop *loop;
   ev_io sockets[SOCKET_LISTEN_MAX];
   unsigned socket_count; /* 0 = stopped */

@@ -26,7 +26,6 @@ struct endpoint {
   /* Maintained by listener.c, from listener_bind() on. */
   struct listener *listener;
   struct acceptor acceptor; /* has the bound address */
-  bool is_local;            /* bound to loopback addresses only */
   unsigned connection_count;
   struct endpoint *next; /* in the order of binding */
 };

@@ -412,23 +412,12 @@ bool listener_bind(struct listener *listener, struct endpoint *endpoint, const c
   acceptor->owner = endpoint;
   if (!acceptor_open(acceptor, listener->loop, host, port, sharing, reason)) return false;
   endpoint->listener = listener;
-  endpoint->is_local = true;
-  for (unsigned i = 0; i < acceptor->socket_count; i++) {
-    if (!socket_is_local(acceptor->sockets[i].fd)) endpoint->is_local = false;
-  }
   LL_APPEND(listener->endpoints, endpoint);
   return true;
 }
 
 const char *listener_address(const struct listener *listener) {
   return listener->endpoints->acceptor.address;
-}
-
-bool listener_is_local(const struct listener *listener) {
-  for (const struct endpoint *endpoint = listener->endpoints; endpoint; endpoint = endpoint->next) {
-    if (!endpoint->is_local) return false;
-  }
-  return true;
 }
 
 unsigned listener_capacity(const struct listener *listener) {

@@ -45,9 +45,6 @@ bool listener_bind(struct listener *listener, struct endpoint *endpoint, const c
 /* The bound "host:port" of the first endpoint. */
 const char *listener_address(const struct listener *listener);
 
-/* True if all sockets are bound to loopback addresses. */
-bool listener_is_local(const struct listener *listener);
-
 /* Exempts a connection from eviction. Call it once the client has authenticated or, if
  * authentication is disabled, has sent a request. */
 void listener_trust(struct connection *connection);

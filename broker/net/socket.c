@@ -77,14 +77,19 @@ static void share_port(int fd, struct addrinfo *rest) {
   }
 }
 
-static unsigned open_sockets(const char *host, const char *port,
-                             const struct socket_sharing *sharing, bool listens,
-                             int fds[SOCKET_LISTEN_MAX], char **reason) {
+/* Returns the result of getaddrinfo(). */
+static int resolve(const char *host, const char *port, struct addrinfo **addresses) {
   struct addrinfo hints = {
       .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE | AI_NUMERICSERV};
   bool every_address = !*host || strcmp(host, "*") == 0;
+  return getaddrinfo(every_address ? NULL : host, port, &hints, addresses);
+}
+
+static unsigned open_sockets(const char *host, const char *port,
+                             const struct socket_sharing *sharing, bool listens,
+                             int fds[SOCKET_LISTEN_MAX], char **reason) {
   struct addrinfo *addresses;
-  int failure = getaddrinfo(every_address ? NULL : host, port, &hints, &addresses);
+  int failure = resolve(host, port, &addresses);
   if (failure) {
     *reason = listen_failure(host, port, gai_strerror(failure));
     return 0;
@@ -150,15 +155,33 @@ void socket_local_address(int fd, char text[SOCKET_ADDRESS_SIZE]) {
   socket_format_address(&address, length, text);
 }
 
+bool socket_is_loopback(const struct sockaddr *address) {
+  if (address->sa_family == AF_INET) {
+    const struct sockaddr_in *four = (const void *)address;
+    return ntohl(four->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+  }
+  if (address->sa_family != AF_INET6) return false;
+  const struct in6_addr *six = &((const struct sockaddr_in6 *)(const void *)address)->sin6_addr;
+  return IN6_IS_ADDR_LOOPBACK(six) ||
+         (IN6_IS_ADDR_V4MAPPED(six) && six->s6_addr[12] == IN_LOOPBACKNET);
+}
+
 bool socket_is_local(int fd) {
   struct sockaddr_storage address = {0};
   socklen_t length = sizeof address;
-  if (getsockname(fd, (struct sockaddr *)&address, &length) != 0) return false;
-  if (address.ss_family == AF_INET6) {
-    return IN6_IS_ADDR_LOOPBACK(&((struct sockaddr_in6 *)(void *)&address)->sin6_addr);
+  return getsockname(fd, (struct sockaddr *)&address, &length) == 0 &&
+         socket_is_loopback((struct sockaddr *)&address);
+}
+
+bool socket_host_is_local(const char *host) {
+  struct addrinfo *addresses;
+  if (resolve(host, "0", &addresses) != 0) return false;
+  bool is_local = true;
+  for (const struct addrinfo *a = addresses; a; a = a->ai_next) {
+    if (!socket_is_loopback(a->ai_addr)) is_local = false;
   }
-  const struct sockaddr_in *v4 = (const struct sockaddr_in *)(void *)&address;
-  return address.ss_family == AF_INET && (ntohl(v4->sin_addr.s_addr) >> 24) == IN_LOOPBACKNET;
+  freeaddrinfo(addresses);
+  return is_local;
 }
 
 bool socket_watch_unsent(int fd) {

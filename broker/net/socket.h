@@ -39,8 +39,14 @@ void socket_local_address(int fd, char text[SOCKET_ADDRESS_SIZE]);
 void socket_format_address(const struct sockaddr_storage *address, socklen_t length,
                            char text[SOCKET_ADDRESS_SIZE]);
 
+/* True for 127.0.0.0/8, also as IPv4-mapped addresses, and for ::1. */
+bool socket_is_loopback(const struct sockaddr *address);
+
 /* True when `fd` is bound to a loopback address. */
 bool socket_is_local(int fd);
+
+/* True if socket_listen() would bind only loopback addresses. False if `host` does not resolve. */
+bool socket_host_is_local(const char *host);
 
 /* True if the kernel has output of a live TCP connection that it has not sent yet. From this call
  * on, `fd` is writable only when there is none (tcp_notsent_lowat in Linux's "IP Sysctl"). */

@@ -7,7 +7,7 @@ rule_files: [alerts.yaml]
 
 scrape_configs:
   - job_name: pgcursus
-    # With http_use_tls, add scheme and tls_config. With require_metrics_auth, add basic_auth.
+    # With http_use_tls, add scheme and tls_config. Without allow_unauthenticated, add basic_auth.
     # Scrape every broker directly; the load balancer would reach only one.
     dns_sd_configs:
       - names: [broker]

@@ -75,6 +75,7 @@ class Standalone:
         options += (f"--publish={self.address}:9000", f"--env=PGCURSUS_ADVERTISE={self.address}")
         options += (f"--publish=127.0.0.1:{self.http_port}:9080", f"--publish=127.0.0.1:{sql_port}:5432")
         options += (f"--env=PGCURSUS_CONSOLE_URL=http://localhost:{self.http_port}",)
+        options += ("--env=PGCURSUS_ALLOW_UNAUTHENTICATED=true",)
         self.id = run("docker", "run", "--detach", *options, "pgcursus-standalone", *arguments).strip()
 
     def log_text(self):

@@ -5,7 +5,6 @@
  * console_url. Any other client would send passwords and read records in plaintext. */
 #include "http/console/console.h"
 
-#include <arpa/inet.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -20,19 +19,13 @@
 #include "http/console/history.h"
 #include "http/console/pages.h"
 #include "http/exchange.h"
+#include "http/host.h"
 #include "http/registry_api/schemas.h"
 #include "http/rest/exposure.h"
 #include "http/rest/rest.h"
 #include "net/budget.h"
 
 /* ------------------------------------------------------------------ origin checks */
-
-/* The host, and the port if there is one, of a URL or an origin. */
-static struct slice authority_of(const char *url) {
-  const char *start = strstr(url, "://");
-  start = start ? start + 3 : url;
-  return slice_of(start, strcspn(start, "/"));
-}
 
 static bool is_authority(const char *value, struct slice authority) {
   return value && slice_equals_ignoring_case(slice_text(value), authority);
@@ -59,41 +52,9 @@ static bool is_https(const char *url) {
 static bool came_by_url(const struct exchange *exchange, const char *url) {
   const char *host = exchange_header(exchange, MHD_HTTP_HEADER_HOST);
   if (!is_https(url)) return *url != '\0' && names_this_machine(host);
-  struct slice authority = authority_of(url);
+  struct slice authority = host_authority_of(url);
   return is_authority(host, authority) ||
          is_authority(exchange_header(exchange, "X-Forwarded-Host"), authority);
-}
-
-static bool has_suffix(const char *name, const char *suffix) {
-  size_t length = strlen(name), wanted = strlen(suffix);
-  return length >= wanted && strcasecmp(name + length - wanted, suffix) == 0;
-}
-
-/* Whether a Host header is safe from DNS rebinding: an address, a name that cannot be registered in
- * the public DNS, or a configured name. */
-static bool is_known_host(const struct config *config, const char *host) {
-  static const char *const suffixes[] = {".localhost", ".internal", ".svc", ".cluster.local"};
-  if (host == NULL || *host == '[') return true;
-  char name[256];
-  struct in_addr address;
-  size_t length = strcspn(host, ":");
-  if (length >= sizeof name) return false;
-  memcpy(name, host, length);
-  name[length] = '\0';
-  if (!strchr(name, '.') || inet_pton(AF_INET, name, &address) == 1) return true;
-  for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
-    if (has_suffix(name, suffixes[i])) return true;
-  }
-  struct slice allowed = slice_text(config->http_allowed_hosts), item;
-  while (text_take_item(&allowed, ',', &item)) {
-    item = text_trim(item);
-    if (is_authority(name, item) || is_authority("*", item)) return true;
-  }
-  for (unsigned i = 0; i < config->listeners.count; i++) {
-    const char *advertised = config->listeners.items[i].advertise.host;
-    if (advertised && strcasecmp(name, advertised) == 0) return true;
-  }
-  return *config->console_url && is_authority(host, authority_of(config->console_url));
 }
 
 static bool came_by_proxy(const struct exchange *exchange) {
@@ -139,10 +100,10 @@ static bool is_cross_site(const struct console *console, const struct exchange *
   const char *type = exchange_header(exchange, MHD_HTTP_HEADER_CONTENT_TYPE);
   if (exchange->has_body && !is_json(type)) return true;
   if (origin == NULL) return false;
-  struct slice authority = authority_of(origin);
+  struct slice authority = host_authority_of(origin);
   const char *url = console->api.front_end.services.config->console_url;
   return !is_authority(exchange_header(exchange, MHD_HTTP_HEADER_HOST), authority) &&
-         !(*url && slice_equals(authority_of(url), authority));
+         !(*url && slice_equals(host_authority_of(url), authority));
 }
 
 /* ------------------------------------------------------------------ dispatch */
@@ -171,22 +132,13 @@ static void send_to_pages(struct exchange *exchange) {
 }
 
 /* Clients of the schema registry and the REST API may connect from any host, like other broker
- * clients. Browser requests get the console's origin checks. A page's own GET requests have no
- * Origin, so without TLS or a login only the host name reveals DNS rebinding. */
+ * clients. Browser requests get the console's origin checks. */
 static void serve_clients(struct console *console, const struct api *api,
                           struct exchange *exchange) {
-  const struct config *config = console->api.front_end.services.config;
   bool is_from_page = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
   if (is_cross_site(console, exchange) || (is_from_page && check_origin(console, exchange))) {
     reject(exchange, MHD_HTTP_FORBIDDEN,
            "Requests must have Content-Type: application/json and must not be cross-origin.");
-  } else if (!config->http_use_tls && !users_must_log_in(console->api.front_end.services.users) &&
-             !is_known_host(config, exchange_header(exchange, MHD_HTTP_HEADER_HOST))) {
-    reject(exchange,
-           users_are_read(console->api.front_end.services.users) ? MHD_HTTP_FORBIDDEN
-                                                                 : MHD_HTTP_SERVICE_UNAVAILABLE,
-           "The name in the Host header is unknown. Add it to http_allowed_hosts, or set "
-           "enable_sasl.");
   } else {
     api_handle(&console->api, api, exchange);
   }

@@ -1,4 +1,4 @@
-/* /health and /metrics as API routes, for require_metrics_auth. */
+/* /health and /metrics as API routes, for ports on which they need a login. */
 #include "http/api/api.h"
 #include "http/console/console.h"
 #include "http/http.h"

@@ -232,14 +232,10 @@ static bool certificate_expires(struct situation *at) {
   return days > 0 && days < 14;
 }
 
-static bool authentication_is_off(struct situation *at) {
-  return !users_must_log_in(at->parts->users) && !listener_is_local(*at->console->options.listener);
-}
-
 static bool credentials_are_unencrypted(struct situation *at) {
   if (!users_must_log_in(at->parts->users)) return false;
   for (const struct endpoint *each = at->parts->endpoints; each; each = each->next) {
-    if (!each->is_local && !each->tls && !each->allows_anonymous)
+    if (!each->acceptor.is_local && !each->tls && !each->allows_anonymous)
       find_another(at, "%s", each->name);
   }
   return at->object_count > 0;
@@ -248,7 +244,7 @@ static bool credentials_are_unencrypted(struct situation *at) {
 static bool advertises_loopback(struct situation *at) {
   static const char *const prefixes[] = {"localhost:", "127.", "[::1]:"};
   for (const struct endpoint *each = at->parts->endpoints; each; each = each->next) {
-    for (size_t i = 0; !each->is_local && i < sizeof prefixes / sizeof *prefixes; i++) {
+    for (size_t i = 0; !each->acceptor.is_local && i < sizeof prefixes / sizeof *prefixes; i++) {
       if (strncmp(each->advertised, prefixes[i], strlen(prefixes[i])) == 0)
         find_another(at, "%s (%s)", each->name, each->advertised);
     }
@@ -354,9 +350,6 @@ static const struct {
     {"certificate_expiring", certificate_expires, SEVERITY_WARNING,
      "The TLS certificate expires in {} days.",
      "Replace the certificate and send SIGHUP to the brokers."},
-    {"authentication_disabled", authentication_is_off, SEVERITY_WARNING,
-     "Authentication is disabled, so every client is an administrator.",
-     "This broker listens on a non-loopback address. Start it with enable_sasl."},
     {"unencrypted_credentials", credentials_are_unencrypted, SEVERITY_NOTICE,
      "Listeners that accept passwords and tokens from the network without TLS: {}.",
      "Set use_tls, tls_cert_path and tls_key_path, unless a proxy encrypts the connections."},

@@ -28,7 +28,8 @@ const char *rest_check_exposure(const struct services *services, bool is_local, 
     const struct config_listener *listener = &config->listeners.items[i];
     if (listener->client_certificates == CONFIG_CERTIFICATES_REQUIRED) {
       denial = DENIAL("A listener requires a client certificate, which HTTP does not request.");
-    } else if (!is_local && (endpoint->is_local || !covers_http_address(config, listener))) {
+    } else if (!is_local &&
+               (endpoint->acceptor.is_local || !covers_http_address(config, listener))) {
       denial = DENIAL("A listener is bound to a loopback address, or to fewer than the HTTP port.");
     } else if (!is_local && listener->tls && !is_encrypted) {
       denial = DENIAL("A listener requires TLS; see http_use_tls.");

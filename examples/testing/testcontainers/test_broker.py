@@ -7,6 +7,7 @@ from testcontainers.core.wait_strategies import HttpWaitStrategy
 @pytest.fixture(scope="session")
 def bootstrap_servers():
     container = DockerContainer("pgcursus-standalone").with_exposed_ports(9000, 9080, 5432)
+    container.with_env("PGCURSUS_ALLOW_UNAUTHENTICATED", "true")
     with container.with_env("ADVERTISE_FILE", "/tmp/advertise"):
         # The broker must advertise the published port, which Docker chooses when the container starts.
         address = f"{container.get_container_host_ip()}:{container.get_exposed_port(9000)}"

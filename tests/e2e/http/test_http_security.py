@@ -172,10 +172,10 @@ def test_a_nul_in_the_url_is_rejected(broker, make_topic):
     assert send(broker, "DELETE", f"/api/v1/topics/{make_topic(1)}%00-other").status == 400
 
 
-def test_a_rebound_name_reaches_neither_console_nor_registry(start_broker, database):
+def test_a_rebound_name_reaches_no_page(start_broker, database):
     api = Api(start_broker(database, console_url="http://localhost:9080", http_allowed_hosts="a.example, b.example"))
-    for path in "/api/v1/topics", "/subjects":
-        assert api.request("GET", path)[0] == 200
+    for path in "/api/v1/topics", "/subjects", "/metrics", "/health", "/", "/live", "/ready", "/console/", "/other":
+        assert api.request("GET", path)[0] == (404 if path == "/other" else 200)
         assert api.request("GET", path, Host="evil.example:9080", X_Forwarded_Host="localhost:9080")[0] == 403
     for host in "b.example:9080", "broker:9080", "10.0.0.7", "[fd00::1]:9080", "pgcursus.default.svc":
         assert api.request("GET", "/subjects", Host=host)[0] == 200
@@ -192,7 +192,7 @@ def test_tls_and_protected_metrics(start_broker, database, tmp_path):
     authority, successor = CertificateAuthority(tmp_path), CertificateAuthority(tmp_path, "successor")
     certificate, key = authority.issue("broker")
     settings = {"http_use_tls": True, "tls_cert_path": certificate, "tls_key_path": key, "require_metrics_auth": True}
-    broker = start_broker(database, enable_sasl=True, sasl_users=USERS, **settings)
+    broker = start_broker(database, enable_sasl=True, sasl_users=USERS, http_allowed_hosts="*", **settings)
     tls = ssl.create_default_context(cafile=authority.certificate)
     for path in "/metrics", "/health", "/":
         assert send(broker, "GET", path, user="reader").status == 400, "plaintext"

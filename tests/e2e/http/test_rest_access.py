@@ -62,7 +62,7 @@ def test_the_operator_can_admit_any_client(start, tls):
 @pytest.mark.slow
 @pytest.mark.parametrize("http_use_tls, status", [(False, 403), (True, 200)])
 def test_a_tls_listener_keeps_remote_plaintext_out(start, tls, authority, http_use_tls, status):
-    broker = start(listen="*:0", use_tls=True, http_use_tls=http_use_tls, **tls)
+    broker = start(listen="*:0", use_tls=True, http_use_tls=http_use_tls, allow_unauthenticated=True, **tls)
     context = ssl.create_default_context(cafile=authority.certificate) if http_use_tls else None
     assert statuses(Rest(broker, tls=context, **REMOTE)) == {status}
     assert statuses(Rest(broker, tls=context)) == {200}
@@ -72,7 +72,9 @@ def test_a_tls_listener_keeps_remote_plaintext_out(start, tls, authority, http_u
 @pytest.mark.parametrize("inside, status", [("127.0.0.1:0", 403), ("*:0", 200)])
 def test_one_listener_must_meet_all_conditions(start, tls, inside, status):
     outside = {"name": "outside", "address": "*:0", "tls": True, "client_certificates": "required"}
-    broker = start(listeners=json.dumps([outside, {"name": "inside", "address": inside}]), **tls)
+    broker = start(
+        listeners=json.dumps([outside, {"name": "inside", "address": inside}]), allow_unauthenticated=True, **tls
+    )
     assert statuses(Rest(broker, **REMOTE)) == {status}
     assert statuses(Rest(broker)) == {200}
 

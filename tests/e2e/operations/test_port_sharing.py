@@ -48,7 +48,7 @@ def test_a_broker_of_another_database_is_refused_with_every_option(start_broker,
         launch(theirs, listen=plain),
         launch(theirs, listen=plain, no_migrate=True),
         launch(theirs, listen=plain, replace_brokers=True),
-        launch(theirs, listen=plain.replace("127.0.0.1", "0.0.0.0")),
+        launch(theirs, listen=plain.replace("127.0.0.1", "0.0.0.0"), allow_unauthenticated=True),
         launch(theirs, listeners=json.dumps(listeners)),
         launch(theirs, listen=secure, **tls),
     )
@@ -85,11 +85,11 @@ def test_of_brokers_that_start_together_those_of_one_database_get_the_address(la
 def test_an_address_passes_from_broker_to_broker_under_any_login(start_broker, make_cluster):
     database = make_cluster().create_database()
     sql(database, "CREATE ROLE other LOGIN IN ROLE pgcursus_broker")
-    first = start_broker(database, listen="*:0")
+    first = start_broker(database, listen="*:0", enable_sasl=True)
     address = "*:" + first.listen.rpartition(":")[2]
-    start_broker(dsn_with(database, user="other"), listen=address, no_migrate=True)
+    start_broker(dsn_with(database, user="other"), listen=address, no_migrate=True, enable_sasl=True)
     first.stop()
-    start_broker(database, listen=address)
+    start_broker(database, listen=address, enable_sasl=True)
 
 
 @contextlib.contextmanager

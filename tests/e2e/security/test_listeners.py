@@ -373,8 +373,8 @@ def test_invalid_listeners_are_rejected(listeners, message):
 
 
 def test_no_address_is_dropped_silently(tmp_path):
-    assert "--listen is repeated" in check_config("--listen", "h:1", "--listen", "h:2").stdout
-    listeners = "[{name: a, address: 'h:1', proxy_protocol_from: [10.0.0.0/8]}]"
+    assert "--listen is repeated" in check_config("--listen", "h:1", "--listen", "localhost:2").stdout
+    listeners = "[{name: a, address: 'localhost:1', proxy_protocol_from: [10.0.0.0/8]}]"
     assert "cannot be combined" in check_config("--listeners", listeners, "--listen", "h:2").stderr
     path = tmp_path / "printed.yaml"
     path.write_text(check_config("--listeners", listeners).stdout)

@@ -159,8 +159,8 @@ def test_gap_describe_on_a_group_reveals_the_names_of_its_topics(broker, topic):
 
 
 @pytest.mark.slow
-def test_gap_metrics_name_all_topics_under_any_host_name(broker, topic):
-    anonymous = Api(broker, Host="evil.example.com")
+def test_gap_metrics_name_all_topics(broker, topic):
+    anonymous = Api(broker)
     wait_until(
         lambda: f'topic="{topic}"'.encode() in anonymous.request("GET", "/metrics")[1],
         every=0.3,

@@ -510,7 +510,7 @@ def test_plaintext_passwords_on_a_public_address_log_a_warning(start_broker, dat
     users.write_text("[{principal: a, token: t, permissions: ['*']}]")
     warning = "sent unencrypted"
     sasl = dict(enable_sasl=True, sasl_users=users)
-    assert warning not in start_broker(database, listen="0.0.0.0:0").log_text(), "authentication is disabled"
+    assert warning not in start_broker(database, listen="0.0.0.0:0", allow_unauthenticated=True).log_text()
     assert warning in start_broker(database, listen="0.0.0.0:0", **sasl).log_text()
     assert warning not in start_broker(database, **sasl).log_text()
     tls = dict(use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1])

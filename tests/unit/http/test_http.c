@@ -33,6 +33,12 @@ static void write_metrics(void *context, struct buffer *out) {
   buffer_append_text(out, "pgcursus_test_total 3\n");
 }
 
+static bool is_known_host(void *context, const char *host) {
+  (void)context;
+  (void)host;
+  return true;
+}
+
 static int start(void **state) {
   (void)state;
   loop = ev_loop_new(EVFLAG_AUTO);
@@ -43,6 +49,7 @@ static int start(void **state) {
                                  .port = "0",
                                  .serves = HTTP_HEALTH | HTTP_METRICS,
                                  .budget = &budget,
+                                 .is_known_host = is_known_host,
                                  .readiness = readiness,
                                  .write_metrics = write_metrics};
   server = http_start(loop, &options, &reason);

@@ -50,13 +50,8 @@ bool users_must_log_in(const struct users *users) {
   return world.must_log_in;
 }
 
-/* The test support links the real listener, so the Makefile wraps these two. */
-bool __wrap_listener_is_local(const struct listener *listener);
+/* The test support links the real listener, so the Makefile wraps this function. */
 unsigned __wrap_listener_connection_count(const struct listener *listener);
-
-bool __wrap_listener_is_local(const struct listener *listener) {
-  return world.endpoint.is_local;
-}
 
 unsigned __wrap_listener_connection_count(const struct listener *listener) {
   return world.client_connections;
@@ -162,7 +157,7 @@ static void expect_from(enum severity minimum, const char *wanted) {
 
 static void a_healthy_broker_has_no_findings(void **state) {
   EXPECT(reset(), NULL);
-  EXPECT((world.endpoint.is_local = true, world.endpoint.tls = NULL,
+  EXPECT((world.endpoint.acceptor.is_local = true, world.endpoint.tls = NULL,
           world.endpoint.advertised = local_address),
          NULL);
 }
@@ -204,7 +199,6 @@ static void exceeded_thresholds_are_warnings(void **state) {
   EXPECT(world.queue_usage = 0.51, "warning notification_queue");
   EXPECT(world.certificate_days = 13,
          "warning certificate_expiring: The TLS certificate expires in 13");
-  EXPECT(world.must_log_in = false, "warning authentication_disabled");
 }
 
 static void a_warning_names_five_objects_and_counts_the_others(void **state) {

@@ -40,6 +40,11 @@ of the root context and the name of the Secret with the users, which may be empt
 - name: PGCURSUS_REQUIRE_METRICS_AUTH
   value: {{ include "pgcursus.requireMetricsAuth" . | quote }}
 {{- end }}
+{{- if ne (include "pgcursus.requireMetricsAuth" .) "true" }}
+# The values have turned off authentication, for all clients or for the metrics.
+- name: PGCURSUS_ALLOW_UNAUTHENTICATED
+  value: "true"
+{{- end }}
 {{- if .Values.tls.existingSecret }}
 - name: PGCURSUS_USE_TLS
   value: "true"

@@ -20,6 +20,7 @@ values.schema.json has checked each value by itself.
   "database" "database.existingSecret"
   "sasl_users" "auth.existingSecret"
   "enable_sasl" "auth.enabled"
+  "allow_unauthenticated" "auth.enabled"
   "use_tls" "tls.existingSecret"
   "http_use_tls" "tls.existingSecret"
   "tls_cert_path" "tls.existingSecret"
