@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
 #include "net/tls.h"
@@ -29,6 +30,15 @@ struct tls_server *http_tls_open(const struct config *config, char **reason) {
   struct tls_server *tls = tls_server_open(&files, reason);
   if (tls) report_certificate(&files, tls);
   return tls;
+}
+
+char *http_tls_check(const struct config *config) {
+  const struct tls_files files = files_of(config);
+  char *reason = NULL;
+  if (config->http_use_tls) tls_server_close(tls_server_open(&files, &reason));
+  char *error = reason ? memory_format("HTTP port: %s", reason) : NULL;
+  free(reason);
+  return error;
 }
 
 void http_tls_reload(const struct config *config, struct tls_server *tls) {

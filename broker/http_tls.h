@@ -13,4 +13,8 @@ struct tls_server *http_tls_open(const struct config *config, char **reason)
 /* Reloads the files. On failure logs the reason and keeps the current ones. */
 void http_tls_reload(const struct config *config, struct tls_server *tls);
 
+/* Returns NULL if the port uses no TLS or its files can be loaded, or else a message, which the
+ * caller frees. */
+char *http_tls_check(const struct config *config) __attribute__((warn_unused_result));
+
 #endif

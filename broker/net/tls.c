@@ -9,7 +9,9 @@
 #include <time.h>
 
 #include "base/buffer.h"
+#include "base/file.h"
 #include "base/memory.h"
+#include "net/tls_identity.h"
 #include "net/tls_private.h"
 #include "net/tls_socket.h"
 
@@ -27,35 +29,13 @@ static bool fail(char **reason, const char *what, const char *path, const char *
   return false;
 }
 
-/* A daemon cannot prompt for a passphrase. */
-static int no_passphrase(char *text, int size, int is_writing, void *context) {
-  (void)text;
-  (void)size;
-  (void)is_writing;
-  *(bool *)context = true;
-  return -1;
-}
-
-static bool use_certificate(SSL_CTX *context, const char *path, char **reason) {
-  if (SSL_CTX_use_certificate_chain_file(context, path) == 1) return true;
-  bool empty = ERR_GET_REASON(ERR_peek_error()) == PEM_R_NO_START_LINE;
-  return fail(reason, "certificate", path, empty ? "no PEM certificate in it" : NULL);
-}
-
-static bool use_key(SSL_CTX *context, const char *path, char **reason) {
-  bool wants_passphrase = false;
-  SSL_CTX_set_default_passwd_cb(context, no_passphrase);
-  SSL_CTX_set_default_passwd_cb_userdata(context, &wants_passphrase);
-  int used = SSL_CTX_use_PrivateKey_file(context, path, SSL_FILETYPE_PEM);
-  SSL_CTX_set_default_passwd_cb_userdata(context, NULL);
-  SSL_CTX_set_default_passwd_cb(context, NULL);
-  if (used == 1) return true;
-  if (wants_passphrase) {
-    return fail(reason, "private key", path, "passphrase-protected keys are not supported");
+static bool use_identity(SSL_CTX *context, const struct tls_files *files, char **reason) {
+  const char *problem;
+  if (!tls_identity_load_certificate(context, files->certificate, &problem)) {
+    return fail(reason, "certificate", files->certificate, problem);
   }
-  bool mismatch = ERR_GET_REASON(ERR_peek_error()) == X509_R_KEY_VALUES_MISMATCH ||
-                  ERR_GET_REASON(ERR_peek_error()) == X509_R_KEY_TYPE_MISMATCH;
-  return fail(reason, "private key", path, mismatch ? "key does not match the certificate" : NULL);
+  return tls_identity_load_key(context, files->key, &problem) ||
+         fail(reason, "private key", files->key, problem);
 }
 
 /* Every certificate in a client's chain then needs a current list from its issuer. OpenSSL's own
@@ -63,8 +43,9 @@ static bool use_key(SSL_CTX *context, const char *path, char **reason) {
 static bool use_revocation_lists(SSL_CTX *context, const char *path, char **reason) {
   if (!path || !*path) return true;
   X509_STORE *store = SSL_CTX_get_cert_store(context);
-  BIO *file = BIO_new_file(path, "r");
-  if (!file) return fail(reason, "CRL", path, NULL);
+  const char *problem = file_check_pem(path);
+  BIO *file = problem ? NULL : BIO_new_file(path, "r");
+  if (!file) return fail(reason, "CRL", path, problem);
   unsigned count = 0;
   for (X509_CRL *list; (list = PEM_read_bio_X509_CRL(file, NULL, NULL, NULL)) != NULL; count++) {
     int added = X509_STORE_add_crl(store, list);
@@ -88,8 +69,9 @@ static bool use_client_ca(SSL_CTX *context, const struct tls_files *files, char 
     return fail(reason, "client certificates are required", NULL,
                 "no CA certificate is configured");
   }
-  if (SSL_CTX_load_verify_file(context, files->client_ca) != 1) {
-    return fail(reason, "client CA", files->client_ca, NULL);
+  const char *problem = file_check_pem(files->client_ca);
+  if (problem || SSL_CTX_load_verify_file(context, files->client_ca) != 1) {
+    return fail(reason, "client CA", files->client_ca, problem);
   }
   STACK_OF(X509_NAME) *names = SSL_load_client_CA_file(files->client_ca);
   if (!names) return fail(reason, "client CA", files->client_ca, NULL);
@@ -134,9 +116,8 @@ static SSL_CTX *make_context(const struct tls_files *files, char **reason) {
   SSL_CTX *context = SSL_CTX_new(TLS_server_method());
   if (!context || !set_rules(context)) {
     (void)fail(reason, "TLS", NULL, NULL);
-  } else if (use_ciphers(context, files, reason) &&
-             use_certificate(context, files->certificate, reason) &&
-             use_key(context, files->key, reason) && use_client_ca(context, files, reason)) {
+  } else if (use_ciphers(context, files, reason) && use_identity(context, files, reason) &&
+             use_client_ca(context, files, reason)) {
     return context;
   }
   SSL_CTX_free(context);

@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/container_of.h"
+#include "base/file.h"
 #include "base/json_scan.h"
 #include "base/memory.h"
 #include "base/report.h"
@@ -69,17 +70,10 @@ static bool adopt_keys(struct s3_credentials *credentials, struct s3_keys keys) 
 
 /* Returns the contents without surrounding white space, or NULL and a message in `error`. */
 static char *read_file(const char *path, char **error) {
-  FILE *file = fopen(path, "re");
-  int problem = file ? 0 : errno;
-  char *text = NULL;
-  if (file) {
-    uint8_t *bytes = memory_allocate(MAX_FILE_BYTES);
-    size_t length = fread(bytes, 1, MAX_FILE_BYTES, file);
-    problem = ferror(file) ? errno : length == MAX_FILE_BYTES ? EFBIG : 0;
-    if (!problem) text = memory_copy_slice(text_trim(slice_of(bytes, length)));
-    free(bytes);
-    fclose(file);
-  }
+  struct buffer bytes = {0};
+  int problem = file_read(path, MAX_FILE_BYTES, &bytes);
+  char *text = problem ? NULL : memory_copy_slice(text_trim(buffer_slice(&bytes)));
+  buffer_release(&bytes);
   if (!text) *error = memory_format("could not read \"%s\": %s", path, strerror(problem));
   return text;
 }

@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/container_of.h"
+#include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/text.h"
@@ -123,8 +124,10 @@ static int set_timer(CURLM *multi, long timeout_ms, void *owner) {
 
 struct s3_http *s3_http_open(struct ev_loop *loop, char **error) {
   const char *ca_path = s3_environment("AWS_CA_BUNDLE");
-  if (ca_path && access(ca_path, R_OK) != 0) {
-    *error = memory_format("could not read AWS_CA_BUNDLE \"%s\": %s", ca_path, strerror(errno));
+  const char *problem = NULL;
+  if (ca_path) problem = access(ca_path, R_OK) != 0 ? strerror(errno) : file_check_pem(ca_path);
+  if (problem) {
+    *error = memory_format("could not read AWS_CA_BUNDLE \"%s\": %s", ca_path, problem);
     return NULL;
   }
   if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {

@@ -13,8 +13,10 @@
 #include <unistd.h>
 
 #include "base/container_of.h"
+#include "base/file.h"
 #include "base/memory.h"
 #include "internal.h"
+#include "net/tls_identity.h"
 #include "net/tls_socket.h"
 
 enum { RECORD_SIZE = 16384 };
@@ -148,30 +150,35 @@ static void tls_close(struct pgcursus_transport *transport) {
 
 /* ---- setup ----------------------------------------------------------------------------------- */
 
-static bool fail(char *problem, size_t size, const char *what, const char *path) {
-  char reason[120];
-  tls_describe_error("unknown OpenSSL error", reason, sizeof reason);
-  snprintf(problem, size, "%s%s%s: %s", what, path ? " " : "", path ? path : "", reason);
+/* Without a `reason`, the one in OpenSSL's error queue is used. */
+static bool fail(char *problem, size_t size, const char *what, const char *path,
+                 const char *reason) {
+  char described[120];
+  tls_describe_error("unknown OpenSSL error", described, sizeof described);
+  snprintf(problem, size, "%s%s%s: %s", what, path ? " " : "", path ? path : "",
+           reason ? reason : described);
   ERR_clear_error();
   return false;
 }
 
 static bool load_files(SSL_CTX *context, const struct pgcursus_tls *tls, char *problem,
                        size_t size) {
+  const char *reason = tls->ca_file ? file_check_pem(tls->ca_file) : NULL;
+  if (reason) return fail(problem, size, "CA file", tls->ca_file, reason);
   if (tls->ca_file ? SSL_CTX_load_verify_file(context, tls->ca_file) != 1
                    : SSL_CTX_set_default_verify_paths(context) != 1) {
-    return fail(problem, size, tls->ca_file ? "CA file" : "system trust store", tls->ca_file);
+    return fail(problem, size, tls->ca_file ? "CA file" : "system trust store", tls->ca_file, NULL);
   }
   if (!tls->cert_file != !tls->key_file) {
     snprintf(problem, size, "a client certificate and its key must be given together");
     return false;
   }
   if (!tls->cert_file) return true;
-  if (SSL_CTX_use_certificate_chain_file(context, tls->cert_file) != 1) {
-    return fail(problem, size, "client certificate", tls->cert_file);
+  if (!tls_identity_load_certificate(context, tls->cert_file, &reason)) {
+    return fail(problem, size, "client certificate", tls->cert_file, reason);
   }
-  if (SSL_CTX_use_PrivateKey_file(context, tls->key_file, SSL_FILETYPE_PEM) != 1) {
-    return fail(problem, size, "key of the client certificate", tls->key_file);
+  if (!tls_identity_load_key(context, tls->key_file, &reason)) {
+    return fail(problem, size, "key of the client certificate", tls->key_file, reason);
   }
   return true;
 }
@@ -180,7 +187,7 @@ static SSL_CTX *make_context(const struct pgcursus_tls *tls, char *problem, size
   ERR_clear_error();
   SSL_CTX *context = SSL_CTX_new(TLS_client_method());
   if (!context || SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) != 1) {
-    (void)fail(problem, size, "TLS", NULL);
+    (void)fail(problem, size, "TLS", NULL, NULL);
   } else if (load_files(context, tls, problem, size)) {
     SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
                                   SSL_MODE_RELEASE_BUFFERS);
@@ -231,7 +238,7 @@ static struct tls_transport *make_transport(int fd, const struct pgcursus_tls *o
     SSL_set_connect_state(ssl);
     return tls;
   }
-  if (context) (void)fail(problem, size, "TLS setup failed for", name);
+  if (context) (void)fail(problem, size, "TLS setup failed for", name, NULL);
   tls_close(&tls->base);
   errno = EKEYREJECTED;
   return NULL;
