@@ -1,6 +1,7 @@
 /* pgcursusd: loads the configuration, migrates the schema and runs the broker until it is signalled
  * to stop. */
 #include <ev.h>
+#include <libpq-fe.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,6 +10,7 @@
 #include "base/clock.h"
 #include "base/metrics.h"
 #include "base/report.h"
+#include "base/secret.h"
 #include "base/service.h"
 #include "base/version.h"
 #include "broker.h"
@@ -16,6 +18,7 @@
 #include "db/embedded_sql.h"
 #include "db/migrate.h"
 #include "exposure.h"
+#include "http_tls.h"
 #include "security.h"
 #include "status.h"
 
@@ -144,16 +147,21 @@ static int print_schema(struct config *config) {
   return EXIT_FAILURE;
 }
 
+/* Prints and frees the message, and returns the exit status. */
+static int reject_config(char *error) {
+  char *masked = secret_mask(error);
+  fprintf(stderr, "pgcursusd: %s\n", masked);
+  free(masked);
+  free(error);
+  return 2;
+}
+
 static int check_config(struct config *config) {
   char *error = security_check_tls(config);
   if (!error) error = exposure_check(config);
-  int status = error ? 2 : EXIT_SUCCESS;
-  if (error) {
-    fprintf(stderr, "pgcursusd: %s\n", error);
-  } else {
-    config_print_effective(config, stdout);
-  }
-  free(error);
+  if (!error) error = http_tls_check(config);
+  if (!error) config_print_effective(config, stdout);
+  int status = error ? reject_config(error) : EXIT_SUCCESS;
   config_free(config);
   return status;
 }
@@ -164,17 +172,15 @@ static int finish(struct config *config) {
 }
 
 int main(int argc, char **argv) {
+  argv = secret_hide_arguments(argc, argv, config_is_secret);
+  /* Without this hook, OpenSSL prompts for the passphrase of an encrypted sslkey. */
+  PQsetSSLKeyPassHook_OpenSSL(PQdefaultSSLKeyPassHook_OpenSSL);
   signal(SIGPIPE, SIG_IGN);
   mask_reload_signal(SIG_BLOCK);
   srand48((long)clock_wall_us() ^ (long)getpid() << 16);
   char *error = NULL;
   struct config *config = config_load(argc, argv, &error);
-  config_hide_passwords(argc, argv);
-  if (config == NULL) {
-    fprintf(stderr, "pgcursusd: %s\n", error);
-    free(error);
-    return 2;
-  }
+  if (config == NULL) return reject_config(error);
   switch (config->action) {
     case CONFIG_HELP:
       config_print_help(stdout);

@@ -3,6 +3,8 @@
  *
  * Repeated events are rate-limited, so that a flood of bad requests or errors cannot fill the disk.
  *
+ * No line has a password (base/secret.h) or a control character (base/printable.h).
+ *
  * Logging never fails: a line that cannot be written is dropped. */
 #include "base/report.h"
 
@@ -12,12 +14,15 @@
 #include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/buffer.h"
 #include "base/clock.h"
+#include "base/printable.h"
+#include "base/secret.h"
 #include "base/text.h"
 
 /* Values from outside (names, PostgreSQL error messages) are truncated to this length. */
@@ -86,10 +91,18 @@ static struct slice shorten(const char *text) {
   return text_truncate(value, REPORT_LONGEST_VALUE);
 }
 
+static void append_value(struct buffer *line, const char *key, const char *value,
+                         void (*append_pair)(struct buffer *, const char *, struct slice)) {
+  char *masked = secret_mask(value);
+  append_pair(line, key, shorten(masked));
+  free(masked);
+}
+
 static bool needs_quotes(struct slice value) {
   for (size_t i = 0; i < value.length; i++) {
     uint8_t byte = value.data[i];
     if (byte <= ' ' || byte == '"' || byte == '\\' || byte == '=' || byte == 0x7F) return true;
+    if (i > 0 && value.data[i - 1] == 0xC2 && byte < 0xA0) return true; /* a C1 control */
   }
   return value.length == 0 || !text_is_utf8(value);
 }
@@ -119,7 +132,7 @@ static void append_text_line(struct buffer *line, enum report_level level, const
   append_text_message(line, shorten(message));
   for (const char *key; (key = va_arg(pairs, const char *));) {
     const char *value = va_arg(pairs, const char *);
-    if (value) append_text_pair(line, key, shorten(value));
+    if (value) append_value(line, key, value, append_text_pair);
   }
 }
 
@@ -139,7 +152,7 @@ static void append_json_line(struct buffer *line, enum report_level level, const
   append_json_pair(line, "message", shorten(message));
   for (const char *key; (key = va_arg(pairs, const char *));) {
     const char *value = va_arg(pairs, const char *);
-    if (value) append_json_pair(line, key, shorten(value));
+    if (value) append_value(line, key, value, append_json_pair);
   }
   buffer_append_u8(line, '}');
 }
@@ -150,6 +163,7 @@ static void write_line(enum report_level level, const char *message, va_list pai
     append_json_line(&line, level, message, pairs);
   else
     append_text_line(&line, level, message, pairs);
+  printable_rewrite(&line, 0);
   buffer_append_u8(&line, '\n');
   ssize_t written;
   do {
@@ -257,7 +271,9 @@ static bool report_repeats_allow(enum report_level level, const char *message, v
      * own activity. Both get a larger allowance. */
     bool is_activity = level == REPORT_INFO && !reason;
     if (repeats == overflow_repeats || is_activity) repeats->allowance = REPORT_REPEATS_ALLOWANCE;
-    if (reason) snprintf(repeats->reason, sizeof repeats->reason, "%s", reason);
+    char *masked = secret_mask(reason ? reason : ""); /* before it is truncated */
+    snprintf(repeats->reason, sizeof repeats->reason, "%s", masked);
+    free(masked);
   }
   bool allowed = repeats->written < repeats->allowance;
   if (allowed) {

@@ -321,9 +321,14 @@ struct config {
  * sets `*error`, which the caller frees. */
 struct config *config_load(int argc, char **argv, char **error) __attribute__((warn_unused_result));
 
-/* Overwrites the arguments that may contain passwords, so that the process list does not show them.
- * Call it after config_load(), which keeps its own copy. */
-void config_hide_passwords(int argc, char **argv);
+/* Whether the whole value of the setting must be hidden, because a password has many spellings in
+ * it. */
+bool config_is_secret(const char *name);
+
+/* Returns NULL or a static error message. Call it before libpq connects, because libpq's messages
+ * about an invalid connection string quote its password. */
+const char *config_check_connection_string(const char *conninfo)
+    __attribute__((warn_unused_result));
 
 /* Reloads the configuration (SIGHUP). Only certificates, users, log level and log format can
  * change; other changes produce a warning and keep the current value. On failure returns NULL and

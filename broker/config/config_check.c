@@ -1,11 +1,11 @@
 /* Cross-setting logic: derived values and validation of combinations. */
 #include <errno.h>
 #include <inttypes.h>
-#include <libpq-fe.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "config/config_private.h"
 #include "config/principal_rules.h"
 #include "s3/s3.h"
@@ -59,44 +59,20 @@ static bool check_target(const struct config *config, char **error) {
   return !*error;
 }
 
-/* In a URI, libpq takes part of a password with an unescaped "@" for the host, and with "/" for the
- * port. Both appear in logs and metrics. Only the name of a socket may contain "@". */
-static bool is_valid_address_option(const PQconninfoOption *option) {
-  const char *list = option->val;
-  if (list && strcmp(option->keyword, "port") == 0) return !list[strspn(list, "0123456789, ")];
-  if (strcmp(option->keyword, "host") != 0) return true;
-  for (const char *host = list; host && *host; host += strspn(host, ",")) {
-    size_t length = strcspn(host, ",");
-    if (*host != '/' && *host != '@' && memchr(host, '@', length)) return false;
-    host += length;
-  }
-  return true;
-}
-
 static bool check_database(const struct config *config, const char *name, const char *conninfo,
                            char **error) {
-  PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
-  bool is_valid = options != NULL;
-  for (const PQconninfoOption *option = options; is_valid && option->keyword; option++) {
-    is_valid = is_valid_address_option(option);
-  }
-  PQconninfoFree(options);
-  if (is_valid) return true;
-  /* libpq's own message may quote a part of a password. */
-  *error = memory_format(
-      "%s: %s: not a libpq connection string (\"host=... dbname=...\") or URI "
-      "(\"postgresql://...\", with special characters percent-encoded)",
-      config_origin_of(config, name), name);
-  return false;
+  const char *problem = config_check_connection_string(conninfo);
+  if (problem) *error = memory_format("%s: %s: %s", config_origin_of(config, name), name, problem);
+  return !problem;
 }
 
 static bool check_file(const struct config *config, const char *name, const char *path,
                        bool required, char **error) {
+  const char *problem = *path && access(path, R_OK) != 0 ? strerror(errno) : file_check_pem(path);
   if (!*path && required) {
     *error = memory_format("use_tls needs %s (%s)", name, config_origin_of(config, "use_tls"));
-  } else if (*path && access(path, R_OK) != 0) {
-    *error = memory_format("%s: %s: %s: %s", config_origin_of(config, name), name, path,
-                           strerror(errno));
+  } else if (problem) {
+    *error = memory_format("%s: %s: %s: %s", config_origin_of(config, name), name, path, problem);
   }
   return !*error;
 }

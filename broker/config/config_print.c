@@ -6,6 +6,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "base/secret.h"
 #include "config/config_private.h"
 
 /* How the value is written in --help. */
@@ -113,11 +114,11 @@ void config_print_effective(const struct config *config, FILE *out) {
     fprintf(out, "%s%s: ", setting->flags & CONFIG_NOT_IN_FILE ? "# " : "", setting->name);
     char *masked = setting->kind == CONFIG_DATABASE ? config_mask_database(value->text)
                    : setting->kind == CONFIG_USERS  ? config_mask_users(value->text)
-                                                    : NULL;
+                                                    : secret_mask(value->text);
     if (config_is_list(setting)) {
-      fputs(masked ? masked : value->text, out);
+      fputs(masked, out);
     } else {
-      print_text(masked ? masked : value->text, out);
+      print_text(masked, out);
     }
     fprintf(out, "  # %s\n", value->origin);
     free(masked);
@@ -152,7 +153,8 @@ bool config_next(const struct config *config, unsigned *row, struct config_view 
                                .text = value->text,
                                .help = setting->help,
                                .is_default = value->source == CONFIG_FROM_DEFAULT};
-  if (setting->kind == CONFIG_DATABASE || setting->kind == CONFIG_USERS) {
+  if (setting->kind == CONFIG_DATABASE || setting->kind == CONFIG_USERS ||
+      secret_occurs_in(value->text)) {
     view->text = NULL;
   } else if (setting->kind == CONFIG_BOOLEAN) { /* normalize the spelling */
     view->text = *(const bool *)((const char *)config + setting->offset) ? "true" : "false";
@@ -177,6 +179,7 @@ static void print_connection_value(const char *value, FILE *out) {
 
 char *config_mask_database(const char *database) {
   if (!*database) return memory_copy_text("");
+  if (config_check_connection_string(database)) return memory_copy_text("***");
   /* libpq parses both DSN forms and marks secret options with dispchar "*". */
   PQconninfoOption *options = PQconninfoParse(database, NULL);
   if (!options) return memory_copy_text("***");
@@ -192,7 +195,7 @@ char *config_mask_database(const char *database) {
     if (!option->val) continue;
     fprintf(out, "%s%s=", separator, option->keyword);
     separator = " ";
-    if (option->dispchar[0] == '*') {
+    if (option->dispchar[0] == '*' || secret_occurs_in(option->val)) {
       fputs("***", out);
     } else if (strpbrk(option->val, " '\\") || !*option->val) {
       print_connection_value(option->val, out);

@@ -38,6 +38,16 @@ static void a_text_line_has_the_documented_format(void **state) {
                       "utf8=caf\xC3\xA9 broken=\"\\ufffd\"\n");
 }
 
+static void a_line_has_no_password_and_no_control_character(void **state) {
+  (void)state;
+  capture_begin();
+  report_event(REPORT_WARN, "failed", "name", "a\xC2\x9Bz", "url", "https://u:p/@w@h/k", "reason",
+               "at http://h:80 as a@b with Password = 'x\\' y' z", NULL);
+  assert_string_equal(after_timestamp(capture_end()),
+                      "WARN failed name=\"a\\u009bz\" url=https://***@h/k "
+                      "reason=\"at http://h:80 as a@b with Password = *** z\"\n");
+}
+
 static void a_message_cannot_break_the_line(void **state) {
   (void)state;
   capture_begin();
@@ -185,6 +195,7 @@ static void varying_the_reason_does_not_bypass_suppression(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test_setup(a_text_line_has_the_documented_format, reset),
+      cmocka_unit_test_setup(a_line_has_no_password_and_no_control_character, reset),
       cmocka_unit_test_setup(a_message_cannot_break_the_line, reset),
       cmocka_unit_test_setup(a_json_line_is_one_object, reset),
       cmocka_unit_test_setup(levels_below_the_threshold_are_silent, reset),
