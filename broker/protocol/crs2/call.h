@@ -129,8 +129,12 @@ static inline void call_set_charge(struct call *call, size_t bytes) {
 
 /* Whether decoding or encoding this many uncompressed bytes would block the event loop for more
  * than a few milliseconds, and so needs a worker thread. */
+static inline bool payload_needs_worker(enum compression compression, size_t plain_length) {
+  return compression_cost(compression, plain_length) > 512u << 10;
+}
+
 static inline bool call_needs_worker(const struct call *call, size_t plain_length) {
-  return compression_cost(call->header.compression, plain_length) > 512u << 10;
+  return payload_needs_worker(call->header.compression, plain_length);
 }
 
 /* If the request has exceeded a memory limit, sends that error and returns true. Every function

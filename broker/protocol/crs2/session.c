@@ -1,6 +1,7 @@
 /* Negotiation and framing (docs/reference/crs2-wire.md#7-handshake). */
 #include "protocol/crs2/session.h"
 
+#include <sys/param.h>
 #include "net/connection.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
@@ -98,6 +99,19 @@ static void session_take_handshake(struct session *session) {
 
 /* ------------------------------------------------------------------ requests */
 
+/* A decoded record takes several times the bytes of an empty one on the wire. A payload that is
+ * decoded on the event loop is charged before the next one is admitted, but any number can wait for
+ * a worker thread, so those are admitted with the most records that they can have. */
+static size_t session_batch_memory(const struct session *session) {
+  const struct frame_header *header = &session->header;
+  if (session->command->id != COMMAND_PUBLISH ||
+      !payload_needs_worker(header->compression, header->decoded_length)) {
+    return 0;
+  }
+  size_t records = MIN(header->decoded_length / BATCH_MIN_RECORD_SIZE, BATCH_MAX_RECORDS);
+  return records * sizeof(struct record);
+}
+
 /* Consumes the header, so that the payload is alone in its input block and can be taken without
  * copying. */
 static void session_peek(struct client *client, struct next_request *next) {
@@ -124,7 +138,8 @@ static void session_peek(struct client *client, struct next_request *next) {
   next->length = header->encoded_length;
   next->plain_length = header->decoded_length;
   /* The raw payload, plus its decompressed or stored form. */
-  next->memory = (size_t)header->encoded_length + header->decoded_length;
+  next->memory =
+      (size_t)header->encoded_length + header->decoded_length + session_batch_memory(session);
   next->order = session->command->overlaps ? REQUEST_IN_ORDER : REQUEST_ALONE;
   next->is_known = true;
 }

@@ -33,8 +33,10 @@
 /* Records are debited in steps of this size, because the parts of a request share one counter. */
 #define DEBIT_STEP_BYTES (64u << 10)
 
-/* Admission control has allowed for rows of up to this multiple of their batch's size. */
+/* Rows are built without a reservation up to this multiple of their batch's size, and until the
+ * request has grown by as much as one of the usual 1 MiB can. */
 #define ADMITTED_RATIO 20
+#define ADMITTED_GROWTH (ADMITTED_RATIO << 20)
 /* An append copies the rows twice. The charge for the input covers that only up to that ratio. */
 #define ROW_COPIES 3
 
@@ -370,12 +372,26 @@ static void produce_set_reserved(struct produced *part, size_t bytes) {
   reservation_resize(RESERVED_PRODUCE_BYTES, &part->reserved, bytes);
 }
 
-/* Reserves the debited bytes in the shared budget. False if other requests have overdrawn it. */
+/* Reserves the debited bytes and the decompressed records in the shared budget. False if they do
+ * not fit. The largest request exceeds the budget by itself, and is accepted if the others use
+ * little of it. */
 static bool produce_reserve(struct produced *part) {
-  if (part->debited <= part->bytes.length * ADMITTED_RATIO) return true;
-  produce_set_reserved(part, part->debited * ROW_COPIES);
-  size_t excess = memory_budget_excess(part->of->call->request.account->budget);
-  return excess <= part->of->memory;
+  bool has_grown = atomic_load(&part->of->row_room) < MAX_ROW_GROWTH - ADMITTED_GROWTH;
+  if (part->debited <= part->bytes.length * ADMITTED_RATIO && !has_grown) return true;
+  produce_set_reserved(part, part->debited * ROW_COPIES + part->plain.length);
+  const struct memory_budget *budget = part->of->call->request.account->budget;
+  return memory_budget_excess(budget) == 0 ||
+         memory_budget_held(budget) <= part->of->memory + budget->limit / 4;
+}
+
+/* The remaining records are still validated, but other requests need the memory at once. */
+static void produce_note_lack_of_memory(struct produced *part) {
+  produce_set_reserved(part, 0);
+  columns_free_list(part->base.item.rows);
+  part->base.item.rows = NULL;
+  part->lacks_memory = true;
+  part->build_error = produce_error(part->of->call, APPEND_UNAVAILABLE);
+  part->reason = "the decompressed batch needs more memory than is left of request_memory_bytes";
 }
 
 static void produce_discard_rows(struct produced *part) {
@@ -419,12 +435,8 @@ static bool produce_read_records(struct produced *part, bool as_sent, struct are
     if (due >= DEBIT_STEP_BYTES || reader.index == batch->record_count) {
       reader.is_too_large = !produce_debit(part, due);
       if (reader.is_too_large) break;
-      if (!as_sent && !part->build_error && !produce_reserve(part)) {
-        part->lacks_memory = true;
-        part->build_error = produce_error(part->of->call, APPEND_UNAVAILABLE);
-        part->reason =
-            "the decompressed batch needs more memory than is left of request_memory_bytes";
-      }
+      if (!as_sent && !part->build_error && !produce_reserve(part))
+        produce_note_lack_of_memory(part);
       due = 0;
     }
     if (part->build_error == KAFKA_NONE) {

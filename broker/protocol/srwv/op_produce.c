@@ -168,7 +168,8 @@ static bool produce_on_built(struct produce *produce) {
     return false;
   }
   if (!srwv_check_allocation(call, request_begin_change(&call->request))) return false;
-  request_set_charge(&call->request, call->request.charged + produced->base.item.bytes);
+  size_t held = call->bytes.capacity + call->plain.capacity + produced->base.item.bytes;
+  request_set_charge(&call->request, MAX(held, call->request.charged));
   request_set_enqueued(&call->request);
   return true;
 }

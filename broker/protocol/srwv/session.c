@@ -53,6 +53,12 @@ static void srwv_take_prelude(struct client *client) {
 
 /* ------------------------------------------------------------------ requests */
 
+/* The memory for a decompressed payload. Small frames are admitted long before their rows are
+ * built, so an append is charged for those and for their copy in libpq from the start. */
+static size_t srwv_plain_memory(const struct srwv_opcode *opcode, size_t plain_length) {
+  return opcode && opcode->appends ? 3 * plain_length : plain_length;
+}
+
 /* Also peeks at the first four bytes of a compressed payload, which give its decompressed size. */
 static void srwv_peek(struct client *client, struct next_request *next) {
   struct slice input = connection_input(client->connection);
@@ -76,9 +82,10 @@ static void srwv_peek(struct client *client, struct next_request *next) {
   }
   next->length = SRWV_REQUEST_HEADER_SIZE + header.payload_length;
   next->plain_length = plain;
-  next->memory = header.payload_length + plain;
-  next->order = REQUEST_AS_READY;
   const struct srwv_opcode *opcode = srwv_find_opcode(header.opcode);
+  bool is_compressed = header.flags & SRWV_COMPRESSED;
+  next->memory = header.payload_length + (is_compressed ? srwv_plain_memory(opcode, plain) : plain);
+  next->order = REQUEST_AS_READY;
   /* Of the large requests, only appends keep their order when they overlap. */
   bool is_large = next->memory > MAX_OVERLAPPING_BYTES;
   next->begins_last = opcode && (opcode->begins_last || (is_large && !opcode->appends));
@@ -90,7 +97,8 @@ static void srwv_handle(struct srwv_call *call) {
   struct cursor cursor = cursor_over(srwv_payload(call));
   void *body = message_allocate(&call->request.arena, opcode->request);
   call->body = body;
-  request_set_charge(&call->request, call->bytes.capacity + call->plain.capacity);
+  request_set_charge(&call->request,
+                     call->bytes.capacity + srwv_plain_memory(opcode, call->plain.length));
   if (!message_decode(opcode->request, 0, &cursor, &call->request.arena, body)) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "the payload is too short for %s", opcode->name);
     return;

@@ -5,6 +5,7 @@ import gzip
 import json
 import os
 import pathlib
+import signal
 import socket
 import struct
 import time
@@ -369,6 +370,75 @@ def test_concurrent_compressible_batches_share_the_budget(guarded):
     with growth_below(guarded, 900 << 20), ThreadPoolExecutor(12) as pool:
         errors = list(pool.map(lambda number: produce_errors(guarded, f"concurrent-{number}", [batch]), range(12)))
     assert [0] in errors
+
+
+@pytest.mark.slow
+def test_concurrent_batches_of_empty_records_stay_within_the_budget(start_broker, database):
+    broker, count = start_broker(database), 3900000
+    body = gzip.compress(b"\x0c\0\0\0\1\1\0" * count)
+    batch = kafka_wire.encode_batch(
+        [], record_count=count, last_offset_delta=count - 1, attributes=kafka_codecs.GZIP, body=body
+    )
+
+    def produce(number):
+        with kafka(broker) as client:
+            topic = {"name": f"t{number}", "num_partitions": 1, "replication_factor": 1}
+            client.call("create_topics", 5, topics=[topic], timeout_ms=MINUTES)
+            data = [{"name": topic["name"], "partition_data": [{"records": batch}]}]
+            response = client.call("produce", 9, acks=1, timeout_ms=MINUTES, topic_data=data)
+        return response["responses"][0]["partition_responses"][0]["error_code"]
+
+    with growth_below(broker, 320 << 20), ThreadPoolExecutor(4) as pool:
+        assert set(pool.map(produce, range(4))) <= {0, 56}  # KAFKA_STORAGE_ERROR is retriable
+    assert produce(4) == 0
+
+
+@contextlib.contextmanager
+def stopped(broker):
+    """The requests that are sent meanwhile arrive together."""
+    broker.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        broker.process.send_signal(signal.SIGCONT)
+
+
+@pytest.mark.slow
+def test_concurrent_crs2_batches_of_empty_records_wait_for_the_budget(start_broker, database):
+    broker = start_broker(database, request_memory_bytes=BUDGET)
+    payload = crs2.encode_batch(crs2.Batch(topic="t", partition=0, acks="1", records=[crs2.Record(b"")] * 20000))
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(broker.client(compressions=(1,))) for _ in range(12)]
+        clients[0].call("CREATE", topic="t", partitions=1)
+        with growth_below(broker, 40 << 20):
+            with stopped(broker):
+                requests = [client.send_payload("PUBLISH", payload) for client in clients]
+            for client, request in zip(clients, requests):
+                client.response(request, "PUBLISH")
+
+
+@pytest.mark.slow
+def test_concurrent_srwv_batches_of_empty_records_wait_for_the_budget(start_broker, database):
+    def lz4_length(rest):
+        return b"\xff" * (rest // 255) + bytes([rest % 255])
+
+    broker, count = start_broker(database, request_memory_bytes=4 * BUDGET), 200000
+    record = srwv_wire.encode_records([(b"", b"")])
+    opcode, layout = srwv_wire.MESSAGES["request", "produce"]
+    head = srwv_wire.encode(layout, {"topic": "t", "record_count": count, "records": record})
+    repeated = len(record) * (count - 2)
+    # An LZ4 block: the literals of `head`, one match that repeats its record, and the last record.
+    body = struct.pack(">i", len(head) + repeated + len(record)) + b"\xff" + lz4_length(len(head) - 15) + head
+    body += struct.pack("<H", len(record)) + lz4_length(repeated - 19) + bytes([len(record) << 4]) + record
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(broker.client()).call("CREATE", topic="t", partitions=1)
+        clients = [stack.enter_context(srwv_wire.Client(broker.listen)) for _ in range(16)]
+        with growth_below(broker, 56 << 20):
+            with stopped(broker):
+                for client in clients:
+                    client.sent[1] = "produce"
+                    client.socket.sendall(struct.pack(">BBIHi", 1, 0, 1, int(opcode, 16), len(body)) + body)
+            assert [client.finish(1)["count"] for client in clients] == [count] * len(clients)
 
 
 @pytest.mark.slow
