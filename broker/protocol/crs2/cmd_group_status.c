@@ -87,6 +87,18 @@ void handle_group_status(struct call *call) {
   assigned_group_describe(&call->request, call->arguments.group, call_then(call, respond_status));
 }
 
+/* Encodes the separator, and a "%" that would otherwise be read as an encoding. */
+static void append_list_item(struct buffer *list, struct slice name) {
+  for (size_t i = 0; i < name.length; i++) {
+    struct slice next = slice_of(name.data + i, name.length - i < 3 ? 1 : 3);
+    if (name.data[i] == ',' || slice_equals_text(next, "%2C") || slice_equals_text(next, "%25")) {
+      buffer_append_format(list, "%%%02X", name.data[i]);
+    } else {
+      buffer_append_u8(list, name.data[i]);
+    }
+  }
+}
+
 static void respond_list(struct call *call, const struct control_result *result) {
   struct name_list groups = assigned_group_listed(&call->request, result);
   struct buffer names = {0}, out = {0};
@@ -94,7 +106,7 @@ static void respond_list(struct call *call, const struct control_result *result)
   for (size_t i = 0; i < groups.count; i++) {
     if (!access_allows(&call->request, ON_GROUP, groups.items[i])) continue;
     if (count++) buffer_append_u8(&names, ',');
-    buffer_append_slice(&names, groups.items[i]);
+    append_list_item(&names, groups.items[i]);
   }
   buffer_append_format(&out, "OK count=%u groups=", count);
   buffer_append_slice(&out, buffer_slice(&names));

@@ -102,7 +102,7 @@ static void build_batch(const struct read_stream *read, struct buffer *out) {
   bool has_room = true;
   stream_page_begin(&iterator, &read->page);
   while (has_room && stream_page_next(&iterator, &record)) {
-    struct record wire = consume_response_convert(&record);
+    struct record wire = consume_response_convert(&record, iterator.events.batch);
     wire.key = read->aggregate.call->arguments.key; /* the same for all events */
     has_room = batch_writer_add(&writer, &wire) == NULL;
   }

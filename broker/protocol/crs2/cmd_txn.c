@@ -2,6 +2,7 @@
  * (docs/reference/crs2.md#transactions). The state machine is implemented in SQL. */
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
+#include "protocol/crs2/fields.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/json.h"
 #include "protocol/crs2/offset_list.h"
@@ -14,18 +15,51 @@ static struct single_txn_producer producer_of(const struct call *call) {
   return (struct single_txn_producer){given->transactional_id, given->producer_id, given->epoch};
 }
 
+/* Kafka producers can use IDs that are not identifiers. TXN_STATUS and INIT_PRODUCER_ID accept such
+ * an ID if it exists, so that its transaction can be inspected and aborted. */
+static void on_described(struct request *request, const struct control_result *result) {
+  struct call *call = call_of(request);
+  if (result->status == CONTROL_REJECTED &&
+      !field_is_identifier(call->arguments.transactional_id)) {
+    call_fail_command(call, "invalid_transactional_id");
+  } else {
+    call_on_result(request, result);
+  }
+}
+
+static void describe(struct call *call,
+                     void (*on_success)(struct call *call, const struct control_result *result)) {
+  call->on_success = on_success;
+  single_txn_describe(&call->request, call->arguments.transactional_id, on_described);
+}
+
+/* Only an identifier can be a field of a response. */
+static struct slice shown_id(const struct call *call) {
+  struct slice id = call->arguments.transactional_id;
+  return field_is_identifier(id) ? id : slice_text("");
+}
+
 /* ------------------------------------------------------------------ INIT_PRODUCER_ID */
 
 static void respond_init(struct call *call, const struct control_result *result) {
   struct single_txn_status status = single_txn_read_status(result);
   call_reply_format(call, "OK transactional_id=%.*s producerId=%.*s epoch=%lld",
-                    SLICE_PRINT(call->arguments.transactional_id), SLICE_PRINT(status.producer_id),
+                    SLICE_PRINT(shown_id(call)), SLICE_PRINT(status.producer_id),
                     (long long)status.producer_epoch);
 }
 
-void handle_init_producer_id(struct call *call) {
+static void init_producer(struct call *call, const struct control_result *described) {
+  (void)described;
   single_txn_init_producer(&call->request, call->arguments.transactional_id,
                            call_then(call, respond_init));
+}
+
+void handle_init_producer_id(struct call *call) {
+  if (field_is_identifier(call->arguments.transactional_id)) {
+    init_producer(call, NULL);
+  } else {
+    describe(call, init_producer);
+  }
 }
 
 /* ------------------------------------------------------------------ BEGIN_TXN */
@@ -81,8 +115,8 @@ static void respond_status(struct call *call, const struct control_result *resul
       call,
       "OK transactional_id=%.*s mode=exactly_once state=%.*s messages=%lld participants=%lld "
       "offsets=%lld",
-      SLICE_PRINT(call->arguments.transactional_id), SLICE_PRINT(status.state),
-      (long long)status.messages, (long long)status.participants, (long long)status.offsets);
+      SLICE_PRINT(shown_id(call)), SLICE_PRINT(status.state), (long long)status.messages,
+      (long long)status.participants, (long long)status.offsets);
 }
 
 static struct json_object *listing_json(const struct single_txn_listing *item) {
@@ -119,7 +153,7 @@ static void respond_list(struct call *call, const struct control_result *result)
 void handle_txn_status(struct call *call) {
   const struct arguments *given = &call->arguments;
   if (given->transactional_id.length) {
-    single_txn_describe(&call->request, given->transactional_id, call_then(call, respond_status));
+    describe(call, respond_status);
   } else if (given->list) {
     single_txn_list(&call->request, LIST_DEFAULT, call_then(call, respond_list));
   } else {

@@ -36,6 +36,10 @@
 #define TRANSACTIONAL_ID                                                      \
   NAMED("transactional_id txn transaction", transactional_id), IS_IDENTIFIER, \
       "invalid_transactional_id {command}"
+/* Also the ID of a Kafka producer, which need not be an identifier. cmd_txn.c checks the rest. */
+#define ANY_TRANSACTIONAL_ID                                            \
+  NAMED("transactional_id txn transaction", transactional_id), IS_TEXT, \
+      "invalid_transactional_id {command}", .maximum = INT16_MAX
 #define EPOCH FIELD(epoch), IS_INTEGER, "invalid_epoch {reason}", .minimum = INT64_MIN
 #define CLIENT_SEQUENCE                                                        \
   NAMED("seqNum", sequence), IS_UNSIGNED, "invalid_seq_num {command, reason}", \
@@ -297,7 +301,7 @@ static const struct command commands[] = {
     {COMMAND(INIT_PRODUCER_ID, handle_init_producer_id, OPERATION_TRANSACT),
      "Returns a producer ID and a new epoch",
      "OK transactional_id=invoices producerId=txn-c44474038d459e40 epoch=0",
-     {{TRANSACTIONAL_ID, "missing_transactional_id {command}"}}},
+     {{ANY_TRANSACTIONAL_ID, .missing = "missing_transactional_id {command}"}}},
     {COMMAND(BEGIN_TXN, handle_begin_txn, OPERATION_TRANSACT),
      "Begins a transaction",
      "OK transactional_id=invoices state=open producerId=txn-c44474038d459e40 epoch=0",
@@ -376,7 +380,7 @@ static const struct command commands[] = {
      "OK transactional_id=invoices mode=exactly_once state=committed messages=2 participants=2 "
      "offsets=1",
      {
-         {TRANSACTIONAL_ID, .may_be_empty = true},
+         {ANY_TRANSACTIONAL_ID, .may_be_empty = true},
          {FIELD(list), IS_BOOLEAN, .operation = OPERATION_LIST_ALL_TRANSACTIONS},
      }},
     {COMMAND(REGISTER_GROUP, handle_register_group, OPERATION_JOIN_GROUP),

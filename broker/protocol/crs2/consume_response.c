@@ -47,10 +47,12 @@ static struct slice metadata_of(const struct log_record *record, struct buffer *
   return fits ? buffer_slice(json) : record->metadata;
 }
 
-struct record consume_response_convert(const struct log_record *record) {
+struct record consume_response_convert(const struct log_record *record,
+                                       const struct log_batch *batch) {
+  int64_t timestamp = record->has_timestamp ? record->timestamp : batch->appended_at / 1000;
   return (struct record){.offset = (uint64_t)record->offset,
                          .payload = record->payload,
-                         .timestamp = record->timestamp,
+                         .timestamp = timestamp,
                          .producer_id = record->producer_id,
                          .sequence = (uint64_t)record->sequence,
                          .epoch = record->producer_epoch,
@@ -75,8 +77,8 @@ static int64_t add_source(struct batch_writer *writer, const struct fetcher *fet
     if (writer->count >= fetcher->max_records || record.offset >= end_offset) return record.offset;
     const struct batch_writer saved = *writer;
     size_t length = writer->out->length;
-    struct record wire = consume_response_convert(&record);
     const struct log_batch *batch = iterator.records.batch;
+    struct record wire = consume_response_convert(&record, batch);
     if (is_extended) {
       wire.is_tombstone = record.payload.data == NULL && batch->kind == BATCH_DATA;
       if (log_record_bytes(&record) <= FRAME_SAFE_PAYLOAD) wire.headers = record.headers;

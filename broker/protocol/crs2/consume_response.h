@@ -8,8 +8,10 @@
 #include "log/read/fetcher.h"
 #include "protocol/crs2/wire/record.h"
 
-/* Converts a log record to a wire record, without headers and transaction fields. */
-struct record consume_response_convert(const struct log_record *record);
+/* Converts a log record to a wire record, without headers and transaction fields. A record
+ * without a timestamp gets the append time of its batch, as in the other protocols. */
+struct record consume_response_convert(const struct log_record *record,
+                                       const struct log_batch *batch);
 
 struct consume_response {
   struct fetcher_position rest; /* the first record that was not included */
