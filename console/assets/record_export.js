@@ -35,7 +35,7 @@ function csvLine(topic, record) {
     readable(record, 'payload'),
     record.headers && JSON.stringify(record.headers),
   ];
-  return `${[topic, record.partition, record.offset, record.timestamp, ...texts.map(csvField)].join(',')}\r\n`;
+  return `${[csvField(topic), record.partition, record.offset, record.timestamp, ...texts.map(csvField)].join(',')}\r\n`;
 }
 
 const formats = {

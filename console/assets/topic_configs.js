@@ -53,6 +53,8 @@ function editConfig(topic, config, onDone) {
   });
 }
 
+const hasEffect = (row) => row.effect === 'enforced' || row.effect === 'Kafka only';
+
 function configTable(title, aside, configs, edit) {
   const sorted = [
     ...configs.filter((row) => row.source === 'topic'),
@@ -78,6 +80,7 @@ function configTable(title, aside, configs, edit) {
             [
               row.value === '' ? muted('empty') : h('code', null, row.value),
               readable(row) && [' ', muted(readable(row))],
+              row.effect === 'Kafka only' && [' ', muted('for Kafka producers only')],
             ],
             source(row),
           ],
@@ -115,13 +118,13 @@ export function open(view) {
             configTable(
               'Effective configs',
               null,
-              found.configs.filter((row) => row.effect === 'enforced'),
+              found.configs.filter(hasEffect),
               edit,
             ),
             configTable(
               'Accepted for compatibility',
               'fixed, or without effect',
-              found.configs.filter((row) => row.effect !== 'enforced'),
+              found.configs.filter((row) => !hasEffect(row)),
               edit,
             ),
           ),

@@ -14,6 +14,14 @@ static const char *const effect_names[] = {[TOPIC_CONFIG_ENFORCED] = "enforced",
                                            [TOPIC_CONFIG_DEFAULT_ONLY] = "default only",
                                            [TOPIC_CONFIG_STORAGE_ONLY] = "none"};
 
+/* Without max.message.bytes or message_max_bytes, only Kafka producers have that limit. */
+static const char *effect_name(struct slice name, struct effective_config config,
+                               enum topic_config_effect effect) {
+  bool is_kafka_only =
+      config.source == CONFIG_FROM_DEFAULT && slice_equals_text(name, "max.message.bytes");
+  return is_kafka_only ? "Kafka only" : effect_names[effect];
+}
+
 static void append_config(struct buffer *out, struct slice name, struct effective_config config,
                           enum topic_config_effect effect) {
   buffer_append_text(out, "{\"name\":");
@@ -21,7 +29,7 @@ static void append_config(struct buffer *out, struct slice name, struct effectiv
   buffer_append_text(out, ",\"value\":");
   text_append_json_string(out, config.value);
   buffer_append_format(out, ",\"source\":\"%s\",\"effect\":\"%s\"}", source_names[config.source],
-                       effect_names[effect]);
+                       effect_name(name, config, effect));
 }
 
 static void on_overrides(struct request *request, const struct control_result *result) {
@@ -75,7 +83,7 @@ const struct api_route topic_detail_routes[] = {
      {REQUIRED("topic", "Topic name")},
      .handle = show_configs,
      .response = "`configs`, each with `name`, `value`, `source` (`topic`, `broker` or `default`) "
-                 "and `effect` (`enforced`, `default only` or `none`)."},
+                 "and `effect` (`enforced`, `Kafka only`, `default only` or `none`)."},
     {"GET",
      "/topics/{topic}/history",
      {OPERATION_INSPECT_TOPIC},
