@@ -19,7 +19,8 @@ from ._connection import Connector, Unavailable, connector, redacted
 from ._declaration import store_all
 from ._job import log
 from ._options import WorkerOptions, add_worker_arguments
-from ._output import Output
+from ._output import Output, printable_lines
+from ._process_list import hide_connection_strings
 from ._queue import Queue, distinct_queues
 from ._queue_command import EXIT_UNUSABLE, run_queue_command
 from ._queue_options import QueueOptions, add_queue_commands
@@ -29,6 +30,13 @@ from ._worker import Worker
 
 DATABASE_HELP = "a connection string, a URL, or MODULE:FUNCTION (DATABASE_URL, or else libpq's variables)"
 DATABASE_HINT = "Hint: Set DATABASE_URL or pass --database, for example postgresql://localhost/shop."
+
+
+class LogFormatter(logging.Formatter):
+    """Errors and the names of tasks come from jobs, and must not control the terminal."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        return printable_lines(super().format(record))
 
 
 def connector_or_exit(source: str, origin: str) -> Connector:
@@ -68,9 +76,12 @@ def select_queues(queues: list[Queue], option: str | None) -> list[Queue]:
 
 def run_worker(load: Callable[[], list[Queue]], options: WorkerOptions, connect: Connector | None) -> NoReturn:
     """`connect` replaces DATABASE_URL. The worker's processes come here too; see _slot.py."""
+    hide_connection_strings()
     queues = select_queues(load(), options.queues)
+    handler = logging.StreamHandler()
+    handler.setFormatter(LogFormatter("%(asctime)s %(levelname)s %(name)s: %(message)s"))
     # This has no effect if the application has configured the root logger.
-    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+    logging.basicConfig(level=logging.INFO, handlers=[handler])
     log.disabled = False  # dictConfig() disables the loggers that precede it
     descriptors = os.environ.pop(SLOT_VARIABLE, None)
     if descriptors:
@@ -132,7 +143,7 @@ def open_database(option: str | None) -> psycopg.Connection[Any]:
 
 def print_warning(notice: psycopg.errors.Diagnostic) -> None:
     if notice.severity_nonlocalized == "WARNING":
-        print(notice.message_primary, file=sys.stderr)
+        print(printable_lines(notice.message_primary or ""), file=sys.stderr)
 
 
 def set_up(queues: list[Queue], database: str | None) -> None:
@@ -142,9 +153,9 @@ def set_up(queues: list[Queue], database: str | None) -> None:
             changes = install_schema(db)
             changes += store_all(db, queues)
     except Exception as error:
-        sys.exit("setup failed: " + redacted(error).partition("\nCONTEXT:")[0])
+        sys.exit("setup failed: " + printable_lines(redacted(error).partition("\nCONTEXT:")[0]))
     for change in changes:
-        print(change, file=sys.stderr)
+        print(printable_lines(change), file=sys.stderr)
     print(f"queues are set up: {', '.join(queue.name for queue in queues)}", file=sys.stderr)
 
 
@@ -167,6 +178,7 @@ def version() -> str:
 
 
 def main() -> None:
+    hide_connection_strings()
     parser = argparse.ArgumentParser(prog="python -m pgcursus")
     parser.add_argument("--version", action="version", version=f"pgcursus {version()}")
     commands = parser.add_subparsers(dest="command", required=True)

@@ -20,6 +20,10 @@ def printable(text: str) -> str:
     return "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)
 
 
+def printable_lines(text: str) -> str:
+    return "\n".join(printable(line) for line in text.expandtabs().split("\n"))
+
+
 def to_json(value: datetime | bytes) -> object:
     if isinstance(value, datetime):
         return value.isoformat()
@@ -63,8 +67,7 @@ class Output:
     write_error: OSError | None = None
 
     def notice(self, text: str) -> None:
-        lines = [printable(line) for line in text.expandtabs().split("\n")]
-        self.stderr.write("\n".join(lines) + "\n")
+        self.stderr.write(printable_lines(text) + "\n")
 
     def line(self, text: str) -> None:
         encoding = self.stdout.encoding or "utf-8"

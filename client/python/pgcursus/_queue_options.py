@@ -8,6 +8,7 @@ from typing import Any
 from ._operations import LISTED_STATES
 from ._options import positive_count
 
+MAX_LIMIT = 100000  # as in the command `pgcursus`; a table is held in memory
 COMMANDS = {
     "list": "list the queues with their jobs by state, and the age of the backlog",
     "describe": "show the retry policy of a queue, and its jobs by topic",
@@ -39,6 +40,13 @@ class QueueOptions:
     def from_arguments(cls, arguments: Mapping[str, Any]) -> "QueueOptions":
         names = [field.name for field in dataclasses.fields(cls)]
         return cls(**{name: arguments[name] for name in names if arguments.get(name) is not None})
+
+
+def job_limit(text: str) -> int:
+    limit = positive_count(text)
+    if limit > MAX_LIMIT:
+        raise argparse.ArgumentTypeError(f'invalid value "{text}": expected at most {MAX_LIMIT}')
+    return limit
 
 
 class OneValue(argparse.Action):
@@ -93,8 +101,8 @@ def add_selection(command: argparse.ArgumentParser, name: str) -> None:
     if lists_jobs or changes_jobs:
         command.add_argument("--task", action=OneValue, help="the jobs of this task")
     if lists_jobs:
-        help = f"show at most N jobs per topic ({QueueOptions.limit})"
-        command.add_argument("-n", "--limit", action=OneValue, type=positive_count, metavar="N", help=help)
+        help = f"show at most N jobs per topic ({QueueOptions.limit}; up to {MAX_LIMIT})"
+        command.add_argument("-n", "--limit", action=OneValue, type=job_limit, metavar="N", help=help)
     if changes_jobs:
         command.add_argument("ids", nargs="*", default=[], metavar="ID", help="a job")
         command.add_argument("--all", action="store_true", help="the jobs of all tasks")

@@ -17,6 +17,7 @@ from collections.abc import Callable
 
 from . import _channel
 from ._delivery import Delivery
+from ._process_list import masked_arguments
 from ._stack_dump import StackReader
 from ._watchdog import GRACE_SECONDS, Watchdog, kill_session
 
@@ -43,7 +44,7 @@ def initial_environment() -> dict[str, str]:
     return variables or dict(os.environ)  # setproctitle() may have erased the original
 
 
-COMMAND = [sys.executable, *sys.orig_argv[1:]]
+COMMAND = [sys.executable, *masked_arguments()[1:]]  # only the main process connects with --database
 DIRECTORY = initial_directory()
 ENVIRONMENT = initial_environment()
 

@@ -50,9 +50,29 @@ def is_duration(value: object) -> bool:
     return isinstance(value, (int, float, timedelta))
 
 
+def check_keys(value: object) -> None:
+    """Raises TypeError for a key that json.dumps() would turn into a string. `value` must not be circular."""
+    pending = [value]
+    while pending:
+        item = pending.pop()
+        if isinstance(item, dict):
+            for key in item:
+                if not isinstance(key, str):
+                    raise TypeError(f"keys must be str, not {type(key).__name__}")
+            pending.extend(item.values())
+        elif isinstance(item, (list, tuple)):
+            pending.extend(item)
+
+
+def encode_json(value: object) -> str:
+    text = json.dumps(value, allow_nan=False)
+    check_keys(value)
+    return text
+
+
 def is_json(value: object) -> bool:
     try:
-        json.dumps(value, allow_nan=False)
+        encode_json(value)
     except (TypeError, ValueError):
         return False
     return True
@@ -182,7 +202,7 @@ class Task(Generic[P, R]):
 
     def _payload(self, arguments: dict[str, Any]) -> str:
         try:
-            return json.dumps(arguments, allow_nan=False)
+            return encode_json(arguments)
         except (TypeError, ValueError) as error:
             name = next(name for name, value in arguments.items() if not is_json(value))
             kind = TypeError if isinstance(error, TypeError) else ValueError

@@ -72,6 +72,12 @@ def test_a_job_is_a_record_with_the_task_and_its_named_arguments(db):
     ]
 
 
+@pytest.mark.parametrize("value", [{1: "a"}, [({"a": {None: 1}},)]])
+def test_a_key_that_json_would_turn_into_a_string_is_refused(db, value):
+    with pytest.raises(TypeError, match='invalid argument "copies" .* keys must be str'):
+        send.enqueue(db, "ann", copies=value)
+
+
 def test_a_job_is_rolled_back_with_its_transaction(db, run_jobs):
     with db.transaction(force_rollback=True):
         send.enqueue(db, "ann")

@@ -67,6 +67,10 @@ def rows(run):
     return lambda *words, status=0: list(map(json.loads, run(*words, "--json", status=status).out.splitlines()))
 
 
+def test_the_limit_has_a_maximum(run):
+    assert "expected at most 100000" in run("jobs", "mails", "--limit=100001", status=2).err
+
+
 def test_the_backlog_is_counted_and_listed_while_nothing_runs(mails, run, rows, monkeypatch):
     monkeypatch.setattr(_operations, "MAX_PAGE_SIZE", 2)
     dead = mails.fail("dead", count=2)

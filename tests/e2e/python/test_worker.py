@@ -33,6 +33,19 @@ def test_queues_are_served_in_priority_order(app, order):
     assert [name for name, _ in app.started()] == [order[0], order[0], order[1], order[1]]
 
 
+def test_no_process_of_a_worker_shows_its_connection_strings_and_the_log_has_no_controls(app):
+    dsn = dsn_with(app.environment["DATABASE_URL"], password="hunter2")
+    worker, _ = app.start_blocked("block", "--database", dsn, f"--listen-database={dsn}")
+    for pid in worker.pid, *app.pids():
+        with open(f"/proc/{pid}/cmdline", "rb") as file:
+            arguments = file.read()
+        assert b"--listen-database=*" in arguments and b"hunter2" not in arguments
+    app.touch("continue")
+    app.enqueue("fail", how="unprintable")
+    app.wait_for_log("ValueError: a\\x00b")
+    assert "\0" not in app.log()
+
+
 def test_an_idle_worker_asks_once_for_all_queues_and_finds_a_retry(app):
     """No notification announces that retry."""
     job = app.enqueue("note", ".urgent", name="urgent")

@@ -8,6 +8,7 @@ from django.db import Error, connection
 from pgcursus._command import connect_and_run_queue_command
 from pgcursus._connection import redacted
 from pgcursus._output import Output
+from pgcursus._process_list import hide_connection_strings
 from pgcursus._queue_command import EXIT_UNUSABLE, run_queue_command
 from pgcursus._queue_options import QueueOptions, add_queue_commands
 
@@ -34,6 +35,7 @@ class Command(BaseCommand):
                 command.add_argument(flag, default=argparse.SUPPRESS, help=argparse.SUPPRESS)
 
     def handle(self, *_: Any, **arguments: Any) -> None:
+        hide_connection_strings()
         options = QueueOptions.from_arguments(arguments)
         output = Output(arguments.get("stdout") or sys.stdout, arguments.get("stderr") or sys.stderr, options.json)
         if options.database is None:
