@@ -25,7 +25,6 @@ struct cli {
   const char *compression;
   const char *user;
   const char *password;
-  const char *private_password; /* copy of `password` outside argv */
   const char *password_file;
   bool use_tls;
   struct pgcursus_tls tls;
@@ -78,15 +77,16 @@ const struct cli_command *cli_find_command(int count, char **words, int *used);
 bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv, int minimum,
                int maximum, int *word_count, int *status) __attribute__((warn_unused_result));
 
-/* Overwrites the password in argv, where other users could read it. */
-void cli_hide_password(struct cli *cli);
-
 /* ---- broker requests ------------------------------------------------------------------------- */
 
 /* Returns a session for the global options, which the caller closes. It is not connected yet. On
  * failure, reports the error, sets `*status` and returns NULL. */
 struct pgcursus_session *cli_new_session(struct cli *cli, int *status)
     __attribute__((warn_unused_result));
+
+/* Returns the first line of the file, which the caller frees, or reports an error and returns NULL.
+ * "-" is standard input. */
+char *cli_read_password(const char *path) __attribute__((warn_unused_result));
 
 /* Returns an allocated copy of the user's password, or reports an error and returns NULL. */
 char *cli_load_password(const struct cli *cli) __attribute__((warn_unused_result));
@@ -164,7 +164,7 @@ struct cli_offsets *cli_list_offsets(struct cli *cli, const char *topic, int32_t
 
 /* ---- messages and output --------------------------------------------------------------------- */
 
-/* Prints "pgcursus: ..." on stderr and returns EXIT_UNUSABLE. */
+/* Prints "pgcursus: ..." on stderr, without passwords, and returns EXIT_UNUSABLE. */
 int cli_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* Prints a notice on stderr, unless --quiet is set. */
@@ -175,9 +175,9 @@ void cli_notice(const struct cli *cli, const char *format, ...)
 #define CLI_GUESS 300
 const char *cli_guess(const struct text_nearest *nearest, char text[static CLI_GUESS]);
 
-/* Returns the comma-separated names of all "topic"s or "group"s, which are valid until the
- * session's next call. The list is empty if the request fails. */
-struct slice cli_list_names(const struct cli *cli, const char *kind);
+/* Appends the names of all "topic"s or "group"s, separated by NUL bytes, or nothing if the request
+ * fails. */
+void cli_list_names(const struct cli *cli, const char *kind, struct buffer *names);
 
 /* Like cli_guess(), with the name of an existing "topic" or "group". Leaves `guess` as it is for
  * another `kind`, or if the names cannot be listed. */

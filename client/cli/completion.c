@@ -73,8 +73,11 @@ static bool connect_silently(struct cli *cli) {
 
 static void offer_names(struct cli *cli, const char *kind) {
   if (!connect_silently(cli)) return;
-  struct slice rest = cli_list_names(cli, kind), name;
-  while (text_take_item(&rest, ',', &name)) offer(cli->completion, name);
+  struct buffer names = {0};
+  cli_list_names(cli, kind, &names);
+  struct slice rest = buffer_slice(&names), name;
+  while (text_take_item(&rest, '\0', &name)) offer(cli->completion, name);
+  buffer_release(&names);
 }
 
 /* Offers the member `name` of each element of the array `list` in the route's response. */

@@ -1,6 +1,5 @@
 /* Opens the session, and diagnoses connection failures. */
 #include <assert.h>
-#include <errno.h>
 #include <netdb.h>
 #include <poll.h>
 #include <stdint.h>
@@ -12,10 +11,12 @@
 #include "base/memory.h"
 #include "cli.h"
 #include "explain.h"
+#include "lines.h"
 #include "settings.h"
 
 #define HINT_TIMEOUT_MS 2000
-#define SILENCE_US 3000000 /* a rejected connection fails much sooner */
+#define PASSWORD_LIMIT (64u << 10) /* that of a request before authentication */
+#define SILENCE_US 3000000         /* a rejected connection fails much sooner */
 
 /* ---- options --------------------------------------------------------------------------------- */
 
@@ -138,6 +139,23 @@ static int connect_first(struct cli *cli) {
 
 /* ---- authentication -------------------------------------------------------------------------- */
 
+char *cli_read_password(const char *path) {
+  struct line_reader reader;
+  char *files[] = {(char *)(uintptr_t)path}, *password = NULL;
+  lines_open(&reader, files, 1, PASSWORD_LIMIT);
+  struct slice line;
+  const char *problem;
+  if (lines_wait(&reader, &line, &problem)) {
+    password = memory_copy_slice(line);
+    password[strcspn(password, "\r")] = '\0';
+  } else {
+    (void)cli_error("cannot read a password from %s: %s", lines_name(&reader),
+                    problem ? problem : "the file is empty");
+  }
+  lines_close(&reader);
+  return password;
+}
+
 char *cli_load_password(const struct cli *cli) {
   if (!cli->password_file && cli->password) return strdup(cli->password);
   if (!cli->password_file) {
@@ -148,20 +166,8 @@ char *cli_load_password(const struct cli *cli) {
         cli->user);
     return NULL;
   }
-  FILE *file = fopen(cli->password_file, "r");
-  char *line = NULL;
-  size_t size = 0;
-  ssize_t length = file ? getline(&line, &size, file) : -1;
-  if (length < 0) {
-    (void)cli_error("cannot read a password from %s: %s", cli->password_file,
-                    file ? "the file is empty" : strerror(errno));
-    free(line);
-    line = NULL;
-  } else {
-    line[strcspn(line, "\r\n")] = '\0';
-  }
-  if (file) fclose(file);
-  return line;
+  /* Standard input belongs to the command. */
+  return cli_read_password(strcmp(cli->password_file, "-") == 0 ? "./-" : cli->password_file);
 }
 
 /* ---- the session ----------------------------------------------------------------------------- */

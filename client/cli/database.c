@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/json_scan.h"
+#include "config/config.h"
 #include "db/server.h"
 #include "db/session_settings.h"
 #include "db/sqlstate.h"
@@ -48,7 +49,15 @@ PGconn *database_connect(struct cli *cli, int *status) {
     *status = cli_error("the context has a broker but no database. Add --database DSN");
     return NULL;
   }
-  PGconn *database = PQconnectdb(cli->database ? cli->database : "");
+  const char *conninfo = cli->database ? cli->database : "";
+  const char *problem = config_check_connection_string(conninfo);
+  if (problem) {
+    *status = cli_error("database: %s", problem);
+    return NULL;
+  }
+  /* Without this hook, OpenSSL prompts for the passphrase of an encrypted sslkey. */
+  PQsetSSLKeyPassHook_OpenSSL(PQdefaultSSLKeyPassHook_OpenSSL);
+  PGconn *database = PQconnectdb(conninfo);
   if (PQstatus(database) == CONNECTION_OK) {
     PQsetNoticeReceiver(database, take_notice, NULL);
     *status = set_up_session(database);

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/memory.h"
+#include "base/printable.h"
 
 /* Limits on buffered output. */
 #define TEXT_MAX (1u << 20)
@@ -27,6 +28,7 @@ void delivery_begin(struct delivery *delivery, const char *format, bool is_membe
   struct stat output;
   bool is_pipe = fstat(STDOUT_FILENO, &output) == 0 && S_ISFIFO(output.st_mode);
   *delivery = (struct delivery){.format = format, .is_nonblocking = is_member, .runner = *runner};
+  delivery->is_to_terminal = !runner->command && isatty(STDOUT_FILENO);
   delivery->end = runner->command        ? DELIVERY_EXECUTED
                   : acknowledges         ? DELIVERY_ACKNOWLEDGED
                   : is_pipe && is_member ? DELIVERY_READ
@@ -70,9 +72,12 @@ int delivery_add(struct delivery *delivery, const char *topic, int32_t partition
                  const struct pgcursus_record *record, const struct decoded_record *decoded) {
   struct pgcursus_bytes name = pgcursus_text(topic);
   if (strcmp(delivery->format, "json") == 0) {
+    size_t start = delivery->text.length;
     format_record_json(&delivery->text, name, partition, record, decoded);
+    if (delivery->is_to_terminal) printable_rewrite(&delivery->text, start);
   } else {
-    format_record(&delivery->text, delivery->format, name, partition, record, decoded);
+    format_record(&delivery->text, delivery->format, delivery->is_to_terminal, name, partition,
+                  record, decoded);
   }
   /* Track the record only after its command has started, so that a failed start is never
    * committed. */

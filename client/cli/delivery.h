@@ -32,6 +32,7 @@ struct delivery {
   const char *format; /* a valid format string, or "json" */
   enum delivery_end end;
   bool is_nonblocking; /* set for group members */
+  bool is_to_terminal; /* control characters are escaped here, because `text` bypasses stdio */
   struct runner runner;
 
   struct buffer text; /* text.data[sent ..] has not been written */

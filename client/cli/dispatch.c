@@ -1,8 +1,10 @@
 /* Parses the global options and runs a command. Shared by `pgcursus` and `pgcursus-bench`. */
 #include <string.h>
 
+#include "base/secret.h"
 #include "base/text.h"
 #include "cli.h"
+#include "terminal.h"
 
 static void set_up(struct cli *cli) {
   *cli = (struct cli){.timeout_ms = -1, .retry_ms = -1};
@@ -178,8 +180,19 @@ static int dispatch(struct cli *cli, int count, char **words) {
   return command->run(cli, 2, arguments);
 }
 
+/* A password has many spellings in a connection string, and libcurl needs no scheme in a URL. */
+static bool is_secret_option(const char *name) {
+  static const char *const names[] = {"password", "database", "registry", "target-registry"};
+  for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+    if (strcmp(name, names[i]) == 0) return true;
+  }
+  return false;
+}
+
 int cli_main(int argc, char **argv) {
   static struct cli cli;
+  argv = secret_hide_arguments(argc, argv, is_secret_option);
+  terminal_protect();
   options_program = cli_program.name;
   set_up(&cli);
   cli_catch_signals();
@@ -198,7 +211,6 @@ int cli_main(int argc, char **argv) {
     case OPTIONS_PARSED:
       break;
   }
-  cli_hide_password(&cli);
   int status = count > 0 ? dispatch(&cli, count, argv) : show_main_help(&cli);
   pgcursus_session_close(cli.session);
   return status;

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/printable.h"
 #include "base/text.h"
 #include "log/headers.h"
 #include "log/record_headers.h"
@@ -139,12 +140,14 @@ static const char *put_escape(struct buffer *out, const char *at) {
   }
 }
 
-void format_record(struct buffer *out, const char *format, struct pgcursus_bytes topic,
-                   int32_t partition, const struct pgcursus_record *record,
-                   const struct decoded_record *decoded) {
+void format_record(struct buffer *out, const char *format, bool is_for_terminal,
+                   struct pgcursus_bytes topic, int32_t partition,
+                   const struct pgcursus_record *record, const struct decoded_record *decoded) {
   for (const char *at = format; *at; at++) {
     if (*at == '%') {
+      size_t start = out->length;
       put_directive(out, *++at, topic, partition, record, decoded);
+      if (is_for_terminal) printable_rewrite(out, start);
     } else if (*at == '\\') {
       at = put_escape(out, at + 1);
     } else {

@@ -20,10 +20,11 @@ struct decoded_record {
 /* Returns NULL if the format is valid, otherwise the error. */
 const char *format_check(const char *format);
 
-/* Writes one record. The format must be valid. `decoded` may be NULL, also below. */
-void format_record(struct buffer *out, const char *format, struct pgcursus_bytes topic,
-                   int32_t partition, const struct pgcursus_record *record,
-                   const struct decoded_record *decoded);
+/* Writes one record. The format must be valid. `decoded` may be NULL, also below. With
+ * `is_for_terminal`, control characters are escaped, except those of the format itself. */
+void format_record(struct buffer *out, const char *format, bool is_for_terminal,
+                   struct pgcursus_bytes topic, int32_t partition,
+                   const struct pgcursus_record *record, const struct decoded_record *decoded);
 
 /* Writes one line of JSON. A value that is not UTF-8 becomes a `..._base64` member. */
 void format_record_json(struct buffer *out, struct pgcursus_bytes topic, int32_t partition,

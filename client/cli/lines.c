@@ -3,14 +3,19 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
-#define READ_SIZE 65536u
-#define MAX_WHOLE_BYTES (64u << 20) /* a larger record would not fit into a frame */
+#include "cli.h"
 
-void lines_open(struct line_reader *reader, char **files, int file_count) {
-  *reader = (struct line_reader){.files = files, .file_count = file_count, .fd = -1};
+#define READ_SIZE 65536u
+
+void lines_open(struct line_reader *reader, char **files, int file_count, size_t limit) {
+  *reader =
+      (struct line_reader){.files = files, .file_count = file_count, .fd = -1, .limit = limit};
   if (file_count == 0) reader->fd = STDIN_FILENO;
 }
 
@@ -48,7 +53,7 @@ static void finish_file(struct line_reader *reader) {
 }
 
 const char *lines_name(const struct line_reader *reader) {
-  return reader->name ? reader->name : "standard input";
+  return reader->name && strcmp(reader->name, "-") != 0 ? reader->name : "standard input";
 }
 
 static const char *open_next(struct line_reader *reader) {
@@ -58,6 +63,31 @@ static const char *open_next(struct line_reader *reader) {
   return reader->fd < 0 ? strerror(errno) : NULL;
 }
 
+/* buffer_reserve() could take twice the limit, and aborts if memory runs out. */
+static bool make_room(struct line_reader *reader) {
+  struct buffer *bytes = &reader->bytes;
+  if (bytes->capacity - bytes->length >= READ_SIZE) return true;
+  size_t capacity = MIN(2 * bytes->length, reader->limit) + READ_SIZE;
+  uint8_t *data = realloc(bytes->data, capacity);
+  if (data == NULL) return false;
+  bytes->data = data;
+  bytes->capacity = capacity;
+  return true;
+}
+
+/* Checks the first line in the buffer. Later ones are shorter than one read. */
+static const char *check_limit(struct line_reader *reader) {
+  size_t limit = reader->limit;
+  if (reader->bytes.length <= limit) return NULL;
+  if (!reader->is_whole && memchr(reader->bytes.data, '\n', limit + 1)) return NULL;
+  char subject[32] = "it";
+  if (!reader->is_whole) snprintf(subject, sizeof subject, "line %" PRIu64, reader->line + 1);
+  bool is_mib = limit % (1u << 20) == 0;
+  snprintf(reader->problem, sizeof reader->problem, "%s is larger than %zu %s", subject,
+           limit >> (is_mib ? 20 : 10), is_mib ? "MiB" : "KiB");
+  return reader->problem;
+}
+
 const char *lines_fill(struct line_reader *reader) {
   if (reader->ended) return NULL;
   drop_used(reader);
@@ -65,13 +95,43 @@ const char *lines_fill(struct line_reader *reader) {
     const char *problem = open_next(reader);
     if (problem) return problem;
   }
-  ssize_t count = read(reader->fd, buffer_reserve(&reader->bytes, READ_SIZE), READ_SIZE);
+  if (!make_room(reader)) return strerror(ENOMEM);
+  ssize_t count = read(reader->fd, reader->bytes.data + reader->bytes.length, READ_SIZE);
   if (count < 0 && (errno == EINTR || errno == EAGAIN)) return NULL;
   if (count < 0) return strerror(errno);
   if (count == 0) finish_file(reader);
   reader->bytes.length += (size_t)count;
-  bool is_too_large = reader->is_whole && reader->bytes.length > MAX_WHOLE_BYTES;
-  return is_too_large ? "a record must be smaller than 64 MiB" : NULL;
+  return count > 0 ? check_limit(reader) : NULL;
+}
+
+bool lines_wait(struct line_reader *reader, struct slice *line, const char **problem) {
+  *problem = NULL;
+  while (!lines_next(reader, line)) {
+    if (reader->ended) return false;
+    *problem = lines_fill(reader);
+    /* An interrupt also ends the program that writes to the pipe, so the input may be incomplete.
+     */
+    if (cli_is_stopping()) *problem = "interrupted";
+    if (*problem) return false;
+  }
+  return true;
+}
+
+int lines_read_file(const char *path, size_t limit, struct buffer *out) {
+  struct line_reader reader;
+  char *files[] = {(char *)(uintptr_t)path};
+  lines_open(&reader, files, 1, limit);
+  reader.is_whole = true;
+  struct slice contents;
+  const char *problem;
+  if (lines_wait(&reader, &contents, &problem)) {
+    *out = reader.bytes;
+    out->data[out->length = contents.length] = '\0';
+    reader.bytes = (struct buffer){0};
+  }
+  int status = problem ? cli_error("cannot read %s: %s", lines_name(&reader), problem) : EXIT_DONE;
+  lines_close(&reader);
+  return status;
 }
 
 void lines_stop(struct line_reader *reader) {

@@ -6,6 +6,7 @@
 
 #include "base/base64.h"
 #include "base/json_scan.h"
+#include "base/text.h"
 #include "log/record_headers.h"
 
 struct parser {
@@ -130,8 +131,22 @@ static void take_record(struct parser *parser, struct json_object *object, struc
   reject_remaining(parser, object);
 }
 
+/* A value of two bytes takes hundreds in json-c's tree. A record with the most headers has about
+ * 15,000 tokens. */
+#define MAX_TOKENS 100000u
+
+static bool has_too_many_tokens(struct slice line) {
+  size_t position, count = 0;
+  if (line.length <= MAX_TOKENS || !json_scan_is_valid(line, &position)) return false;
+  line = text_trim(line);
+  struct json_scan scan = {line.data, line.data + line.length};
+  for (; scan.at < scan.end && count <= MAX_TOKENS; count++) json_scan_next_token(&scan);
+  return count > MAX_TOKENS;
+}
+
 const char *produce_json_parse(struct slice line, struct arena *arena, struct buffer *headers,
                                struct input_record *record) {
+  if (has_too_many_tokens(line)) return "the line has more than 100000 JSON tokens";
   struct parser parser = {.arena = arena};
   struct json_object *object;
   json_scan_parse(line, JSON_SCAN_MAX_DEPTH, &object, NULL);

@@ -10,29 +10,42 @@
 
 /* ---- reporting ------------------------------------------------------------------------------- */
 
-struct slice cli_list_names(const struct cli *cli, const char *kind) {
+/* Reverses the encoding of LIST_GROUPS (docs/reference/crs2.md#groups-and-offsets). Topic names
+ * have no "%". */
+static void decode_names(struct slice list, struct buffer *names) {
+  for (size_t i = 0; i < list.length; i++) {
+    struct slice next = slice_of(list.data + i, list.length - i < 3 ? 1 : 3);
+    bool is_comma = slice_equals_text(next, "%2C");
+    buffer_append_u8(names, is_comma ? ',' : list.data[i] == ',' ? '\0' : list.data[i]);
+    if (is_comma || slice_equals_text(next, "%25")) i += 2;
+  }
+}
+
+void cli_list_names(const struct cli *cli, const char *kind, struct buffer *names) {
   struct pgcursus_reply reply;
   bool is_topic = strcmp(kind, "topic") == 0;
   if (pgcursus_session_call(cli->session, is_topic ? "LIST" : "LIST_GROUPS", NULL, 0, &reply) !=
       PGCURSUS_OK)
-    return slice_of(NULL, 0);
-  struct pgcursus_bytes names = pgcursus_ok_field(reply.payload, is_topic ? "topics" : "groups");
+    return;
+  struct pgcursus_bytes list = pgcursus_ok_field(reply.payload, is_topic ? "topics" : "groups");
   /* Group names may contain spaces, so their list extends to the end of the response. */
-  if (!is_topic && names.data) {
-    names.length = reply.payload.length -
-                   (size_t)((const char *)names.data - (const char *)reply.payload.data);
+  if (!is_topic && list.data) {
+    list.length =
+        reply.payload.length - (size_t)((const char *)list.data - (const char *)reply.payload.data);
   }
-  return slice_of(names.data, names.length);
+  decode_names(slice_of(list.data, list.length), names);
 }
 
-/* Group names that contain commas are not matched. */
 void cli_guess_name(const struct cli *cli, const char *kind, const char *wanted,
                     char guess[static CLI_GUESS]) {
   if (strcmp(kind, "topic") != 0 && strcmp(kind, "group") != 0) return;
   struct text_nearest nearest = text_nearest_to(wanted);
-  struct slice rest = cli_list_names(cli, kind), name;
-  while (rest.data && text_take_item(&rest, ',', &name)) text_offer(&nearest, name);
+  struct buffer names = {0};
+  cli_list_names(cli, kind, &names);
+  struct slice rest = buffer_slice(&names), name;
+  while (text_take_item(&rest, '\0', &name)) text_offer(&nearest, name);
   (void)cli_guess(&nearest, guess);
+  buffer_release(&names);
 }
 
 /* Prints the broker's error, and with `cli` a suggestion for a misspelled topic or group. The error

@@ -21,7 +21,8 @@ static bool is_failure_envelope(struct pgcursus_bytes payload) {
 static bool has_two_frames(const struct pgcursus_reply *reply) {
   uint16_t command = reply->command;
   return command == pgcursus_command_by_name("READ_STREAM") ||
-         command == pgcursus_command_by_name("READ_STREAM_HISTORY");
+         command == pgcursus_command_by_name("READ_STREAM_HISTORY") ||
+         command == pgcursus_command_by_name("BROWSE_MESSAGES");
 }
 
 /* Converts "OK name=value ..." to a JSON object of strings. If a value is itself JSON, which is

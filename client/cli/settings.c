@@ -9,9 +9,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/json_scan.h"
 #include "base/memory.h"
 #include "base/text.h"
 #include "config/config.h"
+#include "lines.h"
+
+#define FILE_LIMIT (256u << 10) /* about a thousand contexts */
 
 enum setting_kind { SETTING_TEXT, SETTING_TARGET, SETTING_FILE, SETTING_FLAG };
 
@@ -118,7 +122,13 @@ struct json_object *settings_load_file(void) {
     free(path);
     return json_object_new_object();
   }
-  struct json_object *file = json_object_from_file(path);
+  struct buffer text = {0};
+  if (lines_read_file(path, FILE_LIMIT, &text) != EXIT_DONE) {
+    free(path);
+    return NULL;
+  }
+  struct json_object *file = json_scan_parse_own(buffer_slice(&text));
+  buffer_release(&text);
   if (!json_object_is_type(file, json_type_object) ||
       !json_object_is_type(settings_contexts(file), json_type_object)) {
     (void)cli_error("cannot parse context file %s", path);
@@ -148,6 +158,9 @@ static bool write_file(const char *path, struct json_object *file) {
 }
 
 int settings_store_file(struct json_object *file) {
+  if (strlen(json_object_to_json_string_ext(file, JSON_C_TO_STRING_PRETTY)) > FILE_LIMIT) {
+    return cli_error("cannot save contexts: the file would be larger than 256 KiB");
+  }
   char *path = file_path();
   if (!path) return cli_error("cannot save contexts: $HOME is not set");
   char *draft = memory_format("%s.new", path);

@@ -7,11 +7,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/memory.h"
+#include "base/secret.h"
 #include "cli.h"
 #include "completion.h"
 #include "table.h"
 #include "target.h"
+#include "terminal.h"
 
 /* ---- signals and output ---------------------------------------------------------------------- */
 
@@ -62,11 +63,14 @@ __attribute__((format(printf, 2, 0))) static void print_message(const char *colo
                                                                 va_list arguments) {
   cli_clear_progress();
   bool is_coloured = *colour && cli_has_colours(STDERR_FILENO);
-  char *text;
-  int length = vasprintf(&text, format, arguments);
-  if (length < 0) abort();
-  fprintf(stderr, "%s%s:%s ", is_coloured ? colour : "", options_program,
-          is_coloured ? "\033[0m" : "");
+  char *message;
+  if (vasprintf(&message, format, arguments) < 0) abort();
+  char *text = secret_mask(message);
+  free(message);
+  if (is_coloured) terminal_control(stderr, colour);
+  fprintf(stderr, "%s:", options_program);
+  if (is_coloured) terminal_control(stderr, "\033[0m");
+  fputc(' ', stderr);
   for (char *rest = text, *line; (line = strsep(&rest, "\n")) != NULL;) {
     table_make_printable((uint8_t *)line, strlen(line));
     fprintf(stderr, "%s%s\n", line == text ? "" : "  ", line);
@@ -107,27 +111,18 @@ bool cli_shows_progress(const struct cli *cli) {
 void cli_show_progress(const char *format, ...) {
   va_list arguments;
   va_start(arguments, format);
-  fputs("\r\033[K", stderr);
+  terminal_control(stderr, "\r\033[K");
   vfprintf(stderr, format, arguments);
   va_end(arguments);
   progress_is_shown = true;
 }
 
 void cli_clear_progress(void) {
-  if (progress_is_shown) fputs("\r\033[K", stderr);
+  if (progress_is_shown) terminal_control(stderr, "\r\033[K");
   progress_is_shown = false;
 }
 
 /* ---- options --------------------------------------------------------------------------------- */
-
-void cli_hide_password(struct cli *cli) {
-  if (!cli->password || cli->password == cli->private_password) return;
-  char *copy = memory_copy_text(cli->password);
-  /* The option points into argv, which is writable. */
-  char *shown = (char *)(uintptr_t)cli->password;
-  memset(shown, '*', strlen(shown));
-  cli->password = cli->private_password = copy;
-}
 
 bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv, int minimum,
                int maximum, int *word_count, int *status) {
@@ -149,7 +144,6 @@ bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv
     case OPTIONS_PARSED:
       break;
   }
-  cli_hide_password(cli);
   if (*word_count < minimum || (maximum >= 0 && *word_count > maximum)) {
     *status = cli_error("usage: %s %s %s", options_program, usage.command, usage.synopsis);
     return false;

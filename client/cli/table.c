@@ -10,6 +10,7 @@
 
 #include "base/memory.h"
 #include "base/text.h"
+#include "terminal.h"
 
 /* ---- cells ----------------------------------------------------------------------------------- */
 
@@ -128,9 +129,12 @@ void table_write_array(const struct table *table, struct buffer *out) {
 
 void table_make_printable(uint8_t *text, size_t length) {
   for (size_t i = 0; i < length; i++) {
-    if (iscntrl(text[i])) text[i] = ' ';
+    size_t size = text_utf8_length(slice_of(text + i, length - i));
+    /* A single byte from 0x80 to 0x9F is a control character in 8-bit terminals. */
+    if (iscntrl(text[i]) || (size == 0 && text[i] < 0xA0)) text[i] = ' ';
     /* U+0080 to U+009F become a no-break space, which has the same length. */
-    if (i > 0 && text[i - 1] == 0xC2 && text[i] >= 0x80 && text[i] < 0xA0) text[i] = 0xA0;
+    if (size == 2 && text[i] == 0xC2 && text[i + 1] < 0xA0) text[i + 1] = 0xA0;
+    if (size > 1) i += size - 1;
   }
 }
 
@@ -237,6 +241,8 @@ int table_print(struct table *table, const struct cli *cli) {
     write_lines(table, &text);
   } else {
     table_write(table, cli_has_colours(STDOUT_FILENO), &text);
+    terminal_write_raw(stdout, buffer_slice(&text));
+    text.length = 0;
   }
   return print_and_clear(table, &text);
 }

@@ -5,6 +5,7 @@
 
 #include "api_client.h"
 #include "base/memory.h"
+#include "terminal.h"
 
 #define PROBE_TIMEOUT_MS 10000
 
@@ -63,8 +64,10 @@ static void check_address(const struct cli *cli, struct json_object *broker,
 
 static void print_finding(struct json_object *finding, int severity) {
   bool has_colours = cli_has_colours(STDOUT_FILENO);
-  printf("%s%-7s%s  %s\n", has_colours ? severities[severity].colour : "",
-         severities[severity].name, has_colours ? "\033[0m" : "", api_string(finding, "check"));
+  if (has_colours) terminal_control(stdout, severities[severity].colour);
+  printf("%-7s", severities[severity].name);
+  if (has_colours) terminal_control(stdout, "\033[0m");
+  printf("  %s\n", api_string(finding, "check"));
   table_print_line("         %s", api_string(finding, "message"));
   table_print_line("         Fix: %s", api_string(finding, "advice"));
   putchar('\n');

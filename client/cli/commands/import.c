@@ -3,15 +3,17 @@
 #include "import/import.h"
 
 #include <ctype.h>
-#include <errno.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/buffer.h"
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/memory.h"
 #include "database.h"
+#include "lines.h"
 #include "table.h"
 #include "target.h"
 
@@ -19,6 +21,7 @@
 #define ROUND_PAUSE_US 500000
 #define METADATA_INTERVAL_US 10000000
 
+#define PROPERTIES_LIMIT (1u << 20)
 #define REGISTRY_PREFIX "schema.registry."
 #define DEFAULT_EXCLUDED_TOPICS "__.*,_schemas,_confluent.*"
 
@@ -31,14 +34,23 @@ static char *trim(char *text) {
   return text;
 }
 
+static int check_property(const char *name, const char *value, int line, const char *path) {
+  /* The continuation of a value, as Java's sasl.jaas.config often has, may contain a password. */
+  if (name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789._")]) {
+    return cli_error("line %d of %s is not NAME=VALUE", line, path);
+  }
+  const char *problem = fnmatch("ssl.*.location", name, 0) == 0 ? file_check_pem(value) : NULL;
+  return problem ? cli_error("cannot read %s: %s", value, problem) : EXIT_DONE;
+}
+
 static int read_properties(const char *path, struct json_object *kafka,
                            struct json_object *registry) {
-  FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "r");
-  if (!file) return cli_error("cannot read %s: %s", path, strerror(errno));
-  char *line = NULL;
-  size_t size = 0;
-  int status = EXIT_DONE;
-  for (int number = 1; status == EXIT_DONE && getline(&line, &size, file) >= 0; number++) {
+  struct buffer text = {0};
+  int status = lines_read_file(path, PROPERTIES_LIMIT, &text);
+  struct slice rest = buffer_slice(&text), item;
+  for (int number = 1; status == EXIT_DONE && text_take_item(&rest, '\n', &item); number++) {
+    char *line = (char *)text.data + (item.data - text.data);
+    line[item.length] = '\0';
     char *name = trim(line), *equals = strchr(name, '=');
     if (*name == '\0' || *name == '#') continue;
     if (!equals) {
@@ -47,12 +59,12 @@ static int read_properties(const char *path, struct json_object *kafka,
     }
     *equals = '\0';
     bool is_registry = strncmp(name, REGISTRY_PREFIX, strlen(REGISTRY_PREFIX)) == 0;
-    json_object_object_add(is_registry ? registry : kafka,
-                           trim(name + (is_registry ? strlen(REGISTRY_PREFIX) : 0)),
-                           json_object_new_string(trim(equals + 1)));
+    name = trim(name + (is_registry ? strlen(REGISTRY_PREFIX) : 0));
+    const char *value = trim(equals + 1);
+    json_object_object_add(is_registry ? registry : kafka, name, json_object_new_string(value));
+    status = check_property(name, value, number, path);
   }
-  free(line);
-  if (file != stdin) fclose(file);
+  buffer_release(&text);
   return status;
 }
 
@@ -257,6 +269,9 @@ static int connect_and_run(struct import *import) {
   if (options->source_config) {
     status = read_properties(options->source_config, properties, import->registry_properties);
   }
+  const char *ca_file = import->cli->tls.ca_file;
+  const char *problem = options->registry && ca_file ? file_check_pem(ca_file) : NULL;
+  if (problem) status = cli_error("cannot read %s: %s", ca_file, problem);
   if (status == EXIT_DONE && options->registry && import->cli->user) {
     import->registry_password = cli_load_password(import->cli);
     if (!import->registry_password) status = EXIT_UNUSABLE;

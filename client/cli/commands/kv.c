@@ -1,6 +1,7 @@
 /* `kv` commands: key-value buckets. */
 #include <unistd.h>
 
+#include "lines.h"
 #include "stores.h"
 
 #define MAX_VALUE_BYTES (8u << 20) /* fits in the body of a request */
@@ -117,10 +118,6 @@ int cmd_kv_get(struct cli *cli, int argc, char **argv) {
 }
 
 static int put(struct cli *cli, const char *bucket, const char *key, struct slice value) {
-  if (value.length > MAX_VALUE_BYTES) {
-    return cli_error("the value exceeds %u bytes. Store it with the SQL function kv_put()",
-                     MAX_VALUE_BYTES);
-  }
   struct json_object *parameters = API_FIELDS({"bucket", bucket}, {"key", key}), *response;
   stores_encode(parameters, value);
   int status = api_request(cli, "PUT /buckets/{bucket}/keys", parameters, &response);
@@ -135,7 +132,9 @@ int cmd_kv_put(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
       .command = "kv put",
       .synopsis = "BUCKET KEY [VALUE]",
-      .description = "Sets KEY to VALUE, or to all of stdin, which may have 8 MiB.",
+      .description =
+          "Sets KEY to VALUE, or to all of stdin, which may have 8 MiB. Store a larger value with "
+          "the SQL function kv_put().",
       .examples =
           "  pgcursus kv put settings colour red\n"
           "  pgcursus kv put settings limits < limits.json\n",
@@ -144,7 +143,7 @@ int cmd_kv_put(struct cli *cli, int argc, char **argv) {
   if (!cli_parse(cli, usage, argc, argv, 2, 3, &words, &status)) return status;
   if (words == 3) return put(cli, argv[0], argv[1], slice_text(argv[2]));
   struct buffer input = {0};
-  status = stores_read(stdin, "stdin", MAX_VALUE_BYTES + 1, &input);
+  status = lines_read_file("-", MAX_VALUE_BYTES, &input);
   if (status == EXIT_DONE) status = put(cli, argv[0], argv[1], buffer_slice(&input));
   buffer_release(&input);
   return status;

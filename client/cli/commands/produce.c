@@ -12,6 +12,8 @@
 
 #define UNNUMBERED_ID "pgcursus-cli"
 #define PROGRESS_MS 500
+/* Allows for the largest record in Base64. */
+#define JSON_LINE_LIMIT (2 * LINES_RECORD_LIMIT)
 
 struct produce_options {
   const char *topic;
@@ -248,7 +250,8 @@ static int print_summary(const struct run *run) {
 static int produce(struct cli *cli, const struct produce_options *options, char **files,
                    int count) {
   struct run run = {.cli = cli, .options = *options};
-  lines_open(&run.input, files, count);
+  lines_open(&run.input, files, count,
+             options->records.reads_json ? JSON_LINE_LIMIT : LINES_RECORD_LIMIT);
   run.input.is_whole = options->records.reads_files;
   int status = open_producer(&run);
   run.started_at = run.progress_at = clock_monotonic_us();

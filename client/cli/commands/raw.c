@@ -9,6 +9,7 @@
 #include "base/slice.h"
 #include "cli.h"
 #include "command_fields.h"
+#include "lines.h"
 #include "request_line.h"
 
 /* Warns about unknown fields, because the broker silently ignores them. */
@@ -119,18 +120,19 @@ static int send_arguments(struct cli *cli, int count, char **words) {
 /* Sends one request per line on one connection. Continues after broker errors and returns the worst
  * status. */
 static int send_standard_input(struct cli *cli) {
-  char *line = NULL;
-  size_t size = 0;
-  ssize_t length;
+  struct line_reader input;
+  lines_open(&input, NULL, 0, LINES_RECORD_LIMIT);
+  struct slice line;
+  const char *problem = NULL;
   int worst = EXIT_DONE;
-  while (worst != EXIT_UNUSABLE && !cli_is_stopping() &&
-         (length = getline(&line, &size, stdin)) >= 0) {
-    while (length > 0 && (line[length - 1] == '\n' || line[length - 1] == '\r')) length--;
-    if (length == 0 || line[0] == '#') continue;
-    int status = send_line(cli, slice_of(line, (size_t)length));
+  while (worst != EXIT_UNUSABLE && !cli_is_stopping() && lines_wait(&input, &line, &problem)) {
+    while (line.length > 0 && line.data[line.length - 1] == '\r') line.length--;
+    if (line.length == 0 || line.data[0] == '#') continue;
+    int status = send_line(cli, line);
     if (status > worst) worst = status;
   }
-  free(line);
+  if (problem && !cli_is_stopping()) worst = cli_error("cannot read standard input: %s", problem);
+  lines_close(&input);
   return worst;
 }
 

@@ -1,8 +1,8 @@
 /* `schema` commands, which manage the schema registry through the management API. */
-#include <errno.h>
 #include <string.h>
 
 #include "api_client.h"
+#include "lines.h"
 #include "registry/format/schema.h"
 
 #define PAGE_SIZE "1000"
@@ -97,19 +97,12 @@ int cmd_schema_get(struct cli *cli, int argc, char **argv) {
 /* ---- schema register, check ------------------------------------------------------------------ */
 
 static int add_text(struct json_object *fields, const char *path) {
-  bool is_stdin = strcmp(path, "-") == 0;
-  FILE *file = is_stdin ? stdin : fopen(path, "re");
-  if (file == NULL) return cli_error("cannot read %s: %s", path, strerror(errno));
   struct buffer text = {0};
-  int status = EXIT_DONE;
-  uint8_t *room = buffer_reserve(&text, SCHEMA_MAX_BYTES + 1);
-  text.length = fread(room, 1, SCHEMA_MAX_BYTES + 1, file);
-  if (ferror(file)) status = cli_error("cannot read %s: %s", path, strerror(errno));
-  if (text.length > SCHEMA_MAX_BYTES) status = cli_error("%s is larger than 1 MiB", path);
+  int status = lines_read_file(path, SCHEMA_MAX_BYTES, &text);
+  if (status != EXIT_DONE) return status;
   json_object_object_add(fields, "schema",
                          json_object_new_string_len((char *)text.data, (int)text.length));
   buffer_release(&text);
-  if (!is_stdin) fclose(file);
   return status;
 }
 

@@ -3,8 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api_client.h"
+#include "base/json_scan.h"
+#include "base/printable.h"
 #include "cli.h"
 #include "format.h"
+#include "lines.h"
 #include "table.h"
 
 struct append_options {
@@ -28,22 +32,6 @@ static int print_document(struct pgcursus_bytes response) {
   size_t skipped = value ? (size_t)(value + 1 - text) : 0;
   printf("%.*s\n", (int)(response.length - skipped), text + skipped);
   return cli_finish_output();
-}
-
-/* Reads all of stdin. The caller frees the result. Returns NULL on failure. */
-static char *read_standard_input(size_t *length) {
-  char *text = NULL;
-  FILE *memory = open_memstream(&text, length);
-  if (!memory) return NULL;
-  char block[65536];
-  size_t count;
-  while ((count = fread(block, 1, sizeof block, stdin)) > 0) fwrite(block, 1, count, memory);
-  bool failed = ferror(stdin) != 0;
-  if (fclose(memory) != 0 || failed) {
-    free(text);
-    return NULL;
-  }
-  return text;
 }
 
 /* Looks up the next version when --version is not given. */
@@ -124,7 +112,8 @@ int cmd_stream_append(struct cli *cli, int argc, char **argv) {
       .synopsis = "TOPIC KEY [PAYLOAD] [options]",
       .description =
           "Appends one event to the stream of aggregate KEY and prints its version, offset and "
-          "partition. Without PAYLOAD, the payload is read from standard input.",
+          "partition. Without PAYLOAD, the payload is read from standard input, which may have 64 "
+          "MiB.",
       .examples =
           "  pgcursus stream append orders order-123 '{\"customer\":\"alice\"}' \\\n"
           "      --version 1 --event-type OrderCreated\n",
@@ -134,12 +123,66 @@ int cmd_stream_append(struct cli *cli, int argc, char **argv) {
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 2, 3, &words, &status)) return status;
   if (words == 3) return append_event(cli, argv[0], argv[1], values, pgcursus_text(argv[2]));
-  size_t length = 0;
-  char *payload = read_standard_input(&length);
-  if (!payload) return cli_error("cannot read standard input");
-  status = append_event(cli, argv[0], argv[1], values, (struct pgcursus_bytes){payload, length});
-  free(payload);
+  struct buffer payload = {0};
+  status = lines_read_file("-", LINES_RECORD_LIMIT, &payload);
+  if (status != EXIT_DONE) return status;
+  status = append_event(cli, argv[0], argv[1], values,
+                        (struct pgcursus_bytes){payload.data, payload.length});
+  buffer_release(&payload);
   return status;
+}
+
+/* A table's cell is one line of text, so other payloads are shown with escapes. */
+static void add_payload(struct table *table, struct slice payload) {
+  struct buffer text = {0};
+  for (struct slice line; text_take_item(&payload, '\n', &line);) {
+    printable_append(&text, line);
+    if (payload.length > 0) buffer_append_text(&text, "\\n");
+  }
+  table_add_bytes(table, (struct pgcursus_bytes){text.data, text.length});
+  buffer_release(&text);
+}
+
+/* Prints one row for the snapshot, if there is one, and one for each event. */
+static int print_events(const struct cli *cli, struct json_object *envelope,
+                        const struct pgcursus_batch *batch) {
+  static const struct table_column columns[] = {{"VERSION", TABLE_NUMBER},
+                                                {"TYPE", TABLE_TEXT},
+                                                {"METADATA", TABLE_TEXT},
+                                                {"PAYLOAD", TABLE_TEXT}};
+  struct table table = TABLE(columns);
+  struct json_object *snapshot = api_member(envelope, "snapshot");
+  if (snapshot) {
+    table_add_number(&table, api_integer(snapshot, "version"));
+    table_add(&table, "(snapshot)");
+    table_add(&table, NULL);
+    struct json_object *payload = api_member(snapshot, "payload");
+    add_payload(&table, slice_of(json_object_get_string(payload),
+                                 (size_t)json_object_get_string_len(payload)));
+  }
+  for (size_t i = 0; i < batch->record_count; i++) {
+    const struct pgcursus_record *event = &batch->records[i];
+    table_add_number(&table, (int64_t)event->aggregate_version);
+    table_add_bytes(&table, event->event_type);
+    table_add_bytes(&table, event->metadata);
+    add_payload(&table, slice_of(event->payload.data, event->payload.length));
+  }
+  int status = table_print(&table, cli);
+  if (api_flag(envelope, "has_more")) {
+    cli_notice(cli, "the stream has more events: continue with --from-version %" PRId64,
+               api_integer(envelope, "next_version"));
+  }
+  return status;
+}
+
+static int print_events_as_json(const struct pgcursus_batch *batch) {
+  struct buffer lines = {0};
+  for (size_t i = 0; i < batch->record_count; i++) {
+    format_record_json(&lines, batch->topic, batch->partition, &batch->records[i], NULL);
+  }
+  if (lines.length) fwrite(lines.data, 1, lines.length, stdout);
+  buffer_release(&lines);
+  return cli_finish_output();
 }
 
 /* Prints the envelope, which may contain a snapshot, then the events. */
@@ -147,24 +190,22 @@ static int print_stream(const struct cli *cli, struct pgcursus_reply *reply) {
   static const char failure[] = "\"status\":\"ERROR\"";
   struct pgcursus_bytes envelope = reply->payload;
   size_t beginning = envelope.length < 200 ? envelope.length : 200;
-  if (!cli->json || memmem(envelope.data, beginning, failure, sizeof failure - 1)) {
+  if (memmem(envelope.data, beginning, failure, sizeof failure - 1)) {
     return cli_print_response(cli, reply);
   }
-  printf("%.*s\n", (int)envelope.length, (const char *)envelope.data);
+  if (cli->json) printf("%.*s\n", (int)envelope.length, (const char *)envelope.data);
+  struct json_object *fields = json_scan_parse_own(slice_of(envelope.data, envelope.length));
   struct pgcursus *client = cli_connection(cli);
   int status = cli_report(client, pgcursus_receive(client, reply));
   struct pgcursus_batch batch;
   if (status == EXIT_DONE) {
     status = cli_report(client, pgcursus_read_batch(client, reply, &batch));
   }
-  if (status != EXIT_DONE) return status;
-  struct buffer lines = {0};
-  for (size_t i = 0; i < batch.record_count; i++) {
-    format_record_json(&lines, batch.topic, batch.partition, &batch.records[i], NULL);
+  if (status == EXIT_DONE) {
+    status = cli->json ? print_events_as_json(&batch) : print_events(cli, fields, &batch);
   }
-  if (lines.length) fwrite(lines.data, 1, lines.length, stdout);
-  buffer_release(&lines);
-  return cli_finish_output();
+  json_object_put(fields);
+  return status;
 }
 
 int cmd_stream_read(struct cli *cli, int argc, char **argv) {
@@ -178,8 +219,9 @@ int cmd_stream_read(struct cli *cli, int argc, char **argv) {
       .command = "stream read",
       .synopsis = "TOPIC KEY [options]",
       .description =
-          "Prints the stream of aggregate KEY: a line of JSON that includes the snapshot, if one "
-          "applies, followed by the later events. With --json, each event is a line of JSON.",
+          "Lists the stream of aggregate KEY: the snapshot, if one applies, and the later events. "
+          "With --json, prints a line that includes the snapshot, and then each event with all of "
+          "its fields and bytes.",
       .examples = "  pgcursus stream read orders order-123\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,

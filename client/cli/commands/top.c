@@ -6,7 +6,9 @@
 #include <unistd.h>
 
 #include "base/memory.h"
+#include "base/printable.h"
 #include "overview.h"
+#include "terminal.h"
 
 /* The assumed screen height when stdout is not a terminal. */
 #define ROWS_MAX 1000
@@ -133,7 +135,9 @@ static void write_page(const struct overview *new, const struct overview *old, b
     table_clear(&tables[i]);
   }
   if (new->database_problem) {
+    size_t start = out->length;
     buffer_append_format(out, "\nPartition lock holders are unknown. %s\n", new->database_problem);
+    printable_rewrite(out, start);
   }
 }
 
@@ -169,11 +173,16 @@ static int show(const struct cli *cli, const struct overview *new, const struct 
     write_page(new, old, cli_has_colours(STDOUT_FILENO), lines, &page);
   }
   struct slice rest = buffer_slice(&page), line;
-  if (is_screen) fputs("\033[H", stdout);
+  if (is_screen) terminal_control(stdout, "\033[H");
   for (size_t i = 0; text_take_item(&rest, '\n', &line) && i + 1 < lines; i++) {
-    printf("%.*s%s\n", SLICE_PRINT(line), is_screen ? "\033[K" : "");
+    if (cli->json) {
+      printf("%.*s\n", SLICE_PRINT(line));
+    } else {
+      terminal_write_raw(stdout, line); /* the titles of its tables are bold */
+      terminal_control(stdout, is_screen ? "\033[K\n" : "\n");
+    }
   }
-  if (is_screen) fputs("\033[J", stdout);
+  if (is_screen) terminal_control(stdout, "\033[J");
   buffer_release(&page);
   return cli_finish_output();
 }
@@ -182,7 +191,7 @@ static int watch(struct cli *cli, int64_t interval_ms, bool once) {
   struct overview old, new;
   int status = overview_take(cli, true, &old);
   bool is_screen = !once && !cli->json && isatty(STDOUT_FILENO);
-  if (status == EXIT_DONE && is_screen) fputs(BEGIN_SCREEN, stdout);
+  if (status == EXIT_DONE && is_screen) terminal_control(stdout, BEGIN_SCREEN);
   if (status == EXIT_DONE && !once) status = show(cli, &old, &old, is_screen);
   while (status == EXIT_DONE && !cli_is_stopping() && !cli_output_fails()) {
     usleep((useconds_t)(interval_ms * 1000)); /* interrupted by signals */
@@ -194,7 +203,7 @@ static int watch(struct cli *cli, int64_t interval_ms, bool once) {
     if (once) break;
   }
   overview_release(&old);
-  if (is_screen) fputs(END_SCREEN, stdout);
+  if (is_screen) terminal_control(stdout, END_SCREEN);
   return status == EXIT_DONE ? cli_finish_output() : status;
 }
 

@@ -2,8 +2,12 @@
  *
  * Passwords are hashed on the client, so they never reach the server or its log. */
 #include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <termios.h>
+#include <unistd.h>
 
 #include "api_client.h"
 #include "base/buffer.h"
@@ -24,11 +28,12 @@ static bool read_line(FILE *file, char *line, size_t size) {
 }
 
 static int read_password_file(const char *path, char *password, size_t size) {
-  FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "r");
-  if (!file) return cli_error("cannot read a password from %s: %s", path, strerror(errno));
-  bool read = read_line(file, password, size);
-  if (file != stdin) fclose(file);
-  return read && *password ? EXIT_DONE : cli_error("no password found in %s", path);
+  char *line = cli_read_password(path);
+  if (!line) return EXIT_UNUSABLE;
+  snprintf(password, size, "%s", line); /* a truncated one is still too long */
+  explicit_bzero(line, strlen(line));
+  free(line);
+  return *password ? EXIT_DONE : cli_error("no password found in %s", path);
 }
 
 /* Prompts on the terminal with echo disabled. */
@@ -69,10 +74,34 @@ static void generate_password(char password[GENERATED_LENGTH + 1]) {
   explicit_bzero(bytes, sizeof bytes);
 }
 
+/* ---- password output ------------------------------------------------------------------------- */
+
+/* Creates the file, which must not exist, and removes it again after a failure. */
+static int save_password(const char *path, const char *password) {
+  int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+  if (fd < 0) return cli_error("cannot create %s: %s", path, strerror(errno));
+  bool is_written = dprintf(fd, "%s\n", password) > 0 && fsync(fd) == 0;
+  if (close(fd) == 0 && is_written) return EXIT_DONE;
+  int status = cli_error("cannot write %s: %s", path, strerror(errno));
+  unlink(path);
+  return status;
+}
+
+/* The shell creates the file of a redirection with the umask, which usually lets all users read
+ * it. */
+static int make_output_private(void) {
+  struct stat output;
+  bool is_exposed = fstat(STDOUT_FILENO, &output) == 0 && S_ISREG(output.st_mode) &&
+                    (output.st_mode & (S_IRWXG | S_IRWXO));
+  if (!is_exposed || fchmod(STDOUT_FILENO, 0600) == 0) return EXIT_DONE;
+  return cli_error("cannot make standard output private: %s. Use --save-password FILE",
+                   strerror(errno));
+}
+
 /* ---- user add -------------------------------------------------------------------------------- */
 
 struct user_add {
-  const char *permissions, *password_file;
+  const char *permissions, *password_file, *save_password;
   bool ask, keep_password, replace;
 };
 
@@ -192,15 +221,21 @@ static int add_user(struct cli *cli, const struct user_add *add, const char *pri
   int status = EXIT_DONE;
   if (!add->keep_password)
     status = choose_password(cli, add, &is_generated, password, sizeof password);
+  /* This comes first, so that no user gets a password that cannot be kept. */
+  bool is_printed = is_generated && !add->save_password;
+  if (is_generated) {
+    status = is_printed ? make_output_private() : save_password(add->save_password, password);
+  }
   if (status == EXIT_DONE) {
     status = store_user(cli, principal, add, add->keep_password ? NULL : password, &is_new);
+    if (status != EXIT_DONE && add->save_password) unlink(add->save_password);
   }
   if (status == EXIT_DONE) {
     if (!cli->quiet) {
       fprintf(stderr, "user %s %s%s\n", principal, is_new ? "added" : "changed",
-              is_generated ? "; the password is shown only once" : "");
+              is_printed ? "; the password is shown only once" : "");
     }
-    status = print_user(cli, principal, is_generated ? password : NULL);
+    status = print_user(cli, principal, is_printed ? password : NULL);
   }
   explicit_bzero(password, sizeof password);
   return status;
@@ -213,6 +248,8 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
        "Comma-separated permissions: admin, topic.read, topic.write, group, transaction or *. "
        "A user with none may do only what ACLs allow. Default: none, or the current ones with "
        "--replace."},
+      {0, "save-password", "FILE", OPTION_TEXT, &add.save_password, 0, 0,
+       "Write the generated password to FILE, which must not exist and which only you can read."},
       {0, "password-file", "FILE", OPTION_TEXT, &add.password_file, 0, 0,
        "Read the new user's password from the first line of FILE; - is standard input."},
       {0, "replace", NULL, OPTION_FLAG, &add.replace, 0, 0,
@@ -229,12 +266,14 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
       .description =
           "Creates a user, effective immediately on all brokers. The password is "
           "read from --password-file (- is standard input), prompted for with --ask, or generated "
-          "and printed on stdout. Only SCRAM credentials are stored, which do not suffice to log "
+          "and then saved with --save-password or printed on stdout. Only SCRAM credentials are "
+          "stored, which do not suffice to log "
           "in.\n\n"
           "Requires the admin permission. To create the first user, give --database for a member "
           "of pgcursus_owner. Your own --password-file goes before the command.",
       .examples =
-          "  pgcursus user add billing --permissions topic.read,group > billing.password\n"
+          "  pgcursus user add billing --permissions topic.read,group --save-password "
+          "billing.password\n"
           "  pgcursus --user billing --password-file billing.password consume orders\n",
       .options = options,
       .option_count = sizeof options / sizeof options[0],
@@ -246,6 +285,11 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
   }
   if (add.keep_password + add.ask + (add.password_file != NULL) > 1) {
     return cli_error("user add: give only one of --password-file, --ask and --keep-password");
+  }
+  if (add.save_password && (add.keep_password || add.ask || add.password_file)) {
+    return cli_error(
+        "user add: --save-password cannot be combined with --password-file, --ask or "
+        "--keep-password");
   }
   return add_user(cli, &add, argv[0]);
 }

@@ -302,8 +302,10 @@ static void open_source(const struct import *import, struct registry_client *cli
   } options[] = {{"basic.auth.user.info", CURLOPT_USERPWD},
                  {"ssl.ca.location", CURLOPT_CAINFO},
                  {"ssl.certificate.location", CURLOPT_SSLCERT},
-                 {"ssl.key.location", CURLOPT_SSLKEY}};
+                 {"ssl.key.location", CURLOPT_SSLKEY},
+                 {"ssl.key.password", CURLOPT_KEYPASSWD}};
   registry_client_open(client, "source", import->options.registry, import->cli->timeout_ms);
+  curl_easy_setopt(client->curl, CURLOPT_KEYPASSWD, ""); /* OpenSSL would prompt without one */
   for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
     const char *value = import_text_of(import->registry_properties, options[i].property);
     if (*value) curl_easy_setopt(client->curl, options[i].option, value);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/secret.h"
 
 /* Topics per DescribeConfigs request. */
 #define CONFIGS_BATCH 200u
@@ -37,7 +38,10 @@ static const struct property fixed_properties[] = {
 static void on_log(const rd_kafka_t *client, int level, const char *facility, const char *text) {
   (void)client;
   (void)level;
-  if (cli_is_verbose) fprintf(stderr, "librdkafka: %s: %s\n", facility, text);
+  if (!cli_is_verbose) return;
+  char *masked = secret_mask(text);
+  fprintf(stderr, "librdkafka: %s: %s\n", facility, masked);
+  free(masked);
 }
 
 /* Runs in rd_kafka_poll(). */

@@ -77,7 +77,7 @@ def test_each_file_becomes_one_record(output, fails, topic, tmp_path):
     expected = b"".join(b"k[%s]" % content for content in contents) + b"[a\nb]"
     assert output("consume", topic, "-e", "-f", "%k[%s]") == expected
     fails(2, "stopped before file 1", "produce", topic, "-f", "file", tmp_path / "missing")
-    fails(2, "smaller than 64 MiB", "produce", topic, "-f", "file", "/dev/zero")
+    fails(2, "larger than 64 MiB", "produce", topic, "-f", "file", "/dev/zero")
     fails(2, 'invalid value "csv" for -f', "produce", topic, "-f", "csv")
 
 

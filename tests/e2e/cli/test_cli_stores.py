@@ -57,7 +57,7 @@ def test_a_large_value_is_limited_by_its_bucket_and_by_the_request_size(cli, buc
     assert cli("kv", "create", large, "--max-value-bytes", 9 << 20)[0] == 0
     assert cli("kv", "put", large, "k", data=value)[0] == 0
     assert (cli("kv", "get", large, "k")[1] == value) is True
-    assert "exceeds 8388608 bytes" in cli("kv", "put", large, "k", data=value + b"x")[2]
+    assert "larger than 8 MiB" in cli("kv", "put", large, "k", data=value + b"x")[2]
     assert "exceeds the bucket's limit" in cli("kv", "put", bucket, "k", data=value[: 2 << 20])[2]
 
 
@@ -134,7 +134,7 @@ def test_events_are_appended_and_read(cli, streams):
     assert cli("stream", "version", streams, "order-123")[:2] == (0, b"3\n")
     assert json.loads(cli("stream", "version", streams, "order-123", "-j")[1]) == {"version": 3}
     status, out, _ = cli("stream", "read", streams, "order-123")
-    assert status == 0 and out.startswith(b'{"status":"OK"') and b"two" in out
+    assert status == 0 and out.startswith(b"VERSION") and b"two" in out
     lines = [json.loads(line) for line in cli("stream", "read", streams, "order-123", "--json")[1].splitlines()]
     assert lines[0]["count"] == 3
     assert [(e["aggregate_version"], e["payload"]) for e in lines[1:]] == [(1, "one"), (2, "two"), (3, "three")]

@@ -21,8 +21,8 @@ static const struct pgcursus_record *sample(void) {
 static void every_directive_is_replaced(void **state) {
   (void)state;
   struct buffer out = {0};
-  format_record(&out, "%t|%p|%o|%k|%s|%T|%D|%S|%K|%%\\t\\x41\\\\\\n", pgcursus_text("orders"), 3,
-                sample(), NULL);
+  format_record(&out, "%t|%p|%o|%k|%s|%T|%D|%S|%K|%%\\t\\x41\\\\\\n", false,
+                pgcursus_text("orders"), 3, sample(), NULL);
   assert_written(&out, "orders|3|12|key|hi|1700000000123|2023-11-14T22:13:20.123Z|2|3|%\tA\\\n");
 }
 

@@ -4,6 +4,15 @@
 
 #include "unit.h"
 
+bool cli_is_stopping(void) {
+  return false;
+}
+
+int cli_error(const char *format, ...) {
+  (void)format;
+  return EXIT_UNUSABLE;
+}
+
 struct values {
   bool flag;
   const char *text, *choice;
@@ -78,7 +87,7 @@ static void lines_are_read_across_files(void **state) {
   assert_int_equal(write(b, "four\n", 5), 5);
   char *files[] = {first, second};
   struct line_reader reader;
-  lines_open(&reader, files, 2);
+  lines_open(&reader, files, 2, LINES_RECORD_LIMIT);
   static const char *const expected[] = {"one", "", "three", "four"};
   size_t count = 0;
   while (!reader.ended || reader.searched < reader.bytes.length) {
@@ -103,7 +112,7 @@ static void a_missing_file_is_an_error(void **state) {
   char missing[] = "/nonexistent/file";
   char *files[] = {missing};
   struct line_reader reader;
-  lines_open(&reader, files, 1);
+  lines_open(&reader, files, 1, LINES_RECORD_LIMIT);
   assert_non_null(lines_fill(&reader));
   lines_close(&reader);
 }

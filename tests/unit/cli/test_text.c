@@ -1,6 +1,7 @@
 /* CLI text: tables and their JSON form, error messages and time parsing. */
 #include "cli/explain.c"
 #include "cli/table.c"
+#include "cli/terminal.c"
 #include "cli/when.c"
 #include "unit.h"
 
