@@ -60,7 +60,9 @@ static bool prepare_schema(const struct config *config) {
                                             .applies = is_command || !config->no_migrate,
                                             .compares_definitions = is_command,
                                             .replaces_brokers = config->replace_brokers,
-                                            .wait_ms = config->migration_wait_ms});
+                                            .wait_ms = config->migration_wait_ms,
+                                            .min_insync_replicas = config->min_insync_replicas,
+                                            .storage_copies = config->storage_copies});
   if (problem == NULL) return true;
   report_event(REPORT_ERROR, "the database cannot be used", "reason", problem, NULL);
   free(problem);

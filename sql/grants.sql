@@ -92,7 +92,7 @@ WITH administrative (names) AS (VALUES ('
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.store_topic_defaults, pgcursus_internal.delete_topic, pgcursus_internal.truncate_topic
+  pgcursus_internal.store_topic_defaults, pgcursus_internal.topic_warning, pgcursus_internal.delete_topic, pgcursus_internal.truncate_topic
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '

@@ -31,19 +31,21 @@ void broker_limits_store(struct broker_limits *limits, struct ev_loop *loop,
       "\"max_group_members\":%lld,\"max_transactional_ids_per_principal\":%lld,"
       "\"max_delayed_records_per_topic\":%lld,\"max_schedules\":%lld,"
       "\"max_subjects_per_principal\":%lld,\"max_topics_per_principal\":%lld,"
-      "\"max_subject_versions\":%lld,\"max_storage_bytes\":%lld}",
+      "\"max_subject_versions\":%lld,\"max_storage_bytes\":%lld,\"storage_copies\":%lld}",
       (long long)config->max_topics, (long long)config->max_partitions,
       (long long)config->max_groups_per_principal, (long long)config->max_group_members,
       (long long)config->max_transactional_ids_per_principal,
       (long long)config->max_delayed_records_per_topic, (long long)config->max_schedules,
       (long long)config->max_subjects_per_principal, (long long)config->max_topics_per_principal,
-      (long long)config->max_subject_versions, (long long)config->max_storage_bytes);
+      (long long)config->max_subject_versions, (long long)config->max_storage_bytes,
+      (long long)config->storage_copies);
   buffer_append_format(
       &limits->json,
       ",{\"partitions\":%lld,\"replication_factor\":%lld,\"cleanup_policy\":\"%s\","
-      "\"max_batch_bytes\":%lld}]",
+      "\"max_batch_bytes\":%lld,\"min_in_sync_replicas\":%lld}]",
       (long long)config->default_partitions, (long long)config->default_replication_factor,
-      config->log_cleanup_policy, (long long)config->message_max_bytes);
+      config->log_cleanup_policy, (long long)config->message_max_bytes,
+      (long long)config->min_insync_replicas);
   limits->table = (struct table_cache){.loop = loop,
                                        .control = control,
                                        .statement = &store_broker_limits,

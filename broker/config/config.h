@@ -246,6 +246,7 @@ struct config {
   int64_t nack_max_retries;
   int64_t group_initial_rebalance_delay_ms;
   int64_t min_insync_replicas;
+  int64_t storage_copies;
   int64_t message_max_bytes; /* -1: unset */
   int64_t max_topics;
   int64_t max_partitions_per_topic;

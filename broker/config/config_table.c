@@ -302,7 +302,11 @@ const struct config_setting config_settings[] = {
         NULL, nack_max_retries, "3", 0, 1000,
         "Maximum number of redeliveries of a record that an SRWV client negatively acknowledges."),
     NUMBER(NULL, min_insync_replicas, "1", 1, INT_MAX,
-           "Minimum number of in-sync replicas required for acks=all."),
+           "The min.insync.replicas of topics that do not set it."),
+    NUMBER(NULL, storage_copies, "1", 1, 32,
+           "Number of copies that the storage below PostgreSQL keeps of each commit, as on RDS "
+           "Multi-AZ or Aurora. They count for min.insync.replicas. The lowest value of the "
+           "running brokers applies."),
     NUMBER(NULL, message_max_bytes, "-1", -1, INT_MAX,
            "The max.message.bytes of topics that do not set it. -1: 1048588 for Kafka producers, "
            "and no limit but their own for the other interfaces."),

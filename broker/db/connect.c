@@ -350,7 +350,7 @@ static void log_warning(void *argument, const PGresult *result) {
   const char *reason = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
   if (state == NULL) return;
   if (strcmp(state, "01PC1") == 0) {
-    report_event(REPORT_WARN, "a setting cannot take full effect", "reason", reason, NULL);
+    report_event(REPORT_WARN, "a topic config cannot be met", "reason", reason, NULL);
   } else if (strcmp(state, "01PC2") == 0) {
     report_event(REPORT_WARN, "scheduled runs were not published", "reason", reason, NULL);
   }

@@ -443,9 +443,12 @@ static bool set_arguments(struct migration *migration) {
   char *sql = memory_format(
       "SET LOCAL check_function_bodies = off; SET LOCAL pgcursus.schema_version = %d;"
       "SET LOCAL pgcursus.replace_brokers = %s; SET LOCAL pgcursus.migration_wait_ms = %lld;"
+      "SET LOCAL pgcursus.min_insync_replicas = %lld; SET LOCAL pgcursus.storage_copies = %lld;"
       "SET LOCAL pgcursus.schema_files = '%s'",
       schema_newest_version(), migration->options->replaces_brokers ? "on" : "off",
-      (long long)(wait_ms < LOCK_ROUND_MS ? wait_ms : LOCK_ROUND_MS), checksums);
+      (long long)(wait_ms < LOCK_ROUND_MS ? wait_ms : LOCK_ROUND_MS),
+      (long long)migration->options->min_insync_replicas,
+      (long long)migration->options->storage_copies, checksums);
   bool done = execute(migration, sql, embedded_lock.name);
   free(sql);
   free(checksums);

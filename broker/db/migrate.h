@@ -12,7 +12,8 @@ struct migrate_options {
   bool compares_definitions; /* also find changed functions and views, not only missing ones */
   /* Upgrade although older brokers are running. Without `applies`, wait for such an upgrade. */
   bool replaces_brokers;
-  int64_t wait_ms; /* for other migrators and for locks */
+  int64_t wait_ms;                             /* for other migrators and for locks */
+  int64_t min_insync_replicas, storage_copies; /* an upgrade checks the topics against them */
 };
 
 /* Brings both schemas up to date with the embedded SQL files and logs what it applied. A current

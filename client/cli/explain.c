@@ -34,7 +34,8 @@ static const struct {
      "version conflict: the aggregate is at version {current}, so event {expected} cannot be "
      "appended"},
     {"insufficient_in_sync_replicas",
-     "not enough in-sync replicas: {current} in sync, {required} required; nothing was stored"},
+     "not enough in-sync replicas: {current} in sync, {required} required; nothing was stored. "
+     "{reason}"},
     {"request_timeout", "the request timed out on the broker and was not executed"},
     {"transaction_aborted", "transaction {transactional_id} was aborted"},
     {"producer_fenced",

@@ -44,10 +44,10 @@ function editConfig(topic, config, onDone) {
         ),
     ],
     async act(form, state) {
-      await request('PATCH', `/topics/${part(topic)}`, {
+      const saved = await request('PATCH', `/topics/${part(topic)}`, {
         body: { [config.name]: state.resets ? null : form.value.value },
       });
-      tell(`Saved ${config.name}.`);
+      tell(saved?.warning ? `Saved, but ${saved.warning}` : `Saved ${config.name}.`);
       onDone();
     },
   });

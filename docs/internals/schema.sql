@@ -101,10 +101,6 @@ CREATE SEQUENCE storage_over_limit AS bigint MINVALUE 0;
 -- The bytes that count against max_storage_bytes, or 0 without a limit; see measure_storage().
 CREATE SEQUENCE storage_used AS bigint MINVALUE 0;
 
--- 1 once a synchronous standby has been seen; see has_synchronous_standbys(). A sequence can be set without
--- locks or conflicts.
-CREATE SEQUENCE synchronous_standby_seen AS bigint MINVALUE 0 MAXVALUE 1;
-
 -- Kafka ACLs, which apply in addition to user permissions and topic policies; see list_acl_entries().
 CREATE TABLE acl_entries (
   -- Resource type.
@@ -208,6 +204,8 @@ CREATE TABLE broker_limits (
   max_topics_per_principal bigint NOT NULL DEFAULT 5000,
   -- 0: no limit.
   max_schedules bigint NOT NULL DEFAULT 1000,
+  -- The copies that the primary's storage keeps; see durable_copies().
+  storage_copies integer NOT NULL DEFAULT 1,
   CONSTRAINT broker_limits_pkey PRIMARY KEY (is_only),
   CONSTRAINT broker_limits_is_only_check CHECK (is_only)
 );
@@ -2104,8 +2102,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_65 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_65)
+  version_66 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_66)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2570,6 +2568,8 @@ CREATE TABLE topic_defaults (
   cleanup_policy text NOT NULL DEFAULT 'delete'::text,
   -- message_max_bytes. NULL or -1: unset.
   max_batch_bytes integer,
+  -- min_insync_replicas.
+  min_in_sync_replicas integer NOT NULL DEFAULT 1,
   CONSTRAINT topic_defaults_pkey PRIMARY KEY (id),
   CONSTRAINT topic_defaults_id_check CHECK (id)
 );
@@ -2643,8 +2643,6 @@ END) STORED,
   delete_retention_ms bigint GENERATED ALWAYS AS ((configs ->> 'delete.retention.ms'::text)::bigint) STORED,
   -- min.insync.replicas.
   min_in_sync_replicas integer GENERATED ALWAYS AS ((configs ->> 'min.insync.replicas'::text)::integer) STORED,
-  -- pgcursus.min.insync.strict: required_replicas() does not lower the minimum.
-  has_strict_minimum boolean GENERATED ALWAYS AS (((configs ->> 'pgcursus.min.insync.strict'::text)::boolean) IS TRUE) STORED,
   -- max.message.bytes.
   max_batch_bytes integer GENERATED ALWAYS AS ((configs ->> 'max.message.bytes'::text)::integer) STORED,
   -- message.timestamp.type is LogAppendTime.

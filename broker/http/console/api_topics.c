@@ -277,11 +277,34 @@ void api_show_topic(struct api_call *call) {
 
 /* ------------------------------------------------------------------ changes */
 
+static CONTROL_STATEMENT(topic_warning,
+                         .base.sql = "SELECT pgcursus_internal.topic_warning($1) AS warning",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+                         .is_read_only = true);
+
+/* The change has been made, so a failure of this query is not reported. */
+static void on_topic_warning(struct request *request, const struct control_result *result) {
+  struct api_call *call = api_call_of(request);
+  if (result->status == CONTROL_OK && !PQgetisnull(result->rows, 0, 0))
+    json_append_row(&call->reply.body, result->rows, 0);
+  api_respond(call);
+}
+
+static bool sets_minimum(struct json_object *body) {
+  return json_object_object_get(body, "min.insync.replicas") ||
+         json_object_object_get(body, "min_in_sync_replicas");
+}
+
 static void on_topic_changed(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   topics_forget(call->request.front_end->services.topics, api_text(call, "topic"));
   console_of(call)->changed_us = clock_monotonic_us();
-  api_respond_empty(request, result);
+  if (result->status == CONTROL_OK && sets_minimum(call->body)) {
+    request_query(request, &topic_warning, DB_VALUES(db_text(api_text(call, "topic"))),
+                  on_topic_warning);
+  } else {
+    api_respond_empty(request, result);
+  }
 }
 
 /* Settings that need more than the route's main operation. */

@@ -15,7 +15,7 @@ static CONTROL_STATEMENT(show_blockers,
   "`partitioner` (`murmur2`, `hash_key` or `round_robin`), `auth_policy`, and the lists "     \
   "`read_acl` and `write_acl`, as in the SQL function `create_topic()`. `null` selects the "  \
   "default. `replication_factor`, `idempotent`, `event_sourcing` and `aggregate_replay` are " \
-  "fixed at creation."
+  "fixed at creation. The response has a `warning` if `min.insync.replicas` is not met."
 
 static const struct api_route api_routes[] = {
     {"GET",

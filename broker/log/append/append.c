@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metrics.h"
+#include "base/report.h"
 #include "base/reservation.h"
 #include "db/database.h"
 #include "log/append/append_private.h"
@@ -76,6 +77,9 @@ void append_complete(struct append *append, struct append_item *item,
     limit_report("max_storage_bytes", "an append was rejected");
   } else if (result->status == APPEND_TOO_MANY_DELAYED) {
     limit_report("max_delayed_records_per_topic", "an append was rejected");
+  } else if (result->status == APPEND_TOO_FEW_REPLICAS) {
+    report_event(REPORT_WARN, "an append was rejected", "reason", "not enough in-sync replicas",
+                 "hint", APPEND_REPLICAS_HINT ". `pgcursus doctor` lists the topics.", NULL);
   }
   struct append_result known = *result;
   if (item->maybe_appended && !append_is_certain(known.status)) {

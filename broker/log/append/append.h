@@ -39,6 +39,11 @@ struct tail_cache;
 struct topic;
 struct topics;
 
+/* The remedies for APPEND_TOO_FEW_REPLICAS, as in missing_copies_hint(). */
+#define APPEND_REPLICAS_HINT                                                                 \
+  "Add a synchronous standby, or set storage_copies if the storage is replicated, or lower " \
+  "min.insync.replicas"
+
 enum append_status {
   APPEND_APPENDED,
   APPEND_DUPLICATE,   /* all records already stored; last_offset is the original one */

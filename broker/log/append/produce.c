@@ -185,7 +185,7 @@ const char *produce_describe(const struct append_item *item, const struct append
     case APPEND_TOO_FEW_REPLICAS:
       return arena_format(arena,
                           "not enough in-sync replicas for topic \"%.*s\": %" PRId64
-                          " in sync, %" PRId64 " required",
+                          " in sync, %" PRId64 " required. " APPEND_REPLICAS_HINT,
                           SLICE_PRINT(item->topic), result->current, result->expected);
     case APPEND_STALE_EPOCH:
     case APPEND_FENCED:

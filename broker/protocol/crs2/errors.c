@@ -245,7 +245,8 @@ static const struct {
   const char *error;
 } appends[] = {
     {APPEND_NO_PARTITION, 0, "partition_not_found|partition"},
-    {APPEND_TOO_FEW_REPLICAS, 0, "insufficient_in_sync_replicas|current|required={expected}"},
+    {APPEND_TOO_FEW_REPLICAS, 0,
+     "insufficient_in_sync_replicas|current|required={expected}|reason=" APPEND_REPLICAS_HINT},
     {APPEND_STORAGE_LIMIT, 0,
      "|reason=storage limit exceeded: {current} bytes are in use, and max_storage_bytes is "
      "{expected}"},

@@ -30,11 +30,6 @@ enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct contr
     case DB_ERROR_LIMIT_EXCEEDED:
     case DB_ERROR_TOPIC_IN_USE:
       return KAFKA_POLICY_VIOLATION;
-    case DB_ERROR_INVALID_MIN_IN_SYNC_REPLICAS:
-      *reason =
-          "min.insync.replicas must not exceed the replication factor while "
-          "pgcursus.min.insync.strict is set";
-      return KAFKA_INVALID_CONFIG;
     case DB_ERROR_INVALID_TOPIC_POLICY:
       return KAFKA_INVALID_CONFIG;
     default:

@@ -336,6 +336,8 @@ int cmd_import(struct cli *cli, int argc, char **argv) {
       {0, "packed", NULL, OPTION_FLAG, &to->packed, 0, 0,
        "Create topics with pgcursus.storage.format=packed, except compacted and dead-letter "
        "topics."},
+      {0, "min-in-sync-replicas", "N", OPTION_INTEGER, &to->min_in_sync_replicas, 1, INT32_MAX,
+       "Lower a topic's min.insync.replicas to N if it is higher."},
       {0, "dry-run", NULL, OPTION_FLAG, &to->dry_run, 0, 0,
        "Change nothing. Read the source, and show the uncompressed size of what would be copied."},
       {'f', "follow", NULL, OPTION_FLAG, &to->follow, 0, 0,

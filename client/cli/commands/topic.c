@@ -31,7 +31,7 @@ static void list_topic_options(struct topic_fields *fields, struct option_spec *
       {0, "replication-factor", "N", OPTION_TEXT, &fields->replication_factor, 0, 0,
        "Informational only; cannot be changed later."},
       {0, "min-in-sync-replicas", "N", OPTION_TEXT, &fields->min_in_sync_replicas, 0, 0,
-       "Sets min.insync.replicas, strictly: acks=all fails while fewer replicas are in sync. "
+       "Sets min.insync.replicas: acks=all fails while fewer copies exist. "
        "`default` restores the broker's minimum."},
       {0, "idempotent", "BOOL", OPTION_SWITCH, &fields->idempotent, 0, 0,
        "Every publish is checked for duplicates; cannot be changed later."},
@@ -128,6 +128,11 @@ static int add_configs(struct json_object *settings, int count, char **words) {
   return EXIT_DONE;
 }
 
+static void print_warning(struct json_object *response) {
+  const char *warning = json_object_get_string(api_member(response, "warning"));
+  if (warning) (void)cli_error("warning: %s", warning);
+}
+
 /* An existing topic is not an error, and leaves `*is_created` false. */
 static int try_create(struct cli *cli, struct json_object *settings, bool *is_created) {
   struct json_object *response;
@@ -137,6 +142,7 @@ static int try_create(struct cli *cli, struct json_object *settings, bool *is_cr
   if (status == EXIT_DONE && *is_created && http_status >= 400) {
     status = api_report(cli, response, http_status);
   }
+  print_warning(response);
   json_object_put(response);
   return status;
 }
@@ -164,7 +170,10 @@ static int alter_topic(struct cli *cli, const char *topic, struct json_object *s
   if (json_object_object_length(settings) == 1) {
     return cli_error("topic alter: nothing to change (see: pgcursus topic alter --help)");
   }
-  int status = api_request(cli, "PATCH /topics/{topic}", json_object_get(settings), NULL);
+  struct json_object *response;
+  int status = api_request(cli, "PATCH /topics/{topic}", json_object_get(settings), &response);
+  print_warning(response);
+  json_object_put(response);
   return status == EXIT_DONE ? print_saved(cli, topic, false, "updated") : status;
 }
 

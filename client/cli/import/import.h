@@ -19,6 +19,7 @@ struct import_options {
   const char *from, *source_config;
   const char *topics, *exclude_topics, *groups, *exclude_groups;
   const char *registry, *target_registry;
+  int64_t min_in_sync_replicas; /* 0: as at the source */
   bool no_acls, follow, cut_over, force, dry_run, verify, packed;
 };
 

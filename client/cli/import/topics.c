@@ -188,6 +188,21 @@ static int copy_topic(struct import *import, struct import_topic *topic,
   return import_load_positions(import, topic);
 }
 
+/* Applies --min-in-sync-replicas to the configs of all topics, and checks that the database meets
+ * the result. */
+static int check_minimums(struct import *import, struct json_object *configs) {
+  int64_t limit = import->options.min_in_sync_replicas;
+  for (size_t i = 0; i < import->topic_count && limit > 0; i++) {
+    struct json_object *minimum = json_object_object_get(
+        json_object_object_get(configs, import->topics[i].name), "min.insync.replicas");
+    if (json_object_get_int64(json_object_object_get(minimum, "value")) > limit) {
+      json_object_object_add(minimum, "value", json_object_new_string(IMPORT_NUMBER(limit)));
+    }
+  }
+  return import_query(import, NULL, "SELECT pgcursus_internal.check_import_minimums($1)",
+                      IMPORT_VALUES(json_object_to_json_string(configs)));
+}
+
 int import_copy_topics(struct import *import) {
   struct json_object *names = json_object_new_array(), *configs = json_object_new_object();
   for (size_t i = 0; i < import->topic_count; i++) {
@@ -196,6 +211,7 @@ int import_copy_topics(struct import *import) {
   int status = source_describe_configs(&import->source, names, configs);
   bool is_closed = true;
   if (status == EXIT_DONE) status = source_may_have_authorizer(&import->source, &is_closed);
+  if (status == EXIT_DONE) status = check_minimums(import, configs);
   if (status == EXIT_DONE) status = import_begin(import);
   for (size_t i = 0; i < import->topic_count && status == EXIT_DONE; i++) {
     struct import_topic *topic = &import->topics[i];

@@ -284,7 +284,7 @@ def test_options_are_converted_to_configs_and_combine_with_them(cli, new_name):
         assert cli("topic", "create", topic, "flush.ms=1000", *options, *fixed)[0] == 0
     kept = {"flush.ms": "1000", "cleanup.policy": "delete"}
     limits = {"retention.ms": "7200000", "retention.bytes": "5000", "min.insync.replicas": "2"}
-    assert overrides(cli, topic) == kept | limits | {"pgcursus.min.insync.strict": "true"}
+    assert overrides(cli, topic) == kept | limits
     definition = json.loads(cli("topic", "describe", topic, "--json")[1])["definition"]
     assert [definition[name] for name in ("replication_factor", "idempotent", "event_sourcing")] == [2, True, False]
     assert (

@@ -457,3 +457,17 @@ def test_the_topics_of_a_secured_source_admit_only_the_principals_of_their_acls(
     sql(target.dsn, "SELECT pgcursus.drop_acl_entry('topic', 'plain', 'User:role:pgcursus_owner', 'describe')")
     copy()
     wait_until(lambda: readers("plain") == {"root", "billing", "other", "sql"}, what="an opened topic")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("remedy", ["lower", "declare"])
+def test_an_import_stops_before_a_topic_would_reject_writes(start_broker, broker, target, name, run, remedy):
+    sql(broker.dsn, f"""SELECT pgcursus.alter_topic('{name}', settings => '{{"min.insync.replicas": 2}}')""")
+    errors = run(status=1)[1]
+    assert all(words in errors for words in (f'"{name}" (2)', "storage_copies", "--min-in-sync-replicas 1")), errors
+    assert sql(target.dsn, "SELECT topic FROM pgcursus.topics") == []
+    if remedy == "declare":
+        target.stop()
+        start_broker(target.dsn, storage_copies=2)
+    run("--cut-over", *(["--min-in-sync-replicas", "1"] if remedy == "lower" else []))
+    sql(target.dsn, f"SELECT pgcursus.publish('{name}', payload => 'x')")

@@ -566,6 +566,7 @@ def test_a_policy_change_is_obeyed_on_every_broker_at_once(client, second_client
         "insufficient_in_sync_replicas",
         current="1",
         required="3",
+        reason=Text("storage_copies"),
     )
 
 

@@ -134,7 +134,13 @@ def test_malformed_topic_names_are_not_found(client, name):
 def test_min_in_sync_replicas_applies_only_to_acks_all(client, make_topic, acks):
     topic = make_topic(min_in_sync_replicas=2)
     rejected(
-        client, "PUBLISH", request_of(topic, {"acks": acks}), "insufficient_in_sync_replicas", current="1", required="2"
+        client,
+        "PUBLISH",
+        request_of(topic, {"acks": acks}),
+        "insufficient_in_sync_replicas",
+        current="1",
+        required="2",
+        reason=Text("storage_copies"),
     )
     assert client.publish(topic, "x", acks="1")["last_offset"] == 0, "acks=1 ignores the minimum"
 

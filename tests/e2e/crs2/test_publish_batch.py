@@ -107,7 +107,14 @@ def test_an_empty_batch_is_rejected(client, topic):
 
 def test_a_batch_with_too_few_in_sync_replicas_is_rejected(client, make_topic):
     topic = make_topic(min_in_sync_replicas=2)
-    batch_rejected(client, batch_of(topic, b"x", acks="-1"), "insufficient_in_sync_replicas", current="1", required="2")
+    batch_rejected(
+        client,
+        batch_of(topic, b"x", acks="-1"),
+        "insufficient_in_sync_replicas",
+        current="1",
+        required="2",
+        reason=Text("storage_copies"),
+    )
     assert payloads(client, topic) == []
 
 

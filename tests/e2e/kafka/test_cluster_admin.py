@@ -176,7 +176,7 @@ def test_transactions_and_partition_sizes_add_up_over_brokers(admin, new_name):
 def test_a_reassignment_reads_back_and_keeps_the_records(admins, new_name):
     admin, topic = admins[0], new_name()
     factor = f"SELECT replication_factor FROM pgcursus.topics WHERE topic = '{topic}'"
-    admin.create(topic, 2, 3, configs=[("min.insync.replicas", "3")])
+    admin.create(topic, 2, 3)
     admin.produce(topic, 5)
     assert admin.reassign(topic, {0: [3, 1]}) == [0]
     assert [len(ids) for ids in admin.replicas(topic)] == [2, 3] and sql(admin.broker.dsn, factor) == [["3"]]
@@ -279,13 +279,6 @@ def test_the_quorum_the_config_resources_and_the_log_directory(admin, new_name):
     assert (move("/postgresql"), move("/other")) == ([0, UNKNOWN_PARTITION], [57, 57])
 
 
-def test_a_minimum_of_two_is_usable_without_a_standby_and_logged(admin, new_name):
-    topic = new_name()
-    assert admin.create(topic, 1, 3, configs=[("min.insync.replicas", "2")]) == 0
-    assert admin.produce(topic) == 0
-    assert f'{topic}\\" has min.insync.replicas=2, but acks=all requires only 1' in admin.broker.log_text()
-
-
 def test_a_topics_minimum_of_two_does_not_lift_that_of_the_broker(database, start_broker):
     with contextlib.closing(Admin(start_broker(database, min_insync_replicas=2))) as admin:
         for minimum, error in ("1", 0), ("2", NOT_ENOUGH_REPLICAS):
@@ -299,7 +292,7 @@ def test_a_minimum_of_two_still_holds_after_the_standby_is_deconfigured(pair, st
     dsn = pair.primary.create_database()
     with contextlib.closing(Admin(start_broker(dsn))) as admin:
         assert admin.create("t", 1, 3, configs=[("min.insync.replicas", "2")]) == 0
-        assert admin.produce("t") == 0 and "acks=all requires only" not in admin.broker.log_text()
+        assert admin.produce("t") == 0
         sql(dsn, "ALTER SYSTEM SET synchronous_standby_names = ''")
         sql(dsn, "SELECT pg_reload_conf()")
         wait_until(lambda: admin.produce("t") == NOT_ENOUGH_REPLICAS, 10 * harness.SLOWNESS, what="a rejection")

@@ -87,11 +87,7 @@ def test_every_kafka_topic_config_is_classified_and_documented(broker):
     effects = {"enforced": "enforced", "default_only": "default only", "storage_only": "no effect"}
     rows = sql(broker.dsn, "SELECT name, effect FROM pgcursus_internal.topic_config_rules()")
     assert {name: effects[effect] for name, effect in rows} == documented_classes()
-    assert documented_classes().keys() == KAFKA_CONFIGS.keys() | {
-        "pgcursus.declared.queues",
-        "pgcursus.storage.format",
-        "pgcursus.min.insync.strict",
-    }
+    assert documented_classes().keys() == KAFKA_CONFIGS.keys() | {"pgcursus.declared.queues", "pgcursus.storage.format"}
 
 
 def test_each_config_is_either_rejected_or_described_as_set(kafka, new_name):

@@ -107,7 +107,7 @@ def assert_same_rejection(name, value, from_kafka, from_sql):
 
 def config_names(kafka, connection, topic):
     obsolete = {"message.format.version", "message.downconversion.enable", "message.timestamp.difference.max.ms"}
-    own = {"pgcursus.declared.queues", "pgcursus.storage.format", "pgcursus.min.insync.strict"}
+    own = {"pgcursus.declared.queues", "pgcursus.storage.format"}
     names = kafka.configs(topic)[0].keys() | obsolete | own
     assert names == {name for [name] in connection.execute("SELECT name FROM pgcursus_internal.topic_config_rules()")}
     return [*names, "no.such.config"]

@@ -58,8 +58,8 @@ SELECT is((SELECT count(*) FROM raw_records r WHERE r.topic = 't' AND r.partitio
 -- Rejected commits.
 SELECT pg_temp.start() AS id \gset
 SELECT pg_temp.add(:'id', 't', 0, 'a'), pg_temp.add(:'id', 'u', 0, 'a') \g /dev/null
-SELECT throws_ok(format('SELECT pg_temp.end(%L, NULL, 3)', :'id'), '55P03', 'too few replicas are in sync',
-                 'it_waits_for_replicas_and_stays_open');
+SELECT throws_ok(format('SELECT pg_temp.end(%L, NULL, 3)', :'id'), '53000', NULL,
+                 'with_too_few_replicas_it_fails_and_stays_open');
 SELECT count(*) FROM truncate_topic('u', NULL) \g /dev/null
 SELECT is(pg_temp.end(:'id'), 'rejected a topic was truncated or deleted after it was written to', 'topics_must_be_unchanged');
 SELECT is(pg_temp.end(:'id'), 'rejected a topic was truncated or deleted after it was written to', 'the_rejection_is_final');

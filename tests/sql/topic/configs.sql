@@ -62,8 +62,6 @@ SELECT is((SELECT (auth_policy, partition_count, retention_hours)::text FROM top
 SELECT is(pg_temp.error_of(format('SELECT pg_temp.set(%L, %L)', r.topic, r.configs)) ->> 'code', r.code, r.name)
   FROM (VALUES
     ('nope', jsonb '{}', 'topic_not_found', 'an_unknown_topic_is_rejected'),
-    ('t', '{"min.insync.replicas": 3, "pgcursus.min.insync.strict": true}', 'invalid_min_in_sync_replicas',
-     'a_strict_minimum_needs_that_many_replicas'),
     ('e', '{"cleanup.policy": "compact"}', 'invalid_topic_policy', 'event_streams_are_not_compacted'),
     ('t', jsonb_build_object(repeat('k', 250), 'v'), 'invalid_topic_policy', 'a_long_name_is_rejected'),
     ('t', '{"": "v"}', 'invalid_topic_policy', 'an_empty_name_is_rejected'),

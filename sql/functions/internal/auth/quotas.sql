@@ -277,11 +277,11 @@ BEGIN
        SET (max_storage_bytes,
             max_topics, max_partitions, max_groups_per_principal, max_group_members, max_transactional_ids_per_principal,
             max_delayed_records_per_topic, max_subjects_per_principal, max_subject_versions, max_topics_per_principal,
-            max_schedules) =
+            max_schedules, storage_copies) =
            (SELECT n.max_storage_bytes,
                    n.max_topics, n.max_partitions, n.max_groups_per_principal, n.max_group_members,
                    n.max_transactional_ids_per_principal, n.max_delayed_records_per_topic, n.max_subjects_per_principal,
-                   n.max_subject_versions, n.max_topics_per_principal, n.max_schedules
+                   n.max_subject_versions, n.max_topics_per_principal, n.max_schedules, n.storage_copies
               FROM jsonb_populate_record(l, _changed) n);
     PERFORM setval('storage_over_limit', 0)  -- a raised limit applies at once, a lowered one at the next measurement
        FROM broker_limits l

@@ -83,6 +83,13 @@ BEGIN
              'Start the missing standbys, and check that their application_name is in the list. Until then, writes wait.')
           ) AS f (holds, name, severity, message, advice)
          WHERE f.holds;
+        RETURN QUERY
+        SELECT 'too_few_replicas', 'error', format('Writes are rejected: %s.', describe_missing_copies(t.name, m.minimum)),
+               missing_copies_hint()
+          FROM topic_definitions t, topic_defaults d, coalesce(t.min_in_sync_replicas, d.min_in_sync_replicas) AS m (minimum)
+         WHERE m.minimum > (SELECT durable_copies())
+         ORDER BY t.name
+         LIMIT 10;
       WHEN 'slots' THEN RETURN QUERY
         SELECT 'inactive_slot', 'warning',
                format('Replication slot %s is inactive and retains %s of WAL.', s.slot, pg_size_pretty(s.retained_bytes)),

@@ -85,6 +85,37 @@ EXCEPTION WHEN SQLSTATE 'PC001' THEN
 END
 $$;
 
+-- check_import_minimums: rejects an import whose topics would accept no writes with acks=all after the cut-over.
+--
+-- Arguments: _configs  an object of topic names and their configs, as import_topic() takes them.
+-- Errors:    invalid_parameter_value if import_topic() would copy a min.insync.replicas that is not met.
+-- Tables:    topic_definitions, topic_imports (read), and as durable_copies().
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_import_minimums(_configs jsonb)
+RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+#print_strict_params off
+DECLARE
+  _copies CONSTANT int := durable_copies();
+  _topics text;
+BEGIN
+  SELECT string_agg(format('"%s" (%s)', c.key, m.config ->> 'value'), ', ' ORDER BY c.key COLLATE "C") INTO _topics
+    FROM jsonb_each(_configs) c
+   CROSS JOIN LATERAL (SELECT c.value -> 'min.insync.replicas') AS m (config)
+    LEFT JOIN topic_definitions t ON t.name = c.key
+    LEFT JOIN topic_imports i ON i.topic_id = t.topic_id
+   WHERE m.config ->> 'origin' = 'topic' AND (m.config ->> 'value')::int > _copies AND t.is_importing IS NOT FALSE
+     AND m.config -> 'value' IS DISTINCT FROM i.source_configs -> 'min.insync.replicas';
+  IF _topics IS NOT NULL THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('cannot import topics whose min.insync.replicas exceeds the number of copies (%s): %s', _copies, _topics),
+      HINT = format('Add a synchronous standby, or start the brokers with storage_copies if the storage is replicated, '
+                    'or lower the config with --min-in-sync-replicas %s.', _copies);
+  END IF;
+END
+$$;
+
 -- import_positions: the state of each partition of an imported topic.
 --
 -- Returns:   one row per partition, in order; none if the topic is not an import from _source_cluster:

@@ -48,7 +48,7 @@
 --              stale_topic           the log or the revision is not current;
 --              no_partition;
 --              read_only             reason is the message of append_rejection();
---              too_few_replicas      current_value are in sync, expected_value are required;
+--              too_few_replicas      current_value is durable_copies(), and expected_value the minimum;
 --              standby_missing       a synchronous standby is unavailable (acks=all, check_standbys()): retry later;
 --              stale_epoch           current_value is the stored producer epoch;
 --              sequence_gap          current_value was received instead of expected_value;
@@ -99,7 +99,6 @@ DECLARE
   _expected_value   bigint;
   _current_revision bigint;
   _partitions       int;
-  _replicas         int;
   _minimum          int;
   _known_epoch      bigint;
   _known_sequence   bigint;
@@ -133,11 +132,10 @@ BEGIN
     RETURN not_appended('partition_locked');
   END IF;
 
-  SELECT t.revision, t.partition_count, t.replication_factor,
-         minimum_replicas(t.min_in_sync_replicas, t.has_strict_minimum, t.replication_factor, _min_insync),
+  SELECT t.revision, t.partition_count, coalesce(t.min_in_sync_replicas, _min_insync),
          t.stamps_on_append, append_rejection(t), l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset,
          l.log_start_offset, l.first_epoch, l.end_position
-    INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped, _rejection, _base_offset, _peak_timestamp,
+    INTO _current_revision, _partitions, _minimum, _is_stamped, _rejection, _base_offset, _peak_timestamp,
          _last_at, _earliest_offset, _log_start_offset, _first_epoch, _position
     FROM topic_definitions t
     LEFT JOIN partition_tail(_log_id, _partition) l ON true
@@ -150,7 +148,7 @@ BEGIN
   ELSIF _rejection IS NOT NULL THEN
     _status := 'read_only';
   ELSIF _require_isr AND _minimum > 1 THEN
-    _current_value := least(in_sync_replicas(), _replicas)::bigint;
+    _current_value := durable_copies()::bigint;
     IF _current_value < _minimum THEN
       _status := 'too_few_replicas';
       _expected_value := _minimum::bigint;

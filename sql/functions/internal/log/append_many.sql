@@ -89,8 +89,8 @@ BEGIN
            p.*, b.producer_epoch AS newest_epoch, b.last_sequence AS newest_sequence
       FROM unnest(_requests) WITH ORDINALITY r
       LEFT JOIN LATERAL (
-        SELECT t.revision AS topic_revision, t.is_packed AS accepts_packed, t.replication_factor, t.min_in_sync_replicas,
-               t.has_strict_minimum, l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch,
+        SELECT t.revision AS topic_revision, t.is_packed AS accepts_packed, t.min_in_sync_replicas,
+               l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch,
                l.log_start_offset, l.end_position
           FROM topic_definitions t, partition_tail(r.log_id, r.partition) l
          WHERE _are_first[r.ordinality::int] AND t.log_id = r.log_id AND append_rejection(t) IS NULL
@@ -112,9 +112,8 @@ BEGIN
     _is_plain := _is_plain AND _row.is_plain AND _row.revision = _target.topic_revision
                  AND (_target.accepts_packed OR NOT _row.is_packed);
     IF _is_plain AND _row.require_isr AND coalesce(_target.min_in_sync_replicas, _row.min_insync) > 1 THEN
-      _in_sync := coalesce(_in_sync, in_sync_replicas());
-      _is_plain := least(_in_sync, _target.replication_factor) >= minimum_replicas(
-        _target.min_in_sync_replicas, _target.has_strict_minimum, _target.replication_factor, _row.min_insync);
+      _in_sync := coalesce(_in_sync, durable_copies());
+      _is_plain := _in_sync >= coalesce(_target.min_in_sync_replicas, _row.min_insync);
     END IF;
     IF _is_plain AND _row.idempotent THEN
       _producer := array_position(_producers, _row.producer_id);

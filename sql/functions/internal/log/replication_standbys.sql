@@ -10,16 +10,16 @@
 --   required_standbys(), and sets pgcursus.standby_is_missing. begin_durable_change() then fails, and the broker
 --   retries. begin_durable_appends() lets the transaction continue, so that append() can return a status for each row.
 --
---   minimum_replicas() and required_replicas() compute the number of copies that a topic requires. See
---   docs/operations/failover.md#durability.
+--   A topic's min.insync.replicas is compared with durable_copies(), by append() for the writes of brokers and by
+--   admit_record() for those of SQL clients. See docs/operations/failover.md#durability.
 --
 -- Invariants
 --   * The standbys are checked once per transaction. With a check per row, a producer's second batch could be appended
 --     after its first was rejected.
 --   * While standbys are configured and none is missing, both begin functions call force_synchronous_commit(). A retry
 --     that writes nothing therefore still waits for the standbys.
---   * Once check_standbys() has seen a synchronous standby, has_synchronous_standbys() stays true. Clearing
---     synchronous_standby_names does not lower a topic's minimum.
+--   * Nothing lowers a topic's minimum: neither its replication factor, nor an empty synchronous_standby_names. It does not
+--     apply to records that were accepted earlier, such as those of the outbox.
 
 -- begin_durable_appends: the first call of a broker's transaction that appends with acks=all.
 --
@@ -84,7 +84,7 @@ $$;
 -- Returns:   nothing. Sets pgcursus.standby_is_missing to 'on' for the transaction if fewer standbys are streaming than
 --            synchronous_standby_names requires. Does nothing if the owner lacks pg_read_all_stats.
 -- Errors:    none.
--- Tables:    synchronous_standby_seen (read, written).
+-- Tables:    none.
 --
 -- It runs once per append batch. With a check per row, a producer's second record could be appended after its first was
 -- rejected.
@@ -103,13 +103,11 @@ BEGIN
   END IF;
   IF in_sync_replicas() - 1 < required_standbys(_names) THEN
     PERFORM set_config('pgcursus.standby_is_missing', 'on', true);
-  ELSIF pg_sequence_last_value('synchronous_standby_seen') IS DISTINCT FROM 1 THEN
-    PERFORM setval('synchronous_standby_seen', 1);
   END IF;
 END
 $$;
 
--- in_sync_replicas: the number of servers that have every write acknowledged with acks=all.
+-- in_sync_replicas: the number of servers that can acknowledge a write with acks=all.
 --
 -- Arguments: none.
 -- Returns:   1 for the primary, plus the streaming synchronous standbys, which are visible only with pg_read_all_stats.
@@ -137,43 +135,42 @@ AS $$
   SELECT coalesce(substring(_names COLLATE "C" FROM E'^\\s*(?:(?:[Ff][Ii][Rr][Ss][Tt]|[Aa][Nn][Yy])\\s+)?(\\d+)\\s*\\(')::int, 1)
 $$;
 
--- minimum_replicas: the in-sync replicas that acks=all requires on a topic.
--- Arguments: _minimum, _is_strict, _replication_factor  the topic's settings; _broker_minimum  as in required_replicas().
--- It is as volatile as required_replicas(), so that it can be inlined.
-CREATE OR REPLACE FUNCTION pgcursus_internal.minimum_replicas(
-  _minimum int, _is_strict boolean, _replication_factor int, _broker_minimum int)
+-- durable_copies: the number of copies that a write has when it is acknowledged with acks=all.
+--
+-- Returns:   storage_copies for the primary, plus one for each standby for which a commit waits. With 'ANY 1 (a, b)' that is one
+--            standby, although two are in sync.
+-- Tables:    broker_limits (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.durable_copies()
 RETURNS int
-LANGUAGE sql VOLATILE
+LANGUAGE plpgsql STABLE
 AS $$
-  SELECT CASE WHEN _minimum > 1 AND NOT _is_strict
-              THEN pgcursus_internal.required_replicas(_minimum, _replication_factor, _broker_minimum)
-              ELSE coalesce(_minimum, _broker_minimum) END
+BEGIN
+  RETURN (SELECT l.storage_copies FROM broker_limits l)
+         + least(in_sync_replicas() - 1, required_standbys(current_setting('synchronous_standby_names')));
+END
 $$;
 
--- required_replicas: the in-sync replicas that acks=all requires on a topic, unless it sets pgcursus.min.insync.strict.
+-- describe_missing_copies: the message for a topic whose minimum is not met.
 --
--- Arguments: _minimum, _replication_factor  the topic's own min.insync.replicas and replication factor;
---            _broker_minimum  the broker's min_insync_replicas.
--- Returns:   the minimum, but at most the number of replicas that exist, as in Kafka 4 (KIP-966). A database without
---            synchronous standbys has one; warn_of_unmet_minimum() warns about that. An operator who has raised
---            _broker_minimum expects a standby, so that much is required even then.
-CREATE OR REPLACE FUNCTION pgcursus_internal.required_replicas(_minimum int, _replication_factor int, _broker_minimum int)
-RETURNS int
-LANGUAGE sql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+-- Arguments: _topic  its name; _minimum  its min.insync.replicas.
+-- Returns:   NULL if durable_copies() meets the minimum.
+-- Tables:    as durable_copies().
+CREATE OR REPLACE FUNCTION pgcursus_internal.describe_missing_copies(_topic text, _minimum int)
+RETURNS text
+LANGUAGE plpgsql STABLE
 AS $$
-  SELECT CASE WHEN has_synchronous_standbys() THEN least(_minimum, _replication_factor) ELSE greatest(1, least(_minimum, _replication_factor, _broker_minimum)) END
+DECLARE
+  _copies CONSTANT int := durable_copies();
+BEGIN
+  RETURN CASE WHEN _copies < _minimum
+              THEN format('not enough in-sync replicas for topic "%s": %s in sync, %s required', _topic, _copies, _minimum) END;
+END
 $$;
 
--- has_synchronous_standbys: whether this database is meant to have synchronous standbys.
---
--- Returns:   true if synchronous_standby_names is set, or if check_standbys() has ever seen such a standby. Failover
---            managers clear the setting when the last standby fails, which must not lift min.insync.replicas.
-CREATE OR REPLACE FUNCTION pgcursus_internal.has_synchronous_standbys()
-RETURNS boolean
-LANGUAGE sql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+-- missing_copies_hint: the remedies for a minimum that is not met. APPEND_REPLICAS_HINT is the broker's copy.
+CREATE OR REPLACE FUNCTION pgcursus_internal.missing_copies_hint()
+RETURNS text
+LANGUAGE sql IMMUTABLE
 AS $$
-  SELECT current_setting('synchronous_standby_names') <> ''
-         OR coalesce(pg_sequence_last_value('synchronous_standby_seen'), 0) = 1
+  SELECT 'Add a synchronous standby, or set storage_copies if the storage is replicated, or lower min.insync.replicas.'
 $$;

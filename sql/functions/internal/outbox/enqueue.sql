@@ -43,19 +43,22 @@ DECLARE
   _timestamp   bigint;
   _bytes       int;
   _max_bytes   int;
+  _min_in_sync int;
   _id          bigint;
   _limit       bigint;
 BEGIN
   LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
   IF _ticket IS NULL THEN
-    SELECT t.log_id, t.partitioner, t.partition_count, t.max_batch_bytes INTO _log_id, _partitioner, _partitions, _max_bytes
+    SELECT t.log_id, t.partitioner, t.partition_count, t.max_batch_bytes, t.min_in_sync_replicas
+      INTO _log_id, _partitioner, _partitions, _max_bytes, _min_in_sync
       FROM topic_definitions t, open_to_all(t.name, t.auth_policy, false)
      WHERE t.name = _topic AND is_publishable(t);
     IF NOT FOUND OR _partition < 0 OR _partition >= _partitions THEN
       RETURN NULL;
     END IF;
   ELSE
-    SELECT t.log_id, t.partitioner, t.partition_count, t.max_batch_bytes INTO _log_id, _partitioner, _partitions, _max_bytes
+    SELECT t.log_id, t.partitioner, t.partition_count, t.max_batch_bytes, t.min_in_sync_replicas
+      INTO _log_id, _partitioner, _partitions, _max_bytes, _min_in_sync
       FROM publishable_topic(verified_caller(_ticket), _topic, _partition) t;
   END IF;
   IF current_setting('transaction_isolation') <> 'read committed' THEN
@@ -71,7 +74,7 @@ BEGIN
   IF _created_at IS NOT NULL THEN
     _timestamp := floor(extract(epoch FROM _created_at) * 1000)::bigint;
   END IF;
-  _bytes := admit_record(_topic, _max_bytes, record_size(_key, _payload, _block, _event_type, _metadata), _count,
+  _bytes := admit_record(_topic, _max_bytes, _min_in_sync, record_size(_key, _payload, _block, _event_type, _metadata), _count,
                          octet_length(_idempotency_key), _is_keyless_tombstone => coalesce(_key, _payload) IS NULL);
   _partition := choose_partition(_partitioner, _partitions, _partition, _key);
   IF is_delayed(_deliver_at) THEN
@@ -177,8 +180,8 @@ BEGIN
               coalesce(key, payload) IS NULL AS is_keyless_tombstone
   )
   SELECT array_agg(s.id ORDER BY s.id) AS ids,
-         admit_record(_found.name, _found.max_batch_bytes, max(s.byte_count), max(s.header_count), max(s.key_bytes),
-                      bool_or(s.is_keyless_tombstone))
+         admit_record(_found.name, _found.max_batch_bytes, _found.min_in_sync_replicas, max(s.byte_count), max(s.header_count),
+                      max(s.key_bytes), bool_or(s.is_keyless_tombstone))
     INTO _staged
     FROM staged s;
   RETURN _staged.ids;

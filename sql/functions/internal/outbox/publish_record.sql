@@ -108,25 +108,28 @@ $$;
 
 -- admit_record: applies the rules for records to one from SQL (docs/operations/limits.md#rules-for-records).
 --
--- Arguments: _topic, _max_batch_bytes  the topic's name and its own limit, which may be NULL;
+-- Arguments: _topic; _max_batch_bytes, _min_in_sync  the topic's own configs, which may be NULL;
 --            _bytes  the record_size(); _header_count, _idempotency_key_bytes  NULL if there are none;
 --            _is_keyless_tombstone  the key and the payload are NULL. For several records, pass the maximum of each.
 -- Returns:   _bytes.
--- Errors:    invalid_parameter_value.
--- Tables:    topic_defaults, topic_definitions (read).
+-- Errors:    invalid_parameter_value; insufficient_resources if the commit waits for standbys, like acks=all, and would have
+--            fewer copies than min.insync.replicas.
+-- Tables:    topic_defaults, topic_definitions (read), and as describe_missing_copies().
 --
 -- record_rules_check() in the broker is the counterpart. A record must fit in one 64 MiB frame with its other fields.
 CREATE OR REPLACE FUNCTION pgcursus_internal.admit_record(
-  _topic text, _max_batch_bytes int, _bytes int, _header_count int, _idempotency_key_bytes int DEFAULT NULL,
+  _topic text, _max_batch_bytes int, _min_in_sync int, _bytes int, _header_count int, _idempotency_key_bytes int DEFAULT NULL,
   _is_keyless_tombstone boolean DEFAULT false)
 RETURNS int
 LANGUAGE plpgsql STABLE
 AS $$
 #print_strict_params off
+DECLARE
+  _shortage text;
 BEGIN
-  IF _max_batch_bytes IS NULL THEN
-    SELECT nullif(d.max_batch_bytes, -1) INTO _max_batch_bytes FROM topic_defaults d;
-  END IF;
+  SELECT coalesce(_max_batch_bytes, nullif(d.max_batch_bytes, -1)), coalesce(_min_in_sync, d.min_in_sync_replicas)
+    INTO _max_batch_bytes, _min_in_sync
+    FROM topic_defaults d;
   IF _bytes > 66060288 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('record size %s exceeds the maximum of 66060288 bytes', _bytes);
@@ -143,6 +146,12 @@ BEGIN
     IF EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic AND t.cleanup_policy LIKE '%compact') THEN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
         MESSAGE = format('compacted topic "%s" cannot accept a tombstone without a key', _topic);
+    END IF;
+  END IF;
+  IF _min_in_sync > 1 THEN
+    _shortage := describe_missing_copies(_topic, _min_in_sync);
+    IF _shortage IS NOT NULL AND current_setting('synchronous_commit') NOT IN ('off', 'local') THEN
+      RAISE EXCEPTION USING ERRCODE = 'insufficient_resources', MESSAGE = _shortage, HINT = missing_copies_hint();
     END IF;
   END IF;
   RETURN _bytes;

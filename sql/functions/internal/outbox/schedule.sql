@@ -190,7 +190,7 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('record size %s of schedule "%s" exceeds the maximum of %s bytes', _bytes, _schedule.name, _max_bytes);
   END IF;
-  PERFORM admit_record(_topic.name, _topic.max_batch_bytes, _bytes, int_at(_block, 1),
+  PERFORM admit_record(_topic.name, _topic.max_batch_bytes, _topic.min_in_sync_replicas, _bytes, int_at(_block, 1),
                        _is_keyless_tombstone => coalesce(_schedule.key, _schedule.payload) IS NULL);
 END
 $$;
@@ -268,6 +268,7 @@ BEGIN
   END IF;
 
   _topic := schedule_topic(_schedule);
+  _topic.min_in_sync_replicas := 1;  -- like a delayed record, the run has been accepted earlier
   SELECT count(*), coalesce(max(r), _schedule.next_run_at) INTO _missed, _run_at
     FROM cron_runs(_cron, _schedule.time_zone, _schedule.next_run_at, _until) r;
   _next_at := next_cron_run(_cron, _schedule.time_zone, _until);

@@ -36,8 +36,9 @@
 --            _keeps_unknown  store configs that topic_config_rules() does not have;
 --            _validate_only  check the request but change nothing.
 -- Returns:   as topic_definition().
--- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_rejected {topic, reason}; as
---            parse_topic_settings(), check_topic_definition(), check_topic_limits() and store_topic().
+-- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_rejected {topic, reason},
+--            invalid_min_in_sync_replicas {value, replication_factor}; as parse_topic_settings(), check_topic_definition(),
+--            check_topic_limits() and store_topic().
 -- Tables:    topic_defaults (read), topic_definitions (locked), and as store_topic().
 --
 -- A request that changes anything increments the revision. An advisory lock serializes those that can add partitions.
@@ -105,6 +106,11 @@ BEGIN
   END IF;
   IF _mode = 'ensure' AND NOT _is_new AND _wanted IS DISTINCT FROM _current THEN
     PERFORM raise_error('topic_exists', jsonb_build_object('topic', _topic));
+  END IF;
+  -- Under its name in Kafka, the config may exceed the replication factor.
+  IF _settings ? 'min_in_sync_replicas' AND (_wanted.configs ->> 'min.insync.replicas')::int > _wanted.replication_factor THEN
+    PERFORM raise_error('invalid_min_in_sync_replicas', jsonb_build_object(
+      'value', (_wanted.configs ->> 'min.insync.replicas')::int, 'replication_factor', _wanted.replication_factor));
   END IF;
   PERFORM check_topic_definition(_current, _wanted);
   IF _wanted.partition_count IS DISTINCT FROM _current.partition_count THEN
@@ -323,9 +329,6 @@ BEGIN
            t.replication_factor)
    WHERE t.topic_id = _current.topic_id
   RETURNING t.* INTO _changed;
-  IF _changed.replication_factor < _current.replication_factor THEN
-    PERFORM warn_of_unmet_minimum(_changed);
-  END IF;
   PERFORM audit('assign_replicas', 'topic', _topic, jsonb_build_object(
     'partitions', (SELECT count(*) FROM jsonb_object_keys(_assignments)), 'replication_factor', _changed.replication_factor));
   PERFORM notify_brokers('control', 'topic ' || _topic);
@@ -345,12 +348,28 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 BEGIN
   UPDATE topic_defaults d
-     SET (partitions, replication_factor, cleanup_policy, max_batch_bytes) =
-         (n.partitions, n.replication_factor, n.cleanup_policy, n.max_batch_bytes)
+     SET (partitions, replication_factor, cleanup_policy, max_batch_bytes, min_in_sync_replicas) =
+         (n.partitions, n.replication_factor, n.cleanup_policy, n.max_batch_bytes, n.min_in_sync_replicas)
     FROM jsonb_populate_record(NULL::topic_defaults, _defaults) n
-   WHERE (d.partitions, d.replication_factor, d.cleanup_policy, d.max_batch_bytes) IS DISTINCT FROM
-         (n.partitions, n.replication_factor, n.cleanup_policy, n.max_batch_bytes);
+   WHERE (d.partitions, d.replication_factor, d.cleanup_policy, d.max_batch_bytes, d.min_in_sync_replicas) IS DISTINCT FROM
+         (n.partitions, n.replication_factor, n.cleanup_policy, n.max_batch_bytes, n.min_in_sync_replicas);
 END
+$$;
+
+-- topic_warning: the warning for a client that has set a min.insync.replicas that is not met. As in Kafka, the config is accepted.
+--
+-- Returns:   NULL if the topic accepts writes with acks=all.
+-- Tables:    topic_definitions (read), and as describe_missing_copies().
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_warning(_topic text)
+RETURNS text
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+  SELECT 'writes will be rejected: ' || describe_missing_copies(t.name, t.min_in_sync_replicas) || '. ' || missing_copies_hint()
+    FROM topic_definitions t
+   WHERE t.name = _topic
 $$;
 
 -- store_topic (private): stores a valid definition of a topic that differs from the current one, and notifies the brokers.
@@ -395,8 +414,8 @@ BEGIN
     END IF;
   END IF;
 
-  IF _stored.min_in_sync_replicas IS DISTINCT FROM _current.min_in_sync_replicas THEN
-    PERFORM warn_of_unmet_minimum(_stored);
+  IF _stored.min_in_sync_replicas IS DISTINCT FROM _current.min_in_sync_replicas AND topic_warning(_stored.name) IS NOT NULL THEN
+    RAISE WARNING USING ERRCODE = '01PC1', MESSAGE = topic_warning(_stored.name);  -- brokers write this code to their log
   END IF;
   PERFORM audit(CASE WHEN _current.topic_id IS NULL THEN 'create_topic'
                      WHEN _fields ? 'partition_count' THEN 'add_partitions'
@@ -406,27 +425,6 @@ BEGIN
   PERFORM notify_brokers('control', 'topic ' || _stored.name);
   PERFORM notify_brokers('control', 'topic ' || t.name)  -- their definitions include source_policy()
      FROM unnest('{.dlq,.DLQ}'::text[]) AS s (suffix), dead_letter_topic_of(_stored.name, s.suffix) t;
-END
-$$;
-
--- warn_of_unmet_minimum (private): raises a warning if acks=all requires fewer copies than a topic's min.insync.replicas.
---
--- The warning has SQLSTATE 01PC1, which brokers write to their log.
-CREATE OR REPLACE FUNCTION pgcursus_internal.warn_of_unmet_minimum(_topic pgcursus_internal.topic_definitions)
-RETURNS void
-LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-AS $$
-DECLARE
-  _required CONSTANT int := required_replicas(_topic.min_in_sync_replicas, _topic.replication_factor, 1);
-BEGIN
-  IF NOT _topic.has_strict_minimum AND _required < _topic.min_in_sync_replicas THEN
-    RAISE WARNING 'topic "%" has min.insync.replicas=%, but acks=all requires only %: %', _topic.name,
-      _topic.min_in_sync_replicas, _required,
-      CASE WHEN has_synchronous_standbys() THEN 'that is its replication factor'
-           ELSE 'PostgreSQL has no synchronous standby' END
-      USING ERRCODE = '01PC1';
-  END IF;
 END
 $$;
 

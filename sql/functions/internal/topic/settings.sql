@@ -64,13 +64,11 @@ BEGIN
     END IF;
     -- As in IncrementalAlterConfigs, an unknown config that was set through another protocol can be removed.
     _value := topic_config_value(_name, _given.value, _keeps_unknown OR (_given.value = 'null' AND NOT _is_new));
-    -- These three have the meaning of CRS2, whose minimum must be met even if fewer replicas exist.
+    -- These two have the meaning of CRS2.
     IF _given.alias IN ('retention_hours', 'retention_bytes') AND _value = '0' THEN
       _value := NULL;
     ELSIF _given.alias = 'retention_hours' AND _value <> '-1' THEN
       _value := (_value::numeric * 3600000)::text;
-    ELSIF _given.alias = 'min_in_sync_replicas' THEN
-      configs := configs || jsonb_build_object('pgcursus.min.insync.strict', CASE WHEN _value::int > 1 THEN 'true' END);
     END IF;
     configs := configs || jsonb_build_object(_name, _value);
   END LOOP;
@@ -126,8 +124,7 @@ AS $$
     ('remote.log.copy.disable', 'boolean', 'false', NULL, NULL, NULL, NULL),
     ('remote.log.delete.on.disable', 'boolean', 'false', NULL, NULL, NULL, NULL),
     ('pgcursus.declared.queues', 'list', NULL, NULL, NULL, NULL, NULL),
-    ('pgcursus.storage.format', 'string', NULL, NULL, NULL, 'arrays,packed', NULL),
-    ('pgcursus.min.insync.strict', 'boolean', NULL, NULL, NULL, NULL, NULL)
+    ('pgcursus.storage.format', 'string', NULL, NULL, NULL, 'arrays,packed', NULL)
   ) c
   UNION ALL
   SELECT 'default_only', * FROM (VALUES

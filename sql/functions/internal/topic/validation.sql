@@ -21,8 +21,7 @@
 -- check_topic_definition: checks that the settings of a topic fit each other, and what exists.
 --
 -- Arguments: _current  the existing definition, or NULL; _wanted  the new one, without its generated columns.
--- Errors:    PC001, in this order: invalid_min_in_sync_replicas {value, replication_factor}, topic_rejected {topic, reason},
---            and as reject_topic_setting().
+-- Errors:    PC001 topic_rejected {topic, reason}, and as reject_topic_setting().
 -- Tables:    group_definitions, group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_topic_definition(
   _current pgcursus_internal.topic_definitions, _wanted pgcursus_internal.topic_definitions)
@@ -35,13 +34,6 @@ DECLARE
   _format  CONSTANT text := 'pgcursus.storage.format';
   _reason  text;
 BEGIN
-  -- Kafka accepts a minimum above the replication factor; see required_replicas().
-  IF (_configs ->> 'pgcursus.min.insync.strict')::boolean
-     AND (_configs ->> 'min.insync.replicas')::int > _wanted.replication_factor THEN
-    PERFORM raise_error('invalid_min_in_sync_replicas', jsonb_build_object(
-      'value', (_configs ->> 'min.insync.replicas')::int, 'replication_factor', _wanted.replication_factor));
-  END IF;
-
   _reason := CASE
     -- Deletion leaves no such group, but a restored or repaired database may have one.
     WHEN _is_new THEN

@@ -286,7 +286,8 @@ $$;
 -- Arguments: _transaction_id  a transaction whose partitions exist and are locked by the caller;
 --            _min_insync  as in append().
 -- Returns:   one row per appended batch, in partition and offset order.
--- Errors:    lock_not_available if not enough replicas are in sync: retry.
+-- Errors:    lock_not_available while a synchronous standby is missing: retry; insufficient_resources if a topic's
+--            min.insync.replicas is not met.
 -- Tables:    srwv_transaction_writes, and as append() (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.append_srwv_transaction_writes(_transaction_id text, _min_insync int)
 RETURNS TABLE (log_id bigint, partition int, end_offset bigint, record_count int)
@@ -312,8 +313,11 @@ BEGIN
     _result := append(
       _batch.log_id, NULL, _batch.partition, _batch.record_count, NULL,
       _require_isr => true, _min_insync => _min_insync, _payloads => _batch.payloads, _keys => _batch.keys);
-    IF _result.status IN ('too_few_replicas', 'standby_missing') THEN
-      RAISE EXCEPTION USING ERRCODE = 'lock_not_available', MESSAGE = 'too few replicas are in sync';
+    IF _result.status = 'standby_missing' THEN
+      RAISE EXCEPTION USING ERRCODE = 'lock_not_available', MESSAGE = 'a synchronous standby is missing';
+    ELSIF _result.status = 'too_few_replicas' THEN
+      RAISE EXCEPTION USING ERRCODE = 'insufficient_resources',  -- the client does not receive a hint
+        MESSAGE = concat_ws('. ', describe_missing_copies(topic_of_log(_batch.log_id), _result.expected_value::int), missing_copies_hint());
     ELSIF _result.status <> 'appended' THEN
       PERFORM fail_append(_batch.log_id, _batch.partition, describe_rejection(_result));
     END IF;
