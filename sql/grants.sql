@@ -253,7 +253,8 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.show_queues, pgcursus_internal.show_queue, pgcursus_internal.show_jobs, pgcursus_internal.find_dead_letter_topic,
   pgcursus_internal.show_dead_letters, pgcursus_internal.change_dead_letters, pgcursus_internal.show_job,
-  pgcursus_internal.change_jobs, pgcursus_internal.pause_queue, pgcursus_internal.scheduled_topics, pgcursus_internal.show_schedules
+  pgcursus_internal.change_jobs, pgcursus_internal.pause_queue, pgcursus_internal.scheduled_topics, pgcursus_internal.show_schedules,
+  pgcursus_internal.check_names_exist
 '),
 
 -- `pgcursus doctor`, and the warnings in the log.
@@ -332,8 +333,12 @@ WITH administrative (names) AS (VALUES ('
 -- Called by the public views.
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.registered_brokers, pgcursus_internal.other_headers, pgcursus_internal.is_authorized,
-  pgcursus_internal.unpack_records, pgcursus_internal.fail_unsupported_codec, pgcursus_internal.earliest_due_time
+  pgcursus_internal.unpack_records, pgcursus_internal.fail_unsupported_codec, pgcursus_internal.earliest_due_time,
+  pgcursus_internal.fail_offloaded_record
 '),
+-- The view's rule rejects an INSERT with the advice to call publish(). Without these, the error would be "permission denied".
+('pgcursus_writer', 'INSERT', 'TABLE', 'pgcursus.records, pgcursus.raw_records'),
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.reject_record_change'),
 
 -- consume() and take() also require the privilege to call read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '

@@ -1,6 +1,7 @@
 -- raw_records: the log as it is stored, with transaction markers and the records of aborted and open transactions.
 --
--- Use it to inspect transactions, and the view records for an application's data. The notes on that view apply here too.
+-- Use it to inspect transactions, or to read only the part of a tiered topic that is in PostgreSQL; add WHERE is_committed for that.
+-- The other notes on the view records apply here too.
 --
 -- Columns:
 --   topic              topic name

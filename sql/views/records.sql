@@ -1,9 +1,11 @@
--- records: the committed records of all topics in PostgreSQL.
+-- records: the committed records of all topics.
 --
 -- It omits transaction markers and the records of aborted and open transactions, which raw_records shows. Unlike read(),
 -- it does not stop at the first open transaction.
 --
--- The history of a tiered topic, below partitions.local_start_offset, is in the files that remote_files lists instead.
+-- The history of a tiered topic, below partitions.local_start_offset, raises an error, unless a condition on topic,
+-- partition or offset excludes it. records() can also exclude it by time, and raw_records has only what PostgreSQL stores.
+--
 -- Use it to scan topics. A condition on offset still unpacks every batch; the function records() returns the same rows
 -- and seeks by index. The first 17 columns match the type log_record. Topics that the role may not read are omitted,
 -- behind a security barrier. A packed batch that is compressed with gzip, snappy or zstd raises an error,
@@ -35,7 +37,23 @@ CREATE OR REPLACE VIEW pgcursus.records AS
 SELECT r.topic, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at, r.producer_id, r.producer_epoch,
        r.sequence, r.transaction_state, r.is_control, r.event_type, r.schema_version, r.aggregate_version, r.metadata,
        r.headers, r.payload_text, r.payload_json, r.batch_offset, r.key_text
-  FROM pgcursus.raw_records r  -- in record_rows_raw.sql, because views are created in the order of their file names
+  FROM (
+    -- A view cannot inspect the query's conditions. This branch has a row for each offloaded offset, and fails at the first one
+    -- that they admit. The other columns are unknown, so they derive from the result of a set-returning function: PostgreSQL
+    -- applies the conditions on such a column only after the call, and does not omit the call if the query uses none of them.
+    SELECT h.topic, h.partition, h."offset", (h.record).key, (h.record).payload, (h.record)."timestamp", (h.record).appended_at,
+           (h.record).producer_id, (h.record).producer_epoch, (h.record).sequence, (h.record).transaction_state,
+           (h.record).is_control, (h.record).event_type, (h.record).schema_version, (h.record).aggregate_version,
+           (h.record).metadata, (h.record).headers, (h.record).metadata AS payload_text, (h.record).headers AS payload_json,
+           (h.record)."offset" AS batch_offset, (h.record).metadata AS key_text, true AS is_committed
+      FROM (SELECT o.topic, o.partition, n."offset",
+                   pgcursus_internal.fail_offloaded_record(o.topic, o.partition, n."offset", o.end_offset) AS record
+              FROM pgcursus_internal.offloaded_ranges o
+             -- In FROM, the function would store all its rows first.
+             CROSS JOIN LATERAL (SELECT generate_series(o.start_offset, o.end_offset - 1) AS "offset") n) h
+     UNION ALL
+    TABLE pgcursus.raw_records  -- in record_rows_raw.sql, because views are created in the order of their file names
+  ) r
  WHERE r.is_committed;
 
 CREATE OR REPLACE RULE reject_insert AS ON INSERT TO pgcursus.records

@@ -121,8 +121,8 @@ def take_audit(cluster):
         letters = session.execute('SELECT payload FROM pgcursus.dead_letters WHERE "group" = %s', [rules.PLAIN_QUEUE])
         dead_letters = {value_of(payload) for [payload] in letters}
         readable = session.execute(
-            """SELECT topic, partition, "offset", payload FROM pgcursus.records
-                WHERE topic = ANY (%s)""",
+            """SELECT topic, partition, "offset", payload FROM pgcursus.raw_records
+                WHERE is_committed AND topic = ANY (%s)""",
             [[name for name, topic in TOPICS.items() if not topic.is_packed]],
             binary=True,
         )

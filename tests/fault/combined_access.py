@@ -63,10 +63,13 @@ ATTEMPTS = [
 
 
 def set_entries(execute, resource, wanted):
+    add = "SELECT pgcursus.add_acl_entry(%s, %s, %s, 'all', %s)"
+    drop = """SELECT pgcursus.drop_acl_entry(resource_type, resource_name, principal, operation, permission)
+                FROM pgcursus.list_acl_entries()
+               WHERE (resource_type, resource_name, principal, operation, permission) = (%s, %s, %s, 'all', %s)"""
     for entries in ENTRIES:
-        function = "add_acl_entry" if entries is wanted else "drop_acl_entry"
         for principal, permission in entries:
-            execute(f"SELECT pgcursus.{function}(%s, %s, %s, 'all', %s)", *resource, principal, permission)
+            execute(add if entries is wanted else drop, *resource, principal, permission)
 
 
 def create(cluster, resources):

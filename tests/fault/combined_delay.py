@@ -67,7 +67,8 @@ class SqlDelayer(Sql, Delaying):
 def append_times(session):
     """value -> Unix milliseconds at which it entered the log, rounded up."""
     query = (
-        "SELECT payload, ceil(extract(epoch FROM appended_at) * 1000)::bigint FROM pgcursus.records WHERE topic = %s"
+        "SELECT payload, ceil(extract(epoch FROM appended_at) * 1000)::bigint FROM pgcursus.raw_records"
+        " WHERE is_committed AND topic = %s"
     )
     return {value_of(payload): at for payload, at in session.execute(query, [DELAYED])}
 

@@ -181,11 +181,22 @@ static void describe_group(struct api_call *call) {
   request_query(&call->request, &show_group, call->values, on_group_shown);
 }
 
-static void show_history(struct api_call *call) {
+static CONTROL_STATEMENT(check_group_exists,
+                         .base.sql = "SELECT pgcursus_internal.check_names_exist(NULL, $1)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+                         .is_read_only = true);
+
+static void respond_history(struct request *request, const struct control_result *result) {
+  struct api_call *call = api_call_of(request);
+  if (api_query_failed(call, result)) return;
   history_watch(console_of(call)->history);
   history_append_group(console_of(call)->history, &call->reply.body, api_text(call, "group"),
                        shows_topic, &call->request);
   api_respond(call);
+}
+
+static void show_history(struct api_call *call) {
+  request_query(&call->request, &check_group_exists, call->values, respond_history);
 }
 
 const struct api_route group_routes[] = {

@@ -126,8 +126,25 @@ static void change_quota(struct api_call *call) {
   store_quota(call, false);
 }
 
+static void delete_listed_quota(struct request *request, const struct control_result *result) {
+  struct api_call *call = api_call_of(request);
+  if (api_query_failed(call, result)) return;
+  const struct client_quotas quotas = client_quotas_listed(request, result);
+  struct slice user = read_name(call, "principal"), client_id = read_name(call, "client_id");
+  for (size_t i = 0; i < quotas.count; i++) {
+    if (slice_equals(quotas.items[i].user, user) &&
+        slice_equals(quotas.items[i].client_id, client_id)) {
+      store_quota(call, true);
+      return;
+    }
+  }
+  api_reject(call, MHD_HTTP_NOT_FOUND, "not_found",
+             "No quota has the principal \"%.*s\" and the client ID \"%.*s\".", SLICE_PRINT(user),
+             SLICE_PRINT(client_id));
+}
+
 static void delete_quota(struct api_call *call) {
-  store_quota(call, true);
+  client_quotas_list(&call->request, delete_listed_quota);
 }
 
 /* ------------------------------------------------------------------ routes */

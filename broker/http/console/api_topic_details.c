@@ -68,11 +68,22 @@ static void show_configs(struct api_call *call) {
   config_overrides_list(&call->request, (struct name_list){&topic, 1}, on_overrides);
 }
 
-static void show_history(struct api_call *call) {
-  if (!rest_check_topic_name(call)) return;
+static CONTROL_STATEMENT(check_topic_exists,
+                         .base.sql = "SELECT pgcursus_internal.check_names_exist($1, NULL)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+                         .is_read_only = true);
+
+static void respond_history(struct request *request, const struct control_result *result) {
+  struct api_call *call = api_call_of(request);
+  if (api_query_failed(call, result)) return;
   history_watch(console_of(call)->history);
   history_append_topic(console_of(call)->history, &call->reply.body, api_text(call, "topic"));
   api_respond(call);
+}
+
+static void show_history(struct api_call *call) {
+  if (!rest_check_topic_name(call)) return;
+  request_query(&call->request, &check_topic_exists, call->values, respond_history);
 }
 
 const struct api_route topic_detail_routes[] = {

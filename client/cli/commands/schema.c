@@ -132,9 +132,26 @@ static const char *type_of_file(const char *path) {
 
 /* Parses the arguments SUBJECT FILE and sends the schema. `*response` is NULL unless that worked.
  */
+#define MAY_BE_NEW_OPTION(flag) \
+  { 0, "may-be-new", NULL, OPTION_FLAG, flag, 0, 0, "Accept a SUBJECT that has no versions yet." }
+
+/* The registry accepts any name, so a misspelled subject would pass every check. A client that may
+ * not describe the subject continues. */
+static int require_subject(struct cli *cli, const char *subject) {
+  struct json_object *response;
+  int http_status;
+  int status = api_try(cli, "GET /subjects/{subject}", API_FIELDS({"subject", subject}), &response,
+                       &http_status);
+  json_object_put(response);
+  if (status != EXIT_DONE || http_status != 404) return status;
+  (void)cli_error("subject \"%s\" does not exist. If that is expected, add --may-be-new", subject);
+  return EXIT_REJECTED;
+}
+
 static int send_schema(struct cli *cli, struct option_usage usage, int argc, char **argv,
-                       const char *route, struct json_object **response) {
+                       bool only_checks, struct json_object **response) {
   const char *type = NULL;
+  bool may_be_new = !only_checks;
   struct option_list references = {0};
   const struct option_spec options[] = {
       {0, "type", "TYPE", OPTION_TEXT, &type, 0, 0,
@@ -142,10 +159,11 @@ static int send_schema(struct cli *cli, struct option_usage usage, int argc, cha
        ".json "
        "file, otherwise avro."},
       {0, "reference", "NAME=SUBJECT:VERSION", OPTION_LIST, &references, 0, 0,
-       "A schema that this one refers to as NAME. May be repeated."}};
+       "A schema that this one refers to as NAME. May be repeated."},
+      MAY_BE_NEW_OPTION(&may_be_new)};
   usage.synopsis = "SUBJECT FILE [options]";
   usage.options = options;
-  usage.option_count = sizeof options / sizeof *options;
+  usage.option_count = sizeof options / sizeof *options - (only_checks ? 0 : 1);
   int words, status;
   *response = NULL;
   if (!cli_parse(cli, usage, argc, argv, 2, 2, &words, &status)) return status;
@@ -153,6 +171,9 @@ static int send_schema(struct cli *cli, struct option_usage usage, int argc, cha
       API_FIELDS({"subject", argv[0]}, {"schemaType", type ? type : type_of_file(argv[1])});
   status = add_references(fields, &references);
   if (status == EXIT_DONE) status = add_text(fields, argv[1]);
+  if (status == EXIT_DONE && !may_be_new) status = require_subject(cli, argv[0]);
+  const char *route =
+      only_checks ? "POST /subjects/{subject}/check" : "POST /subjects/{subject}/versions";
   if (status == EXIT_DONE) return api_request(cli, route, fields, response);
   json_object_put(fields);
   return status;
@@ -170,7 +191,7 @@ int cmd_schema_register(struct cli *cli, int argc, char **argv) {
           "  pgcursus schema register orders-value order.avsc\n"
           "  pgcursus schema register orders-value order.proto --reference money.proto=money:1\n"};
   struct json_object *response;
-  int status = send_schema(cli, usage, argc, argv, "POST /subjects/{subject}/versions", &response);
+  int status = send_schema(cli, usage, argc, argv, false, &response);
   if (response) status = api_print_object(cli, response, API_COLUMNS(columns));
   json_object_put(response);
   return status;
@@ -184,7 +205,7 @@ int cmd_schema_check(struct cli *cli, int argc, char **argv) {
           "as the next version of SUBJECT. If not, prints the reasons and exits with status 1.",
       .examples = "  pgcursus schema check orders-value order.avsc\n"};
   struct json_object *response;
-  int status = send_schema(cli, usage, argc, argv, "POST /subjects/{subject}/check", &response);
+  int status = send_schema(cli, usage, argc, argv, true, &response);
   if (response == NULL) return status;
   struct json_object *messages = api_member(response, "messages");
   bool is_compatible = api_flag(response, "is_compatible");
@@ -222,9 +243,13 @@ int cmd_schema_compatibility(struct cli *cli, int argc, char **argv) {
   static const struct api_column columns[] = {
       {"COMPATIBILITY", "compatibility", TABLE_TEXT},
       {"INHERITED", "is_compatibility_inherited", TABLE_FLAG}};
+  bool may_be_new = false;
+  const struct option_spec options[] = {MAY_BE_NEW_OPTION(&may_be_new)};
   struct option_usage usage = {
       .command = "schema compatibility",
-      .synopsis = "SUBJECT [LEVEL]",
+      .options = options,
+      .option_count = sizeof options / sizeof *options,
+      .synopsis = "SUBJECT [LEVEL] [options]",
       .description =
           "Shows or sets the compatibility level of a subject. LEVEL is backward, forward "
           "or full, each also with _transitive; none; or default, to follow the global level.",
@@ -237,7 +262,7 @@ int cmd_schema_compatibility(struct cli *cli, int argc, char **argv) {
         api_request(cli, "GET /subjects/{subject}", API_FIELDS({"subject", argv[0]}), &response);
   } else if (strcmp(argv[1], "default") == 0) {
     status = inherit_compatibility(cli, argv[0], &response);
-  } else {
+  } else if (may_be_new || (status = require_subject(cli, argv[0])) == EXIT_DONE) {
     status = api_request(cli, "PUT /subjects/{subject}/compatibility",
                          API_FIELDS({"subject", argv[0]}, {"compatibility", argv[1]}), &response);
   }

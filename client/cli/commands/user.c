@@ -304,9 +304,6 @@ static int remove_from_database(struct cli *cli, const char *principal) {
       database_change(database, "SELECT pgcursus.drop_user($1::text)", 1, &principal, NULL, NULL);
   if (PQresultStatus(result) != PGRES_TUPLES_OK) {
     status = database_report(database, result);
-  } else if (strcmp(PQgetvalue(result, 0, 0), "t") != 0) {
-    (void)cli_error("user %s does not exist in the database", principal);
-    status = EXIT_REJECTED;
   }
   PQclear(result);
   PQfinish(database);

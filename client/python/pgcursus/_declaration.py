@@ -36,7 +36,7 @@ CONFIGURE = """SELECT pgcursus.configure_queue(%s, topic => %s, max_attempts => 
                                                ordered => %s)"""
 SCHEDULE = "SELECT pgcursus.schedule(%s, %s, %s, %s, payload => %s::text, event_type => %s)"
 PYTHON_SCHEDULES = "SELECT name FROM pgcursus.schedules WHERE starts_with(name, 'python:') ORDER BY name"
-UNSCHEDULE = "SELECT pgcursus.unschedule(%s)"
+UNSCHEDULE = "SELECT pgcursus.unschedule(name) FROM pgcursus.schedules WHERE name = %s"
 
 
 @dataclasses.dataclass(frozen=True)

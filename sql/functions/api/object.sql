@@ -39,7 +39,7 @@ $$;
 -- Arguments: store, name.
 -- Returns:   the content, or NULL if the object does not exist. Use object_parts() for objects too large for one bytea.
 -- Example:   SELECT pgcursus.text_of(pgcursus.object_get('backups', 'notes.txt'));
--- Errors:    as object_parts().
+-- Errors:    undefined_object for an unknown store; insufficient_privilege if an ACL denies reading.
 -- Tables:    as object_parts().
 CREATE OR REPLACE FUNCTION pgcursus.object_get(store text, name text)
 RETURNS bytea
@@ -53,10 +53,9 @@ $$;
 -- object_parts: returns the content of an object in chunks.
 --
 -- Arguments: store, name.
--- Returns:   one row per chunk of at most 128 KiB, in order, with the position of its first byte; no rows if the object
---            does not exist.
+-- Returns:   one row per chunk of at most 128 KiB, in order, with the position of its first byte.
 -- Example:   SELECT data FROM pgcursus.object_parts('backups', 'monday.tar');
--- Errors:    undefined_object for an unknown store; insufficient_privilege if an ACL denies reading.
+-- Errors:    undefined_object for an unknown store or object; insufficient_privilege if an ACL denies reading.
 -- Tables:    object_stores, object_versions, object_chunks (read).
 --
 -- Fetch through a cursor to bound the client's memory. The result stays consistent if the object is replaced meanwhile.

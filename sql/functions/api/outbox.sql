@@ -116,8 +116,8 @@ $$;
 --            topic   NULL: all topics.
 -- Returns:   nothing. It is not an error if the table has no outbox.
 -- Example:   SELECT pgcursus.drop_outbox('shop.orders');
--- Errors:    insufficient_privilege if the caller does not own the table; serialization_failure if the outbox is
---            changed concurrently.
+-- Errors:    undefined_object for an unknown topic; insufficient_privilege if the caller does not own the table;
+--            serialization_failure if the outbox is changed concurrently.
 -- Tables:    drops triggers on the source table and its partitions.
 --
 -- It runs with the caller's privileges, like DROP TRIGGER.
@@ -142,11 +142,13 @@ BEGIN
                      OR EXISTS (SELECT FROM pg_trigger s WHERE s.tgrelid = drop_outbox.source AND s.tgargs = t.tgargs))))
        AND (drop_outbox.topic IS NULL OR position(convert_to(drop_outbox.topic, 'UTF8') || decode('00', 'hex') IN t.tgargs) = 1)
   LOOP
-    EXECUTE format('DROP TRIGGER %I ON %s', _trigger.tgname, _trigger.source);
+    BEGIN
+      EXECUTE format('DROP TRIGGER %I ON %s', _trigger.tgname, _trigger.source);
+    EXCEPTION WHEN undefined_object THEN
+      RAISE EXCEPTION USING ERRCODE = 'serialization_failure', HINT = 'Retry the transaction.',
+        MESSAGE = format('the outbox of table %s was changed concurrently', drop_outbox.source);
+    END;
   END LOOP;
-EXCEPTION WHEN undefined_object THEN
-  RAISE EXCEPTION USING ERRCODE = 'serialization_failure', HINT = 'Retry the transaction.',
-    MESSAGE = format('the outbox of table %s was changed concurrently', drop_outbox.source);
 END
 $$;
 

@@ -63,8 +63,9 @@ $$;
 -- drop_user: removes a user, with its delegation tokens and console sessions.
 --
 -- Arguments: principal  the user name.
--- Returns:   false if the user does not exist.
+-- Returns:   true.
 -- Example:   SELECT pgcursus.drop_user('billing');
+-- Errors:    undefined_object for an unknown user.
 -- Tables:    users, delegation_tokens, console_sessions (written).
 --
 -- For administrators. Open connections of the user are rejected at their next request.
@@ -143,9 +144,9 @@ $$;
 -- drop_acl_entry: deletes an ACL entry.
 --
 -- Arguments: as add_acl_entry(). All must equal those of the entry; they are not filters.
--- Returns:   false if the entry does not exist.
+-- Returns:   true.
 -- Example:   SELECT pgcursus.drop_acl_entry('topic', 'orders', 'User:role:analyst', 'read');
--- Errors:    topic_in_use if an outbox() table could no longer publish.
+-- Errors:    undefined_object if the entry does not exist; topic_in_use if an outbox() table could no longer publish.
 -- Tables:    as remove_acl_entries().
 CREATE OR REPLACE FUNCTION pgcursus.drop_acl_entry(
   resource_type text, resource_name text, principal text, operation text,

@@ -65,7 +65,8 @@ $$;
 -- Arguments: topic; keys  the aggregates, of any type, as in append_stream().
 -- Returns:   nothing.
 -- Example:   SELECT pgcursus.lock_streams('orders', ARRAY['order-7', 'order-8']);
--- Errors:    undefined_object and insufficient_privilege as in publish().
+-- Errors:    undefined_object and insufficient_privilege as in publish(); object_not_in_prerequisite_state for a topic
+--            without event_sourcing.
 -- Tables:    topic_definitions, stream_versions (read).
 --
 -- Call it before append_stream() in a transaction that appends to several aggregates. Different aggregates share
@@ -88,7 +89,8 @@ $$;
 -- Returns:   one row per event from that version on; no rows for an unknown key. Snapshots are ignored.
 -- Example:   SELECT version, event_type FROM pgcursus.read_stream('orders', 'order-7');
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
---            object_not_in_prerequisite_state if retention or DeleteRecords has removed one of these events.
+--            object_not_in_prerequisite_state for a topic without event_sourcing, or if retention or DeleteRecords has
+--            removed one of these events.
 -- Tables:    topic_definitions, stream_versions, record_batches, partition_states (read).
 CREATE OR REPLACE FUNCTION pgcursus.read_stream(topic text, key anycompatible, from_version bigint DEFAULT 1)
 RETURNS SETOF pgcursus.stream_event

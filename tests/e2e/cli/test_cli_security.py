@@ -180,7 +180,9 @@ def test_quotas_are_those_of_kafka_and_take_effect(secure, root):
 
 
 def test_the_audit_log_names_the_client_and_hides_control_characters(secure, root):
-    root.add_user("auditor", "--permissions", "admin").succeed("quota", "delete", "--principal", "a\x1b[2Jb")
+    root.add_user("auditor", "--permissions", "admin").succeed(
+        "quota", "set", "--principal", "a\x1b[2Jb", "max_topics=1"
+    )
     [event] = root.rows("audit", "--principal", "auditor", "--outcome", "ok", "--search", "SET_QUOTA")
     assert [event[name] for name in ("address", "protocol", "object_name")] == ["127.0.0.1", "crs2", "a\x1b[2Jb"]
     assert "a [2Jb" in root.succeed("audit", "--principal", "auditor")

@@ -159,7 +159,7 @@ def test_a_subject_from_registration_to_deletion(cli, broker, new_name, tmp_path
 
 def test_a_compatibility_level_can_be_reset_without_versions_and_repeatedly(broker, topic):
     def set_level(level):
-        status, out, _ = run(broker, "schema", "compatibility", topic, level, "--json")
+        status, out, _ = run(broker, "schema", "compatibility", topic, level, "--may-be-new", "--json")
         return json.loads(out)["is_compatibility_inherited"] if status == 0 else None
 
     assert [set_level(level) for level in ("default", "full", "default")] == [None, False, True]

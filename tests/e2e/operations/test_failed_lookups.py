@@ -42,13 +42,7 @@ FROM_MEMORY = {
         ListClientQuotas ListConnectorPlugins ListInstalledPlugins ListPartitionReassignments Ping SearchPlugins
         Unsubscribe""".split(),
     "status": ["GET /", "GET /health", "GET /metrics", "HEAD /", "HEAD /health", "HEAD /metrics"],
-    "console": [
-        "DELETE /api/v1/session",
-        "GET /api/v1/checks",
-        "GET /api/v1/overview",
-        "GET /api/v1/session",
-        "GET /api/v1/topics/{topic}/history",
-    ],
+    "console": ["DELETE /api/v1/session", "GET /api/v1/checks", "GET /api/v1/overview", "GET /api/v1/session"],
     "rest": ["GET /api/v1/openapi.yaml"],
     "registry": [
         "GET /associations/resources/{namespace}/{resource}",

@@ -58,7 +58,7 @@ def test_old_records_are_read_from_a_standby_offloaded_and_survive_a_failover(
             standby.promote()
             load.wait_for_progress()
             assert read_history(broker) == history
-            assert sql(dsn, "SELECT count(*) FROM pgcursus.records WHERE topic IN ('history', 'clicks')") == [["0"]]
+            assert sql(dsn, "SELECT count(*) FROM pgcursus.raw_records WHERE topic IN ('history', 'clicks')") == [["0"]]
         broker.stop()
     finally:
         standby.crash()

@@ -231,9 +231,7 @@ def test_repeated_idempotent_sql_calls_wait_for_the_standby(standby, start_broke
         "create_bucket('b', if_not_exists => true)",
         "kv_put('b', 'k', 'v'::text, expected_revision => 0)",
         "create_object_store('o')",
-        "drop_user('ann')",
         "add_acl_entry('topic', 'x', 'User:ann', 'read', 'deny')",
-        "drop_acl_entry('topic', 'x', 'User:ann', 'write')",
     ]
     sql(dsn, "".join(f"SELECT pgcursus.{call};" for call in calls))
     with silent(standby), cancelled_waits(standby.primary):

@@ -25,6 +25,8 @@ SET LOCAL session_replication_role = replica;
 SELECT throws_ok($$INSERT INTO records (topic) VALUES ('a')$$, '55000', NULL, 'a_bulk_load_does_not_lose_records_silently');
 RESET session_replication_role;
 SET LOCAL ROLE test_app;
+SELECT alike(pg_temp.hint_of($$INSERT INTO records (topic) VALUES ('a')$$), 'Add a record with pgcursus.publish().%',
+             'an_application_gets_that_advice_too');
 
 SELECT alike(pg_temp.hint_of(format($$SELECT %s('a', '{"a": 1}'%s)$$, f, c)), format('Write %s(''a'', payload => ...)%%', f),
              format('%s of a value%s without a name', f, c))

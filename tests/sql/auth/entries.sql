@@ -40,9 +40,9 @@ SELECT is(ARRAY[add_acl_entry('topic', 'v', 'User:b', 'write'), add_acl_entry('t
           'add_acl_entry_reports_whether_the_entry_is_new');
 SELECT alike(pg_temp.entries(), '%; topic v literal User:b * write allow; topic w prefixed User:b 10.0.0.0/8 read deny',
              'an_entry_is_literal_and_allows_any_host_by_default');
-SELECT is(ARRAY[drop_acl_entry('topic', 'v', 'User:b', 'write'), drop_acl_entry('topic', 'w', 'User:b', 'read'),
-                drop_acl_entry('topic', 'w', 'User:b', 'read', 'deny', 'prefixed', '10.0.0.0/8')], '{t,f,t}',
-          'drop_acl_entry_deletes_only_an_equal_entry');
+SELECT throws_ok($$SELECT drop_acl_entry('topic', 'w', 'User:b', 'read')$$, '42704', NULL, 'drop_acl_entry_takes_no_filter');
+SELECT is(ARRAY[drop_acl_entry('topic', 'v', 'User:b', 'write'), drop_acl_entry('topic', 'w', 'User:b', 'read', 'deny', 'prefixed', '10.0.0.0/8')], '{t,t}',
+          'drop_acl_entry_deletes_an_equal_entry');
 SELECT throws_like(format($$SELECT add_acl_entry(%s, 'read', 'deny', host => %L)$$, arguments, host), message,
                    format('an_entry_that_could_deny_nothing_is_rejected: %s, %s', arguments, host))
   FROM (VALUES ($$'topic', 't', 'billing'$$, '*', 'invalid ACL principal "billing"%'),

@@ -51,7 +51,7 @@ SELECT throws_ok(format('SELECT set_user(''d'', ''{*}'', %L, NULL)', c), '23514'
 SELECT is((SELECT array_agg(left(l.principal, 4)) FROM list_users() l),
           ARRAY['**', 'A', 'CN=a', 'a', 'user', 'xxxx', 'ä'], 'users_are_listed_in_bytewise_order');
 SELECT ok(drop_user('a'), 'a_user_is_removed');
-SELECT is(drop_user('a'), false, 'once');
+SELECT throws_ok($$SELECT drop_user('a')$$, '42704', NULL, 'once');
 SELECT is((SELECT count(*) FROM login_users() l WHERE l.principal = 'a'), 0::bigint, 'a_removed_user_is_gone');
 
 SELECT is(require_authentication(false), false, 'authentication_is_not_required_without_the_setting');

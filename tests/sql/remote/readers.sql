@@ -52,7 +52,38 @@ SELECT throws_ok('SELECT ' || c.call, '0A000',
 SELECT is((SELECT count(*) FROM read('t', 0, 6)), 4::bigint, 'read_returns_local_records');
 SELECT is((SELECT min("offset") FROM records('t', last => 4)), 6::bigint, 'so_does_records_with_last');
 SELECT is((SELECT min("offset") FROM records('t', since => now() - interval '150 minutes')), 6::bigint, 'and_with_since');
-SELECT is((SELECT min("offset") FROM records WHERE topic = 't'), 6::bigint, 'the_view_has_the_local_records');
+SELECT is((SELECT min("offset") FROM raw_records WHERE topic = 't'), 6::bigint, 'raw_records_has_the_local_records');
+
+SELECT publish_now('jobs', 'k'::text, 'v'::text) \g /dev/null
+SELECT throws_ok('SELECT ' || c.query, '0A000',
+                 format('offset %s of partition 0 of topic "t" is only in remote storage (local start offset 6)', c.first), c.query)
+  FROM (VALUES
+    ($$count(*) FROM records$$, 0), ($$* FROM records WHERE topic = 't' LIMIT 1$$, 0), ($$max("offset") FROM records$$, 0),
+    ($$* FROM records WHERE "offset" = 3$$, 3), ($$* FROM records WHERE "offset" IN (4, 7)$$, 4),
+    ($$* FROM records WHERE "offset" >= 5$$, 5), ($$* FROM records WHERE key = 'k'$$, 0),
+    ($$* FROM records WHERE key_text = 'k' OR "offset" > 6$$, 0), ($$* FROM records WHERE payload IS NOT NULL$$, 0),
+    ($$* FROM records WHERE appended_at BETWEEN now() - interval '241 minutes' AND now() - interval '239 minutes'$$, 0),
+    ($$* FROM records WHERE "timestamp" < now()$$, 0), ($$* FROM records WHERE batch_offset = 2$$, 0),
+    ($$* FROM (VALUES ('k'), ('l')) v JOIN records r ON r.key_text = v.column1$$, 0)
+  ) AS c (query, first);
+CREATE FUNCTION pg_temp.count_where(_condition text, OUT count bigint) LANGUAGE plpgsql AS $$
+BEGIN
+  EXECUTE 'WITH r AS (SELECT * FROM records) SELECT count(*) FROM r WHERE ' || _condition INTO count;
+END
+$$;
+SELECT is(pg_temp.count_where(c.condition), c.count::bigint, 'the_history_is_excluded_by ' || c.condition)
+  FROM (VALUES
+    ($$topic = 'jobs'$$, 1), ($$key = 'k' AND topic LIKE 'j%'$$, 1), ($$topic <> 't'$$, 1), ($$partition = 1$$, 0),
+    ($$payload IS NOT NULL AND "offset" >= 6$$, 4), ($$"offset" BETWEEN 7 AND 8$$, 2),
+    ($$"offset" >= (SELECT local_start_offset FROM partitions WHERE topic = 't')$$, 4)
+  ) AS c (condition, count);
+SELECT alter_topic('t', settings => '{"auth_policy": "acl"}') \g /dev/null
+SET LOCAL ROLE pgcursus_reader;
+SELECT count(*) AS visible FROM pgcursus.records \gset
+RESET ROLE;
+SELECT alter_topic('t', settings => '{"auth_policy": "open"}') \g /dev/null
+SELECT is(:visible, 1, 'a_topic_that_the_role_may_not_read_causes_no_error');
+SELECT throws_ok('SET LOCAL ROLE pgcursus_reader; TABLE pgcursus.records', '0A000', NULL, 'a_reader_gets_the_error');
 SELECT is(ARRAY(SELECT offset_at('t', 0, now() - n * interval '1 hour' - interval '30 minutes') FROM generate_series(6, 0, -1) n),
           '{0,0,2,4,6,8,10}', 'offset_at_finds_offsets_in_both_tiers');
 

@@ -178,7 +178,7 @@ BEGIN
   PERFORM force_synchronous_commit();
   DELETE FROM users u WHERE u.principal = drop_user_as.principal;
   IF NOT FOUND THEN
-    RETURN false;
+    RAISE EXCEPTION USING ERRCODE = 'undefined_object', MESSAGE = format('user "%s" does not exist', drop_user_as.principal);
   END IF;
   PERFORM credentials_changed(drop_user_as.principal);
   PERFORM audit('delete_user', 'user', drop_user_as.principal);

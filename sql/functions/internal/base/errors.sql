@@ -99,8 +99,10 @@ $$;
 -- does not apply in that mode either, but then the statement gets PostgreSQL's error.
 CREATE OR REPLACE FUNCTION pgcursus_internal.reject_record_change(_command text, _view text)
 RETURNS void
-LANGUAGE plpgsql STABLE
+LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 BEGIN
   RAISE feature_not_supported USING

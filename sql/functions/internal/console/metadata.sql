@@ -207,9 +207,31 @@ AS $$
          (SELECT count(*) FROM found)
 $$;
 
+-- check_names_exist: rejects an unknown topic or group, for a request that would otherwise return an empty result.
+--
+-- Arguments: _topic, _group  NULL: none to check.
+-- Errors:    PC001 topic_not_found {topic}, group_not_found {group}.
+-- Tables:    topic_definitions, group_definitions (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_names_exist(_topic text, _group text)
+RETURNS void
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+BEGIN
+  IF _topic IS NOT NULL AND NOT EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic) THEN
+    PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
+  ELSIF _group IS NOT NULL AND NOT EXISTS (SELECT FROM group_definitions g WHERE g.name = _group AND g.registered) THEN
+    PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
+  END IF;
+END
+$$;
+
 -- scheduled_topics: returns the names of the topics that have schedules, so that a broker can authorize show_schedules().
 --
 -- Arguments: _topic  only this one; NULL: all.
+-- Errors:    as check_names_exist().
 -- Tables:    topic_definitions, schedule_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.scheduled_topics(_topic text)
 RETURNS SETOF text
@@ -218,6 +240,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
+  SELECT check_names_exist(_topic, NULL);
   SELECT DISTINCT t.name
     FROM schedule_definitions s
    CROSS JOIN LATERAL (SELECT d.name FROM topic_definitions d WHERE d.topic_id = s.topic_id OFFSET 0) t  -- not a scan of all topics

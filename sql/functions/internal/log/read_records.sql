@@ -168,7 +168,8 @@ BEGIN
       start_offset := greatest(start_offset, _first);
     END IF;
     IF _remote IS NOT NULL AND _missing IS DISTINCT FROM 0 THEN
-      PERFORM fail_offloaded(_found.log_id, _n, _remote, 'Pass a later from_offset or since, or query the view pgcursus.records.');
+      PERFORM fail_offloaded(_found.log_id, _n, _remote,
+                             'Pass a later from_offset or since. The view pgcursus.raw_records has only the records in PostgreSQL.');
     END IF;
     IF start_offset < end_offset THEN
       RETURN NEXT;

@@ -10,8 +10,8 @@
 --   block_location() encodes a block for the broker. remote_offset_appended_at() resolves an append time to the start
 --   of a block, without a broker.
 --
---   An SQL function that would need an offloaded record calls fail_offloaded(). See
---   docs/internals/tiered-storage.md#reading.
+--   An SQL function that would need an offloaded record calls fail_offloaded(), and the view records
+--   fail_offloaded_record(). See docs/internals/tiered-storage.md#reading.
 --
 -- Invariants
 --   * The lookups use only objects in the state stored, which cover their range of offsets without gaps or overlaps.
@@ -175,10 +175,32 @@ RETURNS void
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
+  PERFORM fail_offloaded_record(topic_of_log(_log_id), _partition, _offset, p.earliest_offset, _advice)
+     FROM partition_states p
+    WHERE p.log_id = _log_id AND p.partition = _partition;
+END
+$$;
+
+-- fail_offloaded_record: raises the error for a query that needs a record in remote storage.
+--
+-- Arguments: _topic, _partition, _offset  the record; _local_start  the local start offset; _advice  as fail_offloaded().
+-- Returns:   never. The view records needs the result type.
+-- Errors:    feature_not_supported.
+-- Tables:    none, so readers may call it.
+CREATE OR REPLACE FUNCTION pgcursus_internal.fail_offloaded_record(
+  _topic text, _partition int, _offset bigint, _local_start bigint,
+  _advice text DEFAULT 'Add a condition on topic or offset, or call pgcursus.records() with since. '
+                       'The view pgcursus.raw_records has only the records in PostgreSQL.')
+RETURNS SETOF pgcursus.log_record
+LANGUAGE plpgsql STABLE PARALLEL SAFE SECURITY DEFINER COST 1 ROWS 1
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+BEGIN
   RAISE EXCEPTION USING ERRCODE = 'feature_not_supported',
     MESSAGE = format('offset %s of partition %s of topic "%s" is only in remote storage (local start offset %s)',
-                     _offset, _partition, topic_of_log(_log_id),
-                     (SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition)),
+                     _offset, _partition, _topic, _local_start),
     HINT = _advice || ' Read older records with a consumer, or from the files in the view pgcursus.remote_files.';
 END
 $$;

@@ -395,16 +395,17 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 DECLARE
-  _store pg_catalog.text := store_for_role(verified_caller(_ticket), 'read_store', object_parts_as.store);
-BEGIN
-  RETURN QUERY
-  SELECT c.position, c.data
-    FROM object_chunks c
-   WHERE c.object_id = (SELECT v.object_id
+  _store     pg_catalog.text := store_for_role(verified_caller(_ticket), 'read_store', object_parts_as.store);
+  _object_id bigint := (SELECT v.object_id
                           FROM object_versions v
                          WHERE v.store_id = (SELECT s.store_id FROM object_stores s WHERE s.name = _store)
-                           AND v.name = object_parts_as.name AND v.state = 'current')
-   ORDER BY c.position;
+                           AND v.name = object_parts_as.name AND v.state = 'current');
+BEGIN
+  IF _object_id IS NULL THEN  -- no rows would look like an empty object
+    RAISE EXCEPTION USING ERRCODE = 'undefined_object',
+      MESSAGE = format('object "%s" does not exist in store "%s"', object_parts_as.name, _store);
+  END IF;
+  RETURN QUERY SELECT c.position, c.data FROM object_chunks c WHERE c.object_id = _object_id ORDER BY c.position;
 END
 $$;
 

@@ -97,8 +97,8 @@ DECLARE
   _schedule CONSTANT pgcursus_internal.schedule_definitions := lock_schedule(verified_caller(_ticket), _name);
 BEGIN
   IF _schedule.name IS NULL THEN
-    PERFORM force_synchronous_commit();
-    RETURN false;
+    RAISE EXCEPTION USING ERRCODE = 'undefined_object', MESSAGE = format('schedule "%s" does not exist', _name),
+      HINT = 'The view schedules lists them.';
   END IF;
   DELETE FROM schedule_definitions s WHERE s.name = _name;
   PERFORM audit('delete_schedule', 'schedule', _name, jsonb_build_object('topic', t.name))

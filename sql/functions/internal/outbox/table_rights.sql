@@ -95,7 +95,8 @@ $$;
 -- audit_outbox: records that the outboxes of a table have just been created or are about to be removed.
 --
 -- Arguments: _ticket; _source  the table; _topic  NULL: every topic; _is_removal.
--- Tables:    audit_events (written).
+-- Errors:    undefined_object if the topic has no outbox on the table, and does not exist.
+-- Tables:    audit_events (written), topic_definitions (read).
 --
 -- outbox() and drop_outbox() run as their caller, so writers can call this function too. It therefore records only
 -- outboxes that exist, on a table that the caller owns.
@@ -118,6 +119,9 @@ BEGIN
               AND t.tgfoid = 'pgcursus_internal.publish_rows()'::regprocedure
           ) AS o (topic)
     WHERE o.topic = coalesce(_topic, o.topic);
+  IF NOT FOUND AND _topic IS NOT NULL AND NOT EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic) THEN
+    RAISE EXCEPTION USING ERRCODE = 'undefined_object', MESSAGE = format('topic "%s" does not exist', _topic);
+  END IF;
 END
 $$;
 

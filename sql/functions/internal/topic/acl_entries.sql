@@ -131,10 +131,15 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.drop_acl_entry');
-  RETURN (SELECT count(*) > 0 FROM remove_acl_entries(
-    _resource_types => ARRAY[resource_type], _resource_names => ARRAY[resource_name],
-    _pattern_types => ARRAY[pattern_type], _principals => ARRAY[principal], _hosts => ARRAY[host],
-    _operations => ARRAY[operation], _permissions => ARRAY[permission]));
+  IF (SELECT count(*) = 0 FROM remove_acl_entries(
+        _resource_types => ARRAY[resource_type], _resource_names => ARRAY[resource_name],
+        _pattern_types => ARRAY[pattern_type], _principals => ARRAY[principal], _hosts => ARRAY[host],
+        _operations => ARRAY[operation], _permissions => ARRAY[permission])) THEN
+    RAISE EXCEPTION USING ERRCODE = 'undefined_object', HINT = 'list_acl_entries() returns the entries.',
+      MESSAGE = format('ACL entry (%L, %L, %L, %L, %L, %L, %L) does not exist', resource_type, resource_name, principal, operation,
+                       permission, pattern_type, host);
+  END IF;
+  RETURN true;
 END
 $$;
 

@@ -89,6 +89,11 @@ BEGIN
     _change.configs := _change.configs - 'cleanup.policy';  -- restating an inherited policy changes nothing
   END IF;
 
+  -- A config that topic_config_rules() lacks can be removed only if the topic has it. Otherwise its name is misspelled.
+  PERFORM topic_config_value(c.key, c.value, _keeps_unknown)
+     FROM jsonb_each(_change.configs) c
+    WHERE c.value = 'null' AND _settings ? c.key AND NOT _current.configs ? c.key;
+
   _wanted := jsonb_populate_record(_current, _change.fields);
   IF _mode = 'replace' THEN
     _wanted.configs := jsonb_build_object('pgcursus.storage.format', CASE WHEN _current.is_packed THEN 'packed' END);

@@ -192,11 +192,7 @@ DECLARE
   _result    pgcursus_internal.append_events_result;
 BEGIN
   PERFORM FROM batch_storage_guard;
-  _topic := writable_topic(verified_caller(_ticket), _topic_name, NULL);
-  IF NOT _topic.event_sourcing THEN
-    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-      MESSAGE = format('topic "%s" does not have event_sourcing enabled', _topic.name);
-  END IF;
+  _topic := stream_topic(writable_topic(verified_caller(_ticket), _topic_name, NULL));
   IF coalesce(octet_length(_key), 0) NOT BETWEEN 1 AND 65535
      OR coalesce(octet_length(_payload), 0) = 0
      OR _expected_version IS NULL
@@ -258,7 +254,7 @@ DECLARE
   _partition int;
 BEGIN
   PERFORM FROM batch_storage_guard;
-  _topic := writable_topic(verified_caller(_ticket), _topic_name, NULL);
+  _topic := stream_topic(writable_topic(verified_caller(_ticket), _topic_name, NULL));
   FOR _partition IN SELECT DISTINCT stream_partition(_topic, k.key) FROM unnest(_keys) AS k (key) WHERE k.key IS NOT NULL ORDER BY 1 LOOP
     PERFORM lock_partition(_topic.log_id, _partition);
   END LOOP;

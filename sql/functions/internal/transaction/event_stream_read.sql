@@ -169,7 +169,7 @@ SET enable_hashjoin = off SET enable_mergejoin = off SET enable_sort = off
 AS $$
 #variable_conflict use_column
 DECLARE
-  _log_id bigint := (readable_topic(verified_caller(_ticket), 'fetch', read_stream_as.topic, NULL)).log_id;
+  _log_id bigint := (stream_topic(readable_topic(verified_caller(_ticket), 'fetch', read_stream_as.topic, NULL))).log_id;
   _count  bigint;
   _head   bigint;
 BEGIN
@@ -192,6 +192,22 @@ BEGIN
                        read_stream_as.topic),
       HINT = format('Start from a snapshot, and read from version %s or later.', _head - _count + 1);
   END IF;
+END
+$$;
+
+-- stream_topic: returns the topic of an SQL function for event streams, if it has them.
+--
+-- Errors:    object_not_in_prerequisite_state.
+CREATE OR REPLACE FUNCTION pgcursus_internal.stream_topic(_topic pgcursus_internal.topic_definitions)
+RETURNS pgcursus_internal.topic_definitions
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  IF NOT _topic.event_sourcing THEN
+    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
+      MESSAGE = format('topic "%s" does not have event_sourcing enabled', _topic.name);
+  END IF;
+  RETURN _topic;
 END
 $$;
 
