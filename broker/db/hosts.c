@@ -7,12 +7,44 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "base/memory.h"
+
+/* Appends keyword='value'; see "Keyword/Value Connection Strings" in libpq's manual. */
+static void append_option(struct buffer *out, const char *keyword, const char *value) {
+  buffer_append_format(out, "%s='", keyword);
+  for (; value && *value; value++) {
+    if (*value == '\'' || *value == '\\') buffer_append_u8(out, '\\');
+    buffer_append(out, value, 1);
+  }
+  buffer_append_text(out, "' ");
+}
+
+/* Returns the connection string with one host in place of its lists, or NULL if it is invalid.
+ *
+ * An empty element selects libpq's default. The host cannot be passed as further keywords, because
+ * PQconnectStartParams() ignores empty values, and would then use the whole list. */
+static char *narrow_conninfo(const char *conninfo, const struct db_host *host) {
+  PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
+  if (options == NULL) return NULL;
+  struct buffer out = {0};
+  for (const PQconninfoOption *option = options; option->keyword; option++) {
+    if (option->val) append_option(&out, option->keyword, option->val);
+  }
+  PQconninfoFree(options);
+  append_option(&out, "host", host->host);
+  append_option(&out, "hostaddr", host->address);
+  append_option(&out, "port", host->port);
+  buffer_append_u8(&out, '\0');
+  return (char *)out.data;
+}
 
 /* In libpq a later keyword wins, so defaults precede the connection string (expanded from dbname)
  * and required values follow it. Keywords with a NULL value are ignored. */
 static PGconn *start(const struct db_hosts *hosts, const struct db_host *host,
                      const char *channel_binding) {
+  bool is_expanded = host->host || host->address;
+  char *narrowed = is_expanded ? narrow_conninfo(hosts->conninfo, host) : NULL;
   const char *const keywords[] = {"tcp_user_timeout",
                                   "keepalives_idle",
                                   "keepalives_interval",
@@ -21,9 +53,6 @@ static PGconn *start(const struct db_hosts *hosts, const struct db_host *host,
                                   "fallback_application_name",
                                   "dbname",
                                   "client_encoding",
-                                  "host",
-                                  "hostaddr",
-                                  "port",
                                   "channel_binding",
                                   "target_session_attrs",
                                   NULL};
@@ -33,30 +62,27 @@ static PGconn *start(const struct db_hosts *hosts, const struct db_host *host,
                                 "3",
                                 "read-write",
                                 hosts->application_name,
-                                hosts->conninfo,
+                                narrowed ? narrowed : hosts->conninfo,
                                 "UTF8",
-                                host->host,
-                                host->address,
-                                host->port,
                                 channel_binding,
                                 hosts->wants_standby ? "standby" : NULL,
                                 NULL};
-  return PQconnectStartParams(keywords, values, 1);
+  PGconn *pg = PQconnectStartParams(keywords, values, 1);
+  free(narrowed);
+  return pg;
 }
 
-/* Counts the elements of a comma-separated list. Returns 0 for NULL or if an element is empty. */
+/* Counts the elements of a comma-separated list, including empty ones. NULL and "" have none. */
 static unsigned count_elements(const char *list) {
-  unsigned count = 0;
-  for (; list; list = strchr(list, ',') ? strchr(list, ',') + 1 : NULL) {
-    if (*list == ',' || *list == '\0') return 0;
-    count++;
-  }
+  if (list == NULL || *list == '\0') return 0;
+  unsigned count = 1;
+  for (; *list; list++) count += *list == ',';
   return count;
 }
 
-/* A copy of element `number`, or of the last one; NULL when there is no list. */
+/* A copy of element `number`, or of the last one; "" if there is no list. */
 static char *element(const char *list, unsigned number) {
-  if (list == NULL) return NULL;
+  if (list == NULL) list = "";
   for (const char *comma; number > 0 && (comma = strchr(list, ',')) != NULL; number--) {
     list = comma + 1;
   }
@@ -76,8 +102,8 @@ static void add(struct db_hosts *hosts, char *host, char *address, char *port) {
 static void add_addresses(struct db_hosts *hosts, char *host, char *port) {
   const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
   struct addrinfo *found = NULL;
-  bool is_path = host[0] == '/' || host[0] == '@';
-  if (is_path || getaddrinfo(host, NULL, &hints, &found) != 0 || found == NULL) {
+  bool is_socket = host[0] == '/' || host[0] == '@' || host[0] == '\0';
+  if (is_socket || getaddrinfo(host, NULL, &hints, &found) != 0 || found == NULL) {
     add(hosts, host, NULL, port);
     return;
   }
@@ -100,24 +126,24 @@ static const char *value_of(const PQconninfoOption *options, const char *keyword
   return NULL;
 }
 
-/* Returns the number of hosts, or 0 if the lists must be passed to libpq unchanged. */
+/* Returns the number of hosts, or 0 if none is named or the lists differ in length. libpq then uses
+ * its default socket, or reports the error. */
 static unsigned count_hosts(const PQconninfoOption *options) {
-  const char *names = value_of(options, "host"), *addresses = value_of(options, "hostaddr"),
-             *ports = value_of(options, "port"),
-             *attributes = value_of(options, "target_session_attrs");
-  unsigned count = count_elements(addresses ? addresses : names);
-  if (names && count_elements(names) != count) return 0;
-  if (ports && count_elements(ports) != 1 && count_elements(ports) != count) return 0;
-  return attributes && strcmp(attributes, "prefer-standby") == 0 ? 0 : count;
+  unsigned names = count_elements(value_of(options, "host")),
+           addresses = count_elements(value_of(options, "hostaddr")),
+           ports = count_elements(value_of(options, "port"));
+  unsigned count = addresses ? addresses : names;
+  return (names && names != count) || (ports > 1 && ports != count) ? 0 : count;
 }
 
 static void add_host(struct db_hosts *hosts, const PQconninfoOption *options, unsigned number) {
   char *host = element(value_of(options, "host"), number),
        *address = element(value_of(options, "hostaddr"), number),
        *port = element(value_of(options, "port"), number);
-  if (address) {
+  if (*address) {
     add(hosts, host, address, port);
   } else {
+    free(address);
     add_addresses(hosts, host, port);
   }
 }
@@ -166,9 +192,9 @@ char *db_hosts_label(const char *conninfo, unsigned number) {
   const char *names = value_of(options, "host");
   char *label = NULL;
   if (number < count_hosts(options)) {
-    char *host = element(names ? names : value_of(options, "hostaddr"), number),
+    char *host = element(names && *names ? names : value_of(options, "hostaddr"), number),
          *port = element(value_of(options, "port"), number);
-    label = memory_format("%s:%s", host, port ? port : "");
+    label = memory_format("%s:%s", host, port);
     free(host);
     free(port);
   } else if (number == 0) {

@@ -7,7 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A NULL field defaults to the value in the connection string. */
+/* An empty or NULL field selects libpq's default. If all are NULL, the connection string applies.
+ */
 struct db_host {
   char *host;
   char *address;
@@ -24,9 +25,8 @@ struct db_hosts {
 };
 
 /* Lists the hosts in libpq's order, honouring service files, PG* variables and port lists. A string
- * that cannot be expanded (an empty element, target_session_attrs=prefer-standby, invalid syntax)
- * yields one entry that is passed to libpq unchanged. Blocks on DNS. The strings are not copied and
- * must outlive `hosts`. */
+ * that is invalid or names no host yields one entry that is passed to libpq unchanged. Blocks on
+ * DNS. The strings are not copied and must outlive `hosts`. */
 void db_hosts_find(struct db_hosts *hosts, const char *conninfo, const char *application_name,
                    int64_t timeout_ms);
 

@@ -49,15 +49,49 @@ static void a_host_list_is_split(void **state) {
   check("hostaddr=10.0.0.1,10.0.0.2 port=1,2", NULL, ",10.0.0.1,1 ,10.0.0.2,2", 5000);
 }
 
+static void every_spelling_of_a_list_is_split(void **state) {
+  (void)state;
+  const char *both = "127.0.0.1,127.0.0.1,7 127.0.0.2,127.0.0.2,7";
+  check("postgresql://127.0.0.1,127.0.0.2/d", NULL, "127.0.0.1,127.0.0.1, 127.0.0.2,127.0.0.2,",
+        5000);
+  check("postgresql://127.0.0.1:7,127.0.0.2/d", NULL, "127.0.0.1,127.0.0.1,7 127.0.0.2,127.0.0.2,",
+        5000);
+  check("postgresql:///d?host=127.0.0.1,127.0.0.2&port=7", NULL, both, 5000);
+  check("host=127.0.0.1,127.0.0.2 hostaddr='' port=7", NULL, both, 5000);
+  check("host=127.0.0.1,127.0.0.2 hostaddr=,127.0.0.2 port=7", NULL, both, 5000);
+  check("host=127.0.0.1,127.0.0.2 port=7 target_session_attrs=prefer-standby", NULL, both, 5000);
+  check("host=127.0.0.1,127.0.0.2 port=''", NULL, "127.0.0.1,127.0.0.1, 127.0.0.2,127.0.0.2,",
+        5000);
+  check("host='' hostaddr=10.0.0.1,10.0.0.2 port=7", NULL, ",10.0.0.1,7 ,10.0.0.2,7", 5000);
+  check("host=,127.0.0.1 port=7", NULL, ",,7 127.0.0.1,127.0.0.1,7", 5000);
+}
+
+static void expect_option(PGconn *pg, const char *keyword, const char *value) {
+  PQconninfoOption *options = PQconninfo(pg), *option = options;
+  while (strcmp(option->keyword, keyword) != 0) option++;
+  assert_string_equal(option->val, value);
+  PQconninfoFree(options);
+}
+
+static void libpq_gets_one_host_and_all_other_options(void **state) {
+  (void)state;
+  struct db_hosts hosts;
+  setenv("PGPORT", "7", 1); /* libpq does not use it for an empty element */
+  db_hosts_find(&hosts, "postgresql://u:a%27%5C%20b@%2Fmissing1,%2Fmissing2/d", "test", 5000);
+  PGconn *pg = db_hosts_start(&hosts, 1);
+  expect_option(pg, "host", "/missing2");
+  expect_option(pg, "port", "");
+  expect_option(pg, "password", "a'\\ b");
+  expect_option(pg, "dbname", "d");
+  PQfinish(pg);
+  db_hosts_release(&hosts);
+}
+
 static void an_unsplittable_string_is_passed_to_libpq_whole(void **state) {
   (void)state;
   check("dbname=d", NULL, ",,", 5000);
-  check("host=127.0.0.1,", NULL, ",,", 5000);
-  check("host=,127.0.0.1", NULL, ",,", 5000);
-  check("host=127.0.0.1,127.0.0.2 port=1,", NULL, ",,", 5000);
   check("host=127.0.0.1,127.0.0.2 port=1,2,3", NULL, ",,", 5000);
   check("host=a hostaddr=10.0.0.1,10.0.0.2", NULL, ",,", 5000);
-  check("host=127.0.0.1,127.0.0.2 target_session_attrs=prefer-standby", NULL, ",,", 5000);
   check("not a connection string", NULL, ",,", 5000);
 }
 
@@ -94,6 +128,8 @@ static void the_preferred_host_moves_to_the_front(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test_setup(a_host_list_is_split, clear_environment),
+      cmocka_unit_test_setup(every_spelling_of_a_list_is_split, clear_environment),
+      cmocka_unit_test_setup(libpq_gets_one_host_and_all_other_options, clear_environment),
       cmocka_unit_test_setup(an_unsplittable_string_is_passed_to_libpq_whole, clear_environment),
       cmocka_unit_test_setup(the_environment_and_service_files_are_honoured, clear_environment),
       cmocka_unit_test_setup(connect_timeout_overrides_the_default, clear_environment),
