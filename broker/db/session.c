@@ -217,11 +217,21 @@ static bool drain_results(struct db_session *session) {
 
 static void drain_notifications(struct db_session *session) {
   PGnotify *notification;
-  while ((notification = PQnotifies(session->pg)) != NULL) {
+  while (session->state == DB_READY && (notification = PQnotifies(session->pg)) != NULL) {
     session->options->on_notify(session->options->owner, notification->relname,
                                 notification->extra);
     PQfreemem(notification);
   }
+}
+
+/* Processes all that libpq has received. It parses a notification only after the results before it,
+ * and the socket does not become readable for it again ("Asynchronous Notification" in its manual).
+ */
+static bool drain_input(struct db_session *session) {
+  drain_notifications(session);
+  bool healthy = session->state != DB_READY || drain_results(session);
+  drain_notifications(session);
+  return healthy;
 }
 
 /* Applies a reconnect that had to wait until the callbacks returned. */
@@ -325,7 +335,7 @@ static void bulk_done(struct worker_job *job) {
   bool healthy = !is_broken && !session->is_failing;
   if (healthy && session->state == DB_READY) {
     /* The worker may have buffered results of later batches. */
-    healthy = drain_results(session);
+    healthy = drain_input(session);
     if (session->state == DB_READY) restart_response_timer(session);
   }
   end_dispatch(session, healthy);
@@ -367,8 +377,7 @@ static void on_readable(struct ev_loop *loop, ev_io *watcher, int events) {
   bool healthy = PQconsumeInput(session->pg) == 1;
   /* Results received before a disconnect are valid, but their callbacks must not send. */
   if (!healthy) session->is_failing = true;
-  drain_notifications(session);
-  healthy = drain_results(session) && healthy;
+  healthy = drain_input(session) && healthy;
   if (healthy && session->state == DB_READY) {
     healthy = flush_output(session);
   }
