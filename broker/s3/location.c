@@ -211,12 +211,18 @@ static void append_key(struct buffer *url, const struct s3_location *location, c
 
 /* The path and the query are signed as they are, so they are built in the canonical form of
  * Signature Version 4: fully encoded, and with the parameters sorted by name. */
-char *s3_location_request_url(const struct s3_location *location,
-                              const struct s3_request *request) {
+char *s3_location_request_url(const struct s3_location *location, const struct s3_request *request,
+                              const char *continuation_token) {
   struct buffer url = {0};
   buffer_append_format(&url, "%s/", location->bucket_url);
   if (request->method == S3_LIST) {
-    buffer_append_text(&url, "?list-type=2&prefix=");
+    buffer_append_u8(&url, '?');
+    if (continuation_token) {
+      buffer_append_text(&url, "continuation-token=");
+      s3_append_encoded(&url, continuation_token, "");
+      buffer_append_u8(&url, '&');
+    }
+    buffer_append_text(&url, "list-type=2&prefix=");
     append_key(&url, location, request->key, "");
     if (request->after && *request->after) {
       buffer_append_text(&url, "&start-after=");

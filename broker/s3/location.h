@@ -21,7 +21,8 @@ void s3_location_release(struct s3_location *location);
 bool s3_is_valid_key(struct slice key);
 
 /* The URL of a request, which the caller frees. */
-char *s3_location_request_url(const struct s3_location *location, const struct s3_request *request)
+char *s3_location_request_url(const struct s3_location *location, const struct s3_request *request,
+                              const char *continuation_token /* may be NULL */)
     __attribute__((warn_unused_result));
 
 /* Whether the URL uses TLS, or plain HTTP to a loopback address or to one of `trusted_hosts`. That

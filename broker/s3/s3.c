@@ -56,6 +56,7 @@ struct s3_transfer {
   int64_t submitted_us;
   size_t sent; /* bytes of the body that libcurl has taken */
   unsigned retry_count;
+  char *continuation_token; /* of S3_LIST, after an empty page */
   ev_timer backoff;
   struct s3_transfer *prev, *next;
 };
@@ -87,6 +88,7 @@ static void complete(struct s3_transfer *transfer, enum s3_status status, const 
     *response = (struct buffer){0};
   }
   s3_exchange_release(&transfer->exchange);
+  free(transfer->continuation_token);
   free(transfer);
   request->transfer = NULL;
   request->on_done(request, &result);
@@ -171,6 +173,29 @@ static bool retry_later(struct s3_transfer *transfer) {
   return true;
 }
 
+/* A page of ListObjectsV2 may be empty although objects remain. No key then marks the position, so
+ * this requests the next page by its token, and returns true. The request's timeout still applies.
+ */
+static bool skip_empty_page(struct s3_transfer *transfer) {
+  struct slice page = buffer_slice(&transfer->exchange.response);
+  char *key = s3_xml_find(page, "/ListBucketResult/Contents/Key");
+  char *token = key ? NULL : s3_xml_find(page, "/ListBucketResult/NextContinuationToken");
+  free(key);
+  const char *previous = transfer->continuation_token ? transfer->continuation_token : "";
+  if (token == NULL || *token == '\0' || strcmp(token, previous) == 0) {
+    free(token);
+    return false;
+  }
+  free(transfer->continuation_token);
+  transfer->continuation_token = token;
+  transfer->retry_count = 0;
+  count_bytes(transfer);
+  s3_exchange_release(&transfer->exchange);
+  DL_APPEND(transfer->s3->waiting, transfer);
+  deferred_schedule(&transfer->s3->dispatch);
+  return true;
+}
+
 /* See "Retry behavior" in the AWS SDKs and Tools Reference Guide. */
 static bool is_transient(const struct s3_exchange *exchange, const char *code) {
   if (exchange->failure) return exchange->is_broken;
@@ -186,6 +211,8 @@ static void on_response(struct s3_exchange *exchange) {
   char *code = NULL;
   if (!exchange->failure && exchange->status / 100 == 2) {
     status = check_success(transfer, &problem);
+    if (status == S3_OK && transfer->request->method == S3_LIST && skip_empty_page(transfer))
+      return;
   } else if (!exchange->failure) {
     problem = code = s3_xml_find(buffer_slice(&exchange->response), "/Error/Code");
     if (code) status = check_error(transfer->request->method, exchange->status, code);
@@ -292,7 +319,7 @@ static void start(struct s3_transfer *transfer, const struct s3_keys *keys) {
   }
   size_t max_bytes = request->method == S3_LIST ? MAX_LISTING_BYTES : MAX_SMALL_RESPONSE_BYTES;
   if (request->method == S3_GET) max_bytes = MAX(max_bytes, request->length);
-  char *url = s3_location_request_url(&s3->location, request);
+  char *url = s3_location_request_url(&s3->location, request, transfer->continuation_token);
   s3_exchange_init(&transfer->exchange, url, max_bytes);
   set_method(transfer);
   sign(transfer, url, keys);

@@ -95,7 +95,8 @@ char *s3_address(const struct s3 *s3) __attribute__((returns_nonnull, warn_unuse
 void s3_submit(struct s3 *s3, struct s3_request *request);
 
 /* Decodes the body of an S3_LIST, which has up to 1,000 objects in the bytewise order of their
- * keys. `on_object` gets keys relative to the prefix. False if the body is malformed. */
+ * keys. Empty pages before the end have been skipped, if the store allows that. `on_object` gets
+ * keys relative to the prefix. False if the body is malformed. */
 bool s3_read_listing(const struct s3 *s3, struct slice body, bool *is_truncated,
                      void (*on_object)(void *owner, const char *key, int64_t size), void *owner)
     __attribute__((warn_unused_result));

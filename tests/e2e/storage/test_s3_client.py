@@ -8,6 +8,7 @@ import itertools
 import json
 import os
 import random
+import re
 import socket
 import ssl
 import subprocess
@@ -414,6 +415,26 @@ def test_a_malformed_listing_is_rejected(s3, bucket, old, new):
     for text in (listing, listing.replace(old, new)):
         respond_with(bucket, 200, text.encode())
         assert s3.call("LIST", "")["is_valid"] == (text == listing)
+
+
+def empty_page(token):
+    more = f"<IsTruncated>true</IsTruncated><NextContinuationToken>{token}</NextContinuationToken>"
+    return response(200, f"<ListBucketResult>{more}</ListBucketResult>".encode())
+
+
+def test_a_listing_continues_after_empty_pages(s3, bucket):
+    for key in "a", "b":
+        bucket.put(key, b"x")
+    parameters = {"list-type": 2, "prefix": bucket.prefix, "max-keys": 1}
+    token = re.search(b"<NextContinuationToken>(.*?)<", bucket.store.request("GET", parameters=parameters))[1].decode()
+    pages = [empty_page(token), empty_page("another")]
+    bucket.fault = lambda *_: pages.pop() if pages else None
+    assert list(dict(s3.call("LIST", "")["objects"])) == ["b"]
+
+
+def test_a_listing_ends_if_the_store_repeats_its_token(s3, bucket):
+    bucket.fault = lambda *_: empty_page("same")
+    assert s3.call("LIST", "")["is_truncated"]
 
 
 @pytest.mark.parametrize(
