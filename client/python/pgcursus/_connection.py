@@ -38,12 +38,13 @@ INVALID_DSN = "invalid connection string (not shown, because it may contain a pa
 LOCK_TIMEOUT_MS = 500
 
 URL = re.compile(
-    r"""postgres(?:ql)?(?:\+\w+)?://                  # SQLAlchemy names its driver
+    r"""postgres(?:ql)?(?P<driver>\+\w+)?://          # SQLAlchemy names its driver
         (?:(?P<user>[^:/?\[]*)
            (?::(?P<password>(?:(?!\?\w+=).)*))?@)?   # up to the last @ before the parameters
         (?P<rest>.*)""",
     re.VERBOSE | re.DOTALL,
 )
+HOST_AND_PORT = re.compile(r"[A-Za-z0-9.-]*:\d*")
 
 
 def parse_dsn(dsn: str) -> dict[str, Any]:
@@ -56,7 +57,7 @@ def parse_dsn(dsn: str) -> dict[str, Any]:
             if url[name]:
                 credentials[name] = urllib.parse.unquote(url[name])
         address, _, options = url["rest"].partition("?")
-        dsn = f"postgresql://{address}?{options_for_libpq(options)}"
+        dsn = f"postgresql://{address}?{options_for_libpq(options, names_driver=bool(url['driver']))}"
     try:
         parameters = DEFAULTS | credentials | conninfo_to_dict(dsn)
     except (psycopg.ProgrammingError, UnicodeError):
@@ -66,14 +67,33 @@ def parse_dsn(dsn: str) -> dict[str, Any]:
     return parameters
 
 
-def options_for_libpq(options: str) -> str:
-    """Translates the query string of a URL."""
-    pairs = []
-    for pair in options.split("&"):
-        name, _, value = pair.partition("=")
-        if name and name not in IGNORED_PARAMETERS:
-            pairs.append(f"{RENAMED_PARAMETERS.get(name, name)}={value}")
-    return "&".join(pairs)
+def options_for_libpq(options: str, names_driver: bool) -> str:
+    """Translates the query string of a URL. Only SQLAlchemy reads + as a space, and omits empty values."""
+    if names_driver:
+        pairs = urllib.parse.parse_qsl(options)
+    else:
+        pairs = urllib.parse.parse_qsl(options.replace("+", "%2B"), keep_blank_values=True)
+    parameters = {RENAMED_PARAMETERS.get(name, name): value for name, value in pairs if name not in IGNORED_PARAMETERS}
+    parameters |= host_lists(
+        hosts=[value for name, value in pairs if name == "host"],
+        ports=[value for name, value in pairs if name == "port"],
+    )
+    return urllib.parse.urlencode(parameters, quote_via=urllib.parse.quote)
+
+
+def host_lists(hosts: list[str], ports: list[str]) -> dict[str, str]:
+    """Translates host=a:1&host=b:2 and host=a,b&port=1&port=2 to libpq's lists.
+
+    See "Specifying multiple fallback hosts" in SQLAlchemy's manual. A URL of SQLAlchemy need not name its driver, and
+    libpq would keep only the last of the repeated parameters.
+    """
+    if len(hosts) > 1 or (hosts and not ports and HOST_AND_PORT.fullmatch(hosts[0])):
+        if ports or any(host.count(":") > 1 for host in hosts):
+            raise ValueError(INVALID_DSN)
+        ports = [host.partition(":")[2] for host in hosts]
+        hosts = [host.partition(":")[0] for host in hosts]
+    lists = {"host": ",".join(hosts), "port": ",".join(ports)}
+    return {name: value for name, value in lists.items() if value}
 
 
 def connector(source: str) -> Connector:

@@ -234,7 +234,7 @@ def test_a_newer_schema_is_left_alone(set_up, database, tmp_path):
 
 
 @both
-@pytest.mark.parametrize("file", ["driver_cases.py", "sqlalchemy_cases.py"])
+@pytest.mark.parametrize("file", ["driver_cases.py", "sqlalchemy_cases.py", "url_cases.py"])
 def test_connections_and_sessions(project, empty_database, file):
     shutil.copy(CASES / file, project.directory)
     project.connect_to(empty_database).run("-m", "pytest", file)
