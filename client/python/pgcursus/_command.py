@@ -1,6 +1,5 @@
 """The command line: `python -m pgcursus` with `setup`, `worker` and `queue`."""
 
-import argparse
 import asyncio
 import faulthandler
 import importlib
@@ -15,7 +14,7 @@ from typing import Any, NoReturn
 import psycopg
 
 from . import _runner
-from ._connection import Connector, Unavailable, connector, redacted
+from ._connection import Connector, Unavailable, connector, redacted, without_passwords
 from ._declaration import store_all
 from ._job import log
 from ._options import WorkerOptions, add_worker_arguments
@@ -23,7 +22,7 @@ from ._output import Output, printable_lines
 from ._process_list import hide_connection_strings
 from ._queue import Queue, distinct_queues
 from ._queue_command import EXIT_UNUSABLE, run_queue_command
-from ._queue_options import QueueOptions, add_queue_commands
+from ._queue_options import Parser, QueueOptions, add_queue_commands
 from ._schema import install_schema, setup_transaction
 from ._slot import EXIT_SECONDS, SLOT_VARIABLE
 from ._worker import Worker
@@ -113,7 +112,8 @@ def load_queues(modules: list[str]) -> list[Queue]:
         except ModuleNotFoundError as error:
             if not f"{module}.".startswith(f"{error.name}."):
                 raise  # the module exists, and the traceback shows which of its imports has failed
-            sys.exit(f'module "{module}" not found: run the command in the directory of the application')
+            name = without_passwords(module)
+            sys.exit(f'module "{name}" not found: run the command in the directory of the application')
         for value in variables.values():
             if issubclass(type(value), Queue):  # isinstance() would evaluate lazy objects
                 queues.append(value)
@@ -179,7 +179,7 @@ def version() -> str:
 
 def main() -> None:
     hide_connection_strings()
-    parser = argparse.ArgumentParser(prog="python -m pgcursus")
+    parser = Parser(prog="python -m pgcursus")
     parser.add_argument("--version", action="version", version=f"pgcursus {version()}")
     commands = parser.add_subparsers(dest="command", required=True)
     setup = commands.add_parser("setup", help="install or upgrade the schema, and create or update the queues")

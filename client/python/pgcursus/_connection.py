@@ -62,7 +62,8 @@ def parse_dsn(dsn: str) -> dict[str, Any]:
         parameters = DEFAULTS | credentials | conninfo_to_dict(dsn)
     except (psycopg.ProgrammingError, UnicodeError):
         raise ValueError(INVALID_DSN) from None
-    if not re.fullmatch(r"[\d,]*", str(parameters.get("port", ""))):
+    has_stray_parameter = re.match(r"[^/]*=", str(parameters.get("host", "")))  # as in host=db;password=...
+    if has_stray_parameter or not re.fullmatch(r"[\d,]*", str(parameters.get("port", ""))):
         raise ValueError(INVALID_DSN)
     return parameters
 
@@ -113,11 +114,15 @@ def connector(source: str) -> Connector:
     return connect
 
 
+def without_passwords(text: str) -> str:
+    return re.sub(r"(?<=://)\S*(?=@)|(?<=password=)\S+", "***", text)
+
+
 def redacted(error: BaseException) -> str:
     """The message of an error from a Connector, which may have run the application's code."""
     if isinstance(error, psycopg.ProgrammingError) and error.sqlstate is None:  # libpq quotes what it cannot parse
         return INVALID_DSN
-    return re.sub(r"(?<=://)\S*(?=@)|(?<=password=)\S+", "***", str(error).strip() or type(error).__name__)
+    return without_passwords(str(error).strip() or type(error).__name__)
 
 
 class Unavailable(Exception):

@@ -3,8 +3,9 @@
 import argparse
 import dataclasses
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NoReturn
 
+from ._connection import without_passwords
 from ._operations import LISTED_STATES
 from ._options import positive_count
 
@@ -62,7 +63,14 @@ class OneValue(argparse.Action):
         setattr(namespace, self.dest, value)
 
 
-class CommandParser(argparse.ArgumentParser):
+class Parser(argparse.ArgumentParser):
+    """An error can quote a misplaced connection string."""
+
+    def error(self, message: str) -> NoReturn:
+        super().error(without_passwords(message))
+
+
+class CommandParser(Parser):
     """Also accepts the topic and IDs after an option, where xargs puts them."""
 
     _is_parsing = False

@@ -67,6 +67,18 @@ def rows(run):
     return lambda *words, status=0: list(map(json.loads, run(*words, "--json", status=status).out.splitlines()))
 
 
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ["list", "postgresql://app:hunter2@127.0.0.1:1/shop"],
+        ["postgresql://app:hunter2@127.0.0.1:1/shop"],
+        ["list", "--database", "host=127.0.0.1;pass=hunter2"],
+    ],
+)
+def test_a_mistyped_connection_string_is_shown_without_its_password(run, arguments):
+    assert "hunter2" not in run(*arguments, status=2).err
+
+
 def test_the_limit_has_a_maximum(run):
     assert "expected at most 100000" in run("jobs", "mails", "--limit=100001", status=2).err
 
