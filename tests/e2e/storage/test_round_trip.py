@@ -382,7 +382,7 @@ def check_crs2(broker, topic, records):
     assert [r.offset for r in found] == sorted(records)
     for got in found:
         want = records[got.offset]
-        assert (got.key, got.payload, got.timestamp) == (want.key or b"", want.value or b"", want.timestamp or 0)
+        assert (got.key, got.payload, got.timestamp) == (want.key or b"", want.value or b"", want.time)
         fields = {
             name: value.decode() if isinstance(value, bytes) else value
             for name in FIELDS
