@@ -115,12 +115,7 @@ export function open(view) {
         : h(
             'div',
             { class: 'stack', key: 'configs' },
-            configTable(
-              'Effective configs',
-              null,
-              found.configs.filter(hasEffect),
-              edit,
-            ),
+            configTable('Effective configs', null, found.configs.filter(hasEffect), edit),
             configTable(
               'Accepted for compatibility',
               'fixed, or without effect',
