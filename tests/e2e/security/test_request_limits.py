@@ -422,7 +422,7 @@ def test_concurrent_srwv_batches_of_empty_records_wait_for_the_budget(start_brok
     def lz4_length(rest):
         return b"\xff" * (rest // 255) + bytes([rest % 255])
 
-    broker, count = start_broker(database, request_memory_bytes=4 * BUDGET), 200000
+    broker, count = start_broker(database, request_memory_bytes=4 * BUDGET, tail_cache_bytes=0), 200000
     record = srwv_wire.encode_records([(b"", b"")])
     opcode, layout = srwv_wire.MESSAGES["request", "produce"]
     head = srwv_wire.encode(layout, {"topic": "t", "record_count": count, "records": record})
@@ -432,8 +432,8 @@ def test_concurrent_srwv_batches_of_empty_records_wait_for_the_budget(start_brok
     body += struct.pack("<H", len(record)) + lz4_length(repeated - 19) + bytes([len(record) << 4]) + record
     with contextlib.ExitStack() as stack:
         stack.enter_context(broker.client()).call("CREATE", topic="t", partitions=1)
-        clients = [stack.enter_context(srwv_wire.Client(broker.listen)) for _ in range(16)]
-        with growth_below(broker, 56 << 20):
+        clients = [stack.enter_context(srwv_wire.Client(broker.listen)) for _ in range(32)]
+        with growth_below(broker, 44 << 20):
             with stopped(broker):
                 for client in clients:
                     client.sent[1] = "produce"
