@@ -451,7 +451,7 @@ console("POST /acls", dict(resource_type="topic", resource_name="{prefix}", prin
 console("DELETE /acls", path="/acls?resource_name={acl}", shows="User:x")
 console("GET /quotas")
 console("PATCH /quotas", dict(principal="{prefix}", values={"max_topics": 1}))
-console("DELETE /quotas", path="/quotas?principal={prefix}")
+console("DELETE /quotas", path="/quotas?principal={prefix}", ends_with=404)
 
 console("GET /topics/{topic}/configs")
 console("GET /topics/{topic}/history")

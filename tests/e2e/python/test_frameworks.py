@@ -196,6 +196,16 @@ def set_up(request, project):
     return lambda dsn, status=0: project.connect_to(dsn).run(*command, status=status)
 
 
+def test_setup_stops_before_a_topic_would_reject_writes(set_up, project, empty_database):
+    sql(empty_database, populated.read_dump())
+    sql(empty_database, """SELECT pgcursus.create_topic('two', 1, '{"min.insync.replicas": 2}')""")
+    error = set_up(empty_database, status=1)
+    assert '"two" (2)' in error and "PGOPTIONS" in error
+    project.environment["PGOPTIONS"] = "-c pgcursus.storage_copies=2"
+    set_up(empty_database)
+    sql(empty_database, "SELECT pgcursus.publish('two', payload => 'x')")
+
+
 def test_an_older_schema_is_upgraded_by_its_owner_once_its_brokers_have_stopped(
     set_up, request, database, empty_database
 ):

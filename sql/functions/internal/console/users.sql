@@ -141,9 +141,9 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 BEGIN
-  IF NOT drop_user(_principal) THEN
-    PERFORM raise_error('user_not_found', jsonb_build_object('user', _principal));
-  END IF;
+  PERFORM drop_user(_principal);
+EXCEPTION WHEN undefined_object THEN
+  PERFORM raise_error('user_not_found', jsonb_build_object('user', _principal));
 END
 $$;
 
