@@ -16,7 +16,7 @@ from rest_client import Rest
 
 HEADER = "cursus-deliver-at"
 FAR = "32503680000000"  # the year 3000
-INVALID_RECORD, POLICY_VIOLATION, OUT_OF_ORDER_SEQUENCE_NUMBER = 87, 44, 45
+INVALID_RECORD, POLICY_VIOLATION, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH = 87, 44, 45, 47
 
 
 @pytest.fixture
@@ -112,6 +112,17 @@ def test_an_idempotent_producer_may_repeat_any_batch(broker, kafka, topic):
     assert [send([("j", FAR)], 0, epoch=1), send(["k"], 1, epoch=1)] == [(0, -1), (0, 5)]
     assert [value.strip() for value in log(broker.dsn, topic)] == list("aceghk")
     assert [value.strip() for value in delayed(broker.dsn, topic)] == list("bdfij")
+
+
+def test_a_delayed_batch_fences_the_older_epoch(broker, kafka, topic):
+    response = kafka.call("init_producer_id", 4, transactional_id=None, producer_id=-1, producer_epoch=-1)
+
+    def send(record, epoch, sequence):
+        fields = dict(producer_id=response["producer_id"], producer_epoch=epoch, base_sequence=sequence)
+        return produce(kafka, topic, [record], **fields)[0]
+
+    assert [send("a", 0, 0), send(("b", FAR), 1, 0), send("late", 0, 1)] == [0, 0, INVALID_PRODUCER_EPOCH]
+    assert log(broker.dsn, topic) == ["a"]
 
 
 def test_a_retry_after_the_delivery_is_still_a_duplicate(broker, client, topic):
