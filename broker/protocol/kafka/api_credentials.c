@@ -6,6 +6,7 @@
 #include "admin/scram_credentials.h"
 #include "auth/users.h"
 #include "db/control.h"
+#include "db/error_code.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/kafka.h"
@@ -142,7 +143,12 @@ static bool credential_fail(struct kafka_call *call, enum kafka_error error, con
 }
 
 static void credential_on_changed(struct request *request, const struct control_result *result) {
-  if (result->status != CONTROL_OK) {
+  if (result->status == CONTROL_REJECTED &&
+      db_error_code_of(slice_text(result->code)) == DB_ERROR_USER_REJECTED) {
+    struct db_error error = db_error_parse(result->code, result->detail, &request->arena);
+    credential_fail(kafka_call_of(request), KAFKA_POLICY_VIOLATION,
+                    (const char *)db_error_field(&error, "reason").data);
+  } else if (result->status != CONTROL_OK) {
     credential_fail(
         kafka_call_of(request),
         result->status == CONTROL_FAILED ? KAFKA_UNACCEPTABLE_CREDENTIAL : KAFKA_REQUEST_TIMED_OUT,

@@ -65,7 +65,7 @@ $$;
 -- Arguments: principal  the user name.
 -- Returns:   true.
 -- Example:   SELECT pgcursus.drop_user('billing');
--- Errors:    undefined_object for an unknown user.
+-- Errors:    undefined_object for an unknown user; object_not_in_prerequisite_state for the last administrator.
 -- Tables:    users, delegation_tokens, console_sessions (written).
 --
 -- For administrators. Open connections of the user are rejected at their next request.

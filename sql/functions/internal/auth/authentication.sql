@@ -20,6 +20,7 @@
 --     credentials_changed(), which deletes the user's tokens and console sessions.
 --   * create_delegation_token() share-locks the user's row and compares credential_fingerprint() with that of the
 --     login. A concurrent password change therefore either prevents the token or deletes it.
+--   * While authentication is required, no change removes the last administrator (keep_an_administrator()).
 --   * A user name cannot be mistaken for a database role, a token or the wildcard (check_user_name()).
 --   * A broker can set cluster_settings.requires_authentication, but only waive_authentication_as() clears it.
 
@@ -125,6 +126,9 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid permissions %s', permissions),
       HINT = 'The permissions are admin, topic.read, topic.write, group, transaction and *.';
   END IF;
+  IF set_user_as.replace AND set_user_as.permissions IS NOT NULL AND NOT _granted && '{admin,*}' THEN
+    PERFORM keep_an_administrator(set_user_as.principal);
+  END IF;
 
   PERFORM FROM users u WHERE u.principal = set_user_as.principal FOR UPDATE;
   _is_new := NOT FOUND;
@@ -176,6 +180,7 @@ AS $$
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.drop_user');
   PERFORM force_synchronous_commit();
+  PERFORM keep_an_administrator(drop_user_as.principal);
   DELETE FROM users u WHERE u.principal = drop_user_as.principal;
   IF NOT FOUND THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object', MESSAGE = format('user "%s" does not exist', drop_user_as.principal);
@@ -221,6 +226,7 @@ $$;
 -- delete_credential: deletes a user's SCRAM-SHA-256 or SCRAM-SHA-512 credential, and the user with its last one (KIP-554).
 --
 -- Returns:   false if the credential does not exist.
+-- Errors:    as keep_an_administrator().
 -- Tables:    users (written), and as credentials_changed().
 CREATE OR REPLACE FUNCTION pgcursus_internal.delete_credential(_principal text, _is_sha512 boolean)
 RETURNS boolean
@@ -240,6 +246,7 @@ BEGIN
   IF NOT FOUND THEN
     RETURN false;
   ELSIF _is_last THEN
+    PERFORM keep_an_administrator(_principal);
     DELETE FROM users u WHERE u.principal = _principal;
   ELSE
     UPDATE users u
@@ -420,6 +427,32 @@ BEGIN
      OR _principal = '*' OR _principal LIKE 'role:%' OR _principal ~ '^token-[0-9a-f-]{36}$' THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid user name "%s"', _principal),
       HINT = 'Use 1 to 249 bytes without control characters. "*", the prefix "role:" and delegation token IDs are reserved.';
+  END IF;
+END
+$$;
+
+-- keep_an_administrator (private): fails if the cluster would have no administrator without the user _principal.
+--
+-- Errors:    PC001 user_rejected {reason} for a broker's client, and otherwise object_not_in_prerequisite_state.
+-- Tables:    cluster_settings (read), users (locked).
+--
+-- The database learns of an administrator in sasl_users only when that user is the client.
+CREATE OR REPLACE FUNCTION pgcursus_internal.keep_an_administrator(_principal text)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _client CONSTANT jsonb := current_client();
+  _reason CONSTANT text := format('user "%s" is the last administrator; give another user the permission admin first', _principal);
+BEGIN
+  IF NOT (SELECT s.requires_authentication FROM cluster_settings s)
+     OR ARRAY(SELECT u.principal::text FROM users u WHERE u.permissions && '{admin,*}' ORDER BY u.principal FOR UPDATE) <> ARRAY[_principal] THEN
+    RETURN;
+  ELSIF _client IS NULL THEN
+    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = _reason;
+  ELSIF NOT coalesce(string_to_array(_client ->> 'permissions', ',') && '{admin,*}', false)
+        OR EXISTS (SELECT FROM users u WHERE u.principal = _client ->> 'user') THEN
+    PERFORM raise_error('user_rejected', jsonb_build_object('reason', _reason));
   END IF;
 END
 $$;

@@ -131,7 +131,7 @@ $$;
 
 -- delete_user: drop_user() for brokers.
 --
--- Errors:    PC001 user_not_found {user}.
+-- Errors:    PC001 user_not_found {user}, user_rejected {reason}.
 -- Tables:    as drop_user().
 CREATE OR REPLACE FUNCTION pgcursus_internal.delete_user(_principal text)
 RETURNS void
