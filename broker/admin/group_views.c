@@ -36,8 +36,8 @@ enum view_column {
 
 static CONTROL_STATEMENT(delete_empty_group,
                          .base.sql = "SELECT pgcursus_internal.remove_group($1)",
-                         .base.types = {DB_TEXT}, .is_exclusive = true,
-                         .audit = {"delete_group", "group", 1});
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+                         .is_exclusive = true, .audit = {"delete_group", "group", 1});
 
 void group_views_list(struct request *request, request_callback on_done) {
   request_query(request, &describe_group_views, DB_VALUES(DB_NULL), on_done);

@@ -282,6 +282,13 @@ bool acls_name_resource(const struct acls *acls, enum acl_resource resource, str
   return find_subject(acls->names[resource], name) != NULL;
 }
 
+bool acls_are_empty(const struct acls *acls) {
+  for (unsigned i = 0; acls && i < ACL_RESOURCES; i++) {
+    if (acls->names[i] || acls->prefixes[i]) return false;
+  }
+  return true;
+}
+
 bool acls_are_required(const struct acls *acls) {
   return acls && (acls->options.are_required || acls->are_required);
 }

@@ -86,6 +86,8 @@ enum acl_verdict acls_evaluate(const struct acls *acls, enum acl_resource resour
                                struct slice name, enum acl_operation operation,
                                const struct acl_client *client);
 
+bool acls_are_empty(const struct acls *acls);
+
 /* Whether the client is allowed the operation on at least one name (KIP-679). */
 bool acls_allow_some(const struct acls *acls, enum acl_resource resource,
                      enum acl_operation operation, const struct acl_client *client);

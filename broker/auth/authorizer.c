@@ -17,7 +17,7 @@ struct actor authorizer_find_actor(const struct users *users, const struct acls 
   actor.user =
       users_is_revoked(users, identity) ? NULL : users_acting_for(users, identity->principal);
   if (!users_must_log_in(users)) {
-    actor.kind = ACTOR_UNCHECKED;
+    actor.kind = ACTOR_ANONYMOUS;
     actor.permissions = CONFIG_PERMISSION_ALL;
     return actor;
   }
@@ -38,6 +38,10 @@ struct actor authorizer_find_actor(const struct users *users, const struct acls 
 
 static bool is_admin(const struct actor *actor) {
   return actor->permissions & CONFIG_PERMISSION_ADMIN;
+}
+
+bool authorizer_bypasses_acls(const struct actor *actor) {
+  return actor->kind == ACTOR_ANONYMOUS ? acls_are_empty(actor->acls) : is_admin(actor);
 }
 
 static bool is_administrative(const struct right *right) {
@@ -82,6 +86,10 @@ static struct slice write_acl_name(enum resource resource, struct slice name,
 /* ------------------------------------------------------------------ ACL entries */
 
 static struct acl_client acl_client_of(const struct actor *actor) {
+  if (actor->kind == ACTOR_ANONYMOUS) {
+    return (struct acl_client){.principal = "ANONYMOUS",
+                               .address = slice_text(actor->identity->address)};
+  }
   if (actor->user == NULL) return (struct acl_client){0};
   return (struct acl_client){.principal = actor->user,
                              .subject = actor->identity->subject,
@@ -132,17 +140,11 @@ static enum verdict decide_by_policy(const struct actor *actor, enum policy poli
                     (writes && topic_allows(topic, TOPIC_WRITE_ACCESS, actor->user)));
 }
 
-/* For an actor without `admin`, and a resource that ACL entries know by `name`. */
-static enum verdict decide_by_acls(const struct actor *actor, const struct right *right,
-                                   enum acl_resource resource, struct slice name,
-                                   enum policy policy, const struct topic *topic) {
-  bool needs_entry = actor->kind == ACTOR_RESTRICTED || is_administrative(right);
-  if (!needs_entry && !(actor->permissions & right->permissions)) return VERDICT_DENY;
-  /* An entry that grants one principal a cluster operation must not lock out all others. */
-  if (!needs_entry && resource == ACL_CLUSTER) return VERDICT_ALLOW;
-  enum acl_verdict entries = evaluate_right(actor, right, resource, name);
-  if (entries == ACL_NO_ENTRY && !needs_entry) return decide_by_policy(actor, policy, topic);
-  if (entries != ACL_ALLOWS) return VERDICT_DENY;
+/* For an actor whose access to a resource, which entries know by `name`, depends on them alone. */
+static enum verdict decide_by_entries(const struct actor *actor, const struct right *right,
+                                      enum acl_resource resource, struct slice name,
+                                      const struct topic *topic) {
+  if (evaluate_right(actor, right, resource, name) != ACL_ALLOWS) return VERDICT_DENY;
   if (!right->alters_existing ||
       (evaluate(actor, resource, name, ACL_ALTER) == ACL_ALLOWS &&
        evaluate(actor, resource, name, ACL_ALTER_CONFIGS) == ACL_ALLOWS)) {
@@ -151,25 +153,54 @@ static enum verdict decide_by_acls(const struct actor *actor, const struct right
   return topic ? VERDICT_DENY : VERDICT_ASK_TOPIC;
 }
 
+/* For a user without `admin`. */
+static enum verdict decide_by_acls(const struct actor *actor, const struct right *right,
+                                   enum acl_resource resource, struct slice name,
+                                   enum policy policy, const struct topic *topic) {
+  bool needs_entry = actor->kind == ACTOR_RESTRICTED || is_administrative(right);
+  if (!needs_entry && !(actor->permissions & right->permissions)) return VERDICT_DENY;
+  /* An entry that grants one principal a cluster operation must not lock out all others. */
+  if (!needs_entry && resource == ACL_CLUSTER) return VERDICT_ALLOW;
+  if (!needs_entry && evaluate_right(actor, right, resource, name) == ACL_NO_ENTRY) {
+    return decide_by_policy(actor, policy, topic);
+  }
+  return decide_by_entries(actor, right, resource, name, topic);
+}
+
+/* What the entries of a resource leave of the rights of a client without a login. A right that no
+ * entry grants to a user needs an entry for all operations. */
+static enum verdict restrict_anonymous(const struct actor *actor, const struct right *right,
+                                       enum acl_resource resource, struct slice name,
+                                       const struct topic *topic) {
+  if (evaluate(actor, resource, name, ACL_ALL) == ACL_NO_ENTRY ||
+      (resource == ACL_CLUSTER && !is_administrative(right))) {
+    return VERDICT_ALLOW;
+  }
+  if (right->acl != ACL_NONE) return decide_by_entries(actor, right, resource, name, topic);
+  for (enum acl_operation each = ACL_ALL; each < ACL_OPERATIONS; each++) {
+    if (evaluate(actor, resource, name, each) != ACL_ALLOWS) return VERDICT_DENY;
+  }
+  return VERDICT_ALLOW;
+}
+
 static enum verdict decide(const struct actor *actor, const struct right *right,
                            enum resource resource, struct slice name, const struct topic *topic) {
   if (actor->kind == ACTOR_UNAUTHENTICATED || actor->kind == ACTOR_DELETED) return VERDICT_DENY;
   enum policy policy = resource == ON_TOPIC ? right->policy : POLICY_NONE;
-  if (is_admin(actor)) {
-    if (!(actor->permissions & right->permissions)) return VERDICT_DENY;
-    return decide_by_policy(actor, policy, topic);
-  }
+  if (is_admin(actor) && !(actor->permissions & right->permissions)) return VERDICT_DENY;
+  if (authorizer_bypasses_acls(actor)) return decide_by_policy(actor, policy, topic);
   struct acl_name storage;
   struct slice acl_name = write_acl_name(resource, name, &storage);
-  if (resource == ON_SUBJECT) {
-    struct slice followed = authorizer_subject_topic(name);
-    if (followed.length && !acls_name_resource(actor->acls, ACL_TOPIC, acl_name)) {
-      acl_name = followed;
-      policy = right->policy;
-    }
+  enum acl_resource acl_resource = resource_namings[resource].acl_resource;
+  bool follows_topic = resource == ON_SUBJECT && authorizer_subject_topic(name).length &&
+                       !acls_name_resource(actor->acls, ACL_TOPIC, acl_name);
+  if (follows_topic) acl_name = authorizer_subject_topic(name);
+  if (actor->kind == ACTOR_ANONYMOUS) {
+    enum verdict verdict = restrict_anonymous(actor, right, acl_resource, acl_name, topic);
+    return verdict == VERDICT_ALLOW ? decide_by_policy(actor, policy, topic) : verdict;
   }
-  return decide_by_acls(actor, right, resource_namings[resource].acl_resource, acl_name, policy,
-                        topic);
+  return decide_by_acls(actor, right, acl_resource, acl_name,
+                        follows_topic ? right->policy : policy, topic);
 }
 
 enum verdict authorizer_decide(const struct actor *actor, enum operation operation,
@@ -228,7 +259,9 @@ bool authorizer_needs_subject_topics(const struct actor *actor, enum operation o
 /* As in Kafka, the group's own entries suffice for a restricted principal. */
 bool authorizer_needs_group_topics(const struct actor *actor, enum operation operation) {
   const struct right *right = &operations[operation].on[ON_GROUP];
-  return actor->kind == ACTOR_USER && right->policy == POLICY_GROUP_TOPICS &&
+  if (right->policy != POLICY_GROUP_TOPICS) return false;
+  if (actor->kind == ACTOR_ANONYMOUS) return !authorizer_bypasses_acls(actor);
+  return actor->kind == ACTOR_USER &&
          !(is_admin(actor) && (right->permissions & CONFIG_PERMISSION_ADMIN));
 }
 

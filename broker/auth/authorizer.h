@@ -6,6 +6,8 @@
  *   requires ACLs.
  * - Any other user needs the permission and, if the resource has entries, an ALLOW entry, or else
  *   the topic's policy. An ALLOW entry can also stand in for `admin`.
+ * - While authentication is disabled, a client has all permissions. On a resource that has entries,
+ *   it also needs an ALLOW entry for User:ANONYMOUS. Topic policies apply in addition.
  *
  * These functions never query PostgreSQL; server/access.h loads the topics that they ask for. */
 #ifndef PGCURSUS_AUTH_AUTHORIZER_H
@@ -25,7 +27,7 @@ struct actor {
   enum actor_kind {
     ACTOR_UNAUTHENTICATED, /* denied everything */
     ACTOR_DELETED,         /* likewise; its user no longer exists */
-    ACTOR_UNCHECKED,       /* authentication is disabled; only topic policies apply */
+    ACTOR_ANONYMOUS,       /* authentication is disabled */
     ACTOR_RESTRICTED,
     ACTOR_USER,
   } kind;
@@ -38,6 +40,9 @@ struct actor {
 /* A NULL `identity` is unauthenticated. */
 struct actor authorizer_find_actor(const struct users *users, const struct acls *acls,
                                    const struct identity *identity);
+
+/* Whether no ACL entry can deny the actor anything. */
+bool authorizer_bypasses_acls(const struct actor *actor);
 
 /* The check that needs no resource name. Returns the permissions that the actor lacks for the
  * operation, or 0 if it may perform it on some resource. Rights on the cluster are decided here. */

@@ -133,6 +133,10 @@ static bool check_mapping_rules(const struct config *config, char **error) {
 /* An empty list is valid, because users can also be defined in the database. */
 static bool check_users(const struct config *config, char **error) {
   const struct config_users *users = &config->sasl_users;
+  if (!config->allow_everyone_if_no_acl_found && !config->enable_sasl) {
+    *error = memory_copy_text("allow_everyone_if_no_acl_found: false requires enable_sasl");
+    return false;
+  }
   for (unsigned i = 0; config->enable_sasl && i < users->count; i++) {
     const char *problem = users->items[i].problem;
     for (unsigned j = 0; j < i && !problem; j++) {

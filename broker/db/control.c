@@ -20,8 +20,9 @@ CONTROL_STATEMENT(control_barrier, .base.sql = "SELECT", .isolation = CONTROL_RE
                   .is_repeatable = true);
 static CONTROL_STATEMENT(begin_durable_change,
                          .base.sql = "SELECT pgcursus_internal.begin_durable_change()");
-static CONTROL_STATEMENT(set_client, .base.sql = "SELECT pgcursus_internal.set_client($1,$2,$3,$4)",
-                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT});
+static CONTROL_STATEMENT(set_client,
+                         .base.sql = "SELECT pgcursus_internal.set_client($1,$2,$3,$4,$5)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT});
 static CONTROL_STATEMENT(client_audit_events,
                          .base.sql = "SELECT * FROM pgcursus_internal.client_audit_events()");
 

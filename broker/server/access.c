@@ -3,6 +3,7 @@
 #include "server/access.h"
 
 #include <stddef.h>
+#include <string.h>
 
 #include "auth/group_topics.h"
 #include "auth/users.h"
@@ -62,8 +63,7 @@ static bool access_knows_users(const struct users *users) {
 }
 
 bool access_is_known(const struct front_end *front_end) {
-  return access_knows_users(front_end->services.users) &&
-         (!users_must_log_in(front_end->services.users) || acls_are_read(front_end->services.acls));
+  return access_knows_users(front_end->services.users) && acls_are_read(front_end->services.acls);
 }
 
 /* Waits until the users are loaded or, if they already are, the ACLs. */
@@ -241,6 +241,30 @@ bool access_permits(const struct services *services, const struct identity *iden
 
 bool access_may(const struct request *request, enum operation operation) {
   return access_permits(&request->front_end->services, request->identity, operation);
+}
+
+bool access_is_open(const struct request *request) {
+  const struct services *services = &request->front_end->services;
+  return !users_must_log_in(services->users) && acls_are_empty(services->acls);
+}
+
+bool access_bypasses_acls(const struct request *request) {
+  const struct actor actor = access_actor(request);
+  return authorizer_bypasses_acls(&actor);
+}
+
+unsigned access_permissions(const struct request *request) {
+  return access_actor(request).permissions;
+}
+
+void access_list_permissions(unsigned permissions, char list[ACCESS_PERMISSIONS_SIZE]) {
+  char *end = list;
+  *end = '\0';
+  for (const struct config_permission_name *row = config_permission_names; row->name; row++) {
+    if (!(permissions & row->permission)) continue;
+    if (end != list) *end++ = ',';
+    end = stpcpy(end, row->name);
+  }
 }
 
 /* A deleted user becomes the empty name, which matches no user. */
@@ -621,14 +645,13 @@ static void access_proceed_check(struct access_wait *wait) {
 }
 
 void access_check(struct request *request, const struct access_claim *claim, access_done *on_done) {
-  const struct users *users = request->front_end->services.users;
   bool is_public = request->operation == OPERATION_PUBLIC;
   if (!is_public && !access_is_known(request->front_end)) {
     access_wait(&(struct access_wait){
         .request = request, .on_done = on_done, .proceed = access_proceed_check, .claim = *claim});
     return;
   }
-  if (is_public || (!users_must_log_in(users) && request->operation != OPERATION_UNSET)) {
+  if (is_public || (access_is_open(request) && request->operation != OPERATION_UNSET)) {
     access_complete(request, on_done, ACCESS_GRANTED);
     return;
   }

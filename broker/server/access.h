@@ -87,6 +87,19 @@ bool access_may(const struct request *request, enum operation operation);
 /* The effective user of a request's client; NULL if anonymous. */
 const char *access_user(const struct request *request);
 
+/* True while authentication is disabled and there is no ACL entry. */
+bool access_is_open(const struct request *request);
+
+/* Whether no ACL entry can deny a request's client anything. */
+bool access_bypasses_acls(const struct request *request);
+
+/* The permissions in effect for a request's client, as a set of enum config_permission. */
+unsigned access_permissions(const struct request *request);
+
+/* Writes the names of permissions, separated by commas. */
+enum { ACCESS_PERMISSIONS_SIZE = 64 };
+void access_list_permissions(unsigned permissions, char list[ACCESS_PERMISSIONS_SIZE]);
+
 /* Whether a request may perform its operation on a resource. A topic is judged as if it did not
  * exist, and a group without its topics. A subject needs an earlier access_check(). */
 bool access_allows(const struct request *request, enum resource resource, struct slice name);

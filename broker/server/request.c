@@ -190,11 +190,14 @@ static void request_on_result(struct control_call *call, const struct control_re
 static const struct db_parameter *request_describe_client(struct request *request) {
   const char *principal = request->identity->principal, *user = access_user(request);
   const char *protocol = request->front_end->protocol->name;
+  char permissions[ACCESS_PERMISSIONS_SIZE];
+  access_list_permissions(access_permissions(request), permissions);
   const char *const fields[CONTROL_CLIENT_FIELDS] = {
       [CONTROL_CLIENT_PRINCIPAL] = principal ? principal : AUDIT_ANONYMOUS,
       [CONTROL_CLIENT_USER] = user ? user : "",
       [CONTROL_CLIENT_ADDRESS] = request->identity->address,
-      [CONTROL_CLIENT_PROTOCOL] = protocol ? protocol : ""};
+      [CONTROL_CLIENT_PROTOCOL] = protocol ? protocol : "",
+      [CONTROL_CLIENT_PERMISSIONS] = permissions};
   struct db_parameter *client =
       arena_allocate(&request->arena, CONTROL_CLIENT_FIELDS * sizeof *client);
   for (unsigned i = 0; i < CONTROL_CLIENT_FIELDS; i++) {

@@ -133,7 +133,7 @@ export function open(view) {
       'Users',
       `${plural(total, 'user')}${search ? ' found' : ''}`,
       mainButton('Create user', () => editUser(undefined, reload)),
-      openClusterNotice('Every client is an administrator, and these users are not checked.'),
+      openClusterNotice('These users are not checked, and only ACL entries restrict clients.'),
       (total > 10 || search !== '') &&
         h(
           'div',

@@ -21,9 +21,12 @@ from combined_workloads import APPLICATION, BUCKET, Crs2, Sql
 INTRUDER = "intruder"
 GUARDED = [("topic", name) for name in (INPUT, QUEUE, LEDGER, DELAYED, TASKS, f"_kv_{BUCKET}")]
 GUARDED += [("group", name) for name in (EXACTLY_ONCE_GROUP, PLAIN_QUEUE, RETRYING_QUEUE)]
-# Either set of entries admits the application and excludes the intruder.
-ENTRIES = [[(f"User:role:{APPLICATION}", "allow")], [("User:*", "allow"), (f"User:role:{INTRUDER}", "deny")]]
-# The brokers do not authenticate, so only a policy can exclude their clients. It would exclude all of them from a topic.
+# Either set of entries admits the application and the brokers' clients, and excludes the intruder.
+ENTRIES = [
+    [(f"User:role:{APPLICATION}", "allow"), ("User:ANONYMOUS", "allow")],
+    [("User:*", "allow"), (f"User:role:{INTRUDER}", "deny")],
+]
+# The brokers do not authenticate, so a rule excludes all of their clients from a topic, or none.
 VAULT = "vault"
 POLICIES = [
     {"auth_policy": "acl", "read_acl": [name], "write_acl": [name]} for name in (f"role:{APPLICATION}", "auditor")

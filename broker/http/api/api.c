@@ -136,6 +136,7 @@ static const struct {
     {DB_ERROR_OFFSETS_REJECTED, 400, "{reason}."},
     {DB_ERROR_NOT_A_QUEUE, 409, "Group \"{group}\" is a consumer group, not a work queue."},
     {DB_ERROR_POSITION_LOST, 409, "{reason}. Reset its offsets to continue."},
+    {DB_ERROR_NEEDS_FORCE, 409, "{reason} Nothing was deleted."},
     {DB_ERROR_INVALID_PAGE, 400,
      "Invalid page \"{page}\": expected the next_page of a request with the same state."},
     {DB_ERROR_INVALID_RECEIPT, 400,
@@ -304,7 +305,7 @@ struct policy_check {
 };
 
 bool api_sees_all(const struct api_call *call) {
-  return access_may(&call->request, OPERATION_ADMINISTER);
+  return access_bypasses_acls(&call->request);
 }
 
 bool api_allows_sensitive(const struct api_call *call) {

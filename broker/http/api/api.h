@@ -189,8 +189,8 @@ static inline const char *api_principal(const struct api_call *call) {
   return call->request.identity->principal;
 }
 
-/* Whether the client may list all topics and groups: it is an administrator, or authentication is
- * disabled. */
+/* Whether the client may list all topics and groups: it is an administrator, or there is neither
+ * authentication nor an ACL entry. */
 bool api_sees_all(const struct api_call *call);
 
 /* False for a relayed request from another machine while authentication is disabled; see

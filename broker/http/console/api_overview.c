@@ -15,6 +15,7 @@
 #include "http/console/history.h"
 #include "http/console/warnings.h"
 #include "http/json.h"
+#include "server/access.h"
 
 #define SERVER_AGE_US 10000000
 #define SERVER_TIMEOUT_US 1000000
@@ -230,13 +231,13 @@ static void respond_overview(struct api_call *call) {
       stats_latest(call->request.front_end->services.stats, INT64_MAX);
   append_brokers(call, stats, body);
   append_totals(body, stats);
-  if (stats && api_sees_all(call)) {
+  if (stats && access_may(&call->request, OPERATION_ADMINISTER)) {
     append_largest(body, stats);
     append_behind(body, stats);
     append_dead_letters(body, stats);
   }
   buffer_append_text(body, "\"warnings\":");
-  if (api_sees_all(call)) {
+  if (access_may(&call->request, OPERATION_ADMINISTER)) {
     buffer_append_u8(body, '[');
     warnings_append(console, SEVERITY_WARNING, body);
     buffer_append_u8(body, ']');

@@ -20,8 +20,7 @@ static CONTROL_STATEMENT(
 
 /* ------------------------------------------------------------------ listing users */
 
-/* The argument _configured of show_users(). */
-static struct slice encode_configured(struct request *request) {
+struct slice api_configured_users(struct request *request) {
   const struct config_users *configured = &request->config->sasl_users;
   struct json_object *users = json_object_new_object();
   for (unsigned i = 0; i < configured->count; i++) {
@@ -44,7 +43,7 @@ static struct slice encode_configured(struct request *request) {
 static void list_users(struct api_call *call) {
   request_query(
       &call->request, &show_users,
-      DB_VALUES(db_text(encode_configured(&call->request)), db_text(api_text(call, "search")),
+      DB_VALUES(db_text(api_configured_users(&call->request)), db_text(api_text(call, "search")),
                 db_number(api_number(call, "limit")), db_number(api_number(call, "skip"))),
       api_respond_row);
 }

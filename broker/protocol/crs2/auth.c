@@ -3,7 +3,6 @@
 
 #include <stddef.h>
 
-#include "auth/users.h"
 #include "base/text.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
@@ -99,9 +98,7 @@ static void auth_claim_transaction(const struct call *call, struct access_claim 
  * command table, so that no handler can forget them. Returns false if it has rejected the call. */
 static bool auth_claim_topics(struct call *call, struct access_claim *claim) {
   const struct command *command = call->command;
-  const struct users *users = call->request.front_end->services.users;
-  bool is_open = users_are_read(users) && !users_must_log_in(users);
-  if (is_open) return true;
+  if (access_is_known(call->request.front_end) && access_is_open(&call->request)) return true;
   auth_claim_transaction(call, claim);
   call->concerned_topic = call->is_batch ? call->batch.topic : call_field(call, "topic");
   claim->topics = &call->concerned_topic;

@@ -2,7 +2,6 @@
  * (docs/reference/crs2.md#groups-and-offsets). Group state is in PostgreSQL; the broker caches only
  * the generation, for heartbeats. */
 #include "admin/topic_admin.h"
-#include "auth/users.h"
 #include "config/config.h"
 #include "group/assigned_group.h"
 #include "group/heartbeats.h"
@@ -65,8 +64,8 @@ static void register_pattern(struct call *call, const struct control_result *res
   struct name_list names = name_list_create(arena, (int32_t)topics.count);
   bool is_denied = false;
   for (unsigned i = 0; i < topics.count && !is_denied; i++) {
-    is_denied = users_must_log_in(call->request.front_end->services.users) &&
-                !access_allows_topic(&call->request, topics.items[i]);
+    is_denied =
+        !access_is_open(&call->request) && !access_allows_topic(&call->request, topics.items[i]);
     name_list_add(&names, arena_copy(arena, slice_text(topics.items[i]->name)));
   }
   listed_topics_release(topics);

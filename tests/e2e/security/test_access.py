@@ -4,6 +4,7 @@ import itertools
 
 import pytest
 
+import srwv_wire
 from crs2_stream import Stream
 from credentials import set_user
 from crs2client import COMMANDS, INTERNAL_COMMANDS, BrokerError
@@ -288,6 +289,19 @@ def test_a_stream_ends_when_the_policy_excludes_its_reader(sasl_brokers, as_user
     for stream in open_streams:
         with stream:
             assert stream.end() == {"reason": "removed", "offset": "1"}, "the later record is not delivered"
+
+
+def test_a_first_acl_entry_ends_the_streams_of_clients_without_a_login(start_broker, database):
+    broker, publish = start_broker(database), "SELECT pgcursus.publish_now('t', key => NULL, payload => '{}')"
+    sql(database, "SELECT pgcursus.create_topic('t');" + publish.format("a"))
+    with Stream(broker, "t") as stream, srwv_wire.Client(broker.listen) as subscriber:
+        subscriber.call("subscribe", subscription_id="s", topic="t", partitions=[dict(partition=0, start_offset=0)])
+        assert stream.payloads(1) == [b"a"] and subscriber.push()
+        sql(database, "SELECT pgcursus.add_acl_entry('topic', 't', 'User:*', 'read', 'deny')")
+        wait_until(lambda: subscriber.error_code("list_offsets", topic="t", partition=0), what="the ACL entry")
+        sql(database, publish.format("secret"))
+        assert stream.end() == {"reason": "removed", "offset": "1"}
+        assert subscriber.push(within=0.3) is None
 
 
 def test_a_removed_user_receives_no_more_records(sasl_brokers, as_user, new_name):

@@ -109,6 +109,19 @@ class Plan:
         if any(right["resource"] in ("topic", "group", "subject") for right in self.checked):
             yield from self._users_of_closed_topic()
 
+    def anonymous_trials(self):
+        """For a cluster without authentication, in which only the resources with entries are closed."""
+        rights = [right for right in self.checked if right["resource"] != "cluster" and right["acl_operation"]]
+        for right in rights:
+            world = World(next(numbers))
+            denial = self._entry(world, right, pattern="prefixed", permission="deny")
+            entries = [denial, *(self._entry(world, other, "all") for other in rights)]
+            yield Trial(f"a client that is denied {denial}", False, world, entries=entries, principal=None)
+        if rights:
+            world = World(next(numbers))
+            entries = [self._entry(world, right, "all") for right in rights]
+            yield Trial("a client that is allowed everything", True, world, entries=entries, principal=None)
+
     @staticmethod
     def _entry(world, right, operation=None, pattern="literal", permission="allow"):
         if right["resource"] == "cluster":
@@ -315,6 +328,34 @@ def test_requests_need_exactly_the_rights_in_the_table(database, start_broker, t
     for case, trial, fields in denials:
         if not is_audited(events, case, trial, fields):
             faults.append(f"{case.name} ({operation_of(case)}): the denial of {trial.who} is not in the audit log")
+    assert not faults, "\n".join(faults)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol, cases", batches())
+def test_entries_apply_to_clients_without_a_login(database, start_broker, protocol, cases):
+    trials = [(case, trial) for case in cases for trial in Plan(case).anonymous_trials()]
+    with psycopg.connect(database, autocommit=True) as connection:
+        create_principals(connection, [])
+        broker = start_broker(database, **SETTINGS)
+        with Administrator(broker) as root:
+            requests = []
+            for case, trial in trials:
+                trial.world.root = root
+                requests.append((case, trial, trial.world.render([case.fields, case.shows, list(case.uses)])[0]))
+        broker.stop()
+        rights_table.add_entries(connection, [("ANONYMOUS", entry) for _, trial in trials for entry in trial.entries])
+        connection.execute("SELECT pgcursus.waive_authentication()")
+    broker = start_broker(database, **SETTINGS | dict(enable_sasl=False, require_metrics_auth=False))
+    faults = []
+    for case, trial, fields in requests:
+        response = send(broker, None, protocol, case.name, fields)
+        for fault in set(judge(case, trial, fields, response)) & {
+            "was not served",
+            "was not denied",
+            "received content",
+        }:
+            faults.append(f"{case.name} ({operation_of(case)}): {trial.who} {fault}: {response!s:.200}")
     assert not faults, "\n".join(faults)
 
 

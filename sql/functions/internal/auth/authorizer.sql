@@ -82,7 +82,7 @@ BEGIN
     _is_admin := pg_has_role(_role, current_user, 'USAGE');
     CONTINUE WHEN _is_admin AND _access IS DISTINCT FROM 'write';
     IF (_is_restricted OR _has_entries) AND NOT _is_admin THEN
-      IF NOT entries_allow(_type, _acl_name, _right ->> 'acl_operation', _role) THEN
+      IF NOT entries_allow(_type, _acl_name, _right ->> 'acl_operation', _role => _role) THEN
         RETURN ARRAY[format('the ACL of %s "%s" denies %s access to role "%s"', replace(_resource, 'store', 'object store'),
                             _name, _right ->> 'acl_operation', _role),
                      format('Principal "User:role:%s" needs an allow entry on %s "%s", and no deny entry. See add_acl_entry().',
@@ -284,11 +284,13 @@ AS $$
   SELECT _auth_policy = 'open' AND NOT pgcursus_internal.has_dead_letter_suffix(_topic)
 $$;
 
--- entries_allow (private): tests whether the ACL entries of a resource allow an ACL operation to a database role.
+-- entries_allow: tests whether the ACL entries of a resource allow an ACL operation to a database role or to a broker's user.
+-- Arguments: _role  role NAME is the principal `User:role:NAME`; _user, _address  a broker's client instead.
 -- Tables:    acl_entries (read).
--- The rules are those of broker/auth/acls.c. Role NAME is the principal `User:role:NAME`. Host-specific entries do not
--- apply to SQL clients.
-CREATE OR REPLACE FUNCTION pgcursus_internal.entries_allow(_type text, _name text, _operation text, _role name)
+-- The rules are those of broker/auth/acls.c. For a role, an entry with a host can only deny, because the address may be that of a
+-- pooler. A Unix-domain socket counts as 127.0.0.1.
+CREATE OR REPLACE FUNCTION pgcursus_internal.entries_allow(
+  _type text, _name text, _operation text, _role name DEFAULT NULL, _user text DEFAULT NULL, _address inet DEFAULT NULL)
 RETURNS boolean
 LANGUAGE plpgsql STABLE
 AS $$
@@ -298,13 +300,28 @@ DECLARE
 BEGIN
   RETURN (SELECT coalesce(bool_and(e.permission = 'allow'), false)
             FROM matching_acl_entries(_type, _name) e
-           WHERE e.host = '*' AND e.principal LIKE 'User:%'
+           WHERE e.principal LIKE 'User:%'
              AND (e.operation IN ('all', _operation) OR (e.permission = 'allow' AND e.operation = ANY (_implied_by)))
-             AND is_principal_of(substr(e.principal, 6), _role));
+             AND (substr(e.principal, 6) = _user OR is_principal_of(substr(e.principal, 6), _role))
+             AND CASE WHEN e.host = '*' THEN true
+                      WHEN _role IS NULL THEN acl_host_range(e.host) >>= _address
+                      WHEN e.permission = 'deny' THEN acl_host_range(e.host) >>= coalesce(inet_client_addr(), '127.0.0.1') END);
 END
 $$;
 
--- is_principal_of (private): tests whether a name in an ACL stands for a database role.
+-- acl_host_range: returns the addresses that the host of an ACL entry stands for; NULL for * and for an invalid host.
+CREATE OR REPLACE FUNCTION pgcursus_internal.acl_host_range(_host text)
+RETURNS inet
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN nullif(_host, '*')::inet;
+EXCEPTION WHEN invalid_text_representation THEN
+  RETURN NULL;
+END
+$$;
+
+-- is_principal_of: tests whether a name in an ACL stands for a database role.
 -- Returns:   true for `*`, and for `role:NAME` if NAME is _role or a role from which it inherits.
 -- There is no SET clause, so that it can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus_internal.is_principal_of(_name text, _role name)

@@ -167,8 +167,10 @@ $$;
 -- set_client: names the client for which a broker makes the calls that follow in this transaction; see current_client().
 --
 -- Arguments: _principal, _address, _protocol  as in the view audit_log; a NULL protocol: the broker's own work;
---            _user  the user whose limits apply, which for a delegation token is its owner; NULL: unauthenticated.
-CREATE OR REPLACE FUNCTION pgcursus_internal.set_client(_principal text, _user text, _address text, _protocol text)
+--            _user  the user whose limits apply, which for a delegation token is its owner; NULL: unauthenticated;
+--            _permissions  that user's, comma-separated.
+CREATE OR REPLACE FUNCTION pgcursus_internal.set_client(
+  _principal text, _user text, _address text, _protocol text, _permissions text DEFAULT '')
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -177,7 +179,8 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 DECLARE
   _client CONSTANT pg_catalog.text := CASE WHEN _protocol IS NOT NULL THEN jsonb_build_object(
-    'principal', _principal, 'user', nullif(_user, ''), 'address', _address, 'protocol', _protocol)::text END;
+    'principal', _principal, 'user', nullif(_user, ''), 'address', _address, 'protocol', _protocol,
+    'permissions', _permissions)::text END;
 BEGIN
   PERFORM set_config('pgcursus.client', signed_setting('pgcursus.client', _client, now()), true),
           set_config('pgcursus.audit_events', '', true),
@@ -187,8 +190,8 @@ $$;
 
 -- current_client: returns the client for which a broker makes the current call. The audit log and the limits use it.
 --
--- Returns:   an object with the arguments of set_client(): principal, user, address and protocol. NULL for the broker's
---            own work and in SQL sessions.
+-- Returns:   an object with the arguments of set_client(): principal, user, address, protocol and permissions. NULL for
+--            the broker's own work and in SQL sessions.
 CREATE OR REPLACE FUNCTION pgcursus_internal.current_client()
 RETURNS jsonb
 LANGUAGE sql STABLE

@@ -1,0 +1,62 @@
+-- What a broker's user may do, for the decisions that SQL makes about such a user.
+--
+-- Problem
+--   Brokers authorize their clients themselves. But a queue's limits depend on whether the client that subscribes it may also
+--   write, whichever request does that. The preview of an ACL entry must name users who are not connected at all.
+--
+-- Design
+--   user_is_allowed() repeats the decision of broker/auth/authorizer.c for reading and writing. client_may_write() applies it
+--   to current_client().
+--
+-- Invariants
+--   * No request is granted or denied by these functions.
+
+-- user_is_allowed: tests whether a broker would let a user read or write a topic, use a group, or use a transactional ID.
+--
+-- Arguments: _user  NULL: a client without a login; _permissions  as in the table users; _address  NULL: unknown;
+--            _type, _name, _operation  as in acl_entries; the operation is read or write.
+-- Tables:    acl_entries, cluster_settings, topic_definitions (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.user_is_allowed(
+  _user text, _permissions text[], _address inet, _type text, _name text, _operation text)
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _needed        CONSTANT text := CASE _type WHEN 'topic' THEN 'topic.' || _operation WHEN 'group' THEN 'group' ELSE 'transaction' END;
+  _has_entries   CONSTANT boolean := EXISTS (SELECT FROM matching_acl_entries(_type, _name));
+  _entries_allow CONSTANT boolean := entries_allow(_type, _name, _operation, _user => coalesce(_user, 'ANONYMOUS'), _address => _address);
+  _policy_allows CONSTANT boolean := NOT EXISTS (
+    SELECT FROM topic_definitions t
+     WHERE _type = 'topic' AND t.name = _name
+       AND (t.auth_policy = 'deny_' || _operation
+            OR t.auth_policy = 'acl' AND NOT ARRAY['*', _user] && CASE _operation WHEN 'read' THEN t.read_acl ELSE t.write_acl END));
+BEGIN
+  IF _user IS NULL THEN
+    RETURN (_entries_allow OR NOT _has_entries) AND _policy_allows;
+  ELSIF _permissions && '{admin,*}' THEN
+    RETURN _permissions && ARRAY[_needed, '*'] AND _policy_allows;
+  ELSIF _permissions = '{}' OR (SELECT s.requires_acls FROM cluster_settings s) THEN
+    RETURN _entries_allow;
+  END IF;
+  RETURN _needed = ANY (_permissions) AND CASE WHEN _has_entries THEN _entries_allow ELSE _policy_allows END;
+END
+$$;
+
+-- client_may_write: tests whether the client of a broker's call is an administrator, or may write to a topic.
+--
+-- Tables:    as user_is_allowed().
+--
+-- A broker need not name a client without a login.
+CREATE OR REPLACE FUNCTION pgcursus_internal.client_may_write(_topic text)
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _client      CONSTANT jsonb := current_client();
+  _user        CONSTANT text := _client ->> 'user';
+  _permissions CONSTANT text[] := string_to_array(_client ->> 'permissions', ',');
+BEGIN
+  RETURN (_user IS NOT NULL AND 'admin' = ANY (_permissions))
+      OR user_is_allowed(_user, _permissions, acl_host_range(_client ->> 'address'), 'topic', _topic, 'write');
+END
+$$;
