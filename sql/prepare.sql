@@ -87,3 +87,15 @@ BEGIN
   END IF;
 END
 $$;
+
+-- Migration 63 erases the policies of some deleted topics, which migration 68 needs.
+DO $$
+BEGIN
+  IF NOT current_setting('pgcursus.needs_initial_rows')::boolean THEN
+    PERFORM set_config('pgcursus.deleted_sources', coalesce(jsonb_object_agg(t.name, t.deleted_source), '{}')::text, true)
+       FROM pgcursus_internal.topic_definitions t
+      WHERE t.deleted_source IS NOT NULL
+     HAVING (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m) < 63;
+  END IF;
+END
+$$;

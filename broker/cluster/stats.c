@@ -42,7 +42,7 @@ static CONTROL_STATEMENT(stats_summaries,
                          .base.sql =
                              "SELECT \"group\", type, state, members, assigned, waiting,"
                              " in_flight, delayed, dead_letters, has_more_dead_letters, total,"
-                             " dead_letter_age_seconds"
+                             " dead_letter_age_seconds, held_bytes"
                              " FROM pgcursus_internal.group_stats($1)",
                          .base.types = {DB_INT4}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
@@ -59,6 +59,7 @@ enum summary_column {
   SUMMARY_HAS_MORE_DEAD_LETTERS,
   SUMMARY_TOTAL,
   SUMMARY_DEAD_LETTER_AGE,
+  SUMMARY_HELD_BYTES,
 };
 static CONTROL_STATEMENT(
     stats_topics,
@@ -531,6 +532,9 @@ static size_t write_summaries(const PGresult *rows, struct buffer *out) {
       "group");
   write_summary_gauge(out, "pgcursus_queue_dead_letter_age_seconds", rows, SUMMARY_DEAD_LETTER_AGE,
                       "Age of the newest of those dead letters.", "group");
+  write_summary_gauge(
+      out, "pgcursus_queue_held_bytes", rows, SUMMARY_HELD_BYTES,
+      "Space that a queue's unsettled and dead jobs keep from retention or compaction.", "group");
   return count ? (size_t)(db_get_int8(rows, 0, SUMMARY_TOTAL) - count) : 0;
 }
 

@@ -274,7 +274,7 @@ function policyCard(policy) {
           : time(policy.backoff_ms),
       ],
       ['Max backoff', time(policy.max_backoff_ms)],
-      ['Max retention hold', time(policy.max_hold_ms)],
+      ['Max retention hold', policy.max_hold_ms === null ? 'no limit' : time(policy.max_hold_ms)],
     ]),
   );
 }

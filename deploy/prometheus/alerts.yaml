@@ -160,6 +160,19 @@ groups:
             {{ with $labels.pgcursus_installation }}{{ . }}: {{ end -}}
             Unsettled jobs of queue {{ $labels.group }} have held back the cleanup of {{ $labels.topic }} for an hour
 
+      - alert: PgcursusQueueHoldsSpace
+        expr: |
+          max by (pgcursus_installation, group) (pgcursus_queue_held_bytes) > 1e9
+            or max by (pgcursus_installation, group) (pgcursus_queue_held_bytes)
+                 > on (pgcursus_installation) group_left
+                   0.1 * min by (pgcursus_installation) (pgcursus_storage_max_bytes > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ with $labels.pgcursus_installation }}{{ . }}: {{ end -}}
+            Unsettled or dead jobs of queue {{ $labels.group }} keep much space from being freed
+
       - alert: PgcursusCompactionBacklog
         expr: max by (pgcursus_installation, topic) (pgcursus_compaction_backlog_bytes) > 1e9
         for: 1h

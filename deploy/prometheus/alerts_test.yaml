@@ -43,6 +43,8 @@ tests:
       - {series: 'pgcursus_group_lag_seconds{instance="a", group="bills", topic="orders"}', values: "900+15x20 _x60"}
       - {series: 'pgcursus_group_lag_seconds{instance="b", group="bills", topic="orders"}', values: "_x21 1215+15x59"}
       - {series: 'pgcursus_group_lag_seconds{instance="a", group="mails", topic="orders"}', values: "3x80"}
+      - {series: 'pgcursus_queue_held_bytes{instance="a", group="mails"}', values: "2000000000x40"}
+      - {series: 'pgcursus_queue_held_bytes{instance="a", group="small"}', values: "1x40"}
       - series: 'pgcursus_queue_hold_seconds{instance="a", group="mails", topic="orders", partition="0"}'
         values: "3500+15x40"
       - {series: 'pgcursus_queue_dead_letter_age_seconds{instance="a", group="mails"}', values: "5000x20 0+15x20"}
@@ -83,6 +85,13 @@ tests:
           - exp_labels: {severity: warning, group: mails, topic: orders}
             exp_annotations:
               summary: "Unsettled jobs of queue mails have held back the cleanup of orders for an hour"
+      - {eval_time: 4m, alertname: PgcursusQueueHoldsSpace, exp_alerts: []}
+      - eval_time: 8m
+        alertname: PgcursusQueueHoldsSpace
+        exp_alerts:
+          - exp_labels: {severity: warning, group: mails}
+            exp_annotations:
+              summary: "Unsettled or dead jobs of queue mails keep much space from being freed"
       - {eval_time: 4m, alertname: PgcursusQueueDeadLetters, exp_alerts: []}
       - eval_time: 8m
         alertname: PgcursusQueueDeadLetters

@@ -315,6 +315,10 @@ CREATE TABLE cleaner_states (
   transfer_failures integer NOT NULL DEFAULT 0,
   -- The bytes by which the rows of recent objects exceed their records; see next_upload().
   upload_debt bigint NOT NULL DEFAULT 0,
+  -- Dead-letter topics: where sweep_dead_letters() continues. NULL: it has never run.
+  swept_offset bigint,
+  -- A hash of everything on which the last sweep depended.
+  sweep_version bigint,
   CONSTRAINT cleaner_states_pkey PRIMARY KEY (log_id, partition),
   CONSTRAINT cleaner_states_check CHECK (active_base <= measured_offset),
   CONSTRAINT cleaner_states_check1 CHECK ((pass_offset IS NULL) = (pass_end IS NULL))
@@ -761,6 +765,9 @@ CREATE TABLE group_definitions (
   registered_in_sql boolean NOT NULL DEFAULT false,
   -- A topic of the subscription was deleted, so register_group() accepts another subscription.
   has_lost_topic boolean NOT NULL DEFAULT false,
+  -- Queues: the topics to which a client with the right to write has subscribed a queue of this name; see
+  -- is_reader_queue().
+  kept_topics text[] COLLATE "C" NOT NULL DEFAULT '{}'::text[],
   CONSTRAINT group_definitions_pkey PRIMARY KEY (name),
   CONSTRAINT group_definitions_check CHECK (cardinality(partition_counts) = cardinality(topics)),
   CONSTRAINT group_definitions_generation_check CHECK (generation >= 0),
@@ -953,7 +960,8 @@ CREATE TABLE job_outcomes (
   partition integer NOT NULL,
   -- NULL until the record is in the log; see store_record_ids().
   record_offset bigint,
-  -- A dead job becomes discarded, or returns to the queue: redriven by redrive(), or rewound by an offset reset.
+  -- A dead job becomes discarded, or returns to the queue: redriven by redrive(), or rewound by an offset reset. A
+  -- kept job has a row so that its ID can outlive its record; see keep_jobs().
   outcome text NOT NULL,
   -- Deliveries before the outcome.
   attempts integer NOT NULL,
@@ -964,7 +972,7 @@ CREATE TABLE job_outcomes (
   -- For a cancelled or discarded job, whether the caller could write to the topic; see job_cancellations().
   releases_key boolean NOT NULL DEFAULT false,
   CONSTRAINT job_outcomes_pkey PRIMARY KEY (log_id, job_id, group_id),
-  CONSTRAINT job_outcomes_outcome_check CHECK (outcome = ANY (ARRAY['cancelled'::text, 'dead'::text, 'redriven'::text, 'rewound'::text, 'discarded'::text]))
+  CONSTRAINT job_outcomes_outcome_check CHECK (outcome = ANY (ARRAY['cancelled'::text, 'dead'::text, 'redriven'::text, 'rewound'::text, 'discarded'::text, 'kept'::text]))
 );
 CREATE INDEX job_outcomes_cancelled ON job_outcomes (log_id, partition, group_id, record_offset) WHERE outcome = 'cancelled'::text;
 CREATE INDEX job_outcomes_offset ON job_outcomes (log_id, partition, record_offset) WHERE record_offset IS NOT NULL;
@@ -1655,14 +1663,15 @@ CREATE TABLE queue_holds (
   partition integer NOT NULL,
   -- See group_definitions.
   group_id bigint NOT NULL,
-  -- What is held.
+  -- What is held. dead letters: the partition is that of a dead-letter topic, and keeps expired records for the
+  -- queue.
   cleanup text NOT NULL,
   -- When the hold began.
   held_since timestamp with time zone NOT NULL,
   -- The jobs below this offset have been in the way since held_since.
   end_offset bigint NOT NULL DEFAULT 0,
   CONSTRAINT queue_holds_pkey PRIMARY KEY (log_id, partition, group_id, cleanup, end_offset),
-  CONSTRAINT queue_holds_cleanup_check CHECK (cleanup = ANY (ARRAY['retention'::text, 'compaction'::text]))
+  CONSTRAINT queue_holds_cleanup_check CHECK (cleanup = ANY (ARRAY['retention'::text, 'compaction'::text, 'dead letters'::text]))
 );
 
 -- How far each share group (KIP-932) has acquired records in each partition. A change inserts a row with the
@@ -1858,9 +1867,8 @@ CREATE TABLE redrive_progress (
   CONSTRAINT redrive_progress_pkey PRIMARY KEY (log_id, group_name)
 );
 
--- Dead letters that redrive() has returned to a queue, until they are settled. They are delivered from here
--- under their original offsets, because the log may no longer have them, and appending them again would deliver
--- them to every group.
+-- The copies from which a queue delivers jobs under their original offsets, until they are settled: dead letters
+-- that redrive() has returned, and jobs that keep_jobs() has moved out of the way of retention.
 CREATE TABLE redriven_records (
   -- Log ID of the source topic.
   log_id bigint NOT NULL,
@@ -1870,10 +1878,10 @@ CREATE TABLE redriven_records (
   group_id bigint NOT NULL,
   -- Source offset.
   record_offset bigint NOT NULL,
-  -- Log ID of the dead-letter topic.
-  letter_log_id bigint NOT NULL,
-  -- Offset in the dead-letter topic.
-  letter_offset bigint NOT NULL,
+  -- Log ID of the dead-letter topic. NULL for a kept job.
+  letter_log_id bigint,
+  -- Offset in the dead-letter topic. NULL for a kept job.
+  letter_offset bigint,
   -- Record timestamp in Unix milliseconds.
   unix_ms bigint NOT NULL,
   -- Size of the payload and key.
@@ -1898,6 +1906,8 @@ CREATE TABLE redriven_records (
   payload_digest text,
   -- See job_id_at().
   job_id bigint,
+  -- When the job was redriven, or since when a cleanup was due for it.
+  copied_at timestamp with time zone NOT NULL DEFAULT now(),
   CONSTRAINT redriven_records_pkey PRIMARY KEY (log_id, partition, group_id, record_offset)
 );
 
@@ -2102,8 +2112,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_66 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_66)
+  version_68 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_68)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2647,7 +2657,7 @@ END) STORED,
   max_batch_bytes integer GENERATED ALWAYS AS ((configs ->> 'max.message.bytes'::text)::integer) STORED,
   -- message.timestamp.type is LogAppendTime.
   stamps_on_append boolean GENERATED ALWAYS AS (configs @> '{"message.timestamp.type": "LogAppendTime"}'::jsonb) STORED,
-  -- Of a dead-letter topic: the name, auth_policy and read_acl of its source when that was deleted; see
+  -- The name and the last read policy of the topic whose readers alone may read this one; see
   -- dead_letter_source().
   deleted_source jsonb,
   -- remote.storage.enable.
@@ -3049,6 +3059,20 @@ CREATE TYPE cron_fields AS (
   weekdays integer[],
   -- A date matches if its day or its weekday does. Otherwise both must.
   is_either_day boolean
+);
+
+-- Something that an operation would destroy; see console/effects.sql.
+CREATE TYPE effect AS (
+  -- What is affected, such as jobs.
+  kind text,
+  -- The queue, group or schedule, or NULL.
+  name text,
+  -- How many, or NULL.
+  count bigint,
+  -- A sentence for the operator.
+  message text,
+  -- The operation is refused unless the caller insists.
+  needs_force boolean
 );
 
 -- The lag of a group. The jobs are the sums of queue_backlog() for a queue, and 0 otherwise.
@@ -3534,6 +3558,16 @@ CREATE TYPE transaction_result AS (
   -- Set when force_abort() aborted a transaction that had records.
   aborted_id text,
   abort_reason text
+);
+
+-- The part of a dead-letter topic that can have dead jobs of a queue; see sweep_dead_letters().
+CREATE TYPE unhandled_letters AS (
+  -- See group_definitions.
+  group_id bigint,
+  -- Queue name.
+  name text,
+  -- Offsets that the queue has neither redriven nor discarded.
+  offsets int8multirange
 );
 
 -- An unsettled job; see the view jobs.

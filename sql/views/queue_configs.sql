@@ -6,7 +6,7 @@
 --   lease         default lease
 --   backoff       delay after the first failure; NULL if not set: 1 second for retry(), none for share consumers
 --   max_backoff   cap on the delay
---   max_hold      how long unsettled jobs hold back retention before they are dead-lettered
+--   max_hold      how long a job may outlive the topic's retention before it is dead-lettered; NULL: no limit
 --   ordered       whether the jobs of one key run one at a time and in order
 --   paused        whether deliveries are suspended
 CREATE OR REPLACE VIEW pgcursus.queue_configs AS

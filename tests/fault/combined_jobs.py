@@ -22,7 +22,8 @@ WINDOWS, PREFETCHED = "jobs taken from a window", "prefetched jobs acquired by s
 REQUIRED_COVERAGE = [WINDOWS, PREFETCHED, "jobs cancelled", "jobs redriven by ID", "jobs discarded", "schedules run"]
 OLD_SNAPSHOT = "jobs taken beside an old snapshot"
 LONG_LEASES, LONG_BACKOFFS = "long leases released", "long backoffs ended"
-REQUIRED_COVERAGE += [OLD_SNAPSHOT, LONG_LEASES, LONG_BACKOFFS]
+KEPT = "jobs run early after retention had passed them"
+REQUIRED_COVERAGE += [OLD_SNAPSHOT, LONG_LEASES, LONG_BACKOFFS, KEPT]
 REQUIRED_COVERAGE += [f"late commits of {call}()" for call in ("take", "retry", "release")]
 DUE_SCHEDULES = "SELECT name FROM pgcursus.schedules WHERE last_run_at IS NULL"
 
@@ -234,10 +235,15 @@ class Operator(Sql):
 
     def end_long_backoffs(self):
         query = self.NAMES.format("jobs") + " AND state = 'retrying' AND until > now() + interval '1 minute'"
+        copies = "SELECT job_id FROM pgcursus_internal.redriven_records WHERE letter_offset IS NULL"
+        kept = {job_id for [job_id] in self.execute(copies)}
         for queue in JOB_QUEUES:
-            for job in self.execute(query, queue, TASKS):
-                self.run_now(queue, *job)
-                self.round.coverage[LONG_BACKOFFS] += 1
+            for value, job_id in self.execute(query, queue, TASKS):
+                # The first ones wait until retention has had them copied.
+                if job_id in kept or self.round.coverage[KEPT] or self.round.drained:
+                    self.run_now(queue, value, job_id)
+                    self.round.coverage[LONG_BACKOFFS] += 1
+                    self.round.coverage[KEPT] += job_id in kept
 
     def pause_briefly(self):
         if self.random.random() < 0.04:

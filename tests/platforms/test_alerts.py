@@ -37,6 +37,7 @@ FIRST = {"instance": "first"}
 EVENT_LOOP_FACTOR = 20  # 5 % of a scrape interval stand for all of it
 NOTIFICATION_QUEUE_FACTOR = 200  # 8 MB stand for a fifth of the queue's 8 GB
 COMPACTION_BACKLOG_FACTOR = 1_000_000  # 2 kB stand for 2 GB, because the topic must be smaller than the busy ones
+HELD_BYTES_FACTOR = 2e9  # a byte stands for 2 GB
 REPLICATION_SLOT_FACTOR = 1000  # 16 MiB of WAL stand for 17 GB
 
 
@@ -268,6 +269,11 @@ def leave_an_expired_job_unsettled(site):
     wait_until(lambda: sql(site.dsn, "SELECT 1 FROM pgcursus_internal.queue_holds"), what="a hold")
     site.let_time_pass(HOUR + MINUTE)
     site.collect_statistics()
+
+
+@provokes("PgcursusQueueHoldsSpace", {"group": crowd.QUEUE}, factor=HELD_BYTES_FACTOR, **tiering.PROMPT)
+def leave_an_expired_job_for_its_space(site):
+    leave_an_expired_job_unsettled(site)
 
 
 @provokes("PgcursusQueueDeadLetters", {"group": crowd.QUEUE})

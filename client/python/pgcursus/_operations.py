@@ -118,7 +118,7 @@ class QueueConfig:
     lease_ms: int
     backoff_ms: int | None
     max_backoff_ms: int
-    max_hold_ms: int
+    max_hold_ms: int | None
 
 
 def read_topics(db: Database) -> dict[str, list[str]]:

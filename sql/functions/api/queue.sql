@@ -255,9 +255,10 @@ $$;
 --            backoff       the delay after the first failure, which doubles with each further one; initially 1 second
 --              for retry() and none for share consumers;
 --            max_backoff   the cap on that delay; initially 1 hour, or backoff if that is longer;
---            max_hold      how long unsettled jobs hold back retention before they are dead-lettered; initially 7 days.
---              Only members of pgcursus_owner can raise it above that;
---            topic         subscribes the queue now, as a first take() would, so that its jobs are retained;
+--            max_hold      how long a job may outlive the topic's retention before it is dead-lettered; initially no limit,
+--              which '-1 ms' restores. Only members of pgcursus_owner can set more than 7 days, or remove a limit;
+--            topic         subscribes the queue now, as a first take() would, so that its jobs are retained. They expire unless
+--              a role that may write to the topic has done either;
 --            ordered       the jobs of one key run one at a time and in order, also across retries; initially false;
 --            paused        no job is delivered, while running ones can still be settled; initially false.
 -- Returns:   the queue's name.

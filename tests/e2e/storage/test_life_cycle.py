@@ -106,6 +106,51 @@ def test_a_year(site, start_broker, has_broker):
     assert "not releasing table" not in site.server_log()
 
 
+@pytest.mark.slow
+def test_a_year_loses_no_job_and_keeps_no_history_for_one(site):
+    """With default settings, in a busy topic whose dead-letter topic is busy too."""
+
+    def state(name):
+        return site.value(f"SELECT state FROM job_status('{queues[name]}', '{queues[name]}', {ids[name]})")
+
+    def publish(name, topic="busy", deliver_at="NULL"):
+        queues[name] = topic
+        ids[name] = site.value(f"SELECT publish('{topic}', payload => '{name}', deliver_at => {deliver_at})")
+        site.run("CALL drain_outbox()")
+
+    queues, ids = {}, {}
+    for topic in "busy", "paused", "unattended":
+        site.create_topic(topic, {})
+        site.run(f"SELECT configure_queue('{topic}', topic => '{topic}', paused => {topic == 'paused'})")
+    outcomes = dict(scheduled="postpone(receipt, '365 days')", retrying="retry(receipt, '365 days')")
+    for name, outcome in (outcomes | dict(dead="reject(receipt)")).items():
+        publish(name)
+        site.run(f"SELECT {outcome} FROM take('busy', 'busy')")
+    publish("delayed", deliver_at="now() + '400 days'")
+    publish("paused", "paused")
+    publish("waiting", "unattended")
+    site.use_stand_in()
+
+    for _ in range(360 * DAY // (2 * PERIOD)):
+        site.publish("busy", 8, size=65536)
+        site.run("CREATE TEMP TABLE failed AS SELECT id, reject(receipt) FROM take('busy', 'busy', 100)")
+        site.run("SELECT discard('busy', 'busy', ARRAY(SELECT id FROM failed))")
+        site.run("DROP TABLE failed")
+        for _ in range(2):
+            site.clock.advance(PERIOD)
+            site.run_housekeeping()
+        assert site.value("SELECT sum(bytes) FROM topics") < 2 * MIB
+    wait_until(lambda: site.run_housekeeping() or has_small_files(site), what="small files")
+
+    expected = dict(scheduled="scheduled", retrying="retrying", dead="dead", delayed="scheduled")
+    assert {name: state(name) for name in ids} == expected | dict(paused="waiting", waiting="waiting")
+    site.clock.advance(41 * DAY)
+    site.run_housekeeping()
+    site.run("SELECT redrive('busy', 'busy'), configure_queue('paused', paused => false)")
+    taken = "SELECT array_agg(text_of(payload)) FROM unnest('{busy,paused,unattended}'::text[]) q, take(q, q, 10)"
+    assert sorted(site.value(taken)) == sorted(ids)
+
+
 # ---- space
 
 

@@ -46,11 +46,14 @@ SELECT pg_temp.relay(), trim_partition(log_id, 0, -1) FROM topic_definition('r')
 SELECT redrive('h', 'r') \g /dev/null
 SELECT acknowledge(receipt) FROM take('h', 'r') \g /dev/null
 SELECT reset_offset('h', 'r', NULL, 'earliest') \g /dev/null
+SELECT is((SELECT string_agg(text_of(payload), ' ') FROM jobs WHERE "group" = 'h'), 'b c', 'a_reset_to_the_start_keeps_redriven_jobs');
+SELECT reset_offset('h', 'r', NULL, 'latest') \g /dev/null
 SELECT is((SELECT string_agg(text_of(payload), ' ') FROM dead_letters WHERE topic = 'r'), 'b c',
           'an_offset_reset_turns_unsettled_redriven_jobs_into_dead_letters_again');
 SELECT is(redrive('h', 'r'), 2::bigint, 'they_can_be_redriven_again');
+SELECT reject(receipt) FROM take('h', 'r') \g /dev/null
 SELECT remove_group('h'), configure_queue('h', topic => 'r') \g /dev/null
-SELECT is((redrive('h', 'r'), pg_temp.work('h', 'r'))::text, '(2,"b c")', 'also_after_the_group_was_deleted');
+SELECT is((redrive('h', 'r'), pg_temp.work('h', 'r'))::text, '(0,)', 'deleting_a_queue_discards_its_dead_jobs');
 
 -- A queue that starts at the log end must do so only once.
 SELECT create_topic('p') \g /dev/null
@@ -78,7 +81,8 @@ SELECT configure_queue('long', max_hold => '30 days') \g /dev/null
 CREATE FUNCTION pg_temp.hold_as_application(_group text, _hold interval) RETURNS text LANGUAGE sql SET role = queue_application AS
   'SELECT pgcursus.configure_queue(_group, max_hold => _hold)';
 SELECT throws_ok($$SELECT pg_temp.hold_as_application('seek', '8 days')$$, '42501', NULL, 'a_writer_cannot_raise_max_hold');
-SELECT lives_ok($$SELECT pg_temp.hold_as_application('seek', h) FROM unnest('{1 hour, 7 days}'::interval[]) h$$, 'except_up_to_the_default');
+SELECT lives_ok($$SELECT pg_temp.hold_as_application('seek', h) FROM unnest('{1 hour, 7 days}'::interval[]) h$$, 'except_up_to_a_week');
+SELECT throws_ok($$SELECT pg_temp.hold_as_application('seek', '-1 ms')$$, '42501', NULL, 'nor_remove_a_limit');
 SELECT lives_ok($$SELECT pg_temp.hold_as_application('long', '30 days')$$, 'or_to_repeat_the_value_of_an_administrator');
 
 -- Any role can set the variable in which a transaction counts its delayed records.

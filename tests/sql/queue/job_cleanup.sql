@@ -56,10 +56,9 @@ SELECT discard('r', 'r', pg_temp.ids('r2')), reset_offset('r', 'r', 0, '1') \g /
 SELECT cancel_job('r', 'r', pg_temp.id('r3')), pg_temp.take('r', 'r'), pg_temp.acknowledge('r', 'r1 r2') \g /dev/null
 SELECT is(pg_temp.status('r', 'r', 'r0 r1 r2'), 'dead/1/no completed completed', 'a_replayed_job_loses_its_outcome');
 SELECT reject(pg_temp.receipt('r', 'r4')), discard('r', 'r', pg_temp.ids('r4')), pg_temp.acknowledge('r', 'r5') \g /dev/null
-SELECT is(redrive('r', 'r', pg_temp.ids('r3 r4 r5')), 1::bigint, 'an_earlier_dead_letter_does_not_revive_a_cancelled_or_discarded_job');
-SELECT is(pg_temp.take('r', 'r'), 'r5', 'only_the_other_one_runs');
-SELECT discard('r', 'r', pg_temp.ids('r3 r4')) \g /dev/null
-SELECT is_empty($$SELECT FROM dead_letters WHERE id = ANY (pg_temp.ids('r3 r4'))$$, 'such_a_dead_letter_can_be_discarded');
+SELECT is(redrive('r', 'r', pg_temp.ids('r3 r4 r5')), 0::bigint, 'an_earlier_dead_letter_does_not_revive_a_rewound_job');
+SELECT is(pg_temp.take('r', 'r'), '', 'none_runs_twice');
+SELECT is_empty($$SELECT FROM dead_letters WHERE id = ANY (pg_temp.ids('r1 r2 r3 r4 r5'))$$, 'none_remains_dead');
 
 -- A redriven job of a topic that was created again
 SELECT create_topic('n', 1), pg_temp.publish('n', 'old'), relay_outbox(), pg_temp.take('n', 'n') \g /dev/null

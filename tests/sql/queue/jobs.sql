@@ -106,7 +106,7 @@ SELECT pg_temp.publish('r', 'rewound'), relay_outbox(), pg_temp.take('rg', 'r') 
 SELECT reject(pg_temp.receipt('rg', 'rewound'), 'no'), relay_outbox() \g /dev/null
 SELECT reset_offset('rg', 'r', NULL, 'earliest'), pg_temp.delete_records('r', 1) \g /dev/null
 SELECT is(pg_temp.status('rg', 'r', 'rewound'), 'unknown', 'a_rewound_job_whose_record_is_deleted_is_not_completed');
-SELECT is(redrive('rg', 'r') || pg_temp.status('rg', 'r', 'rewound'), '1waiting/0', 'its_dead_letter_can_be_redriven');
+SELECT is(redrive('rg', 'r'), 0::bigint, 'it_is_no_longer_dead');
 
 -- A gap in the offsets
 SELECT log_id FROM pg_temp.create_topic('gap', 1) \gset

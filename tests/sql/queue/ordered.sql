@@ -49,7 +49,8 @@ SELECT reject(pg_temp.receipt('g', 'f1')), pg_temp.take('g', 'r'), redrive('g', 
 SELECT is(pg_temp.take('g', 'r'), 'f1', 'and_one_that_is_retried');
 SELECT pg_temp.acknowledge('g', 'f1') \g /dev/null
 SELECT is(pg_temp.take('g', 'r'), 'f2', 'which_follows_it');
-SELECT expire_jobs(g.group_id, 'g', t.log_id, 0, 3, 'late') FROM group_definitions g, topic_definition('r') t WHERE g.name = 'g' \g /dev/null
+SELECT keep_jobs(g.group_id, t.log_id, 0, 3, now()), expire_copied_deliveries(g.group_id, t.log_id, 0, '{0,1,2}')
+  FROM group_definitions g, topic_definition('r') t WHERE g.name = 'g' \g /dev/null
 SELECT is(pg_temp.take('g', 'r'), 'f4', 'jobs_that_max_hold_ends_unblock_their_key');
 
 -- The limit on blocked jobs

@@ -9,6 +9,7 @@ BEGIN
   UPDATE housekeeping_progress SET reviewed_limits = NULL;
   WHILE (retain_logs(168, -1, 1, 1)).more LOOP END LOOP;
   WHILE (compact_logs(0, 1, 1)).more LOOP END LOOP;
+  WHILE (clean_queues()).more LOOP END LOOP;
 END
 $$;
 -- Appends the dead letters, as the outbox relay would.
@@ -26,21 +27,23 @@ CREATE FUNCTION pg_temp.work(_group text, _topic text, _count int DEFAULT 9999) 
 $$;
 CREATE FUNCTION pg_temp.letters(_group text) RETURNS text LANGUAGE sql AS $$
   SELECT pg_temp.relay();
-  SELECT string_agg(format('%s*%s %s', text_of(payload), attempts, error), ', ' ORDER BY dead_letter_offset) FROM dead_letters WHERE "group" = _group
+  SELECT string_agg(format('%s*%s %s', text_of(payload), attempts, error), ', ' ORDER BY "offset") FROM dead_letters WHERE "group" = _group
 $$;
 
 SELECT pg_temp.create_topic('t', 1), pgcursus.alter_topic('t', settings => '{"retention.bytes": 0}') \g /dev/null
 SELECT pg_temp.append('t', ARRAY[p || p]) FROM unnest('{a,b,c,d,e}'::text[]) p \g /dev/null
-SELECT configure_queue('g', topic => 't'), pg_sleep(0.01), pg_temp.clean() \g /dev/null
+SELECT configure_queue('g', topic => 't', max_hold => '7 days'), configure_queue('other', max_hold => '7 days'), pg_sleep(0.01), pg_temp.clean() \g /dev/null
 SELECT is(pg_temp.start('t'), 0::bigint, 'a_queue_holds_back_retention_before_its_first_take');
 SELECT ok((SELECT held_since IS NOT NULL FROM queues) AND (SELECT held_seconds > 0 FROM group_lag_stats(9)), 'the_hold_is_visible');
 SELECT pg_temp.work('g', 't', 1) \g /dev/null
 SELECT retry(receipt, '1 h', 'busy') FROM take('g', 't') \g /dev/null
 SELECT pg_temp.work('g', 't', 1), pg_temp.clean() FROM take('g', 't') \g /dev/null
-SELECT is(pg_temp.start('t'), 1::bigint, 'retention_removes_settled_jobs_and_stops_at_a_delayed_one');
+SELECT is(pg_temp.start('t'), 2::bigint, 'retention_passes_a_delayed_job_and_stops_at_a_running_one');
 UPDATE queue_holds SET held_since = now() - interval '8 days';
+UPDATE redriven_records SET copied_at = now() - interval '8 days';
 SELECT after_restore(), pg_temp.clean() \g /dev/null
-SELECT is(pg_temp.start('t'), 1::bigint, 'the_age_of_a_backup_does_not_count_toward_max_hold');
+SELECT is((pg_temp.start('t'), pg_temp.letters('g'))::text, '(2,)', 'the_age_of_a_backup_does_not_count_toward_max_hold');
+UPDATE redriven_records SET copied_at = now() - interval '8 days';
 UPDATE queue_holds SET held_since = now() - interval '8 days';
 SELECT pg_temp.clean() \g /dev/null
 SELECT is(pg_temp.letters('g'), 'bb*1 not settled before retention; last error: busy, cc*1 not settled before retention, '
@@ -72,17 +75,17 @@ SELECT pg_temp.clean() \g /dev/null
 SELECT is_empty('SELECT FROM queue_holds', 'a_hold_ends_when_the_limit_is_raised');
 
 -- A queue that keeps up, but always has a job in a backoff
-SELECT pg_temp.create_topic('b', 1), pgcursus.alter_topic('b', settings => '{"retention.bytes": 0}'), configure_queue('b', topic => 'b') \g /dev/null
+SELECT pg_temp.create_topic('b', 1), pgcursus.alter_topic('b', settings => '{"retention.bytes": 0}'), configure_queue('b', topic => 'b', max_hold => '7 days') \g /dev/null
 CREATE FUNCTION pg_temp.fail_then(_payload text, _days int) RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.append('b', ARRAY[_payload]);
   SELECT retry(receipt, '1 h', 'busy'), pg_sleep(0.01) FROM take('b', 'b');
   SELECT pg_temp.clean();
   UPDATE queue_holds SET held_since = held_since - _days * interval '1 day';
+  UPDATE redriven_records SET copied_at = copied_at - _days * interval '1 day' WHERE letter_offset IS NULL;
 $$;
 SELECT pg_temp.fail_then('first', 4), pg_temp.fail_then('second', 2), run_job_now('b', 'b', -1), pg_temp.work('b', 'b'),
        pg_temp.fail_then('third', 2), pg_temp.clean() \g /dev/null
 SELECT is(pg_temp.letters('b'), NULL, 'a_job_does_not_inherit_the_hold_of_an_earlier_one');
-SELECT is((SELECT extract(day FROM clock_timestamp() - held_since)::int FROM queues WHERE topic = 'b'), 4, 'the_view_has_the_hold_of_the_oldest_job');
 SELECT pg_temp.fail_then('fourth', 4), pg_temp.clean() \g /dev/null
 SELECT is(pg_temp.letters('b'), 'second*1 not settled before retention; last error: busy', 'each_job_has_its_own_max_hold');
 SELECT remove_group('b') \g /dev/null

@@ -87,7 +87,7 @@ SELECT is(pg_temp.letters('picky'), '0*1 bad, 1*1 rejected by the worker, 2*1 re
 -- Configs
 SELECT configure_queue('slow', lease => '1 s') \g /dev/null
 SELECT is((SELECT (max_attempts, lease, backoff, max_hold)::text FROM queue_configs WHERE "group" = 'slow'),
-          '(6,00:00:01,01:40:00,"7 days")', 'omitted_settings_are_kept');
+          '(6,00:00:01,01:40:00,)', 'omitted_settings_are_kept');
 SELECT consume('log', 'one', 1) \g /dev/null
 SELECT throws_like(r.statement, r.message, r.name)
   FROM (VALUES ($$SELECT configure_queue('q', max_attempts => 0)$$, 'invalid value "0" for group config "share.delivery.count.limit"%', 'no_attempts'),

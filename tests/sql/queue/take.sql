@@ -66,7 +66,7 @@ SELECT reject(VARIADIC pg_temp.receipts('eve', 6)) \g /dev/null
 SELECT is((SELECT string_agg(convert_from(s.payload, 'UTF8') || (headers_of(s.headers) ->> '__dlq.errors.delivery.count'), ' ' ORDER BY s.id)
              FROM outbox_records s JOIN topic_definitions t USING (log_id) WHERE t.name = 't.dlq'),
           'c5 g1', 'exhausted_and_rejected_records_are_dead_lettered');
-SELECT is((SELECT (partition_count, retention_hours)::text FROM topic_definition('t.dlq')), '(1,168)', 'to_an_automatically_created_topic');
+SELECT is((SELECT (partition_count, retention_hours)::text FROM topic_definition('t.dlq')), '(1,0)', 'to_an_automatically_created_topic');
 SELECT create_topic('closed', 1, '{"auth_policy": "acl", "read_acl": ["ann"], "write_acl": ["bob"]}'::jsonb),
        add_acl_entries('{topic}', '{closed}', '{literal}', '{User:eve}', '{*}', '{read}', '{deny}') \g /dev/null
 SELECT dead_letter_topic(t.log_id, '.dlq') FROM topic_definition('closed') t \g /dev/null

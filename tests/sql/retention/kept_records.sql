@@ -12,10 +12,10 @@ $$;
 
 -- Redriven jobs
 SELECT create_topic('jobs', 1), pg_temp.publish('jobs', 'a'), relay_outbox(), pg_temp.take('q', 'jobs') \g /dev/null
-SELECT reject(pg_temp.receipt('q', 'a')), relay_outbox(), redrive('q', 'jobs'), pg_temp.delete_records('jobs', 1) \g /dev/null
-SELECT is(pg_temp.findings(), NULL, 'a_redriven_job_is_no_finding_while_its_dead_letter_exists');
-SELECT pg_temp.delete_records('jobs.dlq', 1), pg_temp.run_steps('clean_queues()') \g /dev/null
-SELECT alike(pg_temp.findings(), 'Queue q has copies of 1 redriven jobs of topic jobs,%', 'a_redriven_job_outlasts_its_dead_letter');
+SELECT reject(pg_temp.receipt('q', 'a')), relay_outbox(), redrive('q', 'jobs') \g /dev/null
+SELECT is(pg_temp.findings(), NULL, 'a_redriven_job_is_no_finding_while_its_record_exists');
+SELECT pg_temp.delete_records('jobs', 1), pg_temp.delete_records('jobs.dlq', 1), pg_temp.run_steps('clean_queues()') \g /dev/null
+SELECT alike(pg_temp.findings(), 'Queue q has copies of 1 unsettled jobs whose records topic jobs%', 'a_redriven_job_outlasts_its_record');
 SELECT cancel_job('q', 'jobs', pg_temp.id('a')) \g /dev/null
 SELECT is(pg_temp.findings(), NULL, 'until_it_is_cancelled');
 

@@ -109,14 +109,19 @@ $$;
 
 -- dead_letter_source: returns the topic whose dead letters go to _topic. Reading them needs the right to read that
 -- topic too.
--- Returns:   no row unless _topic is a dead-letter topic; only the name and read policy of a source that was deleted.
+-- Returns:   no row unless _topic is a dead-letter topic, or migration 68 has tied it to a source; only the name and read policy
+--            of a source that was deleted.
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.dead_letter_source(_topic text)
 RETURNS SETOF pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-  RETURN QUERY SELECT s.* FROM topic_definitions t JOIN topic_definitions s ON s.name = t.dead_letters_of WHERE t.name = _topic;
+  RETURN QUERY
+  SELECT s.*
+    FROM topic_definitions t
+    JOIN topic_definitions s ON s.name = coalesce(t.dead_letters_of, t.deleted_source ->> 'name')
+   WHERE t.name = _topic;
   IF NOT FOUND THEN
     RETURN QUERY
     SELECT s.*
@@ -124,6 +129,18 @@ BEGIN
      WHERE t.name = _topic AND t.deleted_source IS NOT NULL;
   END IF;
 END
+$$;
+
+-- dependent_topics: returns the topics whose dead_letter_source() is _topic.
+-- Tables:    topic_definitions (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.dependent_topics(_topic text)
+RETURNS SETOF pgcursus_internal.topic_definitions
+LANGUAGE sql STABLE ROWS 1
+AS $$
+  SELECT t.*
+    FROM unnest('{.dlq,.DLQ}'::text[]) AS s (suffix)
+    JOIN pgcursus_internal.topic_definitions t ON t.name IN (_topic || s.suffix, pgcursus_internal.hashed_topic_name(_topic, s.suffix))
+   WHERE coalesce(t.dead_letters_of, t.deleted_source ->> 'name') = _topic
 $$;
 
 -- source_policy: returns what a broker needs to authorize the readers of a dead-letter topic.

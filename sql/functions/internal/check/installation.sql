@@ -33,7 +33,7 @@
 --            message   the problem;
 --            advice    the change that resolves it. The broker's login role can run its SQL, unless it names another role.
 -- Errors:    none. A query that fails becomes the finding `incomplete`, and the others still run.
--- Tables:    storage_tables, queue_holds, group_definitions, topic_definitions, the view connectors, pg_database,
+-- Tables:    storage_tables, topic_definitions, the view connectors, pg_database,
 --            pg_namespace, pg_roles, pg_shdepend (read), and as the functions it calls.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_installation(_connections int, _verifies_invariants boolean DEFAULT false)
 RETURNS TABLE ("check" text, severity text, message text, advice text)
@@ -48,7 +48,7 @@ DECLARE
 BEGIN
   FOREACH _subject IN ARRAY ARRAY['settings', 'server information', 'standbys', 'slots', 'snapshots', 'retention', 'erasure', 'queues',
                                   'compaction', 'bloat', 'table sizes', 'kept records', 'locks', 'housekeeping', 'connection limits',
-                                  'roles', 'connectors', 'functions and views', 'invariants'] LOOP
+                                  'roles', 'access rules', 'connectors', 'functions and views', 'invariants'] LOOP
     BEGIN
       CASE _subject
       WHEN 'settings' THEN RETURN QUERY
@@ -126,17 +126,7 @@ BEGIN
           FROM disk_budget b
          WHERE b.lacked_bytes IS NOT NULL AND EXISTS (SELECT FROM storage_tables s WHERE s.state = 'closed' AND is_sparse(s));
       WHEN 'queues' THEN RETURN QUERY
-        SELECT 'queue_holds_retention', CASE WHEN min(h.held_since) < now() - interval '1 hour' THEN 'warning' ELSE 'notice' END,
-               format('Unsettled jobs of queue %s have held back the %s of topic %s for %s minutes.',
-                      g.name, h.cleanup, t.name, floor(extract(epoch FROM now() - min(h.held_since)) / 60)),
-               -- The command omits the name, which a client has chosen and which may contain shell syntax.
-               'Start or add workers. If the queue is abandoned: pgcursus group delete NAME'
-          FROM queue_holds h
-          JOIN group_definitions g USING (group_id)
-          JOIN topic_definitions t ON t.log_id = h.log_id
-         GROUP BY g.name, t.name, h.cleanup
-         ORDER BY min(h.held_since)
-         LIMIT 10;
+        SELECT * FROM check_queues();
       WHEN 'compaction' THEN RETURN QUERY
         SELECT 'compaction_backlog', 'notice', format('%s of topic %s are due for compaction.', pg_size_pretty(b.bytes), t.name),
                'If this amount does not fall, write fewer records to compacted topics, or move some of them to another cluster.'
@@ -186,6 +176,8 @@ BEGIN
                         WHERE n.nspname = 'pgcursus_internal' AND pg_get_userbyid(a.grantee) ~ '^pgcursus(_.+)?_(owner|broker|reader|writer)$'
                           AND (u.refclassid, u.refobjid, u.deptype) = ('pg_authid'::regclass, a.grantee, s.deptype)
                           AND (u.dbid, u.classid) = (d.oid, 'pg_namespace'::regclass));
+      WHEN 'access rules' THEN RETURN QUERY
+        SELECT * FROM check_access();
       WHEN 'connectors' THEN RETURN QUERY
         SELECT 'connector_failed', 'warning', format('Connector %s has failed: %s', c.name, left(c.error, 300)),
                format('Fix the cause, then run: pgcursus connector restart %s', c.name)
@@ -352,8 +344,7 @@ $$;
 
 -- check_kept_records (private): the findings of check_installation() about data that remains after its deletion or expiry by design.
 --
--- Tables:    transaction_states, transaction_partitions, redriven_records, group_definitions, topic_definitions,
---            partition_states (read).
+-- Tables:    transaction_states, transaction_partitions, topic_definitions, partition_states (read).
 --
 -- The commands omit names, which a client has chosen and which may contain shell syntax.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_kept_records()
@@ -370,21 +361,6 @@ BEGIN
    WHERE x.state IN ('open', 'prepare_commit', 'prepare_abort') AND x.begun_at < now() - interval '1 hour'
      AND EXISTS (SELECT FROM transaction_partitions p WHERE p.transaction_id = x.transaction_id)
    ORDER BY x.transaction_id
-   LIMIT 10;
-
-  RETURN QUERY
-  SELECT 'removed_records_kept', 'notice',
-         format('Queue %s has copies of %s redriven jobs of topic %s, whose dead letters no longer exist.', g.name, count(*), t.name),
-         'Start its workers, or call cancel_job(). If the queue is abandoned: pgcursus group delete NAME'
-    FROM redriven_records r
-    JOIN group_definitions g ON g.group_id = r.group_id
-    JOIN topic_definitions t ON t.log_id = r.log_id
-   WHERE NOT EXISTS (SELECT
-                       FROM topic_definitions l
-                       JOIN partition_states p ON p.log_id = l.log_id AND p.partition = 0
-                      WHERE l.log_id = r.letter_log_id AND p.log_start_offset <= r.letter_offset)
-   GROUP BY g.name, t.name
-   ORDER BY g.name, t.name
    LIMIT 10;
 
   RETURN QUERY

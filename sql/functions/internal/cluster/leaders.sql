@@ -153,6 +153,7 @@ BEGIN
   DELETE FROM console_sessions;
   DELETE FROM broker_registrations n WHERE n.lock_key <> ALL (live_broker_keys());
   UPDATE queue_holds SET held_since = clock_timestamp();
+  UPDATE redriven_records SET copied_at = clock_timestamp();
   PERFORM rebuild_relay_state();
   PERFORM rebuild_queue_bounds();
   PERFORM audit('after_restore', 'cluster', NULL);

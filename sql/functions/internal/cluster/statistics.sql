@@ -85,12 +85,13 @@ $$;
 --            waiting, in_flight, delayed, dead_letters, has_more_dead_letters  the totals of queue_backlog(); NULL unless
 --                      the group is a queue;
 --            total     the number of groups without the limit;
---            dead_letter_age_seconds  the age of the newest dead letter, or NULL. Unlike their number, it shows each new one.
+--            dead_letter_age_seconds  the age of the newest dead letter, or NULL. Unlike their number, it shows each new one;
+--            held_bytes  as queue_held_bytes(), or NULL.
 -- Tables:    as the views groups and members, and as queue_backlog() (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.group_stats(_max_count int)
 RETURNS TABLE (
   "group" text, type text, state text, members bigint, assigned bigint, waiting bigint, in_flight bigint,
-  delayed bigint, dead_letters bigint, has_more_dead_letters boolean, total bigint, dead_letter_age_seconds bigint)
+  delayed bigint, dead_letters bigint, has_more_dead_letters boolean, total bigint, dead_letter_age_seconds bigint, held_bytes bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -105,7 +106,8 @@ AS $$
             FROM unnest(g.topics) AS t (name), dead_letter_topic_of(t.name) l, dead_letter_offsets(g."group", l.log_id, NULL, 10000) o,
                  append_time_at(l.log_id, 0, upper(o.offsets) - 1) a
            WHERE b.dead_letters > 0
-          HAVING count(*) > 0)
+          HAVING count(*) > 0),
+         (SELECT jsonb_object_agg(h.name, h.bytes) FROM queue_held_bytes() h)[g."group"]::bigint
     FROM (SELECT a."group", a.type, a.state, a.members, a.topics, row_number() OVER (ORDER BY a."group") AS rank FROM every_group a) g
    CROSS JOIN LATERAL (
       SELECT sum(t.available)::bigint, sum(t.running)::bigint, sum(t.delayed)::bigint, sum(t.dead_letters)::bigint AS dead_letters,

@@ -44,7 +44,8 @@ AS $$
             FROM every_member m
            WHERE m."group" = _group),
          json_build_object('max_attempts', p.max_attempts, 'lease_ms', p.lease_ms, 'backoff_ms', p.backoff_ms,
-                           'max_backoff_ms', p.max_backoff_ms, 'max_hold_ms', p.max_hold_ms)
+                           'max_backoff_ms', p.max_backoff_ms,
+                           'max_hold_ms', coalesce(p.max_hold_ms, (SELECT min(hold_limit_ms(g, t)) FROM topic_definitions t WHERE t.name = ANY (g.topics))))
     FROM existing_queue(_group, NULL) g, queue_policy(_group) p
 $$;
 
@@ -75,7 +76,7 @@ BEGIN
   RETURN QUERY
   SELECT (SELECT coalesce(json_agg(json_build_object(
                    'id', j.id, 'state', j.state, 'attempts', j.attempts, 'error', left(j.error, 4096), 'until', j.until,
-                   'partition', j.partition, 'offset', j."offset", 'member', lease_holder(d), 'is_redriven', d.is_redriven IS TRUE,
+                   'partition', j.partition, 'offset', j."offset", 'member', lease_holder(d), 'is_redriven', was_redriven(d, j."offset"),
                    'timestamp', j."timestamp", 'event_type', left(j.event_type, _characters),
                    'key', bytes_to_json(j.key, _characters), 'payload', bytes_to_json(j.payload, _characters),
                    'payload_bytes', j.payload_bytes) ORDER BY j.ordinality), '[]')
@@ -108,7 +109,7 @@ DECLARE
   _log_id CONSTANT bigint := (SELECT t.log_id FROM topic_definitions t WHERE t.name = _topic);
 BEGIN
   RETURN QUERY
-  SELECT j.id, j.state, j.attempts, j.error, j.until, j.partition, j."offset", lease_holder(d), d.is_redriven IS TRUE,
+  SELECT j.id, j.state, j.attempts, j.error, j.until, j.partition, j."offset", lease_holder(d), was_redriven(d, j."offset"),
          j."timestamp", j.event_type, bytes_to_json(j.key, _characters), bytes_to_json(j.payload, _characters), j.payload_bytes,
          j.metadata, j.headers::json
     FROM find_job_details(_queue, _log_id, _id, _letters) j
@@ -294,4 +295,17 @@ AS $$
   SELECT m.member_id
     FROM pgcursus_internal.group_members m
    WHERE m.group_id = _row.group_id AND m.member_id = _row.holder AND _row.leased_until > statement_timestamp()
+$$;
+
+-- was_redriven (private): tests whether the job at an offset of a row of queue_deliveries has been a dead letter.
+--
+-- Tables:    redriven_records (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.was_redriven(_row pgcursus_internal.queue_deliveries, _offset bigint)
+RETURNS boolean
+LANGUAGE sql STABLE
+AS $$
+  SELECT _row.is_redriven IS TRUE
+     AND EXISTS (SELECT FROM pgcursus_internal.redriven_records r
+                  WHERE r.log_id = _row.log_id AND r.partition = _row.partition AND r.group_id = _row.group_id
+                    AND r.record_offset = _offset AND r.letter_offset IS NOT NULL)
 $$;

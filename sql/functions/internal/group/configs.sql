@@ -86,21 +86,11 @@ BEGIN
 END
 $$;
 
--- group_config_default: returns the default of a group config; NULL for an unknown name.
---
--- The planner evaluates a call with a constant name once.
-CREATE OR REPLACE FUNCTION pgcursus_internal.group_config_default(_name text)
-RETURNS text
-LANGUAGE sql IMMUTABLE
-AS $$
-  SELECT r.initial FROM pgcursus_internal.group_config_rules() r WHERE r.name = _name
-$$;
-
 -- queue_policy: returns a queue's settings with their defaults, as one row, even if the queue does not exist.
 --
 -- Returns:   from_end and backoff_ms are NULL unless they are set, because their defaults differ between SQL workers and
---            share consumers. from_age and max_leased are NULL if they do not apply. uses_windows is false if the queue
---            has a config that is not listed below, so take() cannot bypass a new one. take() may set
+--            share consumers. from_age, max_hold_ms and max_leased are NULL if they do not apply. uses_windows is false if the
+--            queue has a config that is not listed below, so take() cannot bypass a new one. take() may set
 --            is_concurrent, has_row_per_job and window_batch.
 -- Tables:    group_configs (read).
 --
@@ -119,8 +109,7 @@ AS $$
          coalesce((c.configs ->> 'share.retry.backoff.max.ms')::bigint,
                   greatest((c.configs ->> 'share.retry.backoff.ms')::bigint,
                            pgcursus_internal.group_config_default('share.retry.backoff.max.ms')::bigint)),
-         coalesce(c.configs ->> 'share.retention.hold.max.ms',
-                  pgcursus_internal.group_config_default('share.retention.hold.max.ms'))::bigint,
+         nullif((c.configs ->> 'share.retention.hold.max.ms')::bigint, -1),
          (c.configs ->> 'share.partition.max.record.locks')::int,
          (c.configs ->> 'share.renew.acknowledge.enable')::boolean IS NOT FALSE,
          (btrim(c.configs ->> 'share.isolation.level') COLLATE "C" ILIKE 'read_uncommitted') IS TRUE,
@@ -187,6 +176,16 @@ AS $$
   SELECT c.group_name FROM group_configs c WHERE c.configs <> '{}' ORDER BY c.group_name
 $$;
 
+-- group_config_default (private): returns the default of a group config; NULL for an unknown name.
+--
+-- The planner evaluates a call with a constant name once.
+CREATE OR REPLACE FUNCTION pgcursus_internal.group_config_default(_name text)
+RETURNS text
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT r.initial FROM pgcursus_internal.group_config_rules() r WHERE r.name = _name
+$$;
+
 -- group_config_rules (private): returns the group configs, with their defaults and valid values.
 --
 -- Returns:   type     boolean, int, long, string or list, as DescribeConfigs reports it;
@@ -217,7 +216,7 @@ AS $$
     ('share.paused', 'boolean', 'false', NULL, NULL, 'true|false', 'true or false'),
     ('share.record.lock.duration.ms', 'int', '30000', 1, 2147483647, NULL, NULL),
     ('share.renew.acknowledge.enable', 'boolean', 'true', NULL, NULL, 'true|false', 'true or false'),
-    ('share.retention.hold.max.ms', 'long', '604800000', 0, 315360000000, NULL, NULL),
+    ('share.retention.hold.max.ms', 'long', '-1', -1, 315360000000, NULL, NULL),
     ('share.retry.backoff.max.ms', 'long', '3600000', 0, 31536000000, NULL, NULL),
     ('share.retry.backoff.ms', 'long', '0', 0, 31536000000, NULL, NULL),
     ('share.session.timeout.ms', 'int', '45000', 1000, 3600000, NULL, NULL),

@@ -18,11 +18,12 @@
 --   * store_queue_position() may widen the bounds of a position to limit its size, but never narrows them.
 --   * ensure_queue() takes the advisory lock only of a queue that it creates, because workers hold that lock for whole
 --     transactions. It never converts a group of another type.
---   * A reset to an offset keeps cancelled jobs cancelled, and turns unsettled redriven jobs back into dead letters
+--   * A reset to an offset keeps cancelled jobs cancelled, and turns the redriven jobs that it discards back into dead letters
 --     (reset_queue_partition()).
 
 -- ensure_queue: creates a queue or adds existing topics to one, and locks its row.
 --
+-- Arguments: _caller  NULL: the client of a broker.
 -- Returns:   the group's row; NULL if the name belongs to another group type, even an empty group, because those
 --            have no per-record state.
 -- Errors:    as check_queue_topics() and check_declared_queue().
@@ -30,7 +31,8 @@
 --
 -- Runs at READ COMMITTED. Lock order: topics, the group's row and, for a new queue only, its advisory lock. Workers
 -- hold an existing queue's advisory lock for whole transactions, and members must be able to join meanwhile.
-CREATE OR REPLACE FUNCTION pgcursus_internal.ensure_queue(_group text, _topics text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.ensure_queue(
+  _group text, _topics text[], _caller pgcursus_internal.sql_caller DEFAULT NULL)
 RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -38,6 +40,7 @@ AS $$
 #print_strict_params off
 DECLARE
   _current group_definitions;
+  _kept    text[];
 BEGIN
   PERFORM FROM topic_definitions t WHERE t.name = ANY (_topics) ORDER BY t.name FOR SHARE;
   PERFORM check_queue_topics(_topics);
@@ -63,9 +66,35 @@ BEGIN
     RETURNING g.* INTO STRICT _current;
     PERFORM notify_brokers('control', 'group ' || _group);  -- authorization depends on the topics
   END IF;
+  _kept := ARRAY(SELECT t.name
+                   FROM topic_definitions t
+                  WHERE t.name = ANY (_topics) AND t.name <> ALL (_current.kept_topics)
+                    AND CASE WHEN _caller.roles IS NULL THEN client_may_write(t.name)
+                             ELSE has_privileges_of(_caller, current_user) OR may_publish(_caller, t) END);
+  IF _kept <> '{}' THEN
+    UPDATE group_definitions g SET kept_topics = g.kept_topics || _kept WHERE g.name = _group RETURNING g.* INTO STRICT _current;
+  END IF;
   RETURN _current;
 END
 $$;
+
+-- is_reader_queue: tests whether only clients that may not write to a topic have subscribed a queue to it.
+--
+-- Any reader can create a queue, so the jobs of such a queue must not override the topic's retention for ever. A queue that
+-- the topic declares has the consent of an administrator.
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_reader_queue(
+  _queue pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions)
+RETURNS boolean
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT _topic.name <> ALL (_queue.kept_topics) AND (_queue.name = ANY (pgcursus_internal.declared_queues(_topic.configs))) IS NOT TRUE
+$$;
+
+-- reader_hold_ms: the max_hold of a queue that is_reader_queue(), and the most that a role other than an administrator may set.
+CREATE OR REPLACE FUNCTION pgcursus_internal.reader_hold_ms()
+RETURNS bigint
+LANGUAGE sql IMMUTABLE
+RETURN 7 * 24 * 3600 * 1000::bigint;
 
 -- check_queue_topics: rejects packed topics for work queues, share groups and negative acknowledgements.
 --
@@ -214,14 +243,16 @@ $$;
 
 -- reset_queue_partition: sets a queue's start offset in a partition and discards its deliveries.
 --
--- Arguments: _offset  NULL deletes the partition's state.
+-- Arguments: _offset  NULL deletes the partition's state;
+--            _keeps_copies  the jobs below _offset that have copies stay. The caller must give them deliveries again.
 -- Tables:    queue_positions, queue_deliveries, redriven_records, redrive_progress, queue_holds, lost_offsets,
 --            queue_changes, job_outcomes (written), group_definitions (read).
 --
 -- Unsettled redriven jobs become dead letters again, because the log may no longer have them. Cancelled jobs stay
 -- cancelled, unless the state is deleted. All other jobs from _offset on return to the queue. The caller holds
 -- lock_group().
-CREATE OR REPLACE FUNCTION pgcursus_internal.reset_queue_partition(_group_id bigint, _log_id bigint, _partition int, _offset bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.reset_queue_partition(
+  _group_id bigint, _log_id bigint, _partition int, _offset bigint, _keeps_copies boolean DEFAULT false)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -253,15 +284,23 @@ BEGIN
   END IF;
   DELETE FROM queue_changes c WHERE c.log_id = _log_id AND c.partition = _partition AND c.group_id = _group_id;
   WITH discarded AS (
-    DELETE FROM redriven_records r WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
+    DELETE FROM redriven_records r
+     WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
+       AND NOT (_keeps_copies AND r.record_offset < _offset)
     RETURNING r.letter_log_id, r.letter_offset, r.job_id
   ), dead AS (
     UPDATE job_outcomes o SET outcome = 'dead'
-     WHERE o.log_id = _log_id AND o.job_id = ANY (ARRAY(SELECT d.job_id FROM discarded d)) AND o.group_id = _group_id
+     WHERE o.log_id = _log_id AND o.group_id = _group_id
+       AND o.job_id = ANY (ARRAY(SELECT d.job_id FROM discarded d WHERE d.letter_offset IS NOT NULL))
+  ), forgotten AS (
+    DELETE FROM job_outcomes o
+     WHERE o.log_id = _log_id AND o.group_id = _group_id
+       AND o.job_id = ANY (ARRAY(SELECT d.job_id FROM discarded d WHERE d.letter_offset IS NULL))
   )
   UPDATE redrive_progress p SET offsets = p.offsets - l.offsets
     FROM (SELECT d.letter_log_id, range_agg(int8range(d.letter_offset, d.letter_offset + 1)) AS offsets
             FROM discarded d
+           WHERE d.letter_offset IS NOT NULL
            GROUP BY d.letter_log_id) l
    WHERE p.log_id = l.letter_log_id AND p.group_name = (SELECT g.name FROM group_definitions g WHERE g.group_id = _group_id);
   DELETE FROM queue_holds h WHERE h.log_id = _log_id AND h.partition = _partition AND h.group_id = _group_id;
@@ -275,7 +314,8 @@ BEGIN
      WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.record_offset IS NOT NULL;
   ELSE
     UPDATE job_outcomes o SET outcome = 'rewound'
-     WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.outcome IN ('dead', 'discarded', 'redriven')
+     WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id
+       AND o.outcome IN ('dead', 'discarded', 'redriven', 'kept')
        AND o.record_offset >= (SELECT greatest(_offset, p.earliest_offset)
                                  FROM partition_states p
                                 WHERE p.log_id = _log_id AND p.partition = _partition);
@@ -285,6 +325,29 @@ BEGIN
     _position.changes_horizon := (SELECT h FROM current_commit_horizon() h);
     PERFORM store_queue_position(_position);
   END IF;
+END
+$$;
+
+-- abandon_dead_letters: discards all dead letters that a queue has in a topic, when its state there is deleted.
+--
+-- Tables:    redrive_progress (written), and as flush_outbox().
+--
+-- A later queue of that name can run the same jobs from the log, and retrying their dead letters would run them twice. The
+-- caller holds lock_group(), and runs at READ COMMITTED.
+CREATE OR REPLACE FUNCTION pgcursus_internal.abandon_dead_letters(_group text, _topic text)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _letters CONSTANT bigint := (SELECT t.log_id FROM dead_letter_topic_of(_topic) t);
+BEGIN
+  IF _letters IS NULL THEN
+    RETURN;
+  ELSIF EXISTS (SELECT FROM unrelayed_records(_letters, 0)) THEN
+    PERFORM flush_outbox(_letters, 0);
+  END IF;
+  INSERT INTO redrive_progress VALUES (_letters, _group, int8multirange(int8range(0, partition_end(_letters, 0))))
+      ON CONFLICT (log_id, group_name) DO UPDATE SET offsets = excluded.offsets;
 END
 $$;
 

@@ -161,10 +161,10 @@ AS $$
   SELECT _group COLLATE "C" ~ '^[^[:space:][:cntrl:]]+$' AND octet_length(_group) <= 249
 $$;
 
--- remove_group: deletes an empty group and its offsets.
+-- remove_group: deletes an empty group and its offsets. A queue loses its unsettled and dead jobs.
 --
 -- Errors:    PC001 group_not_found {group}, group_in_use {group}: it has members; serialization_failure.
--- Tables:    group_definitions, group_members (written), and as is_group_occupied().
+-- Tables:    group_definitions, group_members (written), and as is_group_occupied() and abandon_dead_letters().
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_group(_group text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -185,6 +185,7 @@ BEGIN
     PERFORM raise_error('group_in_use', jsonb_build_object('group', _group));
   END IF;
   PERFORM retire_group(_group);
+  PERFORM abandon_dead_letters(_group, t.name) FROM unnest(_current.topics) AS t (name) WHERE _current.selector = 'queue';
   PERFORM audit('delete_group', 'group', _group);
 END
 $$;

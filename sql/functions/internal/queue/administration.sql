@@ -11,7 +11,7 @@
 --
 -- Invariants
 --   * An offset reset holds the group's lock exclusively, so no worker is acquiring or acknowledging.
---   * Only a member of the owner role raises max_hold above its default, because a hold overrides the topic's retention.
+--   * Only a member of the owner role raises max_hold above reader_hold_ms() or removes it, because a hold overrides the topic's retention.
 
 -- configure_queue_as: implements configure_queue() for the role that _ticket proves; see verified_caller().
 CREATE OR REPLACE FUNCTION pgcursus_internal.configure_queue_as(
@@ -27,8 +27,8 @@ DECLARE
   _caller      CONSTANT pgcursus_internal.sql_caller := verified_caller(_ticket);
   _hold_config CONSTANT pg_catalog.text := 'share.retention.hold.max.ms';
   _hold_ms     CONSTANT numeric := round(extract(epoch FROM max_hold) * 1000);
-  _hold_limit  CONSTANT bigint := greatest(group_config(configure_queue_as."group", _hold_config)::bigint,
-                                           group_config_default(_hold_config)::bigint);
+  _old_hold_ms CONSTANT bigint := (SELECT p.max_hold_ms FROM queue_policy(configure_queue_as."group") p);
+  _hold_limit  CONSTANT bigint := greatest(_old_hold_ms, reader_hold_ms());
   _topic       pgcursus_internal.topic_definitions;
   _had_topic   boolean;
   _group_id    bigint;
@@ -39,7 +39,7 @@ BEGIN
   IF num_nonnulls(max_attempts, lease, backoff, max_backoff, max_hold, ordered, paused) > 0 THEN
     PERFORM authorize(_caller, 'alter_group_configs', 'group', configure_queue_as."group");
   END IF;
-  IF _hold_ms > _hold_limit AND NOT has_privileges_of(_caller, current_user) THEN
+  IF (_hold_ms > _hold_limit OR _hold_ms = -1 AND _old_hold_ms IS NOT NULL) AND NOT has_privileges_of(_caller, current_user) THEN
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
       MESSAGE = format('permission denied to raise max_hold of queue "%s" to "%s"', configure_queue_as."group", max_hold),
       DETAIL = format('A hold overrides the retention of the topic. Only members of role "%s" may set more than %s.',
@@ -52,7 +52,7 @@ BEGIN
     END IF;
     _had_topic := EXISTS (SELECT FROM group_definitions g
                            WHERE g.name = configure_queue_as."group" AND g.registered AND _topic.name = ANY (g.topics));
-    PERFORM ensure_queue(configure_queue_as."group", ARRAY[configure_queue_as.topic]);
+    PERFORM ensure_queue(configure_queue_as."group", ARRAY[configure_queue_as.topic], _caller);
   END IF;
   PERFORM FROM group_definitions g WHERE g.name = configure_queue_as."group" AND g.registered AND g.selector <> 'queue';
   IF FOUND THEN
@@ -146,10 +146,12 @@ BEGIN
     IF error_code IS NOT NULL THEN
       RETURN NEXT;
     ELSIF _request.partition IS NOT NULL THEN
-      PERFORM reset_queue_partition(_g.group_id, _request.log_id, _request.partition, _request.next_offset);
+      PERFORM move_queue(_g.group_id, _request.log_id, _request.partition, _request.next_offset,
+                         _keeps_copies => _request.next_offset <= _request.earliest_offset);
       PERFORM ensure_queue(_group, ARRAY[_request.topic]);
     ELSE
       PERFORM reset_queue_partition(_g.group_id, _request.log_id, n, NULL) FROM generate_series(0, _request.partition_count - 1) n;
+      PERFORM abandon_dead_letters(_group, _request.topic);
       UPDATE group_definitions g
          SET topics = array_remove(g.topics, _request.topic),
              partition_counts = g.partition_counts[:array_position(g.topics, _request.topic) - 1]
@@ -161,6 +163,7 @@ BEGIN
                                                        'next_offset', _request.next_offset)))
       WHERE error_code IS NULL;
   END LOOP;
+  PERFORM settle_rewound_jobs(_g, t) FROM topic_definitions t WHERE t.name = ANY (_topics);
 END
 $$;
 
@@ -184,6 +187,7 @@ DECLARE
   _is_new  boolean;  -- the topic is added to the group
   _time    pg_catalog.timestamptz;
   _pending pg_catalog.int8multirange;  -- the offsets that the group has yet to process
+  _is_full boolean;  -- the queue runs all jobs that it still has
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.reset_offset');
   IF current_setting('transaction_isolation') <> 'read committed' THEN
@@ -294,15 +298,19 @@ BEGIN
         MESSAGE = format('offset %s is out of range for partition %s of topic "%s" (%s to %s)', _offset,
                          _reset.partition, _topic.name, _reset.earliest_offset, _reset.end_offset);
     END IF;
-    IF _reset.committed IS NOT NULL THEN
-      _pending := CASE _group.selector WHEN 'queue' THEN unsettled_offsets(_group.group_id, _topic.log_id, _reset.partition)
-                                       ELSE int8multirange(int8range(_reset.committed, NULL)) END;
+    _is_full := _reset.next_offset = _reset.earliest_offset AND reset_offset_as.target <> 'latest';
+    IF _reset.committed IS NULL THEN
+      NULL;  -- where the group would have started is unknown
+    ELSIF _group.selector = 'queue' THEN
+      SELECT c.* INTO _reset.replayed, _reset.skipped FROM count_reset_jobs(_group.group_id, _topic.log_id, _reset, _is_full) c;
+    ELSE
+      _pending := int8multirange(int8range(_reset.committed, NULL));
       _reset.replayed := count_offsets(int8multirange(int8range(_reset.next_offset, _reset.end_offset)) - _pending);
       _reset.skipped := count_offsets(int8multirange(int8range(_reset.earliest_offset, _reset.next_offset)) * _pending);
     END IF;
     IF NOT reset_offset_as.preview THEN
       IF _group.selector = 'queue' THEN
-        PERFORM reset_queue_partition(_group.group_id, _topic.log_id, _reset.partition, _reset.next_offset);
+        PERFORM move_queue(_group.group_id, _topic.log_id, _reset.partition, _reset.next_offset, _keeps_copies => _is_full);
       ELSE
         PERFORM store_offsets(_group.group_id, ARRAY[_topic.log_id], ARRAY[_reset.partition], ARRAY[_reset.next_offset],
                               _may_rewind => true);
@@ -312,6 +320,7 @@ BEGIN
     END IF;
     RETURN NEXT _reset;
   END LOOP;
+  PERFORM settle_rewound_jobs(_group, _topic) WHERE _group.selector = 'queue' AND NOT reset_offset_as.preview;
 END
 $$;
 
@@ -360,7 +369,10 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT n.name, p.max_attempts, p.lease_ms * interval '1 millisecond', p.backoff_ms * interval '1 millisecond',
-         justify_hours(p.max_backoff_ms * interval '1 millisecond'), justify_hours(p.max_hold_ms * interval '1 millisecond'),
+         justify_hours(p.max_backoff_ms * interval '1 millisecond'),
+         justify_hours(interval '1 millisecond' * coalesce(
+           p.max_hold_ms, (SELECT min(hold_limit_ms(g, t)) FROM group_definitions g JOIN topic_definitions t ON t.name = ANY (g.topics)
+                            WHERE g.name = n.name AND g.registered))),
          p.is_ordered, p.is_paused
     FROM (SELECT g.name FROM group_definitions g WHERE g.registered AND g.selector = 'queue'
            UNION
@@ -400,5 +412,66 @@ AS $$
 BEGIN
   RAISE EXCEPTION USING ERRCODE = 'wrong_object_type',
     MESSAGE = format('topic "%s" cannot be used as a queue, because it has pgcursus.storage.format=packed', _topic);
+END
+$$;
+
+-- move_queue (private): resets a queue to an offset of a partition.
+--
+-- Arguments: _keeps_copies  the offset is the start of the log, and the jobs that have outlived their records stay too.
+-- Tables:    as reset_queue_partition() and insert_redriven_deliveries().
+--
+-- The caller holds lock_group(), and calls settle_rewound_jobs() after the last partition.
+CREATE OR REPLACE FUNCTION pgcursus_internal.move_queue(_group_id bigint, _log_id bigint, _partition int, _offset bigint, _keeps_copies boolean)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  PERFORM reset_queue_partition(_group_id, _log_id, _partition, _offset, _keeps_copies);
+  PERFORM insert_redriven_deliveries(_group_id, _log_id, _partition, range_agg(int8range(r.record_offset, r.record_offset + 1)))
+     FROM redriven_records r
+    WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
+   HAVING count(*) > 0;
+END
+$$;
+
+-- settle_rewound_jobs (private): settles the dead letters of the jobs that move_queue() has returned to a queue.
+--
+-- Tables:    as settle_dead_letters().
+--
+-- Those jobs run from the log, so retrying their dead letters would run them twice.
+CREATE OR REPLACE FUNCTION pgcursus_internal.settle_rewound_jobs(
+  _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  PERFORM settle_dead_letters(_group, _topic, l.log_id, 'rewind', NULL, NULL, NULL, false) FROM dead_letter_topic_of(_topic.name) l;
+END
+$$;
+
+-- count_reset_jobs (private): counts the settled jobs that a reset of a queue's partition runs again, and the unsettled ones that it skips.
+--
+-- Arguments: _reset  with the offsets of the log and the new one; _keeps_copies  as in move_queue().
+-- Tables:    job_outcomes (read), and as unsettled_offsets().
+--
+-- Cancelled jobs do not run either way.
+CREATE OR REPLACE FUNCTION pgcursus_internal.count_reset_jobs(
+  _group_id bigint, _log_id bigint, _reset pgcursus.offset_reset, _keeps_copies boolean, OUT replayed bigint, OUT skipped bigint)
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _pending   CONSTANT int8multirange := unsettled_offsets(_group_id, _log_id, _reset.partition);
+  _cancelled CONSTANT int8multirange := (
+    SELECT coalesce(range_agg(int8range(o.record_offset, o.record_offset + 1)), '{}')
+      FROM job_outcomes o
+     WHERE o.log_id = _log_id AND o.partition = _reset.partition AND o.group_id = _group_id AND o.outcome = 'cancelled'
+       AND o.record_offset IS NOT NULL);
+BEGIN
+  replayed := count_offsets(int8multirange(int8range(_reset.next_offset, _reset.end_offset)) - _pending - _cancelled);
+  skipped := count_offsets(int8multirange(int8range(_reset.earliest_offset, _reset.next_offset)) * _pending - _cancelled)
+             + (SELECT count(*)
+                  FROM redriven_records r
+                 WHERE r.log_id = _log_id AND r.partition = _reset.partition AND r.group_id = _group_id
+                   AND r.record_offset < _reset.earliest_offset AND NOT _keeps_copies);
 END
 $$;

@@ -75,7 +75,8 @@ $$;
 -- settle_dead_letters: redrives or discards a queue's dead letters, oldest first; see redrive() and discard().
 --
 -- Arguments: _group, _topic  the queue, which the caller has locked in shared mode, and the source topic;
---            _action  redrive or discard; _ids  as in selected_dead_letters();
+--            _action  redrive; discard; or rewind, which settles those of the jobs that an offset reset has returned;
+--            _ids  as in selected_dead_letters();
 --            _before  an offset of the dead-letter topic; NULL: its end;
 --            _enough  stop after about this many jobs; NULL: no limit;
 --            _may_write  as in cancel_queue_job().
@@ -133,6 +134,8 @@ BEGIN
       EXIT WHEN _seen.next_offset <= _from;  -- an open transaction
       IF _action = 'redrive' THEN
         SELECT r.* INTO _step FROM redrive_records(_group, _topic, _letters_log_id, _seen.offsets, _ids) r;
+      ELSIF _action = 'rewind' THEN
+        SELECT r.* INTO _step FROM rewound_dead_letters(_group, _topic, _letters_log_id, _seen.offsets) r;
       ELSE
         SELECT coalesce(range_agg(int8range(l.record_offset, l.record_offset + 1)), '{}') AS handled,
                array_agg(l.job_id) FILTER (WHERE l.is_genuine) AS job_ids, int8multirange() AS skipped
@@ -156,7 +159,7 @@ BEGIN
 
   INSERT INTO redrive_progress VALUES (_letters_log_id, _group.name, _done)
       ON CONFLICT (log_id, group_name) DO UPDATE SET offsets = excluded.offsets;
-  IF settled > 0 THEN
+  IF settled > 0 AND _action <> 'rewind' THEN
     PERFORM audit(_action, 'group', _group.name,
                   jsonb_strip_nulls(jsonb_build_object('topic', _topic.name, 'records', settled, 'ids', _ids[:100])));
     PERFORM notify_brokers('control', 'group ' || _group.name);  -- wake waiting share consumers
@@ -225,6 +228,63 @@ BEGIN
   DELETE FROM redriven_records r
    WHERE r.log_id = _row.log_id AND r.partition = _row.partition AND r.group_id = _row.group_id
      AND r.record_offset >= lower(_offsets) AND r.record_offset < upper(_offsets) AND _offsets @> r.record_offset;
+END
+$$;
+
+-- insert_redriven_deliveries: makes copied records available to a queue, at offsets where it has no job.
+--
+-- Tables:    queue_deliveries, queue_changes, queue_positions (written), and as apply_queue_changes().
+--
+-- No row may start within the range of another, so rows that span one of the offsets are split first. The caller holds
+-- the partition's consumer_lock_key().
+CREATE OR REPLACE FUNCTION pgcursus_internal.insert_redriven_deliveries(
+  _group_id bigint, _log_id bigint, _partition int, _offsets int8multirange)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+#print_strict_params off
+DECLARE
+  _first    bigint;
+  _row      queue_deliveries;
+  _range    int8range;
+  _position queue_positions;
+BEGIN
+  LOOP  -- repeated, because a concurrent acknowledgement may replace a row by others
+    FOR _first IN
+      SELECT d.first_offset
+        FROM queue_deliveries d
+       WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+         AND d.first_offset < upper(_offsets) AND int8range(d.first_offset, upper(d.offsets)) && _offsets
+         AND d.first_offset >= coalesce((SELECT f.first_offset FROM delivery_before(_group_id, _log_id, _partition, lower(_offsets)) f),
+                                        lower(_offsets))
+       ORDER BY d.first_offset
+    LOOP
+      DELETE FROM queue_deliveries d
+       WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.first_offset = _first
+      RETURNING d.* INTO _row;
+      FOREACH _range IN ARRAY ARRAY(SELECT unnest(_row.offsets)) LOOP
+        _row.offsets := int8multirange(_range);
+        _row.first_offset := lower(_range);
+        PERFORM insert_delivery(_row);
+      END LOOP;
+    END LOOP;
+    EXIT WHEN NOT FOUND;
+  END LOOP;
+  WITH redriven AS (
+    INSERT INTO queue_deliveries (log_id, partition, group_id, first_offset, delivery_count, offsets, is_redriven)
+    SELECT _log_id, _partition, _group_id, lower(u.r), 0, int8multirange(u.r), true FROM unnest(_offsets) AS u (r)
+    RETURNING first_offset, offsets, available_at
+  )
+  INSERT INTO queue_changes (log_id, partition, group_id, span, available_at)
+  SELECT _log_id, _partition, _group_id, delivery_span(r.first_offset, r.offsets), r.available_at FROM redriven r;
+  -- Lookups by offset do not read queue_changes, and the rows may be wider than any other.
+  SELECT q.* INTO _position FROM queue_position(_group_id, _log_id, _partition) q;
+  IF FOUND THEN
+    _position := apply_queue_changes(_position, _position.is_keyed);
+    _position.is_keyed := false;
+    PERFORM store_queue_position(_position);
+  END IF;
 END
 $$;
 
@@ -308,6 +368,33 @@ BEGIN
 END
 $$;
 
+-- rewound_dead_letters (private): finds the dead letters among some offsets whose jobs an offset reset has returned to the queue.
+--
+-- Returns:   as redrive_records(); skipped has the queue's other dead letters.
+-- Tables:    job_outcomes (read), and as selected_dead_letters() and visible_offsets().
+--
+-- A job whose record compaction has removed cannot run from the log, so it stays dead.
+CREATE OR REPLACE FUNCTION pgcursus_internal.rewound_dead_letters(
+  _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _letters_log_id bigint,
+  _offsets int8multirange, OUT handled int8multirange, OUT job_ids bigint[], OUT skipped int8multirange)
+LANGUAGE plpgsql STABLE
+AS $$
+#print_strict_params off
+BEGIN
+  SELECT coalesce(range_agg(l.span) FILTER (WHERE l.is_rewound), '{}'), coalesce(range_agg(l.span) FILTER (WHERE NOT l.is_rewound), '{}')
+    INTO handled, skipped
+    FROM (SELECT int8range(s.record_offset, s.record_offset + 1) AS span,
+                 EXISTS (SELECT
+                           FROM job_outcomes o
+                          WHERE o.log_id = _topic.log_id AND o.job_id = s.job_id AND o.group_id = _group.group_id
+                            AND o.outcome = 'rewound' AND o.letter_from <= s.record_offset
+                            AND NOT isempty((visible_offsets(o.log_id, o.partition, o.record_offset, o.record_offset + 1, 1, 1)).offsets)
+                         OFFSET 0) AS is_rewound
+            FROM selected_dead_letters(_group.name, _topic.name, _letters_log_id, _offsets, NULL) s
+          OFFSET 0) l;
+END
+$$;
+
 -- selected_dead_letters (private): returns a queue's dead letters among some offsets of a dead-letter topic.
 --
 -- Arguments: _ids  only those of these jobs; NULL: all.
@@ -355,62 +442,5 @@ BEGIN
   END IF;
   _id := encode(substr(_rest, 5, get_byte(_rest, 3)), 'escape');
   RETURN CASE WHEN _id COLLATE "C" ~ '^-?[0-9]{1,18}$' THEN _id::bigint = ANY (_ids) ELSE true END;
-END
-$$;
-
--- insert_redriven_deliveries (private): makes redriven records available to a queue, at offsets where it has no job.
---
--- Tables:    queue_deliveries, queue_changes, queue_positions (written), and as apply_queue_changes().
---
--- No row may start within the range of another, so rows that span one of the offsets are split first. The caller holds
--- the partition's consumer_lock_key().
-CREATE OR REPLACE FUNCTION pgcursus_internal.insert_redriven_deliveries(
-  _group_id bigint, _log_id bigint, _partition int, _offsets int8multirange)
-RETURNS void
-LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-AS $$
-#print_strict_params off
-DECLARE
-  _first    bigint;
-  _row      queue_deliveries;
-  _range    int8range;
-  _position queue_positions;
-BEGIN
-  LOOP  -- repeated, because a concurrent acknowledgement may replace a row by others
-    FOR _first IN
-      SELECT d.first_offset
-        FROM queue_deliveries d
-       WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-         AND d.first_offset < upper(_offsets) AND int8range(d.first_offset, upper(d.offsets)) && _offsets
-         AND d.first_offset >= coalesce((SELECT f.first_offset FROM delivery_before(_group_id, _log_id, _partition, lower(_offsets)) f),
-                                        lower(_offsets))
-       ORDER BY d.first_offset
-    LOOP
-      DELETE FROM queue_deliveries d
-       WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.first_offset = _first
-      RETURNING d.* INTO _row;
-      FOREACH _range IN ARRAY ARRAY(SELECT unnest(_row.offsets)) LOOP
-        _row.offsets := int8multirange(_range);
-        _row.first_offset := lower(_range);
-        PERFORM insert_delivery(_row);
-      END LOOP;
-    END LOOP;
-    EXIT WHEN NOT FOUND;
-  END LOOP;
-  WITH redriven AS (
-    INSERT INTO queue_deliveries (log_id, partition, group_id, first_offset, delivery_count, offsets, is_redriven)
-    SELECT _log_id, _partition, _group_id, lower(u.r), 0, int8multirange(u.r), true FROM unnest(_offsets) AS u (r)
-    RETURNING first_offset, offsets, available_at
-  )
-  INSERT INTO queue_changes (log_id, partition, group_id, span, available_at)
-  SELECT _log_id, _partition, _group_id, delivery_span(r.first_offset, r.offsets), r.available_at FROM redriven r;
-  -- Lookups by offset do not read queue_changes, and the rows may be wider than any other.
-  SELECT q.* INTO _position FROM queue_position(_group_id, _log_id, _partition) q;
-  IF FOUND THEN
-    _position := apply_queue_changes(_position, _position.is_keyed);
-    _position.is_keyed := false;
-    PERFORM store_queue_position(_position);
-  END IF;
 END
 $$;

@@ -205,8 +205,9 @@ $$;
 -- Errors:    as adopt_dead_letter_topic(), check_topic_limits(), charge_principal() and inherit_acl_entries().
 -- Tables:    topic_definitions (locked), broker_limits (read), and as insert_topic().
 --
--- The topic has one partition and a week of retention. It starts with the source's access rules, and its readers must
--- also be able to read the source; see dead_letter_source().
+-- The topic has one partition. That of queues sets no retention, because a limit of its own would apply to their dead jobs; see
+-- retention/dead_letters.sql. It starts with the source's access rules, and its readers must also be able to read the source; see
+-- dead_letter_source().
 --
 -- It does not take save_topic()'s global lock, because a worker's transaction may be long. The limits therefore do
 -- not count topics that open transactions are creating.
@@ -239,7 +240,7 @@ BEGIN
   _found := (insert_topic(jsonb_populate_record(_topic, jsonb_build_object(
     'name', _name, 'partition_count', 1, 'idempotent', false, 'event_sourcing', false, 'aggregate_replay', false,
     'is_packed', false, 'cleanup_policy', 'delete', 'partitioner', 'murmur2', 'dead_letters_of', _topic.name,
-    'configs', jsonb '{"retention.ms": "604800000"}')))).log_id;
+    'configs', CASE _suffix WHEN '.dlq' THEN jsonb '{}' ELSE jsonb '{"retention.ms": "604800000"}' END)))).log_id;
   IF _found IS NULL THEN  -- created concurrently
     RETURN dead_letter_topic(_log_id, _suffix);
   END IF;

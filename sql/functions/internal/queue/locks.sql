@@ -35,7 +35,7 @@ BEGIN
     WHERE g.name = _group AND g.registered AND g.selector = 'queue' AND g.topics @> _topics;
   IF NOT FOUND THEN
     PERFORM authorize(_caller, 'join_group', 'group', _group) WHERE _caller.roles IS NOT NULL;
-    IF (ensure_queue(_group, _topics)).name IS NULL THEN
+    IF (ensure_queue(_group, _topics, _caller)).name IS NULL THEN
       RETURN NULL;
     END IF;
     PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));

@@ -13,17 +13,18 @@
 --
 -- Invariants
 --   * drop_deleted_jobs() skips a partition instead of waiting for the lock of the group or the partition.
---   * A running job keeps its row without the copy of its record, so its worker can still settle it. Redriven jobs are
---     never dropped (deleted_deliveries()).
---   * forget_job_states() keeps an outcome while the job has a redriven copy, or while its letter_from is still in the
+--   * A running job keeps its row without the copy of its record, so its worker can still settle it. Jobs in
+--     redriven_records are not dropped here (deleted_deliveries()).
+--   * forget_job_states() keeps an outcome while the job has a copy, or while its letter_from is still in the
 --     dead-letter topic. expire_job_states() returns to such a partition every hour.
 
 -- clean_queues: a housekeeping step that erases the remains of deleted and settled jobs, which otherwise wait for a worker.
+-- It also applies the limits of queues to the copies of their jobs.
 --
 -- Returns:   done  rows changed; more  whether there may be more to do.
 -- Errors:    none.
 -- Tables:    group_definitions, topic_definitions, partition_states, queue_positions, queue_changes (read), and as
---            drop_deleted_jobs().
+--            drop_deleted_jobs() and expire_job_copies().
 --
 -- Those are the rows of the jobs that DeleteRecords has removed, and the order keys in queue_changes of a partition that no
 -- worker has polled for a minute. It looks at every queue, because a worker can commit its copies after the deletion. The
@@ -38,8 +39,8 @@ DECLARE
   _now   CONSTANT pg_catalog.timestamptz := clock_timestamp();
   _queue pg_catalog.record;
 BEGIN
-  done := 0;
   PERFORM set_config('synchronous_commit', 'off', true);
+  done := expire_job_copies();
   FOR _queue IN
     SELECT g.group_id, g.name, p.log_id, p.partition, p.earliest_offset, i.is_idle
       FROM group_definitions g

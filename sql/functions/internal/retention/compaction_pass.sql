@@ -23,7 +23,7 @@
 --     column of record_batches that has one element per record.
 --   * A tombstone stays for delete.retention.ms after the removal of the last older record of its key, because
 --     compact_batches() renews deleted_at when it meets such a record.
---   * compact_batches() calls notify_trimmed() after any change, so that brokers discard their cached batches.
+--   * finish_chunk() calls notify_trimmed() after any change, so that brokers discard their cached batches.
 
 -- compact_batches: compacts the next chunk of rows of a compaction pass.
 --
@@ -135,35 +135,13 @@ BEGIN
                            _batch.removed_bytes);
     END IF;
   END LOOP;
-  IF cardinality(_empty_bases) > 0 THEN
-    PERFORM save_producer_states(cleaner.log_id, cleaner.partition, _empty_bases);
-    DELETE FROM record_batches b
-     WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition
-       AND b.base_offset = ANY (_empty_bases);
-  END IF;
+  PERFORM delete_batches(cleaner.log_id, cleaner.partition, _empty_bases);
   PERFORM forget_compacted_jobs(cleaner.log_id, cleaner.partition, cleaner.pass_offset, _to);
   _markers := compact_markers(cleaner.log_id, cleaner.partition, cleaner.pass_offset, least(_to, _last), _before);
   cleaner.pass_deleted_since := least(cleaner.pass_deleted_since, _markers.emptied_since);
-  IF cardinality(_empty_bases) > 0 OR _markers.removed_count > 0 THEN
-    -- The end offset does not move, but the update lets check_snapshot() detect the deletion.
-    UPDATE partition_states p
-       SET end_offset = greatest(p.end_offset, _to)
-     WHERE p.log_id = cleaner.log_id AND p.partition = cleaner.partition;
-  END IF;
-
   done := done + _markers.removed_count;
-  IF done > 0 THEN
-    UPDATE log_segments s
-       SET (byte_count, keyed_bytes) = (s.byte_count - bytes - _markers.removed_bytes, s.keyed_bytes - bytes)
-     WHERE s.log_id = cleaner.log_id AND s.partition = cleaner.partition
-       AND s.base_offset = _segment.base_offset;
-    cleaner.closed_bytes := cleaner.closed_bytes - bytes - _markers.removed_bytes;
-    cleaner.keyed_bytes := cleaner.keyed_bytes - bytes;
-    PERFORM notify_trimmed(cleaner.log_id, cleaner.partition, _to);
-  END IF;
-  IF _to = _segment.end_offset THEN
-    PERFORM merge_empty_segments(cleaner.log_id, cleaner.partition, _segment.base_offset);
-  END IF;
+  cleaner := finish_chunk(cleaner, _segment, _to, _is_changed => done > 0, _bytes => bytes + _markers.removed_bytes, _keyed_bytes => bytes,
+                          _has_deleted_rows => cardinality(_empty_bases) > 0 OR _markers.removed_count > 0);
   cleaner.cleaned_offset := greatest(cleaner.cleaned_offset, _to);
   IF _to < cleaner.pass_end THEN
     cleaner.pass_offset := _to;
@@ -327,6 +305,54 @@ BEGIN
          headers = keep_elements(b.headers, _keep),
          append_delays = keep_elements(b.append_delays, _keep)
    WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset;
+END
+$$;
+
+-- delete_batches: deletes rows of record_batches that have lost all their records.
+--
+-- Tables:    record_batches (written), and as save_producer_states().
+CREATE OR REPLACE FUNCTION pgcursus_internal.delete_batches(_log_id bigint, _partition int, _base_offsets bigint[])
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  IF cardinality(_base_offsets) > 0 THEN
+    PERFORM save_producer_states(_log_id, _partition, _base_offsets);
+    DELETE FROM record_batches b WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = ANY (_base_offsets);
+  END IF;
+END
+$$;
+
+-- finish_chunk: accounts for the records that were removed from the rows of a segment below _to, and notifies the brokers.
+--
+-- Arguments: _cleaner  from lock_cleaner_state(); _bytes, _keyed_bytes  the amounts removed, as in log_segments.
+-- Returns:   the new state, for store_cleaner_state().
+-- Tables:    log_segments, partition_states (written), and as merge_empty_segments().
+CREATE OR REPLACE FUNCTION pgcursus_internal.finish_chunk(
+  _cleaner pgcursus_internal.cleaner_states, _segment pgcursus_internal.log_segments, _to bigint, _is_changed boolean, _bytes bigint,
+  _keyed_bytes bigint, _has_deleted_rows boolean)
+RETURNS pgcursus_internal.cleaner_states
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  IF _has_deleted_rows THEN
+    -- The end offset does not move, but the update lets check_snapshot() detect the deletion.
+    UPDATE partition_states p
+       SET end_offset = greatest(p.end_offset, _to)
+     WHERE p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition;
+  END IF;
+  IF _is_changed THEN
+    UPDATE log_segments s
+       SET (byte_count, keyed_bytes) = (s.byte_count - _bytes, s.keyed_bytes - _keyed_bytes)
+     WHERE s.log_id = _cleaner.log_id AND s.partition = _cleaner.partition AND s.base_offset = _segment.base_offset;
+    _cleaner.closed_bytes := _cleaner.closed_bytes - _bytes;
+    _cleaner.keyed_bytes := _cleaner.keyed_bytes - _keyed_bytes;
+    PERFORM notify_trimmed(_cleaner.log_id, _cleaner.partition, _to);
+  END IF;
+  IF _to = _segment.end_offset THEN
+    PERFORM merge_empty_segments(_cleaner.log_id, _cleaner.partition, _segment.base_offset);
+  END IF;
+  RETURN _cleaner;
 END
 $$;
 

@@ -27,7 +27,7 @@
 --
 -- Arguments: _log_ids, _partitions, _offsets  parallel arrays of the arguments of trim_partition().
 -- Returns:   one row per element; `ordinal` is its index from 1, the rest as trim_partition().
--- Errors:    none.
+-- Errors:    as trim_partition().
 -- Tables:    as trim_partition().
 --
 -- Requires READ COMMITTED: it may wait for housekeeping, and must then see its changes.
@@ -215,9 +215,9 @@ $$;
 -- Returns:   earliest_offset  the new log start offset, which on a full disk may be the start of the row that contains
 --              _offset; NULL if the partition does not exist;
 --            is_beyond  _offset is beyond the log end offset, and nothing was changed.
--- Errors:    none.
--- Tables:    partition_states (locked), topic_definitions, transaction_partitions (read), and as trim_local_records() and
---            set_log_start().
+-- Errors:    as drop_kept_jobs().
+-- Tables:    partition_states (locked), topic_definitions, transaction_partitions (read), and as trim_local_records(),
+--            set_log_start() and drop_kept_jobs().
 --
 -- It never passes the last stable offset, because ending a transaction relies on its records.
 --
@@ -247,17 +247,18 @@ BEGIN
   is_beyond := _offset > _end;
   _to := least(CASE WHEN _offset < 0 THEN _end ELSE _offset END,
                (SELECT x.first_offset FROM first_unstable_offset(_log_id, _partition) x));
-  IF is_beyond OR _to <= earliest_offset THEN
+  _jobs := CASE WHEN NOT is_beyond THEN count_unsettled_jobs(_log_id, _partition, _to) END;
+  IF is_beyond OR (_to <= earliest_offset AND _jobs IS NULL) THEN
     RETURN;
   END IF;
 
   IF _to > _local THEN
-    _jobs := count_unsettled_jobs(_log_id, _partition, _to);
     _to := trim_local_records(_log_id, _partition, _local, _to);
-  ELSE
+  ELSIF _to > earliest_offset THEN
     PERFORM set_log_start(_log_id, _partition, _to, _local);
   END IF;
-  earliest_offset := _to;
+  PERFORM drop_kept_jobs(_log_id, _partition, _to);
+  earliest_offset := greatest(earliest_offset, _to);
   IF _jobs IS NOT NULL THEN
     RAISE WARNING 'deleting the records of partition % of topic "%" before offset % removes unsettled jobs: %',
       _partition, topic_of_log(_log_id), _to, _jobs;

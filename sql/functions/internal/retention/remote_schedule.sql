@@ -29,7 +29,8 @@
 -- Errors:    none.
 -- Tables:    as the functions it calls.
 --
--- An active segment that has exceeded the local limits as a whole is rolled, so that it is uploaded too.
+-- An active segment that has exceeded the local limits as a whole is rolled, so that it is uploaded too. The delivered jobs of a
+-- segment that is due are copied, so that they do not keep it local.
 CREATE OR REPLACE FUNCTION pgcursus_internal.schedule_transfer(
   _topic pgcursus_internal.topic_definitions, _cleaner pgcursus_internal.cleaner_states, _is_measured boolean)
 RETURNS pgcursus_internal.cleaner_states
@@ -45,6 +46,10 @@ BEGIN
     _cleaner := close_segment(_cleaner);
   END IF;
   _offload := next_offload(_topic, _cleaner);
+  IF _offload.is_needed THEN
+    PERFORM keep_jobs(q.group_id, _cleaner.log_id, _cleaner.partition, (_offload.segment).end_offset)
+       FROM unsettled_queues(_cleaner.log_id, _cleaner.partition, (_offload.segment).end_offset) q;
+  END IF;
   PERFORM record_clock_step(_offload.segment);
   _due_at := least(_offload.due_at, (next_upload(_topic, _cleaner)).due_at);
   _cleaner.transfer_at := CASE
@@ -198,12 +203,13 @@ $$;
 --
 -- Arguments: _topic; _cleaner  the partition's cleaner state.
 -- Returns:   segment  the first local one; NULL unless it is uploaded;
---            due_at   when it exceeds the local limits; NULL: not without appends, or a reader in SQL still needs it.
+--            due_at   when it exceeds the local limits; NULL: not without appends, or is_needed;
+--            is_needed  it exceeds them, but a reader in SQL still needs it.
 -- Errors:    none.
 -- Tables:    partition_states, log_segments (read), and as local_readers().
 CREATE OR REPLACE FUNCTION pgcursus_internal.next_offload(
   _topic pgcursus_internal.topic_definitions, _cleaner pgcursus_internal.cleaner_states,
-  OUT segment pgcursus_internal.log_segments, OUT due_at timestamptz)
+  OUT segment pgcursus_internal.log_segments, OUT due_at timestamptz, OUT is_needed boolean)
 LANGUAGE plpgsql STABLE
 AS $$
 #print_strict_params off
@@ -218,6 +224,7 @@ BEGIN
   IF due_at <= clock_timestamp()
      AND EXISTS (SELECT FROM local_readers(segment.log_id, segment.partition, segment.base_offset, segment.end_offset)) THEN
     due_at := NULL;
+    is_needed := true;
   END IF;
 END
 $$;

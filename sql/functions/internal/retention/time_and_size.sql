@@ -18,7 +18,7 @@
 --
 -- Invariants
 --   * retire_segments() never passes the last stable offset or the high watermark (cleanable_end()), nor the offset
---     that hold_for_queues() allows.
+--     that hold_for_queues() allows, nor a dead letter that a queue still has (sweep_dead_letters()).
 --   * Local segments are retired only when no offloaded record is left. retain_partition() tests the result of
 --     retire_objects().
 --   * retain_logs() calls retain_partition() only if retention_due() reports work, so each kind of work needs a
@@ -352,9 +352,11 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #print_strict_params off
 DECLARE
-  _rules   record;
-  _expired record;
-  _hold    record;
+  _keeps_letters CONSTANT boolean := keeps_dead_letters(_topic);
+  _rules         record;
+  _expired       record;
+  _hold          record;
+  _sweep         record;
 BEGIN
   cleaner := _cleaner;
   earliest := _earliest;
@@ -365,10 +367,16 @@ BEGIN
       cleaner := close_segment(cleaner);
     END IF;
     _expired := expired_segments_end(cleaner, _earliest, cleanable_end(cleaner.log_id, cleaner.partition), _rules.period,
-                                     _rules.size_limit);
+                                     _rules.size_limit, _examines_all => _keeps_letters);
     IF _expired.end_offset > _earliest THEN
       _hold := hold_for_queues(cleaner.log_id, cleaner.partition, 'retention', _expired.end_offset, _expired.more);
       more := _hold.more OR (_expired.more AND _hold.settled_end = _expired.end_offset);
+      IF _keeps_letters THEN
+        _sweep := sweep_dead_letters(_topic, cleaner, _earliest, _hold.settled_end);
+        cleaner := _sweep.cleaner;
+        more := more OR _sweep.more;
+        _hold.settled_end := _sweep.settled_end;
+      END IF;
       _expired := remove_segments(cleaner, _earliest, _hold.settled_end, _offloads => false);
       cleaner := _expired.cleaner;
       earliest := _expired.earliest;
@@ -376,23 +384,24 @@ BEGIN
     END IF;
   END IF;
   PERFORM end_queue_holds(cleaner.log_id, cleaner.partition, 'retention');
+  PERFORM end_queue_holds(cleaner.log_id, cleaner.partition, 'dead letters') WHERE _topic.dead_letters_of IS NOT NULL;
 END
 $$;
 
 -- expired_segments_end (private): finds the oldest segments of a partition that exceed retention limits.
 --
 -- Arguments: _cleaner  from lock_cleaner_state(); _earliest  the local log start offset; _bound  no segment may end after it;
---            _period, _size_limit  as retention_rules().
+--            _period, _size_limit  as retention_rules(); _examines_all  the first segments may stay, so all others matter too.
 -- Returns:   end_offset  where they end; _earliest if there are none; more  later segments were not examined.
 -- Errors:    none.
 -- Tables:    log_segments (read), and as record_clock_step().
 CREATE OR REPLACE FUNCTION pgcursus_internal.expired_segments_end(
   _cleaner pgcursus_internal.cleaner_states, _earliest bigint, _bound bigint, _period interval, _size_limit bigint,
-  OUT end_offset bigint, OUT more boolean)
+  _examines_all boolean, OUT end_offset bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _limit   CONSTANT int := 200;
+  _limit   CONSTANT int := CASE WHEN NOT _examines_all THEN 200 END;
   _now     CONSTANT timestamptz := clock_timestamp();
   _size    bigint := _cleaner.closed_bytes + _cleaner.active_bytes;
   _count   int := 0;
@@ -415,6 +424,6 @@ BEGIN
     end_offset := _segment.end_offset;
     _size := _size - _segment.byte_count;
   END LOOP;
-  more := _count = _limit;
+  more := (_count = _limit) IS TRUE;
 END
 $$;

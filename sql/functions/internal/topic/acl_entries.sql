@@ -63,9 +63,17 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
+DECLARE
+  _losers pg_catalog.text;
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.add_acl_entry');
   PERFORM check_acl_entry_can_match(resource_type, resource_name, principal, host);
+  _losers := (SELECT string_agg(format('%s (%s)', l.principal, l.operation), ', ')
+                FROM acl_entry_losses(resource_type, resource_name, pattern_type, principal, host, operation, permission) l);
+  IF _losers IS NOT NULL THEN
+    RAISE WARNING 'the first ACL entry of % "%" takes access away from %', resource_type, resource_name, _losers
+      USING HINT = 'To keep that access, add an entry for each of them in the same transaction.';
+  END IF;
   BEGIN
     RETURN add_acl_entries(
       _resource_types => ARRAY[resource_type], _resource_names => ARRAY[resource_name],
@@ -143,8 +151,8 @@ BEGIN
 END
 $$;
 
--- check_acl_entry_can_match (private): rejects an entry that no request could match, as acl_change_add_named() does in
--- the broker. Such an entry would be listed, but deny nothing.
+-- check_acl_entry_can_match: rejects an entry that no request could match, as acl_change_add_named() does in the
+-- broker. Such an entry would be listed, but deny nothing.
 -- Errors:    check_violation.
 -- It is not a constraint of acl_entries, because Kafka stores such entries, and so do its protocol and `import`.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_acl_entry_can_match(
@@ -164,10 +172,9 @@ BEGIN
     RAISE check_violation USING
       MESSAGE = format('invalid ACL resource name "%s": expected *, or one topic or prefix', _resource_name),
       HINT = 'Pass a prefix without *, and with pattern_type => ''prefixed''.';
+  ELSIF _host <> '*' AND acl_host_range(_host) IS NULL THEN
+    RAISE check_violation USING
+      MESSAGE = format('invalid ACL host "%s": expected *, an address or a range such as 10.0.0.0/8', _host);
   END IF;
-  PERFORM nullif(_host, '*')::inet;
-EXCEPTION WHEN invalid_text_representation THEN
-  RAISE check_violation USING
-    MESSAGE = format('invalid ACL host "%s": expected *, an address or a range such as 10.0.0.0/8', _host);
 END
 $$;

@@ -57,7 +57,7 @@ BEGIN
   DELETE FROM topic_definitions t WHERE t.topic_id = _current.topic_id;
   UPDATE topic_definitions t
      SET deleted_source = jsonb_build_object('name', _topic, 'auth_policy', _current.auth_policy, 'read_acl', _current.read_acl)
-   WHERE t.topic_id IN (SELECT l.topic_id FROM unnest('{.dlq,.DLQ}'::text[]) AS s (suffix), dead_letter_topic_of(_topic, s.suffix) l);
+   WHERE t.topic_id IN (SELECT l.topic_id FROM dependent_topics(_topic) l);
   PERFORM check_outboxes_work(_outboxes);
   PERFORM abandon_log(_current, _is_deleted => true);
   PERFORM audit('delete_topic', 'topic', _topic,

@@ -96,7 +96,7 @@ AS $$
          coalesce(e.leader_epochs, array_fill((SELECT log_epoch()), ARRAY[t.partition_count])), e.preferred_leaders,
          CASE WHEN t.topic_id IN (SELECT r.topic_id FROM partition_replicas r) THEN replica_assignments(t.log_id) END,
          t.log_id | coalesce(t.log_salt::bigint << 32, 0),
-         CASE WHEN t.dead_letters_of IS NOT NULL THEN source_policy(t.name) END
+         CASE WHEN t.dead_letters_of IS NOT NULL OR t.deleted_source IS NOT NULL THEN source_policy(t.name) END
     FROM topic_definitions t
     LEFT JOIN (SELECT p.log_id, array_agg(((SELECT log_epoch()) + p.leader_epoch)::int ORDER BY p.partition) AS leader_epochs,
                       CASE WHEN count(p.preferred_broker) > 0

@@ -429,7 +429,7 @@ BEGIN
                 'topic', _stored.name, changed_fields(coalesce(_current.configs, '{}'), _stored.configs) || _fields);
   PERFORM notify_brokers('control', 'topic ' || _stored.name);
   PERFORM notify_brokers('control', 'topic ' || t.name)  -- their definitions include source_policy()
-     FROM unnest('{.dlq,.DLQ}'::text[]) AS s (suffix), dead_letter_topic_of(_stored.name, s.suffix) t;
+     FROM dependent_topics(_stored.name) t;
 END
 $$;
 

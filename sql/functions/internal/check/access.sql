@@ -1,0 +1,83 @@
+-- The findings of `pgcursus doctor` about access rules that do not have the effect that they seem to have.
+--
+-- Problem
+--   Kafka's protocol and `import` accept ACL entries that no request can match, as Kafka does. Users without authentication
+--   restrict no client. And a database that has passed through release 0.5.0 may have topics that its upgrade has opened.
+--
+-- Design
+--   check_access() names all three. unmatchable_reason() decides about one entry.
+--
+-- Invariants
+--   * Advice never puts a name into a shell command, because a client has chosen that name.
+
+-- check_access: returns findings, as check_installation().
+--
+-- Tables:    acl_entries, topic_definitions, schema_migrations, users, cluster_settings (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_access()
+RETURNS TABLE ("check" text, severity text, message text, advice text)
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN QUERY
+  SELECT 'acl_matches_nothing', 'warning',
+         format('The ACL entry that %s %s to %s on %s %s from host %s has no effect, because %s.',
+                CASE e.permission WHEN 'deny' THEN 'denies' ELSE 'allows' END, e.operation, e.principal, e.resource_type, e.resource_name,
+                e.host, r.reason),
+         format('Create the entry that was meant, and then: SELECT pgcursus.drop_acl_entry(%L, %L, %L, %L, %L, %L, %L);',
+                e.resource_type, e.resource_name, e.principal, e.operation, e.permission, e.pattern_type, e.host)
+    FROM acl_entries e, unmatchable_reason(e) AS r (reason)
+   WHERE r.reason IS NOT NULL
+   ORDER BY e.permission DESC, e.resource_type, e.resource_name, e.principal
+   LIMIT 20;
+
+  RETURN QUERY
+  SELECT 'topic_opened', 'warning',
+         format('Topic %s is open to all readers. Release 0.4.0 protected it by the rules of topic %s.', t.name, s.name),
+         'Give it ACL entries or a policy of its own. If it is meant to be open, allow Read and Write to the principal *.'
+    FROM topic_definitions t
+    JOIN topic_definitions s ON s.name = left(t.name, -4)
+    JOIN schema_migrations m ON m.version = 63 AND t.created_at < m.applied_at
+   WHERE has_dead_letter_suffix(t.name) AND t.dead_letters_of IS NULL AND t.deleted_source IS NULL
+     AND (has_acl_entries(s.name) OR s.auth_policy IN ('acl', 'deny_read'))
+     AND CASE WHEN has_acl_entries(t.name)
+              THEN NOT EXISTS (SELECT FROM acl_entries e WHERE e.resource_type = 'topic' AND e.resource_name = t.name)
+                   AND EXISTS (SELECT e.* FROM matching_acl_entries('topic', s.name) e
+                               EXCEPT
+                               SELECT e.* FROM matching_acl_entries('topic', t.name) e)
+              ELSE t.auth_policy NOT IN ('acl', 'deny_read') END
+   ORDER BY t.name
+   LIMIT 20;
+
+  RETURN QUERY
+  SELECT 'users_unchecked', 'warning', 'The database has users, but clients do not have to log in.', 'Start the brokers with enable_sasl.'
+    FROM cluster_settings s
+   WHERE NOT s.requires_authentication AND EXISTS (SELECT FROM users);
+END
+$$;
+
+-- unmatchable_reason (private): tells why no request can match an ACL entry; NULL if one can.
+CREATE OR REPLACE FUNCTION pgcursus_internal.unmatchable_reason(_entry pgcursus_internal.acl_entries)
+RETURNS text
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _role       CONSTANT text := substring(_entry.principal FROM '^User:role:(.*)$');
+  _operations CONSTANT text[] := CASE _entry.resource_type
+    WHEN 'topic' THEN '{read,write,create,delete,alter,describe,describe_configs,alter_configs}'
+    WHEN 'group' THEN '{read,delete,describe,describe_configs,alter_configs}'
+    WHEN 'transactional_id' THEN '{write,describe}'
+    WHEN 'cluster' THEN '{create,alter,describe,describe_configs,alter_configs,idempotent_write,cluster_action}'
+    WHEN 'user' THEN '{create_tokens,describe_tokens}'
+    ELSE '{describe}' END::text[];
+BEGIN
+  PERFORM check_acl_entry_can_match(_entry.resource_type, _entry.resource_name, _entry.principal, _entry.host);
+  RETURN CASE
+    WHEN _entry.operation <> ALL (_operations || text 'all')
+         AND (_entry.permission = 'deny' OR _entry.operation NOT IN ('read', 'write', 'delete', 'alter'))  -- those imply describe
+      THEN 'no request performs that operation on such a resource'
+    WHEN _role IS NOT NULL AND NOT EXISTS (SELECT FROM pg_roles r WHERE r.rolname = _role) THEN 'the role does not exist'
+    WHEN _role IS NOT NULL AND _entry.host <> '*' AND _entry.permission = 'allow' THEN 'only a deny entry for a role can have a host' END;
+EXCEPTION WHEN check_violation THEN
+  RETURN 'it has an ' || SQLERRM;
+END
+$$;

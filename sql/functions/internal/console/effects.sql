@@ -1,0 +1,233 @@
+-- What deleting a topic, its records or a group would destroy.
+--
+-- Problem
+--   A topic's name does not tell an operator that schedules publish to it, that a queue has not finished its jobs, or that the
+--   aggregates in it need their first events. The CLI and the console must say so beforehand, and must say the same.
+--
+-- Design
+--   Each operation has one function, which returns its effects as rows with a sentence each. An effect with needs_force makes the
+--   operation fail unless the caller insists. The preview of an offset reset is that of reset_offset(), and that of an ACL entry is
+--   acl_entry_losses().
+--
+-- Invariants
+--   * The functions that return effects change nothing.
+--   * delete_group() refuses exactly if group_deletion_effects() has a row with needs_force, as of the group's lock.
+
+-- topic_deletion_effects: returns what deleting a topic destroys.
+--
+-- Arguments: _truncates  the topic is truncated instead, which keeps its schedules.
+-- Returns:   kind  records, delayed, schedule, jobs or offsets; name  of the schedule or group; count  of the records or jobs.
+-- Errors:    PC001 topic_not_found {topic}.
+-- Tables:    topic_definitions, partition_states, delayed_records, schedule_definitions, group_definitions (read), and as job_effects().
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_deletion_effects(_topic text, _truncates boolean)
+RETURNS SETOF pgcursus_internal.effect
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+DECLARE
+  _found CONSTANT pgcursus_internal.topic_definitions := topic_to_change(_topic);
+BEGIN
+  RETURN QUERY
+  SELECT 'records', NULL, r.count, format('Topic "%s" loses up to %s.', _topic, counted(r.count, 'record')), false
+    FROM (SELECT sum(partition_end(p.log_id, p.partition) - p.log_start_offset)::bigint AS count
+            FROM partition_states p
+           WHERE p.log_id = _found.log_id) r
+   WHERE r.count > 0;
+  RETURN QUERY
+  SELECT 'delayed', NULL, count(*), format('Topic "%s" loses %s.', _topic, counted(count(*), 'delayed record')), false
+    FROM delayed_records d
+   WHERE d.log_id = _found.log_id AND d.partition >= 0
+  HAVING count(*) > 0;
+  RETURN QUERY
+  SELECT 'schedule', s.name COLLATE "default", NULL::bigint, format('Schedule "%s" is deleted.', s.name) COLLATE "default", false
+    FROM schedule_definitions s
+   WHERE s.topic_id = _found.topic_id AND NOT _truncates
+   ORDER BY s.name;
+  RETURN QUERY
+  SELECT e.kind, e.name, e.count, e.message, false
+    FROM group_definitions g, job_effects(g.name, _topic) e
+   WHERE g.registered AND g.selector = 'queue' AND _topic = ANY (g.topics)
+   ORDER BY g.name;
+  RETURN QUERY SELECT e.* FROM dead_job_effects(_found, partition_end(_found.log_id, 0)) e;
+  RETURN QUERY
+  SELECT 'offsets', g.name COLLATE "default", NULL::bigint,
+         format('Group "%s" loses its committed offsets for the topic.', g.name) COLLATE "default", false
+    FROM group_definitions g
+   WHERE g.registered AND g.selector <> 'queue' AND _topic = ANY (g.topics)
+   ORDER BY g.name;
+END
+$$;
+
+-- trim_effects: returns what trimming a partition destroys, apart from its records.
+--
+-- Arguments: _before  the first offset to keep.
+-- Returns:   kind  jobs or aggregates; name  of the queue; count  of either.
+-- Errors:    PC001 topic_not_found {topic}.
+-- Tables:    topic_definitions, partition_states, record_batches (read), and as count_unsettled_jobs().
+CREATE OR REPLACE FUNCTION pgcursus_internal.trim_effects(_topic text, _partition int, _before bigint)
+RETURNS SETOF pgcursus_internal.effect
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+DECLARE
+  _found CONSTANT pgcursus_internal.topic_definitions := topic_to_change(_topic);
+  _end   CONSTANT bigint := least(_before, partition_end(_found.log_id, _partition));
+BEGIN
+  RETURN QUERY
+  SELECT 'jobs', j.key, j.value::bigint,
+         format('Queue "%s" loses up to %s in partition %s.', j.key, counted(j.value::bigint, 'unsettled job'), _partition), false
+    FROM jsonb_each_text(count_unsettled_jobs(_found.log_id, _partition, _end)) j
+   ORDER BY j.key COLLATE "C";
+  RETURN QUERY SELECT e.* FROM dead_job_effects(_found, _end) e WHERE _partition = 0;
+  RETURN QUERY
+  SELECT 'aggregates', NULL, count(DISTINCT e.key),
+         format('In partition %s, %s can no longer be loaded from the first event.', _partition, counted(count(DISTINCT e.key), 'aggregate')), true
+    FROM partition_states p
+    JOIN record_batches b ON b.log_id = p.log_id AND b.partition = p.partition AND b.base_offset >= p.earliest_offset AND b.base_offset < _end
+   CROSS JOIN LATERAL unnest(b.keys, b.aggregate_versions, b.offset_deltas) WITH ORDINALITY AS e (key, version, offset_delta, n)
+   WHERE _found.event_sourcing AND p.log_id = _found.log_id AND p.partition = _partition AND e.version IS NOT NULL
+     AND b.base_offset + coalesce(e.offset_delta, e.n - 1) < _end
+  HAVING count(e.key) > 0;
+END
+$$;
+
+-- group_deletion_effects: returns what deleting a group destroys or interrupts, apart from its offsets. Only a queue has such effects.
+--
+-- Returns:   kind  workers, jobs or schedule; name  of the queue or schedule; count  of the workers or jobs.
+-- Errors:    PC001 group_not_found {group}.
+-- Tables:    group_definitions, topic_definitions, schedule_definitions, pg_locks (read), and as live_members() and job_effects().
+--
+-- A worker of the Python package shares an advisory lock for each of its queues; see presence_lock() in its _peers.py. Any other
+-- SQL worker is visible only by the jobs that it is running.
+CREATE OR REPLACE FUNCTION pgcursus_internal.group_deletion_effects(_group text)
+RETURNS SETOF pgcursus_internal.effect
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+#print_strict_params off
+DECLARE
+  _queue   pgcursus_internal.group_definitions;
+  _workers bigint;
+BEGIN
+  SELECT g.* INTO _queue FROM group_definitions g WHERE g.name = _group AND g.registered;
+  IF NOT FOUND THEN
+    PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
+  ELSIF _queue.selector <> 'queue' THEN
+    RETURN;
+  END IF;
+  _workers := (SELECT count(*) FROM live_members(_queue.group_id))
+              + (SELECT count(DISTINCT l.pid)
+                   FROM pg_locks l, unnest(_queue.topics) AS t (name)
+                  WHERE l.locktype = 'advisory' AND l.classid = lock_class('python_worker') AND l.objsubid = 2
+                    AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())
+                    AND l.objid::bigint = int_at(sha256(convert_to(t.name || ' ' || _group, 'UTF8')), 1) & 2147483647);
+  RETURN QUERY SELECT 'workers', _group, _workers, format('Queue "%s" has %s.', _group, counted(_workers, 'worker')), true WHERE _workers > 0;
+  RETURN QUERY SELECT e.* FROM job_effects(_group, NULL) e;
+  RETURN QUERY
+  SELECT 'schedule', s.name COLLATE "default", NULL::bigint,
+         format('Schedule "%s" continues to publish to topic "%s".', s.name, t.name) COLLATE "default", false
+    FROM topic_definitions t
+    JOIN schedule_definitions s USING (topic_id)
+   WHERE t.name = ANY (_queue.topics)
+   ORDER BY s.name;
+END
+$$;
+
+-- delete_group: deletes a group for the console and the CLI.
+--
+-- Arguments: _force  also delete a queue that has workers or jobs.
+-- Errors:    PC001 needs_force {reason}; as remove_group().
+-- Tables:    group_members (written), and as group_deletion_effects() and remove_group().
+CREATE OR REPLACE FUNCTION pgcursus_internal.delete_group(_group text, _force boolean)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+DECLARE
+  _current CONSTANT pgcursus_internal.group_definitions := lock_group(_group);
+BEGIN
+  IF _force THEN
+    DELETE FROM group_members m WHERE m.group_id = _current.group_id AND _current.selector = 'queue';
+  ELSE
+    PERFORM raise_error('needs_force', jsonb_build_object('reason', left(string_agg(e.message, ' '), 800)))
+       FROM group_deletion_effects(_group) e
+      WHERE e.needs_force
+     HAVING count(*) > 0;
+  END IF;
+  PERFORM remove_group(_group);
+END
+$$;
+
+-- topic_to_change (private): returns the definition of a topic.
+--
+-- Errors:    PC001 topic_not_found {topic}.
+-- Tables:    topic_definitions (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_to_change(_topic text)
+RETURNS pgcursus_internal.topic_definitions
+LANGUAGE plpgsql STABLE
+AS $$
+#print_strict_params off
+DECLARE
+  _found topic_definitions;
+BEGIN
+  SELECT t.* INTO _found FROM topic_definitions t, batch_storage_guard WHERE t.name = _topic;
+  IF NOT FOUND THEN
+    PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
+  END IF;
+  RETURN _found;
+END
+$$;
+
+-- job_effects (private): returns the loss of all jobs that a queue has in a topic, or in each of its topics if _topic is NULL.
+--
+-- Tables:    as queue_backlog().
+CREATE OR REPLACE FUNCTION pgcursus_internal.job_effects(_group text, _topic text)
+RETURNS SETOF pgcursus_internal.effect
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN QUERY
+  SELECT 'jobs', _group COLLATE "default", sum(s.count)::bigint,
+         format('Queue "%s" loses %s of topic "%s": %s.', _group, counted(sum(s.count)::bigint, 'job'), b.topic,
+                string_agg(s.count || ' ' || s.state, ', ' ORDER BY s.ordinal)) COLLATE "default", true
+    FROM queue_backlog(_group) b
+   CROSS JOIN LATERAL (VALUES (1, 'waiting', b.waiting), (2, 'scheduled', b.scheduled), (3, 'running', b.running), (4, 'retrying', b.retrying),
+                              (5, CASE WHEN b.has_more_dead_letters THEN 'or more dead' ELSE 'dead' END, b.dead_letters)) AS s (ordinal, state, count)
+   WHERE b.topic = coalesce(_topic, b.topic) AND s.count > 0
+   GROUP BY b.topic
+   ORDER BY b.topic COLLATE "C";
+END
+$$;
+
+-- dead_job_effects (private): returns the loss of the dead jobs below an offset of a topic, if it is a dead-letter topic.
+--
+-- Tables:    group_definitions (read), and as dead_letter_offsets().
+CREATE OR REPLACE FUNCTION pgcursus_internal.dead_job_effects(_topic pgcursus_internal.topic_definitions, _end bigint)
+RETURNS SETOF pgcursus_internal.effect
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN QUERY
+  SELECT 'jobs', g.name COLLATE "default", count_offsets(l.offsets),
+         format('Queue "%s" loses %s.', g.name, counted(count_offsets(l.offsets), 'dead job')) COLLATE "default", false
+    FROM group_definitions g, dead_letter_offsets(g.name, _topic.log_id, _end, _end) l
+   WHERE g.registered AND g.selector = 'queue' AND _topic.dead_letters_of = ANY (g.topics) AND NOT isempty(l.offsets)
+   ORDER BY g.name;
+END
+$$;
+
+-- counted (private): returns a number with a noun in the singular or the plural.
+CREATE OR REPLACE FUNCTION pgcursus_internal.counted(_count bigint, _noun text)
+RETURNS text
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT _count::text || ' ' || _noun || CASE WHEN _count = 1 THEN '' ELSE 's' END
+$$;
