@@ -18,11 +18,32 @@ const operations = {
 const spaced = (word) => word.replaceAll('_', ' ');
 const types = Object.keys(operations).map((type) => [type, spaced(type)]);
 
+function lossesOf(losses) {
+  const line = ({ principal, operation, resource_name: name, resource_count: count }) =>
+    `${principal.replace(/^User:/, '')}: ${operation} on ${name}${count > 1 ? ` and ${count - 1} more` : ''}`;
+  return h(
+    'fieldset',
+    { key: 'losses' },
+    h('legend', null, 'A resource’s first entry takes this access away'),
+    h(
+      'ul',
+      null,
+      losses.map((loss) => h('li', null, line(loss))),
+    ),
+    h(
+      'label',
+      { class: 'check' },
+      h('input', { type: 'checkbox', name: 'keep_access', value: 'true' }),
+      'Keep this access, by creating an entry for each',
+    ),
+  );
+}
+
 function createAcls(principal, onDone) {
-  dialog({
+  const update = dialog({
     title: 'Create ACL entries',
     button: 'Create',
-    render: ({ type = 'topic' }, change) => [
+    render: ({ type = 'topic', losses }, change) => [
       h(
         'div',
         { class: 'row' },
@@ -98,16 +119,19 @@ function createAcls(principal, onDone) {
           ),
         ),
       ),
+      losses?.length > 0 && lossesOf(losses),
     ],
-    async act(form) {
+    async act(form, state) {
       const entered = new FormData(form);
       const operation = entered.getAll('operation').join(',');
       if (!operation) throw new Error('Choose at least one operation.');
-      const { acls } = await post('/acls', {
-        resource_name: 'kafka-cluster',
-        ...Object.fromEntries(entered),
-        operation,
-      });
+      const entry = { resource_name: 'kafka-cluster', ...Object.fromEntries(entered), operation };
+      const { losses } = await post('/acls', { ...entry, keep_access: false, preview: true });
+      if (losses.length && JSON.stringify(losses) !== JSON.stringify(state.losses)) {
+        update({ losses });
+        throw new Error('Nothing was created yet. Check who loses access, and choose Create again.');
+      }
+      const { acls } = await post('/acls', entry);
       tell(`Created ${plural(acls.length, 'ACL entry', 'ACL entries')}.`);
       onDone();
     },
@@ -162,7 +186,7 @@ export function open(view) {
       'ACLs',
       `${plural(total, 'ACL entry', 'ACL entries')}${isFiltered ? ' found' : ''}`,
       mainButton('Create ACL', () => createAcls(filter.principal, reload)),
-      openClusterNotice('ACLs apply only to database roles.'),
+      openClusterNotice('Every client of a broker is the principal ANONYMOUS.'),
       (total > 0 || isFiltered) &&
         h(
           'div',

@@ -1,6 +1,6 @@
 // One consumer group: its state, members, offsets and lag history, and the dialogs that reset and delete it.
 
-import { part, post, request } from './api.js';
+import { get, part, post, request } from './api.js';
 import { h } from './dom.js';
 import { ago, number, plural, unknown } from './format.js';
 import { membersCard, queueTabs, statePill, topicLinks, typeOf } from './group_parts.js';
@@ -24,7 +24,9 @@ function lagChart(history, isOneTopic) {
 }
 
 function effect(row) {
-  const skipped = row.skipped ?? row.next_offset - row.earliest_offset;
+  if (row.committed === null)
+    return `reads ${plural(row.end_offset - row.next_offset, 'record')}; its current position is unknown`;
+  const { skipped } = row;
   const replayed = row.replayed ? `${plural(row.replayed, 'record')} replayed` : null;
   if (!skipped) return replayed ?? h('span', { class: 'muted' }, 'unchanged');
   return h('span', null, replayed && `${replayed}, `, h('strong', null, `${plural(skipped, 'record')} skipped`));
@@ -177,18 +179,38 @@ function resetOffsets(group, onDone) {
 }
 
 function deleteGroup(name) {
-  dialog({
+  const path = `/groups/${part(name)}`;
+  const needsForce = (state) => state.effects?.some((each) => each.needs_force);
+  const update = dialog({
     title: `Delete group ${name}?`,
     button: 'Delete group',
     isDangerous: true,
-    render: () =>
+    render: (state, change) => [
       h('p', null, 'This deletes its offsets, but no records. A consumer that uses the name again starts a new group.'),
-    async act() {
-      await request('DELETE', `/groups/${part(name)}`);
+      state.effects?.map((each) => h('p', null, each.message)),
+      needsForce(state) &&
+        h(
+          'label',
+          { class: 'check', key: 'force' },
+          h('input', {
+            type: 'checkbox',
+            name: 'force',
+            onchange: ({ target }) => change({ isReady: target.checked }),
+          }),
+          'Delete it anyway. Its jobs are lost, and its workers stop.',
+        ),
+    ],
+    async act(form, state) {
+      await request('DELETE', path, { query: { force: needsForce(state) } });
       tell(`Group ${name} has been deleted.`);
       go('/console/groups');
     },
   });
+  update({ isReady: false });
+  get(`${path}/effects/delete`).then(
+    ({ effects }) => update({ effects, isReady: !needsForce({ effects }) }),
+    (failure) => update({ error: failure.message }),
+  );
 }
 
 function membersNote(group) {
@@ -277,7 +299,7 @@ export function open(view) {
         group.group,
         [statePill(group.state), ` ${typeOf(group)}`, hasTopics && [' · ', topicLinks(group.topics)]],
         may('admin') && [
-          !group.member_list.length &&
+          (isQueue || !group.member_list.length) &&
             h('button', { class: 'danger', key: 'delete', onclick: () => deleteGroup(group.group) }, 'Delete'),
           hasTopics &&
             h('button', { class: 'main', key: 'reset', onclick: () => resetOffsets(group, refresh) }, 'Reset offsets'),

@@ -4,7 +4,7 @@ import { part } from './api.js';
 import { h } from './dom.js';
 import { ago, bytes, number, plural, rate, retention, size } from './format.js';
 import { may } from './main.js';
-import { card, facts, head, muted, pill, table, tabs, tiles } from './parts.js';
+import { card, facts, head, muted, pill, table, tabs, tell, tiles } from './parts.js';
 import { plot } from './plot.js';
 import { publishRecord } from './publish.js';
 import { changeTopic, deleteTopic } from './topic_form.js';
@@ -32,7 +32,11 @@ export function topicHead(topic, tab, refresh) {
           h('button', { onclick: () => publishRecord(topic.topic, topic.partitions, refresh) }, 'Publish a record'),
         may('admin') && h('button', { onclick: () => changeTopic(topic, refresh) }, 'Edit'),
         may('admin') &&
-          h('button', { class: 'danger', onclick: () => deleteTopic(topic, countRecords(topic)) }, 'Delete'),
+          h(
+            'button',
+            { class: 'danger', onclick: () => deleteTopic(topic).catch((failure) => tell(failure.message)) },
+            'Delete',
+          ),
       ],
       { href: '/console/topics', text: 'Topics' },
     ),

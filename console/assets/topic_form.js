@@ -1,8 +1,8 @@
 // Dialogs for creating, editing and deleting a topic.
 
-import { request, part, post } from './api.js';
+import { get, request, part, post } from './api.js';
 import { h } from './dom.js';
-import { duration, plural } from './format.js';
+import { duration } from './format.js';
 import { go } from './main.js';
 import { confirmName, dialog, field, select, tell } from './parts.js';
 
@@ -207,18 +207,11 @@ export function changeTopic(topic, onDone) {
   });
 }
 
-export function deleteTopic(topic, records) {
-  const groups = topic.groups.map((group) => group.group);
-  confirmName(
-    'topic',
-    topic.topic,
-    [
-      `This removes ${records ? `up to ${plural(records, 'record')}` : 'the empty topic'} in ${plural(topic.partitions, 'partition')}. This cannot be undone.`,
-      groups.length > 0 && `The committed offsets of ${groups.join(', ')} for this topic are also deleted.`,
-    ],
-    async () => {
-      await request('DELETE', `/topics/${part(topic.topic)}`);
-      go('/console/topics');
-    },
-  );
+export async function deleteTopic(topic) {
+  const path = `/topics/${part(topic.topic)}`;
+  const { effects } = await get(`${path}/effects/delete`);
+  confirmName('topic', topic.topic, [...effects.map((each) => each.message), 'This cannot be undone.'], async () => {
+    await request('DELETE', path);
+    go('/console/topics');
+  });
 }

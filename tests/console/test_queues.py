@@ -239,3 +239,16 @@ def test_schedules_are_shown_with_their_runs_and_errors(browser, mailers):
     browser.check_page("queue-schedules")
     browser.run("document.querySelector('table[aria-label=Schedules] a').click()")
     browser.see("sales", "cursus-schedule\nreport")
+
+
+def test_deleting_a_queue_or_its_topic_names_the_jobs(browser, mailers):
+    browser.open(mailers, "topics/mails")
+    browser.click("Delete")
+    browser.see('Queue "mailers" loses 40 jobs of topic "mails": 40 waiting.')
+    browser.open(mailers, "groups/mailers")
+    browser.click("Delete")
+    browser.see("40 waiting", "Delete it anyway")
+    browser.check_page("queue-deletion")
+    browser.run("document.querySelector('[name=force]').click()")
+    browser.click("Delete group")
+    browser.see("Group mailers has been deleted")

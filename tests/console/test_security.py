@@ -119,3 +119,18 @@ def test_quotas_are_set_edited_and_deleted(browser, start_broker, database):
     browser.see("1 quota")
     stored = sql(database, "SELECT principal, producer_byte_rate, max_topics FROM pgcursus_internal.client_quotas")
     assert stored == [["billing", "1048576", "0"]]
+
+
+def test_a_first_acl_entry_names_who_loses_access(browser, start_broker, database):
+    sql(database, "SELECT pgcursus.create_topic('orders')")
+    browser.open(start_broker(database), "acls")
+    browser.click("Create ACL")
+    browser.fill("Principal", "billing")
+    browser.fill("Resource name", "orders")
+    browser.run("document.querySelector('[value=read]').click()")
+    browser.click("Create")
+    browser.see("Nothing was created yet", "ANONYMOUS: all on orders")
+    browser.check_page("acl-losses")
+    browser.run("document.querySelector('[name=keep_access]').click()")
+    browser.click("Create")
+    browser.see("ANONYMOUS\ttopic orders\tallow all", "billing\ttopic orders\tallow read")

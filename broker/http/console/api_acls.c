@@ -2,6 +2,7 @@
 #include "admin/acl_entries.h"
 #include "base/text.h"
 #include "http/console/routes.h"
+#include "http/json.h"
 
 /* The parameters and the JSON members for the parts of an entry. */
 static const char *const part_names[ACL_PARTS] = {"resource_type", "resource_name", "pattern_type",
@@ -39,27 +40,86 @@ static void set_default(struct acl_entry *entry, enum acl_part part, const char 
   if (entry->parts[part].data == NULL) entry->parts[part] = slice_text(value);
 }
 
-static void create_acls(struct api_call *call) {
+static CONTROL_STATEMENT(
+    acl_entry_losses,
+    .base.sql =
+        "SELECT * FROM pgcursus_internal.acl_entry_losses($1,$2,$3,$4,$5,$6,$7,$8::jsonb,$9)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL},
+    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+enum loss_column { LOSS_PRINCIPAL, LOSS_OPERATION, LOSS_RESOURCE };
+
+/* Its operation is a comma-separated list. */
+static struct acl_entry read_new_entry(struct api_call *call) {
   struct acl_entry entry = read_entry(call);
-  struct slice listed = entry.parts[ACL_PART_OPERATION], operation;
   set_default(&entry, ACL_PART_PATTERN, "literal");
   set_default(&entry, ACL_PART_HOST, "*");
   set_default(&entry, ACL_PART_PERMISSION, "allow");
-  struct acl_change *change = acl_change_begin(&call->request);
+  return entry;
+}
+
+/* Adds an entry for each operation to the change and the response. Returns NULL, or the problem. */
+static const char *add_new_entries(struct api_call *call, struct acl_change *change) {
+  struct acl_entry entry = read_new_entry(call);
+  struct slice listed = entry.parts[ACL_PART_OPERATION], operation;
   const char *problem = NULL;
-  buffer_append_text(&call->reply.body, "{\"acls\":[");
   for (int count = 0; !problem && text_take_item(&listed, ',', &operation); count++) {
     entry.parts[ACL_PART_OPERATION] = text_trim(operation);
     problem = count < ACL_OPERATIONS ? acl_change_add_named(change, &entry) : "too many operations";
     append_entry(&call->reply.body, &entry, count == 0);
   }
-  buffer_append_text(&call->reply.body, "]}");
+  return problem;
+}
+
+/* Likewise the entries that preserve the access in the rows of `acl_entry_losses`. */
+static void add_keeping_entries(struct api_call *call, struct acl_change *change,
+                                const PGresult *losses) {
+  for (int row = 0; row < PQntuples(losses); row++) {
+    const struct acl_entry entry = {
+        {[ACL_PART_RESOURCE] = api_text(call, "resource_type"),
+         [ACL_PART_NAME] = db_get_bytes(losses, row, LOSS_RESOURCE),
+         [ACL_PART_PATTERN] = slice_text("literal"),
+         [ACL_PART_PRINCIPAL] = db_get_bytes(losses, row, LOSS_PRINCIPAL),
+         [ACL_PART_HOST] = slice_text("*"),
+         [ACL_PART_OPERATION] = db_get_bytes(losses, row, LOSS_OPERATION),
+         [ACL_PART_PERMISSION] = slice_text("allow")}};
+    acl_change_add_entry(change, &entry);
+    append_entry(&call->reply.body, &entry, false);
+  }
+}
+
+static void create_on_losses(struct request *request, const struct control_result *result) {
+  struct api_call *call = api_call_of(request);
+  struct buffer *body = &call->reply.body;
+  if (api_query_failed(call, result)) return;
+  bool keeps_access = api_number(call, "keep_access");
+  struct acl_change *change = acl_change_begin(request);
+  buffer_append_text(body, "{\"acls\":[");
+  const char *problem = add_new_entries(call, change);
+  if (keeps_access) add_keeping_entries(call, change, result->rows);
+  buffer_append_u8(body, ']');
+  if (!keeps_access) {
+    buffer_append_u8(body, ',');
+    json_append_rows(body, "losses", result->rows);
+  }
+  buffer_append_u8(body, '}');
   if (problem) {
     acl_change_discard(change);
     reject_entry(call, problem);
+  } else if (api_number(call, "preview")) {
+    acl_change_discard(change);
+    api_respond(call);
   } else {
     acl_change_store(change, false, api_respond_empty);
   }
+}
+
+static void create_acls(struct api_call *call) {
+  const struct acl_entry entry = read_new_entry(call);
+  struct db_value values[ACL_PARTS + 2];
+  for (int part = 0; part < ACL_PARTS; part++) values[part] = db_text(entry.parts[part]);
+  values[ACL_PARTS] = db_text(api_configured_users(&call->request));
+  values[ACL_PARTS + 1] = db_number(api_number(call, "keep_access"));
+  request_query(&call->request, &acl_entry_losses, values, create_on_losses);
 }
 
 /* ------------------------------------------------------------------ listing and deleting */
@@ -158,10 +218,17 @@ const struct api_route acl_routes[] = {
       OPTIONAL("pattern_type", "`literal` (default) or `prefixed`"),
       REQUIRED("principal", PRINCIPAL), OPTIONAL("host", "`*` (default), an address or a range"),
       REQUIRED("operation", "Comma-separated operations, such as `read,describe_configs`"),
-      OPTIONAL("permission", "`allow` (default) or `deny`")},
+      OPTIONAL("permission", "`allow` (default) or `deny`"),
+      OPTIONAL("keep_access", "Also create the entries that prevent the `losses`", .type = DB_BOOL,
+               .has_default = true),
+      OPTIONAL("preview", "Respond without creating anything", .type = DB_BOOL,
+               .has_default = true)},
      .is_sensitive = true,
      .handle = create_acls,
-     .response = "`acls`, the entries."},
+     .response =
+         "`acls`, the entries. Without `keep_access`, also `losses`: the `principal` and "
+         "`operation` that lose access because a resource gets its first entry, with the first "
+         "`resource_name` and the `resource_count`."},
     {"DELETE",
      "/acls",
      {OPERATION_ALTER_CLUSTER},

@@ -27,8 +27,9 @@ static CONTROL_STATEMENT(
     .base.sql = "SELECT * FROM pgcursus_internal.reset_group_offsets($1,$2,$3,$4,$5,$6,$7)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT4, DB_TEXT, DB_BOOL, DB_BOOL, DB_BOOL},
     .isolation = CONTROL_READ_COMMITTED, .audit = {"reset_offset", "group", 1});
-static CONTROL_STATEMENT(drop_group, .base.sql = "SELECT pgcursus_internal.remove_group($1)",
-                         .base.types = {DB_TEXT}, .audit = {"delete_group", "group", 1});
+static CONTROL_STATEMENT(drop_group, .base.sql = "SELECT pgcursus_internal.delete_group($1, $2)",
+                         .base.types = {DB_TEXT, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED,
+                         .audit = {"delete_group", "group", 1});
 
 /* ------------------------------------------------------------------ lists */
 
@@ -250,7 +251,8 @@ const struct api_route group_routes[] = {
      "/groups/{group}",
      {OPERATION_DELETE_GROUP},
      "Deletes an empty group and its committed offsets.",
-     {REQUIRED("group", "Group name")},
+     {REQUIRED("group", "Group name"),
+      OPTIONAL("force", "Also delete a queue that has workers or jobs", .has_default = true)},
      .statement = &drop_group,
      .is_silent = true},
     {0},

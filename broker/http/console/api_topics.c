@@ -406,6 +406,9 @@ static void on_topic_to_trim(struct topic_load *load, enum control_status status
     api_reject(call, MHD_HTTP_CONFLICT, "topic_is_compacted",
                "Topic \"%s\" cannot be trimmed, because its cleanup.policy is compact.",
                topic->name);
+  } else if (topic->event_sourcing && !api_number(call, "force")) {
+    api_reject(call, MHD_HTTP_CONFLICT, "needs_force",
+               "Trimming topic \"%s\" can break its aggregates. Nothing was deleted.", topic->name);
   } else {
     const struct partition_query query = {topic->log_id, (int32_t)api_number(call, "partition"),
                                           api_number(call, "before")};

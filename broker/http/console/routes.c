@@ -115,7 +115,9 @@ static const struct api_route api_routes[] = {
      "Deletes the records of a partition before an offset, like Kafka's DeleteRecords.",
      {REQUIRED("topic", "Topic name"),
       REQUIRED("partition", "Partition number", .type = DB_INT4, .maximum = INT32_MAX),
-      REQUIRED("before", "The first offset to keep", .type = DB_INT8, .maximum = INT64_MAX)},
+      REQUIRED("before", "The first offset to keep", .type = DB_INT8, .maximum = INT64_MAX),
+      OPTIONAL("force", "Required for an event-sourcing topic", .type = DB_BOOL,
+               .has_default = true)},
      .handle = api_trim_topic,
      .response =
          "`earliest_offset`, which an open transaction or a full disk can keep below `before`."},
@@ -180,9 +182,10 @@ static const struct api_route api_routes[] = {
 
 static const struct api_route *const tables[] = {
     api_routes, /* sessions, the overview and topics */
-    topic_detail_routes, remote_routes, group_routes,  queue_routes,     schedule_routes,
-    check_routes,        schema_routes, bucket_routes, connector_routes, user_routes,
-    acl_routes,          quota_routes,  NULL,
+    topic_detail_routes, remote_routes, group_routes,  queue_routes,
+    schedule_routes,     check_routes,  schema_routes, bucket_routes,
+    connector_routes,    user_routes,   acl_routes,    quota_routes,
+    effect_routes,       NULL,
 };
 
 const struct api console_api = {.path = API_PATH,

@@ -12,6 +12,7 @@
 
 extern const struct api_route check_routes[];        /* api_checks.c */
 extern const struct api_route group_routes[];        /* api_group.c */
+extern const struct api_route effect_routes[];       /* api_effects.c */
 extern const struct api_route queue_routes[];        /* api_queue.c */
 extern const struct api_route schedule_routes[];     /* api_schedules.c */
 extern const struct api_route bucket_routes[];       /* api_buckets.c */
@@ -22,6 +23,9 @@ extern const struct api_route schema_routes[];       /* api_schemas.c */
 extern const struct api_route user_routes[];         /* api_users.c */
 extern const struct api_route acl_routes[];          /* api_acls.c */
 extern const struct api_route quota_routes[];        /* api_quotas.c */
+
+/* The users in sasl_users with their permissions, as a JSON object in the request's arena. */
+struct slice api_configured_users(struct request *request);
 
 /* For a list whose response also has `total`. */
 #define PAGE_PARAMETERS                                                                          \

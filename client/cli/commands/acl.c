@@ -1,4 +1,5 @@
 /* `acl` commands: list, create and delete ACL entries. */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,12 +31,12 @@ enum { RESOURCES = sizeof resources / sizeof *resources, SHARED_OPTIONS = RESOUR
 struct selection {
   const char *names[RESOURCES], *principal, *operation, *host;
   bool is_cluster, is_prefixed, allows, denies;
-  struct option_spec options[SHARED_OPTIONS + 1];
+  struct option_spec options[SHARED_OPTIONS + 2];
 };
 
-/* Parses the options that all three commands share, and `own` if it is not NULL. */
-static bool parse(struct cli *cli, struct option_usage usage, const struct option_spec *own,
-                  int argc, char **argv, struct selection *chosen, int *status) {
+/* Parses the options that all three commands share, and the two at most in `usage`. */
+static bool parse(struct cli *cli, struct option_usage usage, int argc, char **argv,
+                  struct selection *chosen, int *status) {
   const struct option_spec others[SHARED_OPTIONS - RESOURCES] = {
       {0, "cluster", NULL, OPTION_FLAG, &chosen->is_cluster, 0, 0, "The cluster."},
       {0, "prefixed", NULL, OPTION_FLAG, &chosen->is_prefixed, 0, 0,
@@ -59,9 +60,10 @@ static bool parse(struct cli *cli, struct option_usage usage, const struct optio
                                               .help = resources[i].help};
   }
   memcpy(chosen->options + RESOURCES, others, sizeof others);
-  if (own) chosen->options[SHARED_OPTIONS] = *own;
+  for (size_t i = 0; i < usage.option_count; i++)
+    chosen->options[SHARED_OPTIONS + i] = usage.options[i];
   usage.options = chosen->options;
-  usage.option_count = SHARED_OPTIONS + (own ? 1u : 0u);
+  usage.option_count += SHARED_OPTIONS;
   int words, named = 0;
   if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, status)) return false;
   for (size_t i = 0; i < RESOURCES; i++) named += chosen->names[i] != NULL;
@@ -108,7 +110,7 @@ int cmd_acl_list(struct cli *cli, int argc, char **argv) {
   };
   struct selection chosen = {0};
   int status;
-  if (!parse(cli, usage, NULL, argc, argv, &chosen, &status)) return status;
+  if (!parse(cli, usage, argc, argv, &chosen, &status)) return status;
   struct json_object *parameters = encode(&chosen, false), *response;
   json_object_object_add(parameters, "match", json_object_new_boolean(true));
   status = api_request_all(cli, "GET /acls", parameters, "acls", &response);
@@ -119,37 +121,70 @@ int cmd_acl_list(struct cli *cli, int argc, char **argv) {
   return status;
 }
 
+/* Unlike a notice, this is also printed with --quiet. */
+static void report_losses(struct json_object *losses, bool is_dry_run) {
+  for (size_t i = 0; i < api_length(losses); i++) {
+    struct json_object *loss = json_object_array_get_idx(losses, i);
+    int64_t others = api_integer(loss, "resource_count") - 1;
+    char more[48] = "";
+    if (others) snprintf(more, sizeof more, " and %" PRId64 " more", others);
+    (void)cli_error("%s %s %s access to %s%s", api_string(loss, "principal"),
+                    is_dry_run ? "would lose" : "has lost", api_string(loss, "operation"),
+                    api_string(loss, "resource_name"), more);
+  }
+  if (api_length(losses) == 0) return;
+  (void)cli_error(is_dry_run ? "to keep that access, use --keep-access"
+                             : "to give that access back, create an entry for each principal");
+}
+
 int cmd_acl_create(struct cli *cli, int argc, char **argv) {
+  bool is_dry_run = false, keeps_access = false;
+  const struct option_spec own[] = {
+      {0, "keep-access", NULL, OPTION_FLAG, &keeps_access, 0, 0,
+       "If this is a resource's first entry, also create entries for the users and roles that can "
+       "read or write it now."},
+      {0, "dry-run", NULL, OPTION_FLAG, &is_dry_run, 0, 0,
+       "Only print the entries, and who would lose access."},
+  };
   const struct option_usage usage = {
       .command = "acl create",
       .synopsis = "--principal PRINCIPAL --operation NAME[,NAME...] [options]",
       .description =
           "Creates an ACL entry on one resource for each operation. By default, it allows access "
-          "from any host. Once a resource has an entry, users without the admin permission need "
-          "one that allows their access.",
+          "from any host. Once a resource has an entry, roles, users without the admin permission, "
+          "and clients without a login (ANONYMOUS) need one that allows their access. The command "
+          "names those that lose it.",
       .examples =
           "  pgcursus acl create --principal billing --operation read --topic orders\n"
           "  pgcursus acl create --principal billing --operation read --group billing- "
           "--prefixed\n",
+      .options = own,
+      .option_count = sizeof own / sizeof *own,
   };
   struct selection chosen = {0};
   int status;
-  if (!parse(cli, usage, NULL, argc, argv, &chosen, &status)) return status;
+  if (!parse(cli, usage, argc, argv, &chosen, &status)) return status;
   struct json_object *parameters = encode(&chosen, true), *response;
   if (!chosen.principal || !chosen.operation || !api_member(parameters, "resource_type")) {
     json_object_put(parameters);
     return cli_error(
         "acl create: --principal, --operation and a resource such as --topic are required");
   }
+  json_object_object_add(parameters, "keep_access", json_object_new_boolean(keeps_access));
+  json_object_object_add(parameters, "preview", json_object_new_boolean(is_dry_run));
   status = api_request(cli, "POST /acls", parameters, &response);
   if (status == EXIT_DONE) {
     status = api_print_list(cli, api_member(response, "acls"), API_COLUMNS(columns));
+    report_losses(api_member(response, "losses"), is_dry_run);
   }
   json_object_put(response);
   return status;
 }
 
 int cmd_acl_delete(struct cli *cli, int argc, char **argv) {
+  bool is_dry_run = false;
+  const struct option_spec dry_run = {0,           "dry-run", NULL, OPTION_FLAG,
+                                      &is_dry_run, 0,         0,    "Only print the entries."};
   const struct option_usage usage = {
       .command = "acl delete",
       .synopsis = "[options]",
@@ -159,13 +194,12 @@ int cmd_acl_delete(struct cli *cli, int argc, char **argv) {
       .examples =
           "  pgcursus acl delete --principal billing --dry-run\n"
           "  pgcursus acl delete --principal billing --topic orders --operation read\n",
+      .options = &dry_run,
+      .option_count = 1,
   };
-  bool is_dry_run = false;
-  const struct option_spec dry_run = {0,           "dry-run", NULL, OPTION_FLAG,
-                                      &is_dry_run, 0,         0,    "Only print the entries."};
   struct selection chosen = {0};
   int status;
-  if (!parse(cli, usage, &dry_run, argc, argv, &chosen, &status)) return status;
+  if (!parse(cli, usage, argc, argv, &chosen, &status)) return status;
   struct json_object *parameters = encode(&chosen, true), *response;
   json_object_object_add(parameters, "preview", json_object_new_boolean(is_dry_run));
   status = api_request(cli, "DELETE /acls", parameters, &response);

@@ -4,6 +4,7 @@
 
 #include "api_client.h"
 #include "cli.h"
+#include "effects.h"
 #include "groups.h"
 #include "position.h"
 #include "table.h"
@@ -50,6 +51,7 @@ static int read_target(const struct seek *options, char *text, size_t size) {
 struct seek_report {
   struct table table;
   int64_t replayed, skipped;
+  int64_t unknown; /* partitions that have records, but no committed offset */
 };
 
 static void add_resets(struct seek_report *report, const char *topic,
@@ -60,12 +62,12 @@ static void add_resets(struct seek_report *report, const char *topic,
     table_add(&report->table, topic);
     for (size_t k = 0; k < sizeof members / sizeof *members; k++)
       table_add(&report->table, api_string(row, members[k]));
-    /* Both are null, and so count as 0, if the group has no committed offset. */
-    int64_t replayed = api_integer(row, "replayed"), skipped = api_integer(row, "skipped");
-    table_add_number(&report->table, replayed);
-    table_add_number(&report->table, skipped);
-    report->replayed += replayed;
-    report->skipped += skipped;
+    table_add(&report->table, api_string(row, "replayed"));
+    table_add(&report->table, api_string(row, "skipped"));
+    report->replayed += api_integer(row, "replayed");
+    report->skipped += api_integer(row, "skipped");
+    report->unknown += api_member(row, "replayed") == NULL &&
+                       api_integer(row, "earliest_offset") < api_integer(row, "end_offset");
   }
 }
 
@@ -117,6 +119,10 @@ static int seek(struct cli *cli, const struct seek *options, const char *group, 
   const char *verb = options->is_dry ? "would be" : "will be";
   cli_notice(cli, "%" PRId64 " records %s replayed, %" PRId64 " %s skipped%s", report.replayed,
              verb, report.skipped, verb, options->is_dry ? "; nothing was changed" : "");
+  if (report.unknown) {
+    cli_notice(cli, "that does not count %" PRId64 " partitions without a committed offset",
+               report.unknown);
+  }
   return status == EXIT_DONE ? printed : status;
 }
 
@@ -179,20 +185,40 @@ static int print_deleted(const struct cli *cli, const char *group) {
   return table_print(&table, cli);
 }
 
+/* Without --force, the broker's refusal names the effects. */
+static int delete_group(struct cli *cli, const char *group, bool is_dry, bool is_forced) {
+  int status = EXIT_DONE;
+  if (is_dry || is_forced) {
+    status = effects_show(cli, "GET /groups/{group}/effects/delete", API_FIELDS({"group", group}),
+                          is_dry);
+  }
+  if (is_dry || status != EXIT_DONE) return status;
+  status = api_request(cli, "DELETE /groups/{group}",
+                       API_FIELDS({"group", group}, {"force", is_forced ? "true" : NULL}), NULL);
+  return status == EXIT_DONE ? print_deleted(cli, group) : status;
+}
+
 int cmd_group_delete(struct cli *cli, int argc, char **argv) {
+  bool is_dry = false, is_forced = false;
+  const struct option_spec specs[] = {
+      {'n', "dry-run", NULL, OPTION_FLAG, &is_dry, 0, 0,
+       "Show the workers, jobs and schedules of a work queue, without deleting anything."},
+      {0, "force", NULL, OPTION_FLAG, &is_forced, 0, 0,
+       "Also delete a work queue that has workers, or unsettled or dead jobs. The jobs are lost."},
+  };
   struct option_usage usage = {
       .command = "group delete",
-      .synopsis = "GROUP ...",
+      .synopsis = "GROUP ... [options]",
       .description =
-          "Deletes empty groups and their committed offsets. A consumer that later joins under the "
-          "same name starts a new group.",
+          "Deletes empty groups and their committed offsets, or work queues. A consumer that later "
+          "joins under the same name starts a new group.",
       .examples = "  pgcursus group delete billing-test\n",
+      .options = specs,
+      .option_count = sizeof specs / sizeof *specs,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
-  for (int i = 0; i < words && status == EXIT_DONE; i++) {
-    status = api_request(cli, "DELETE /groups/{group}", API_FIELDS({"group", argv[i]}), NULL);
-    if (status == EXIT_DONE) status = print_deleted(cli, argv[i]);
-  }
+  for (int i = 0; i < words && status == EXIT_DONE; i++)
+    status = delete_group(cli, argv[i], is_dry, is_forced);
   return status;
 }

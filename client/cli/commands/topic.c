@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/text.h"
 #include "cli.h"
+#include "effects.h"
 #include "table.h"
 
 /* ---- create and alter ------------------------------------------------------------------------ */
@@ -458,47 +459,60 @@ static int delete_topic(struct cli *cli, const char *topic, bool if_exists) {
 }
 
 int cmd_topic_delete(struct cli *cli, int argc, char **argv) {
-  bool if_exists = false;
+  bool if_exists = false, is_dry = false;
   const struct option_spec options[] = {
       {0, "if-exists", NULL, OPTION_FLAG, &if_exists, 0, 0,
        "Do not fail if a topic does not exist."},
+      {'n', "dry-run", NULL, OPTION_FLAG, &is_dry, 0, 0,
+       "Show what would be lost, without deleting anything."},
   };
   struct option_usage usage = {
       .command = "topic delete",
       .synopsis = "TOPIC ... [options]",
       .description =
-          "Permanently deletes the topics with their records, committed offsets and producer "
+          "Permanently deletes the topics with their records, jobs, schedules, committed offsets "
+          "and producer "
           "state.",
       .examples = "  pgcursus topic delete orders --if-exists\n",
       .options = options,
-      .option_count = 1,
+      .option_count = sizeof options / sizeof *options,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
-  for (int i = 0; i < words && status == EXIT_DONE; i++)
-    status = delete_topic(cli, argv[i], if_exists);
+  for (int i = 0; i < words && status == EXIT_DONE; i++) {
+    status = effects_show(cli, "GET /topics/{topic}/effects/delete", API_FIELDS({"topic", argv[i]}),
+                          is_dry);
+    if (status == EXIT_DONE && !is_dry) status = delete_topic(cli, argv[i], if_exists);
+  }
   return status;
 }
 
 int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
   int64_t revision = 0;
+  bool is_dry = false;
   const struct option_spec options[] = {
       {0, "expected-revision", "N", OPTION_INTEGER, &revision, 1, INT64_MAX,
        "Fail unless the topic's revision is N. This makes it safe to retry after a lost response. "
        "Default: the current revision."},
+      {'n', "dry-run", NULL, OPTION_FLAG, &is_dry, 0, 0,
+       "Show what would be lost, without deleting anything."},
   };
   struct option_usage usage = {
       .command = "topic truncate",
       .synopsis = "TOPIC [options]",
       .description =
-          "Deletes all records, committed offsets and producer state of TOPIC. The configuration "
+          "Deletes all records, jobs, committed offsets and producer state of TOPIC. The "
+          "configuration "
           "is kept, and offsets restart at 0.",
       .examples = "  pgcursus topic truncate orders\n",
       .options = options,
-      .option_count = 1,
+      .option_count = sizeof options / sizeof *options,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
+  status = effects_show(cli, "GET /topics/{topic}/effects/truncate", API_FIELDS({"topic", argv[0]}),
+                        is_dry);
+  if (is_dry || status != EXIT_DONE) return status;
   if (revision == 0) {
     struct json_object *topic;
     status = request_topic(cli, argv[0], &topic);

@@ -3,23 +3,51 @@
 #include <stdlib.h>
 
 #include "api_client.h"
+#include "effects.h"
 #include "position.h"
 #include "when.h"
 
 struct trim {
   const char *topic, *before;
   int64_t partition; /* -1: all */
-  bool is_dry;
+  bool is_dry, is_forced;
 };
+
+static struct json_object *encode(const struct trim *options, const struct cli_offsets *offsets,
+                                  uint64_t before) {
+  struct json_object *parameters = API_FIELDS({"topic", options->topic});
+  json_object_object_add(parameters, "partition", json_object_new_int(offsets->partition));
+  json_object_object_add(parameters, "before", json_object_new_uint64(before));
+  return parameters;
+}
+
+/* Reports the effects in all partitions before any is trimmed. */
+static int check_effects(struct cli *cli, const struct trim *options, struct position position,
+                         const struct cli_offsets *offsets, size_t count) {
+  bool needs_force = false;
+  for (size_t i = 0; i < count; i++) {
+    struct json_object *response;
+    int status = api_request(cli, "GET /topics/{topic}/effects/trim",
+                             encode(options, &offsets[i], position_offset(position, &offsets[i])),
+                             &response);
+    if (status != EXIT_DONE) return status;
+    needs_force |= effects_report(cli, response);
+    json_object_put(response);
+  }
+  if (!needs_force || options->is_forced || options->is_dry) return EXIT_DONE;
+  (void)cli_error(
+      "nothing was deleted, because that would break aggregates. To trim anyway, use --force");
+  return EXIT_REJECTED;
+}
 
 /* Adds the partition's row to `table`, unless the request fails. */
 static int trim_partition(struct cli *cli, const struct trim *options,
                           const struct cli_offsets *offsets, uint64_t before, struct table *table) {
   uint64_t earliest = before > offsets->earliest ? before : offsets->earliest;
   if (!options->is_dry) {
-    struct json_object *parameters = API_FIELDS({"topic", options->topic}), *response;
-    json_object_object_add(parameters, "partition", json_object_new_int(offsets->partition));
-    json_object_object_add(parameters, "before", json_object_new_uint64(before));
+    struct json_object *parameters = encode(options, offsets, before), *response;
+    /* check_effects() has passed */
+    json_object_object_add(parameters, "force", json_object_new_boolean(true));
     int status = api_request(cli, "POST /topics/{topic}/trim", parameters, &response);
     if (status != EXIT_DONE) return status;
     earliest = (uint64_t)api_integer(response, "earliest_offset");
@@ -54,6 +82,7 @@ static int trim(struct cli *cli, const struct trim *options, struct position pos
                     options->before, offsets[i].partition, offsets[i].latest);
     status = EXIT_REJECTED;
   }
+  if (status == EXIT_DONE) status = check_effects(cli, options, position, offsets, count);
   struct table table = TABLE(columns);
   for (size_t i = 0; i < count && status == EXIT_DONE; i++) {
     uint64_t before = position_offset(position, &offsets[i]);
@@ -76,13 +105,16 @@ int cmd_topic_trim(struct cli *cli, int argc, char **argv) {
        "Trim only partition N. Default: all."},
       {'n', "dry-run", NULL, OPTION_FLAG, &options.is_dry, 0, 0,
        "Show the result without deleting anything."},
+      {0, "force", NULL, OPTION_FLAG, &options.is_forced, 0, 0,
+       "Also delete events that aggregates need in order to be loaded."},
   };
   struct option_usage usage = {
       .command = "topic trim",
       .synopsis = "TOPIC --before WHERE [options]",
       .description =
           "Permanently deletes the oldest records of TOPIC, even if consumers or work queues have "
-          "not processed them. The other records keep their offsets. Prints each partition's new "
+          "not processed them. The other records keep their offsets. Names the jobs and aggregates "
+          "that this affects, and prints each partition's new "
           "first offset and the number of deleted offsets. A topic whose cleanup.policy is only "
           "compact cannot be trimmed.",
       .examples =

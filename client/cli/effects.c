@@ -1,0 +1,35 @@
+#include "effects.h"
+
+bool effects_report(const struct cli *cli, struct json_object *response) {
+  struct json_object *effects = api_member(response, "effects");
+  bool needs_force = false;
+  for (size_t i = 0; i < api_length(effects); i++) {
+    struct json_object *effect = json_object_array_get_idx(effects, i);
+    cli_notice(cli, "%s", api_string(effect, "message"));
+    needs_force |= api_flag(effect, "needs_force");
+  }
+  return needs_force;
+}
+
+static int print_effects(const struct cli *cli, struct json_object *response) {
+  static const struct api_column columns[] = {{"EFFECT", "message", TABLE_TEXT}};
+  int status = api_print_list(cli, api_member(response, "effects"), API_COLUMNS(columns));
+  cli_notice(cli, "nothing was deleted");
+  return status;
+}
+
+int effects_show(struct cli *cli, const char *route, struct json_object *parameters, bool is_dry) {
+  struct json_object *response;
+  int http_status;
+  int status = api_try(cli, route, parameters, &response, &http_status);
+  if (status != EXIT_DONE) return status;
+  if (http_status >= 400) {
+    if (is_dry) status = api_report(cli, response, http_status);
+  } else if (is_dry) {
+    status = print_effects(cli, response);
+  } else {
+    effects_report(cli, response);
+  }
+  json_object_put(response);
+  return status;
+}

@@ -1,0 +1,123 @@
+"""A command says what it destroys or locks out, and refuses what needs --force."""
+
+import json
+
+import pytest
+
+from api_client import Api
+from cli_command import run
+from credentials import credential
+from harness import sql, wait_until
+
+
+def succeed(broker, *words):
+    status, out, errors = run(broker, *words)
+    assert status == 0, errors
+    return out + errors
+
+
+def fail(broker, *words):
+    status, _, errors = run(broker, *words)
+    assert status == 1, errors
+    return errors
+
+
+def findings(broker):
+    return {json.loads(line)["check"] for line in run(broker, "doctor", "--json")[1].splitlines()}
+
+
+def topics(broker):
+    return {name for [name] in sql(broker.dsn, "SELECT name FROM pgcursus_internal.topic_definitions")}
+
+
+@pytest.fixture
+def queue(broker, topic, new_name):
+    """A queue of `topic` with a dead, a running, a waiting and a scheduled job."""
+    name = new_name()
+    publish = f"pgcursus.publish_now('{topic}', key => NULL, payload => n)"
+    sql(broker.dsn, f"SELECT {publish} FROM generate_series(1, 3) n")
+    sql(broker.dsn, f"SELECT pgcursus.reject(receipt) FROM pgcursus.take('{name}', '{topic}', 1)")
+    sql(broker.dsn, f"SELECT 1 FROM pgcursus.take('{name}', '{topic}', 1, '10 minutes')")
+    sql(broker.dsn, f"SELECT pgcursus.publish('{topic}', key => NULL, payload => 4, deliver_at => now() + '1 day')")
+    wait_until(lambda: "1 scheduled, 1 running, 1 dead" in succeed(broker, "group", "delete", name, "--dry-run"))
+    return name
+
+
+@pytest.mark.parametrize("command", ["delete", "truncate"])
+def test_removing_a_topic_names_its_jobs_and_schedules(broker, topic, queue, command):
+    sql(broker.dsn, f"SELECT pgcursus.schedule('{queue}', '{topic}', '0 0 1 1 *', payload => 'x')")
+    jobs = f'Queue "{queue}" loses 4 jobs of topic "{topic}": 1 waiting, 1 scheduled, 1 running, 1 dead.'
+    for options in (["--dry-run"], []):
+        said = succeed(broker, "topic", command, topic, *options)
+        assert "up to 3 records" in said and "1 delayed record" in said and jobs in said
+        assert (f'Schedule "{queue}" is deleted' in said) == (command == "delete")
+    assert (topic in topics(broker)) == (command == "truncate")
+
+
+def test_a_dry_run_fails_for_an_unknown_topic(broker):
+    assert "does not exist" in fail(broker, "topic", "delete", "missing", "--dry-run")
+    assert "did not exist" in succeed(broker, "topic", "delete", "missing", "--if-exists")
+
+
+def test_deleting_a_queue_with_jobs_needs_force(broker, queue):
+    assert "loses 4 jobs" in succeed(broker, "group", "delete", queue, "--dry-run")
+    refusal = fail(broker, "group", "delete", queue)
+    assert "loses 4 jobs" in refusal and "--force" in refusal
+    assert queue in succeed(broker, "queue", "list")
+    assert "loses 4 jobs" in succeed(broker, "group", "delete", queue, "--force")
+    assert queue not in succeed(broker, "queue", "list")
+
+
+def test_a_trim_names_the_jobs_that_it_removes(broker, topic, queue):
+    assert f'Queue "{queue}" loses up to 2 unsettled jobs' in succeed(broker, "topic", "trim", topic, "--before", "3")
+
+
+def test_a_trim_that_breaks_aggregates_needs_force(broker, client, new_name):
+    topic = new_name()
+    client.call("CREATE", topic=topic, partitions=1, event_sourcing=True)
+    for key, version in (("a", 1), ("b", 1), ("a", 2), ("c", 1)):
+        client.call("APPEND_STREAM", topic=topic, key=key, version=version, message="event")
+    refusal = fail(broker, "topic", "trim", topic, "--before", "3")
+    assert "2 aggregates" in refusal and "--force" in refusal
+    assert Api(broker).request("POST", f"/api/v1/topics/{topic}/trim", dict(partition=0, before=3))[0] == 409
+    assert len(client.consume_all(topic)) == 4
+    succeed(broker, "topic", "trim", topic, "--before", "3", "--force")
+    assert sql(broker.dsn, f"SELECT count(*) FROM pgcursus.records('{topic}')") == [["1"]]
+
+
+def test_a_first_acl_entry_names_who_loses_access_and_can_keep_it(database, start_broker):
+    broker = start_broker(database)
+    for topic in ("closed", "kept"):
+        sql(database, f"SELECT pgcursus.create_topic('{topic}')")
+        sql(database, f"SELECT pgcursus.publish_now('{topic}', key => NULL, payload => 'secret')")
+    create = ("acl", "create", "--principal", "billing", "--operation", "read", "--topic")
+    assert "User:ANONYMOUS would lose all access to closed" in succeed(broker, *create, "closed", "--dry-run")
+    assert "secret" in succeed(broker, "consume", "closed", "-e")
+    assert "User:ANONYMOUS has lost all access to closed" in succeed(broker, *create, "closed")
+    assert "secret" not in fail(broker, "consume", "closed", "-e")
+    assert "lost" not in succeed(broker, *create, "kept", "--keep-access")
+    assert "secret" in succeed(broker, "consume", "kept", "-e")
+
+
+def test_doctor_names_rules_without_effect(database, start_broker):
+    broker, checks = start_broker(database), {"acl_matches_nothing", "users_unchecked"}
+    assert not findings(broker) & checks
+    sql(database, f"SELECT pgcursus.set_user('ann', '{{}}', '{credential('password')}', NULL)")
+    entry = "'topic', 'order*', 'literal', 'User:ann', '*', 'read', 'deny'"
+    sql(database, f"INSERT INTO pgcursus_internal.acl_entries VALUES ({entry})")
+    assert findings(broker) >= checks
+
+
+def test_the_last_administrator_stays(database, start_broker):
+    for user in ("ann", "bob"):
+        sql(database, f"SELECT pgcursus.set_user('{user}', '{{admin}}', '{credential('password')}', NULL)")
+    root = dict(principal="root", password="secret", permissions=["*"])
+    broker = start_broker(database, enable_sasl=True, sasl_users=json.dumps([root]))
+    ann = ("--user", "ann", "--password", "password")
+    succeed(broker, *ann, "user", "remove", "bob")
+    assert "does not exist" in fail(broker, *ann, "user", "remove", "bob")
+    assert "last administrator" in fail(broker, *ann, "user", "remove", "ann")
+    assert "last administrator" in fail(broker, *ann, "user", "add", "ann", "--permissions", "group", "--keep-password")
+    with pytest.raises(RuntimeError, match="last administrator"):
+        sql(database, "SELECT pgcursus.drop_user('ann')")
+    succeed(broker, "--user", "root", "--password", "secret", "user", "remove", "ann")
