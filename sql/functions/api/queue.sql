@@ -289,7 +289,7 @@ $$;
 -- Arguments: "group"  the queue's name; topic; id  the result of publish(), or the column id of take().
 -- Returns:   one row, whose state is scheduled, waiting, running, retrying, completed, dead, cancelled or unknown.
 -- Example:   SELECT state, attempts, error FROM pgcursus.job_status('mailers', 'mails', 42);
--- Errors:    undefined_object for an unknown topic, or if the topic has queues and this is not one of them;
+-- Errors:    undefined_object for an unknown topic, or unless the group is a queue of the topic;
 --            insufficient_privilege if the role may not read the topic or use the group.
 -- Tables:    as find_job().
 --

@@ -7,9 +7,9 @@ SET client_min_messages = error;
 SELECT pg_temp.create_topic(t, 1) FROM unnest('{t,c,d,k,u}'::text[]) t \g /dev/null
 
 -- The life of a job
-SELECT pg_temp.publish('t', 'late', '1 h'), pg_temp.publish('t', 'a b c') \g /dev/null
-SELECT is(pg_temp.status('g', 't', 'late a'), 'scheduled/0 waiting/0', 'a_job_has_a_status_before_its_queue_exists');
-SELECT configure_queue('g', topic => 't', max_attempts => 2), relay_outbox(), pg_temp.publish('t', 'd') \g /dev/null
+SELECT configure_queue('g', topic => 't', max_attempts => 2), pg_temp.publish('t', 'late', '1 h'), pg_temp.publish('t', 'a b c') \g /dev/null
+SELECT is(pg_temp.status('g', 't', 'late a'), 'scheduled/0 waiting/0', 'a_job_has_a_status_before_it_is_relayed');
+SELECT relay_outbox(), pg_temp.publish('t', 'd') \g /dev/null
 SELECT is(pg_temp.take('g', 't', 2), 'a b', 'take_returns_the_ids_of_publish');
 SELECT retry(pg_temp.receipt('g', 'b'), '1 h', 'oops') \g /dev/null
 SELECT is(pg_temp.status('g', 't', 'a b c d late'), 'running/1 retrying/1/oops waiting/0 waiting/0 scheduled/0', 'each_state_is_reported');
@@ -27,7 +27,8 @@ SELECT is(pg_temp.status('g', 't', 'c'), 'retrying/1/lease expired', 'a_job_with
 SELECT is((SELECT (id, headers)::text FROM dead_letters), (pg_temp.id('b'), NULL)::text, 'a_dead_letter_has_its_id');
 SELECT is(ARRAY(SELECT (job_status('g', 't', i)).state FROM unnest(ARRAY[0, -1, -2, -900001, NULL, 2 ^ 62, -2 ^ 63]::bigint[]) i),
           array_fill('unknown'::text, '{7}'), 'other_ids_are_unknown');
-SELECT is(pg_temp.status('g', 'u', 'a'), 'unknown', 'an_id_of_another_topic_is_unknown');
+SELECT configure_queue('ug', topic => 'u') \g /dev/null
+SELECT is(pg_temp.status('ug', 'u', 'a'), 'unknown', 'an_id_of_another_topic_is_unknown');
 SELECT throws_ok(format($$SELECT %s('gg', 't', 1)$$, f), '42704', 'group "gg" is not a work queue of topic "t"', f || '_rejects_a_misspelled_queue')
   FROM unnest('{job_status,cancel_job,run_job_now}'::text[]) f;
 

@@ -42,9 +42,6 @@ BEGIN
   ELSIF _max_jobs IS NULL OR _max_jobs NOT BETWEEN 1 AND 1000 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('invalid max_jobs %s: expected 1 to 1000', coalesce(_max_jobs::text, 'NULL'));
-  ELSIF _queue.name IS NULL THEN
-    jobs := '{}';
-    RETURN;
   END IF;
   SELECT t.name INTO _letters FROM dead_letter_topic_of(_found.name) t WHERE _state = 'dead';
   IF FOUND THEN

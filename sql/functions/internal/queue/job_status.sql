@@ -38,7 +38,6 @@ $$;
 
 -- find_job: returns the state of a job in a queue; see job_status().
 --
--- Arguments: _group_id  NULL: a queue that does not exist yet.
 -- Tables:    job_outcomes, queue_positions, queue_deliveries, redriven_records (read), and as locate_record() and
 --            visible_offsets().
 --
@@ -126,8 +125,7 @@ $$;
 
 -- find_job_details: returns the state and the record of a job in a queue; see describe_job().
 --
--- Arguments: _group  NULL: a queue that does not exist yet;
---            _letters  the dead-letter topic; NULL if it does not exist or the client may not read it.
+-- Arguments: _letters  the dead-letter topic; NULL if it does not exist or the client may not read it.
 -- Tables:    topic_definitions, partition_states, outbox_records, job_outcomes (read), and as find_job(), unappended_jobs(),
 --            queued_jobs() and find_dead_job().
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_job_details(
