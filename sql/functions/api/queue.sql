@@ -265,8 +265,8 @@ $$;
 -- Example:   SELECT pgcursus.configure_queue('mailers', max_attempts => 10, backoff => '5 seconds');
 -- Errors:    invalid_parameter_value for a value out of range, or if the group is not a queue; insufficient_privilege
 --            unless the role may read all topics of the queue and set this max_hold; undefined_object for an unknown
---            topic; above READ COMMITTED, serialization_failure after a concurrent change, and
---            object_not_in_prerequisite_state if the queue already has the topic but no offsets in it.
+--            topic, or for pausing or resuming an unknown queue; above READ COMMITTED, serialization_failure after a
+--            concurrent change, and object_not_in_prerequisite_state if the queue already has the topic but no offsets in it.
 -- Tables:    group_configs, group_definitions, queue_positions, lost_offsets (written).
 --
 -- The settings are also the share group's Kafka configs, and the view queue_configs shows them. They apply to all

@@ -58,6 +58,9 @@ BEGIN
   IF FOUND THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('group "%s" is not a work queue', configure_queue_as."group");
+  ELSIF paused IS NOT NULL AND NOT EXISTS (SELECT FROM group_definitions g WHERE g.name = configure_queue_as."group" AND g.registered) THEN
+    RAISE EXCEPTION USING ERRCODE = 'undefined_object', MESSAGE = format('queue "%s" does not exist', configure_queue_as."group"),
+      HINT = 'To create a paused queue, pass its topic.';
   END IF;
   _reason := set_group_configs(configure_queue_as."group", jsonb_strip_nulls(jsonb_build_object(
     'share.delivery.count.limit', max_attempts,
