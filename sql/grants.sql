@@ -86,6 +86,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.register_group, pgcursus_internal.register_configured_group, pgcursus_internal.join_group, pgcursus_internal.sync_group, pgcursus_internal.leave_group,
   pgcursus_internal.require_acls, pgcursus_internal.group_topic_policies, pgcursus_internal.closed_topic_policies,
   pgcursus_internal.check_group_topic, pgcursus_internal.group_topics, pgcursus_internal.describe_group, pgcursus_internal.list_groups, pgcursus_internal.record_heartbeats,
+  pgcursus_internal.check_clock,
   pgcursus_internal.commit_offsets, pgcursus_internal.validate_commit, pgcursus_internal.committed_offsets, pgcursus_internal.fetch_offset,
   pgcursus_internal.append_events, pgcursus_internal.read_stream_page, pgcursus_internal.stream_version, pgcursus_internal.save_snapshot,
   pgcursus_internal.read_snapshot, pgcursus_internal.aggregate_proof, pgcursus_internal.aggregate_range

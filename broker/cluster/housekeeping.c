@@ -35,7 +35,7 @@
 static const char *const setup[] = {"SET statement_timeout = '10s'", "SET lock_timeout = '150ms'",
                                     "SET idle_session_timeout = '10s'", NULL};
 
-enum statement { LOCK, PING, STORE_SETTINGS, LIST_TASKS, SET_SERIALIZABLE, STEP };
+enum statement { LOCK, PING, STORE_SETTINGS, LIST_TASKS, SET_SERIALIZABLE, STEP, CHECK_CLOCK };
 
 static const struct db_statement statements[] = {
     [LOCK] = {"housekeeping_lock", "SELECT pg_try_advisory_lock(" DB_HOUSEKEEPING_LOCK ")", {0}},
@@ -56,6 +56,7 @@ static const struct db_statement statements[] = {
               "SELECT done, more, records, bytes, due_ms, is_behind, aborted_id, abort_reason, "
               "connector FROM pgcursus_internal.run_housekeeping_task($1)",
               {DB_TEXT}},
+    [CHECK_CLOCK] = {"housekeeping_clock", "SELECT pgcursus_internal.check_clock($1)", {DB_INT8}},
 };
 
 enum { TASK_NAME, TASK_INTERVAL_MS, TASK_IS_SERIALIZABLE, TASK_MAY_BE_LATE, TASK_COUNTS_REMOVED };
@@ -91,7 +92,9 @@ struct housekeeping {
   ev_timer timer;
   struct db_call calls[2];
   struct db_parameter parameter;
-  struct buffer settings; /* as JSON */
+  union db_scalar scalar;   /* of `parameter` */
+  int64_t clock_checked_us; /* when the last successful ping was sent; 0: never */
+  struct buffer settings;   /* as JSON */
   struct task *running;
   PGresult *rows; /* of `statement`; applied once it commits */
   struct metric_series *active;
@@ -161,7 +164,9 @@ static struct task *find_task_behind(struct housekeeping *housekeeping) {
 static void send_ping(struct housekeeping *housekeeping, int64_t now_us) {
   housekeeping->pinged_us = now_us;
   for (unsigned i = 0; i < housekeeping->task_count; i++) housekeeping->tasks[i].is_dormant = false;
-  housekeeping_send(housekeeping, PING, PING);
+  int64_t elapsed_us = housekeeping->clock_checked_us ? now_us - housekeeping->clock_checked_us : 0;
+  housekeeping->parameter = db_int8(&housekeeping->scalar, elapsed_us / 1000);
+  housekeeping_send(housekeeping, CHECK_CLOCK, PING);
 }
 
 /* Derives the next action from the state alone, so it is safe to call at any time. */
@@ -341,6 +346,7 @@ static void housekeeping_on_done(struct db_batch *batch, enum db_outcome outcome
   } else if (statement == LIST_TASKS) {
     note_tasks(housekeeping, housekeeping->rows);
   } else if (statement == PING) {
+    housekeeping->clock_checked_us = housekeeping->sent_us;
     note_dormant_tasks(housekeeping, housekeeping->rows);
   } else {
     note_lock(housekeeping, housekeeping->rows);

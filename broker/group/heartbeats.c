@@ -152,6 +152,17 @@ void heartbeats_learn(struct heartbeats *heartbeats, uint64_t changes, struct sl
   known->expires_us = 0; /* its session timeout may have changed */
 }
 
+void heartbeats_renew(struct heartbeats *heartbeats, struct slice group, struct slice member,
+                      int64_t group_id) {
+  struct member *known = find_member(heartbeats, group, member);
+  if (known == NULL) known = add_member(heartbeats, group, member);
+  if (known->group_id != group_id) known->is_confirmed = false;
+  if (!known->is_confirmed) known->expires_us = 0; /* its session timeout may have changed */
+  known->group_id = group_id;
+  known->heard_us = clock_monotonic_us();
+  mark_unwritten(heartbeats, known);
+}
+
 bool heartbeats_accept_reconciled(struct heartbeats *heartbeats, struct slice group,
                                   struct slice member, struct slice fingerprint, int64_t epoch,
                                   int32_t *interval_ms) {

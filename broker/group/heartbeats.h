@@ -44,9 +44,13 @@ void heartbeats_learn(struct heartbeats *heartbeats, uint64_t changes, struct sl
                       struct slice member, struct slice detail, int64_t group_id,
                       int64_t generation);
 
-/* The same two functions for a reconciled member of a group with server-side assignment (KIP-848).
- * `fingerprint` is non-empty text that stands for the other fields of its heartbeat. Such an entry
- * also becomes invalid when the catalog version changes. */
+/* Records a heartbeat of a member that PostgreSQL has just found, whether it is cached or not. */
+void heartbeats_renew(struct heartbeats *heartbeats, struct slice group, struct slice member,
+                      int64_t group_id);
+
+/* heartbeats_accept() and heartbeats_learn() for a reconciled member of a group with server-side
+ * assignment (KIP-848). `fingerprint` is non-empty text that stands for the other fields of its
+ * heartbeat. Such an entry also becomes invalid when the catalog version changes. */
 bool heartbeats_accept_reconciled(struct heartbeats *heartbeats, struct slice group,
                                   struct slice member, struct slice fingerprint, int64_t epoch,
                                   int32_t *interval_ms) __attribute__((warn_unused_result));

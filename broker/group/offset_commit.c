@@ -14,12 +14,12 @@
 static CONTROL_STATEMENT(
     commit_statement,
     .base.sql =
-        "SELECT status, error_code FROM "
+        "SELECT status, error_code, session_group_id FROM "
         "pgcursus_internal.commit_group_offsets($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY,
                    DB_INT4_ARRAY, DB_TEXT_ARRAY, DB_TEXT, DB_BOOL},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
-enum commit_column { COMMIT_STATUS, COMMIT_ERROR };
+enum commit_column { COMMIT_STATUS, COMMIT_ERROR, COMMIT_SESSION_GROUP_ID };
 
 static enum classic_status status_of_error(struct slice code) {
   static const struct {
@@ -49,6 +49,14 @@ static void commit_on_kept(struct request *request, const struct control_result 
                   result->status == CONTROL_OK ? CLASSIC_OK : classic_status_of_failure(result));
 }
 
+/* An accepted commit counts as a heartbeat; see commitOffset() in Kafka's OffsetMetadataManager. */
+static void commit_renew_session(const struct request *request,
+                                 const struct group_offsets *commit) {
+  if (commit->repeated.session_group_id == 0) return;
+  heartbeats_renew(request->front_end->services.heartbeats, commit->base.group, commit->member,
+                   commit->repeated.session_group_id);
+}
+
 static void commit_on_done(struct request *request, const struct control_result *result) {
   struct group_offsets *commit = request->state;
   enum commit_status status =
@@ -60,6 +68,10 @@ static void commit_on_done(struct request *request, const struct control_result 
     return;
   }
   parked_end(&commit->base);
+  if (result->status == CONTROL_OK && !db_is_null(result->rows, 0, COMMIT_SESSION_GROUP_ID)) {
+    commit->repeated.session_group_id = db_get_int8(result->rows, 0, COMMIT_SESSION_GROUP_ID);
+    commit_renew_session(request, commit);
+  }
   if (result->status != CONTROL_OK) {
     commit->on_done(request, classic_status_of_failure(result));
   } else if (status == COMMIT_REJECTED) {
@@ -93,6 +105,7 @@ static void commit_on_version(struct request *request, const struct control_resu
   struct group_offsets *commit = request->state;
   if (repeated_commit_is_unchanged(request, &commit->repeated, result)) {
     parked_end(&commit->base);
+    commit_renew_session(request, commit);
     commit->on_done(request, CLASSIC_OK);
   } else {
     commit_store(request);
@@ -148,15 +161,6 @@ void group_offsets_add(struct group_offsets *commit, int64_t log_id, int32_t par
   }
 }
 
-/* A commit counts as a heartbeat, if the member is cached on this broker. */
-static void commit_note_heartbeat(const struct request *request,
-                                  const struct group_offsets *commit) {
-  int64_t generation = commit->generation, current;
-  bool is_noted = heartbeats_accept(request->front_end->services.heartbeats, commit->base.group,
-                                    commit->member, commit->instance, &generation, &current);
-  (void)is_noted;
-}
-
 void group_offsets_commit(struct request *request, struct group_offsets *commit) {
   commit_open_columns(commit); /* there may be nothing to commit */
   commit->log_ids = db_array_keep(&commit->columns[LOG_IDS], &request->arena);
@@ -164,7 +168,6 @@ void group_offsets_commit(struct request *request, struct group_offsets *commit)
   commit->offsets = db_array_keep(&commit->columns[OFFSETS], &request->arena);
   commit->epochs = db_array_keep(&commit->columns[EPOCHS], &request->arena);
   commit->metadata = db_array_keep(&commit->columns[METADATA], &request->arena);
-  if (commit->member.length) commit_note_heartbeat(request, commit);
   commit->until_us = request->deadline_us;
   commit->base.request = request;
   if (commit->base.query == NULL) commit->base.query = commit_query;

@@ -12,12 +12,13 @@
 #include "db/control.h"
 #include "server/rows.h"
 
-#define MAX_ENTRIES 50000u  /* of about 110 bytes; the oldest one is dropped */
+#define MAX_ENTRIES 50000u  /* of about 120 bytes; the oldest one is dropped */
 #define RETENTION_PARTS 100 /* as offset_refresh_interval() in SQL */
 
 struct entry {
   struct commit_digest key, content;
   int64_t version;
+  int64_t session_group_id;
   int64_t remembered_us;
   UT_hash_handle hh;
 };
@@ -84,7 +85,9 @@ bool repeated_commit_is_unchanged(const struct request *request, struct repeated
   if (result->status != CONTROL_OK || db_is_null(result->rows, 0, ONLY_COLUMN)) return false;
   commit->version = db_get_int8(result->rows, 0, ONLY_COLUMN);
   const struct entry *entry = find_repeated(request, commit);
-  return entry && entry->version != 0 && entry->version == commit->version;
+  if (entry == NULL || entry->version == 0 || entry->version != commit->version) return false;
+  commit->session_group_id = entry->session_group_id;
+  return true;
 }
 
 void repeated_commit_remember(const struct request *request, const struct repeated_commit *commit) {
@@ -99,6 +102,7 @@ void repeated_commit_remember(const struct request *request, const struct repeat
   *entry = (struct entry){.key = commit->key,
                           .content = commit->content,
                           .version = commit->version,
+                          .session_group_id = commit->session_group_id,
                           .remembered_us = clock_monotonic_us()};
   HASH_ADD(hh, commits->entries, key, sizeof entry->key, entry);
 }

@@ -34,6 +34,9 @@ struct repeated_commit {
   struct slice group, member;
   struct slice log_ids, partitions; /* PostgreSQL arrays */
   struct slice topic;               /* of all partitions, if `log_ids` is null */
+  /* The group, if the commit renews a session, or else 0. It is remembered, and restored for an
+   * unchanged commit. */
+  int64_t session_group_id;
   /* private to repeated_commits.c */
   struct commit_digest key, content;
   int64_t version; /* 0: unknown */

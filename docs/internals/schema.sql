@@ -68,6 +68,9 @@ CREATE TYPE work_reason AS ENUM (
 -- The source of audit_events.event_id.
 CREATE SEQUENCE audit_event_ids AS bigint;
 
+-- It is unlogged, because it is set every second; see group/clock_steps.sql.
+CREATE SEQUENCE clock_checked_at AS bigint;
+
 -- force_synchronous_commit() sets this sequence in order to write WAL. Its value is meaningless.
 CREATE SEQUENCE commit_barrier AS bigint;
 
@@ -2112,8 +2115,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_68 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_68)
+  version_69 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_69)
 );
 
 -- Applied migrations. The greatest version is the schema version.

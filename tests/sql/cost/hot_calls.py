@@ -322,6 +322,7 @@ BROKER_CALLS = {
     "set_relay_idle": Call("set_relay_idle(true)", after="SELECT set_relay_idle(false)"),
     "notify_listeners": Call("notify_listeners('{records}')"),
     # Periodic statements, metrics and the console.
+    "check_clock": Call("check_clock(3600000)"),
     "dormant_housekeeping_tasks": Call("count(*) FROM dormant_housekeeping_tasks()"),
     "registered_brokers": Call("count(*) FROM registered_brokers()"),
     "remote_work_due": Call("* FROM remote_work_due()"),

@@ -11,7 +11,15 @@
 #include "simulated_clock.h"
 #include "unit.h"
 
-enum { LOCK, PING, STORE_SETTINGS, LIST_TASKS, SET_SERIALIZABLE, STEP }; /* as in the module */
+enum {
+  LOCK,
+  PING,
+  STORE_SETTINGS,
+  LIST_TASKS,
+  SET_SERIALIZABLE,
+  STEP,
+  CHECK_CLOCK
+}; /* as in the module */
 
 static struct config config;
 static struct housekeeping *housekeeping;
@@ -250,7 +258,7 @@ static void the_leader_stores_a_new_configuration(void **state) {
 }
 
 static void complete_ping(const char *dormant_task) {
-  assert_int_equal(next_statement(), PING);
+  assert_int_equal(next_statement(), CHECK_CLOCK);
   PGresult *rows = db_fixture_result(1);
   db_fixture_set_bytes(rows, 0, 0, slice_text(dormant_task));
   complete(rows);

@@ -35,7 +35,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #print_strict_params off
 DECLARE
-  _is_late boolean := clock_timestamp() >= _g.phase_deadline;
+  _is_late boolean := CASE WHEN clock_timestamp() >= _g.phase_deadline THEN NOT is_clock_in_doubt() ELSE false END;
 BEGIN
   IF _g.phase = 'joining' THEN
     IF NOT EXISTS (SELECT FROM group_members m WHERE m.group_id = _g.group_id) THEN

@@ -15,7 +15,7 @@
 --   is_member_expired() compares last_heartbeat_time() with member_expiry_cutoff(), which allows for late writes and
 --   suspends expiry after a broker has reconnected. The housekeeping step expire_group_members() removes the expired
 --   members, and live_members() hides them until then. rebalance_group() then starts the kind of rebalance that the
---   group's type requires.
+--   group's type requires. clock_steps.sql corrects the stored times if the clock is set.
 --
 -- Invariants
 --   * store_heartbeat() runs under the lock of the member's row. remove_expired_members() checks again under that lock,
@@ -111,7 +111,7 @@ BEGIN
     IF log_epoch_is_over() THEN
       RETURN NULL;
     END IF;
-    SELECT max(e.began_at) INTO _beat_at FROM log_epochs e WHERE e.began_at > _m.joined_at;
+    SELECT max(e.began_at) INTO _beat_at FROM log_epochs e WHERE e.began_at > _m.joined_at AND e.began_at <= clock_timestamp();
   END IF;
   RETURN greatest(_m.last_heartbeat, _beat_at);
 END
@@ -208,6 +208,7 @@ DECLARE
   _removed bigint := 0::bigint;
 BEGIN
   FOR _member IN SELECT m.* FROM group_members m WHERE m.group_id = _group_id AND is_member_expired(m, _before) FOR UPDATE LOOP
+    EXIT WHEN is_clock_in_doubt();
     -- Recheck: the previous holder of the row lock may have written a heartbeat.
     DELETE FROM group_members m WHERE m.group_id = _group_id AND m.member_id = _member.member_id AND is_member_expired(m, _before);
     _removed := _removed + FOUND::int;
@@ -355,7 +356,7 @@ DECLARE
   _timeout interval := _session_timeout_ms * interval '1 ms';
 BEGIN
   IF nullif(current_setting('pgcursus.contact_since', true), '')::timestamptz
-     > clock_timestamp() - _timeout THEN
+     BETWEEN clock_timestamp() - _timeout AND clock_timestamp() THEN  -- later only if the clock was set back
     RETURN NULL;
   END IF;
   RETURN clock_timestamp() - member_expiry_delay(_session_timeout_ms);

@@ -34,7 +34,9 @@
 --            _knows_member_epochs  false if the request is too old for a member of a consumer group (KIP-848).
 -- Returns:   status   committed; rejected (group_not_found, instance_fenced, member_not_found, member_epoch_needed,
 --            stale_member_epoch, wrong_generation or group_rebalancing, in that order); busy: the group is locked, retry;
---            unknown  the 1-based array indexes of partitions that do not exist.
+--            unknown  the 1-based array indexes of partitions that do not exist;
+--            session_group_id  the group, if the commit renews the member's session, which the broker then does. As in
+--              Kafka, that is so unless the member uses member epochs.
 -- Tables:    as check_group_offsets() and store_offsets().
 --
 -- Like commit_offsets(), it runs at READ COMMITTED and never waits for a group.
@@ -42,7 +44,8 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.commit_group_offsets(
   _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
   _offsets bigint[], _leader_epochs int[], _metadata text[], _instance text DEFAULT NULL,
   _knows_member_epochs boolean DEFAULT true,
-  OUT status pgcursus_internal.commit_status, OUT error_code text, OUT fields text, OUT unknown int[])
+  OUT status pgcursus_internal.commit_status, OUT error_code text, OUT fields text, OUT unknown int[],
+  OUT session_group_id bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -65,6 +68,12 @@ BEGIN
   ELSIF _checked.group_id IS NOT NULL THEN
     PERFORM store_offsets(_checked.group_id, _log_ids, _partitions, _offsets, _may_rewind => true,
                           _leader_epochs => _leader_epochs, _metadata => _metadata);
+  END IF;
+  IF status = 'committed' AND _generation IS NOT NULL AND NOT _force AND NOT _checked.uses_member_epoch THEN
+    session_group_id := _checked.group_id;
+    IF session_group_id IS NULL THEN  -- none of the partitions exists
+      session_group_id := (SELECT g.group_id FROM group_definitions g WHERE g.name = _group);
+    END IF;
   END IF;
 END
 $$;
