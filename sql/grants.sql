@@ -474,7 +474,9 @@ WITH administrative (names) AS (VALUES ('
                                      'pgcursus_internal.ticket_for')
 )
 SELECT format('REVOKE %s ON %s %s FROM %s CASCADE', string_agg(DISTINCT e.privilege, ', '), e.kind, e.identity,
-              CASE e.grantee WHEN 0 THEN 'PUBLIC' ELSE e.grantee::regrole::text END) AS statement
+              CASE e.grantee WHEN 0 THEN 'PUBLIC' ELSE e.grantee::regrole::text END) AS statement,
+       -- The installation's own roles lose the privileges that only an earlier release has needed.
+       e.grantee IN (SELECT r.oid FROM known_roles r JOIN choice c USING (prefix)) AS revokes_from_own_role
   FROM extra e
  WHERE e.is_wrong
     OR e.kind = 'SCHEMA' AND e.grantee IN (SELECT i.grantee FROM inherited i
@@ -482,12 +484,12 @@ SELECT format('REVOKE %s ON %s %s FROM %s CASCADE', string_agg(DISTINCT e.privil
  GROUP BY e.kind, e.identity, e.grantee
  UNION ALL
 SELECT format('GRANT %s ON %s %s TO %s', n.privilege, n.kind, coalesce(o.identity, n.name),
-              CASE n.grantee WHEN 0 THEN 'PUBLIC' ELSE n.grantee::regrole::text END)
+              CASE n.grantee WHEN 0 THEN 'PUBLIC' ELSE n.grantee::regrole::text END), false
   FROM (TABLE needed UNION TABLE carried) n
   LEFT JOIN objects o USING (kind, name)  -- for an unknown name, the GRANT fails and names it
  WHERE NOT EXISTS (SELECT FROM aclexplode(o.acl) a WHERE a.grantee = n.grantee AND a.privilege_type = n.privilege)
  UNION ALL
-SELECT format('COMMENT ON SCHEMA %I IS %L', n.nspname, c.comment)
+SELECT format('COMMENT ON SCHEMA %I IS %L', n.nspname, c.comment), false
   FROM schemas n
   JOIN pg_database d ON d.datname = current_database()
  -- Without roles, the comment only tells prepare.sql that this database is no copy. An administrator's comment then stays.

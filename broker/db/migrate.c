@@ -407,21 +407,25 @@ static const char *find_required_grant(const PGresult *statements) {
   return NULL;
 }
 
-/* Logs the first statement that takes a privilege from a role. */
-static void report_revocation(const PGresult *statements, const char *message, const char *hint) {
+/* Logs the first statement that takes a privilege from a role. An upgrade is expected to take some
+ * from the installation's own roles. */
+static void report_revocation(const PGresult *statements, bool is_upgrade, const char *message,
+                              const char *hint) {
   for (int row = 0; row < PQntuples(statements); row++) {
     const char *sql = PQgetvalue(statements, row, 0);
     if (strncmp(sql, "REVOKE ", 7) != 0 || strstr(sql, " FROM PUBLIC ")) continue;
+    bool is_from_own_role = *PQgetvalue(statements, row, 1) == 't';
+    if (is_upgrade && is_from_own_role) continue;
     report_event(REPORT_WARN, message, "example", sql, "hint", hint, NULL);
     return;
   }
 }
 
-static bool apply_grants(struct migration *migration, bool is_new) {
+static bool apply_grants(struct migration *migration, bool is_new, bool is_upgrade) {
   PGresult *missing = query(migration, embedded_grants.text, embedded_grants.name);
   if (missing == NULL) return false;
   if (!is_new) {
-    report_revocation(missing, "revoking privileges on objects of pgcursus",
+    report_revocation(missing, is_upgrade, "revoking privileges on objects of pgcursus",
                       "This is expected in a copy of a database, which gets its own roles. A role "
                       "that makes backups needs pg_read_all_data instead.");
   }
@@ -478,7 +482,8 @@ static bool apply_all(struct migration *migration, struct history *history) {
     if (!apply_migration(migration, &embedded_migrations[i])) return false;
     missing++;
   }
-  if (!apply_chosen_files(migration, missing > 0) || !apply_grants(migration, !history->exists) ||
+  if (!apply_chosen_files(migration, missing > 0) ||
+      !apply_grants(migration, !history->exists, missing > 0) ||
       !execute(migration, "COMMIT", "could not commit the schema upgrade")) {
     return false;
   }
@@ -619,7 +624,7 @@ static bool is_usable(const struct history *history) {
 
 /* A broker that may not change the schema still starts. Returns true. */
 static bool accept_surplus(const struct history *history) {
-  report_revocation(history->grants, "roles have privileges on internal objects of pgcursus",
+  report_revocation(history->grants, false, "roles have privileges on internal objects of pgcursus",
                     "Run `pgcursusd migrate` as the owner of the schema.");
   return true;
 }
