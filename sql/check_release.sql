@@ -13,7 +13,8 @@ BEGIN
   IF coalesce(_version, 0) < _baseline_version
      AND EXISTS (SELECT FROM pg_tables t WHERE t.schemaname IN ('pgcursus', 'pgcursus_internal') AND t.tablename = 'schema_migrations') THEN
     RAISE EXCEPTION 'the schema of pgcursus in database "%" is older than release 0.4.0', current_database()
-      USING ERRCODE = 'object_not_in_prerequisite_state', HINT = 'Nothing was changed. Upgrade it to 0.4.0 first.';
+      USING ERRCODE = 'object_not_in_prerequisite_state',
+            HINT = 'Nothing was changed. Upgrade it to 0.4.0 first: build commit 8c09f4a5, and run its "pgcursusd migrate".';
   END IF;
 END
 $$;

@@ -83,6 +83,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          fetch-depth: 0  # for the commits in RELEASES
       # For the S3 server, Helm and other versions of Python.
       - uses: mamba-org/setup-micromamba@v2
         with:

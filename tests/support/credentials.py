@@ -46,9 +46,9 @@ def begin_scram(client, mechanism, user, password):
     return f"c=biws,r={nonce},p={proof}", "v=" + base64.b64encode(server).decode()
 
 
-def log_in(broker, mechanism, user, password):
+def log_in(broker, mechanism, user, password, kind=kafka_wire.Client):
     """Returns an authenticated Kafka client, or None."""
-    client = kafka_wire.Client(broker.listen)
+    client = kind(broker.listen)
     assert client.call("sasl_handshake", 1, mechanism=mechanism)["error_code"] == 0
     is_plain = mechanism == "PLAIN"
     message, expected = (f"\0{user}\0{password}", "") if is_plain else begin_scram(client, mechanism, user, password)

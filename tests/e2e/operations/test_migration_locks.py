@@ -16,6 +16,7 @@ import pytest
 from psycopg.errors import UndefinedColumn, UndefinedFunction
 
 import populated
+import releases
 from harness import BROKER, ROOT, SLOWNESS, sql, wait_until
 from later_release import build_later_release
 
@@ -192,11 +193,7 @@ def test_a_migration_pauses_no_call_for_transactions_that_are_too_long(database,
 
 def test_a_python_worker_of_the_last_release_loses_no_attempt_to_the_upgrade(cluster, tmp_path):
     dump = populated.RELEASE_DUMPS[-1]
-    commit = subprocess.run(["git", "log", "-1", "--format=%H", dump], cwd=ROOT, capture_output=True, text=True).stdout
-    archive = subprocess.run(["git", "archive", f"{commit.strip()}~:client/python"], cwd=ROOT, capture_output=True)
-    if archive.returncode:
-        pytest.skip("the history of the repository is missing")
-    subprocess.run(["tar", "--extract", "--directory", tmp_path], input=archive.stdout, check=True)
+    releases.extract(dump.name.removeprefix("schema-").removesuffix(".sql.xz"), tmp_path, "client/python")
     dsn = cluster.create_database(template=None)
     sql(dsn, populated.read_dump(dump))
     sql(dsn, "COMMENT ON SCHEMA pgcursus_internal IS 'Roles: pgcursus_*. Owner: pgcursus_owner'")  # it is no copy
