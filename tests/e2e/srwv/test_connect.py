@@ -168,7 +168,7 @@ def test_a_sink_that_ignores_its_timeout_is_terminated_and_blocks_no_other(datab
 
 
 @pytest.mark.slow
-def test_a_paused_sink_counts_the_records_that_were_removed(database, start_broker):
+def test_a_sink_stops_at_records_that_were_removed(database, start_broker):
     broker = start_broker(database, max_database_connections=8)
     with Application(broker) as app, srwv_wire.Client(broker.listen) as client:
         sql(database, "SELECT pgcursus.create_topic('t', 1)")
@@ -182,6 +182,9 @@ def test_a_paused_sink_counts_the_records_that_were_removed(database, start_brok
         app.publish("t", "b", "c", "d")
         client.call("delete_records", topic="t", partition=0, before_offset=3)
         client.call("resume_connector", name=app.name)
+        wait_until(lambda: status(client, app.name)[0] == "Failed")
+        assert "2 offsets were removed" in status(client, app.name)[1] and app.received() == ["a"]
+        client.call("restart_connector", name=app.name)
         wait_until(lambda: app.received() == ["a", "d"])
         assert app.view("skipped") == "2"
         wait_until(lambda: broker.metric("pgcursus_connector_skipped_offsets_total") == 2)

@@ -171,7 +171,7 @@ $$;
 
 -- sink_batch: next_sink_records(), and the accounting for offsets that were removed before the sink received them.
 --
--- Returns:   records; skipped  the number of those offsets, which the group's position now passes.
+-- Returns:   records; skipped  the number of those offsets, which the group's position now passes. There are no records then.
 -- Tables:    offset_commits (written), and as next_sink_records().
 --
 -- Without this, consume() would fail at such a gap. It still does if records are removed in between, and the step is
@@ -192,7 +192,9 @@ BEGIN
    WHERE p.committed < p.earliest;
   PERFORM store_offsets(_gaps.group_id, _gaps.log_ids, _gaps.partitions, _gaps.offsets);
   skipped := _gaps.count;
-  records := next_sink_records(_group, _topics, _max_records);
+  IF skipped = 0 THEN
+    records := next_sink_records(_group, _topics, _max_records);
+  END IF;
 END
 $$;
 

@@ -32,7 +32,7 @@
 --
 -- An error or a timeout undoes the batch and halves the next one; a success doubles it again. The records before a bad
 -- one are thus moved, and that record ends up alone in its batch. Its fifth failure stops the connector, as does the
--- fifth that involves no record. Transient errors are retried without limit.
+-- fifth that involves no record, and a gap in a sink's records. Transient errors are retried without limit.
 CREATE OR REPLACE FUNCTION pgcursus_internal.run_connector_step(_broker text)
 RETURNS TABLE (connector text, records bigint, skipped bigint, error text, has_failed boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
@@ -84,6 +84,10 @@ BEGIN
       _pause_ms := least(_settings.poll_interval_ms, 100)::bigint;  -- the sink's group may be locked
     END IF;
     _limit := _limit * 2;
+    IF skipped > 0 THEN
+      error := format('%s offsets were removed before the sink received them. Restart it to continue without them', skipped);
+      _permanent := 5;
+    END IF;
   EXCEPTION WHEN OTHERS OR query_canceled OR assert_failure THEN
     GET STACKED DIAGNOSTICS _detail = PG_EXCEPTION_DETAIL;
     records := 0;
