@@ -87,7 +87,7 @@ try:
     set_standby_names("ANY 1 (standby)")
     becomes("appended||", "a_quorum_standby_counts")
     equal(append("t", 3), "too_few_replicas|2|3", "it_is_two_replicas_then")
-    equal(append("single", 2), "too_few_replicas|1|2", "never_more_than_the_replication_factor")
+    equal(append("single", 2), "appended||", "the_replication_factor_does_not_count")
 
     names = ["standby", "first 1 (standby)", "ANY 1 (standby, other)", "1 (other, standby)"]
     equal(

@@ -125,7 +125,7 @@ END
 $$;
 SELECT cmp_ok(pg_temp.rows_read(format('SELECT count(*) FROM topic_definition(''quiet'') t, %s', c.call)), '<', 10::bigint, c.call)
   FROM (VALUES
-    ($$offset_at('quiet', 0, (SELECT max(appended_at) FROM pgcursus.records) - interval '1 ms')$$),
+    ($$offset_at('quiet', 0, (SELECT max(appended_at) FROM pgcursus.raw_records) - interval '1 ms')$$),
     ($$remote_offset_appended_at(t.log_id, 0, 0, 80, clock_timestamp())$$),
     ($$records('quiet', timestamp_since => clock_timestamp() + interval '1 s')$$),
     ($$find_offsets(ARRAY[t.log_id], '{0}', '{-3}')$$),
