@@ -12,7 +12,7 @@ from credentials import log_in
 from group_member import MINUTES
 from harness import sql, wait_until
 
-GROUP_ID_NOT_FOUND, MEMBER_ID_REQUIRED = 69, 79
+GROUP, MEMBER_ID_REQUIRED = 32, 79
 LOCK = 4711
 SLOW_LOG = "(SELECT d.log_id FROM topic_definitions d WHERE d.name = 'slow')"
 REQUESTS = 12  # more than any kind of work has connections, or pipelines on them
@@ -24,9 +24,10 @@ def list_offsets(client, name, number):
     return client.call("list_offsets", 2, replica_id=-1, topics=topics)["topics"][0]["partitions"][0]["error_code"]
 
 
-def delete_group(client, name, number):
-    error = client.call("delete_groups", 2, groups_names=[f"{name}{number}"])["results"][0]["error_code"]
-    return 0 if error == GROUP_ID_NOT_FOUND else error
+def configure_group(client, name, number):
+    configs = [{"name": "share.delivery.count.limit", "config_operation": 0, "value": "3"}]
+    resources = [{"resource_type": GROUP, "resource_name": f"{name}{number}", "configs": configs}]
+    return client.call("incremental_alter_configs", 1, resources=resources)["responses"][0]["error_code"]
 
 
 def join_group(client, name, number):
@@ -44,7 +45,7 @@ def fetch(client, name, number):
 # For each kind of connection: a request, its function, the condition that selects the slow calls, and the default limit.
 KINDS = {
     "stream": (list_offsets, "find_offsets", f"$1[1] = {SLOW_LOG}", 2),
-    "control": (delete_group, "remove_group", "$1 LIKE 'slow%'", 2),
+    "control": (configure_group, "set_group_configs", "$1 LIKE 'slow%'", 2),
     "transaction": (join_group, "classic_group_join_member", "$1 LIKE 'slow%'", 4),
     "read": (fetch, "fetch_batches", f"$1 = {SLOW_LOG}", 2),
 }

@@ -121,6 +121,9 @@ def test_alter_topic_treats_every_config_like_incremental_alter_configs(kafka, c
     for name in config_names(kafka, connection, by_kafka):
         for value in [*values, None]:
             from_sql = rejection(connection, "alter_topic", by_sql, {name: value})
+            if (name, value) == ("no.such.config", None):  # Kafka ignores the removal of an unknown config
+                assert "unrecognized" in from_sql
+                continue
             assert_same_rejection(name, value, kafka.alter(by_kafka, name, value), from_sql)
             if from_sql is None:
                 expected, got = kafka.configs(by_kafka, by_sql)

@@ -58,6 +58,7 @@ SELECT is((SELECT (attempts, error, text_of(payload))::text FROM describe_job('g
           'a_kept_job_has_its_attempts_and_its_error');
 SELECT is((SELECT is_redriven FROM show_job('g', 't', pg_temp.id('retrying'), NULL, 10)), false, 'it_is_not_shown_as_retried');
 SELECT ok((SELECT held_bytes > 0 FROM group_stats(9) WHERE "group" = 'g'), 'the_space_of_the_queue_is_measured');
+SELECT is((SELECT count(*) FROM check_queues() WHERE "check" = 'queue_holds_space'), 0::bigint, 'little_space_is_no_finding');
 SELECT configure_queue('g', paused => false), run_job_now('g', 't', pg_temp.id('postponed')), redrive('g', 't') \g /dev/null
 SELECT is(pg_temp.work('g', 't'), 'postponed*1 dead*1 waiting*1', 'they_run');
 SELECT ok(cancel_job('g', 't', pg_temp.id('retrying')), 'a_kept_job_can_be_cancelled');
@@ -101,6 +102,11 @@ SELECT pg_temp.let_years_pass() \g /dev/null
 SELECT is((SELECT (count(*), count(DISTINCT id), pg_temp.stored('w'))::text FROM jobs WHERE "group" = 'w'), '(699,699,)', 'all_are_copied');
 SELECT is((SELECT count(*) FROM take('w', 'w', 1000)), 99::bigint, 'the_prefetched_ones_are_delivered');
 SELECT is_empty('SELECT * FROM queue_violations()', 'the_bounds_still_hold');
+
+-- The doctor
+SELECT create_topic('large'), configure_queue('large', topic => 'large'), publish('large', NULL, repeat('x', 2000000)) \g /dev/null
+SELECT pg_temp.clean() \g /dev/null
+SELECT alike((SELECT message FROM check_queues() WHERE "check" = 'queue_holds_space'), '%ueue large %', 'a_queue_that_holds_space_is_named');
 
 -- Dead letters
 SELECT create_topic('d'), configure_queue('d1', topic => 'd'), configure_queue('d2', topic => 'd') \g /dev/null
