@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "base/memory.h"
 #include "base/reservation.h"
+#include "base/text.h"
 #include "http/credentials.h"
 #include "http/slots.h"
 #include "net/budget.h"
@@ -263,6 +264,22 @@ void exchange_reject(struct exchange *exchange, unsigned status, const char *tex
   struct exchange_response response = {.status = status};
   buffer_append_format(&response.body, "%s\n", text);
   exchange_add_header(&response, MHD_HTTP_HEADER_CONTENT_TYPE, "text/plain; charset=utf-8");
+  exchange_respond(exchange, &response);
+}
+
+void exchange_refuse(struct exchange *exchange, unsigned status, const char *message) {
+  struct exchange_response response = {.status = status};
+  bool is_api = strncmp(exchange->path, API_PATH, strlen(API_PATH)) == 0;
+  if (is_api) {
+    buffer_append_text(&response.body, "{\"error\":\"not_here\",\"message\":");
+    text_append_json_string(&response.body, slice_text(message));
+    buffer_append_u8(&response.body, '}');
+  } else {
+    buffer_append_format(&response.body, "%s\n", message);
+  }
+  exchange_add_header(&response, MHD_HTTP_HEADER_CONTENT_TYPE,
+                      is_api ? "application/json" : "text/plain; charset=utf-8");
+  exchange_add_header(&response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
   exchange_respond(exchange, &response);
 }
 

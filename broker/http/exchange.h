@@ -117,6 +117,11 @@ void exchange_read_body(struct exchange *exchange, size_t limit,
 /* Responds with a line of plain text. */
 void exchange_reject(struct exchange *exchange, unsigned status, const char *text);
 
+#define API_PATH "/api/v1"
+
+/* Like exchange_reject(), but below API_PATH the response is the API's error not_here. */
+void exchange_refuse(struct exchange *exchange, unsigned status, const char *message);
+
 void exchange_respond(struct exchange *exchange, struct exchange_response *response);
 
 /* The rest is called by http.c from libmicrohttpd's callbacks. */

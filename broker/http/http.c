@@ -226,7 +226,7 @@ static void reject_plaintext(void *context, struct exchange *exchange) {
 
 static void reject_host(void *context, struct exchange *exchange) {
   (void)context;
-  exchange_reject(exchange, MHD_HTTP_FORBIDDEN,
+  exchange_refuse(exchange, MHD_HTTP_FORBIDDEN,
                   "The name in the Host header is unknown. Add it to http_allowed_hosts.");
 }
 

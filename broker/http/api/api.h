@@ -20,7 +20,6 @@ struct api_call;
 struct json_object;
 struct long_poll;
 
-#define API_PATH "/api/v1"
 #define API_MAX_PARAMETERS 12
 
 /* For a route with a statement, parameters follow the statement's order and types. */

@@ -108,22 +108,6 @@ static bool is_cross_site(const struct console *console, const struct exchange *
 
 /* ------------------------------------------------------------------ dispatch */
 
-static void reject(struct exchange *exchange, unsigned status, const char *message) {
-  struct exchange_response response = {.status = status};
-  bool is_api = begins_with(exchange->path, API_PATH);
-  if (is_api) buffer_append_text(&response.body, "{\"error\":\"not_here\",\"message\":");
-  if (is_api) {
-    text_append_json_string(&response.body, slice_text(message));
-    buffer_append_u8(&response.body, '}');
-  } else {
-    buffer_append_format(&response.body, "%s\n", message);
-  }
-  exchange_add_header(&response, MHD_HTTP_HEADER_CONTENT_TYPE,
-                      is_api ? "application/json" : "text/plain; charset=utf-8");
-  exchange_add_header(&response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
-  exchange_respond(exchange, &response);
-}
-
 static void send_to_pages(struct exchange *exchange) {
   struct exchange_response response = {.status = MHD_HTTP_SEE_OTHER};
   exchange_add_header(&response, MHD_HTTP_HEADER_LOCATION, PAGES_PATH);
@@ -137,8 +121,9 @@ static void serve_clients(struct console *console, const struct api *api,
                           struct exchange *exchange) {
   bool is_from_page = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
   if (is_cross_site(console, exchange) || (is_from_page && check_origin(console, exchange))) {
-    reject(exchange, MHD_HTTP_FORBIDDEN,
-           "Requests must have Content-Type: application/json and must not be cross-origin.");
+    exchange_refuse(
+        exchange, MHD_HTTP_FORBIDDEN,
+        "Requests must have Content-Type: application/json and must not be cross-origin.");
   } else {
     api_handle(&console->api, api, exchange);
   }
@@ -182,30 +167,31 @@ void console_handle(struct console *console, struct exchange *exchange) {
       return;
     }
     if (!is_console_route(parts->config, exchange) || check_origin(console, exchange)) {
-      reject(exchange, MHD_HTTP_FORBIDDEN, denial);
+      exchange_refuse(exchange, MHD_HTTP_FORBIDDEN, denial);
       return;
     }
   }
   if (!parts->config->enable_console) {
-    reject(exchange, MHD_HTTP_NOT_FOUND, "not found; try /live, /ready or /health");
+    exchange_refuse(exchange, MHD_HTTP_NOT_FOUND, "not found; try /live, /ready or /health");
     return;
   }
   bool is_page = begins_with(path, PAGES_PATH), is_api = begins_with(path, API_PATH "/");
   if (!is_page && !is_api && strcmp(path, "/") != 0 && strcmp(path, "/console") != 0) {
-    reject(exchange, MHD_HTTP_NOT_FOUND,
-           "not found; try /live, /ready, /health, /metrics or /console/");
+    exchange_refuse(exchange, MHD_HTTP_NOT_FOUND,
+                    "not found; try /live, /ready, /health, /metrics or /console/");
     return;
   }
   const char *denial = check_origin(console, exchange);
   if (denial) {
-    reject(exchange, MHD_HTTP_FORBIDDEN, denial);
+    exchange_refuse(exchange, MHD_HTTP_FORBIDDEN, denial);
   } else if (is_cross_site(console, exchange)) {
-    reject(exchange, MHD_HTTP_FORBIDDEN,
-           "Requests must have Content-Type: application/json and must not be cross-origin.");
+    exchange_refuse(
+        exchange, MHD_HTTP_FORBIDDEN,
+        "Requests must have Content-Type: application/json and must not be cross-origin.");
   } else if (is_api) {
     api_handle(&console->api, &console_api, exchange);
   } else if (strcmp(exchange->method, "GET") != 0 && strcmp(exchange->method, "HEAD") != 0) {
-    reject(exchange, MHD_HTTP_METHOD_NOT_ALLOWED, "method not allowed");
+    exchange_refuse(exchange, MHD_HTTP_METHOD_NOT_ALLOWED, "method not allowed");
   } else if (is_page) {
     pages_handle(console->pages, exchange);
   } else {
