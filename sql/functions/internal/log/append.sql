@@ -109,6 +109,7 @@ DECLARE
   _earliest_offset  bigint;
   _log_start_offset bigint;
   _is_stamped       boolean;
+  _may_be_fenced    boolean;
   _rejection        pg_catalog.text;
   _first_epoch      int;
   _delayed_count    int;
@@ -134,9 +135,9 @@ BEGIN
 
   SELECT t.revision, t.partition_count, coalesce(t.min_in_sync_replicas, _min_insync),
          t.stamps_on_append, append_rejection(t), l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset,
-         l.log_start_offset, l.first_epoch, l.end_position
+         l.log_start_offset, l.first_epoch, l.end_position, l.has_delayed_epoch
     INTO _current_revision, _partitions, _minimum, _is_stamped, _rejection, _base_offset, _peak_timestamp,
-         _last_at, _earliest_offset, _log_start_offset, _first_epoch, _position
+         _last_at, _earliest_offset, _log_start_offset, _first_epoch, _position, _may_be_fenced
     FROM topic_definitions t
     LEFT JOIN partition_tail(_log_id, _partition) l ON true
    WHERE t.log_id = _log_id AND (_packed IS NULL OR t.is_packed);
@@ -164,7 +165,7 @@ BEGIN
     SELECT s.producer_epoch, s.last_sequence INTO _known_epoch, _known_sequence
       FROM newest_sequence(_log_id, _partition, _producer_id) s;
     IF NOT FOUND OR _known_sequence <> _first_sequence - 1 OR _known_epoch <> _producer_epoch
-       OR _deliver_times IS NOT NULL THEN
+       OR _deliver_times IS NOT NULL OR _may_be_fenced THEN
       SELECT s.producer_epoch,
              preceding_sequence(s.producer_epoch, s.last_sequence, _producer_epoch, _first_sequence,
                                 _is_kafka_batch AND NOT _follows_failure)

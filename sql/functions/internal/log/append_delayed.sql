@@ -29,7 +29,7 @@
 --            the rest as append(), which has locked the partition and made all its checks.
 -- Returns:   as append(), with last_offset -1. base_offset and appended_count describe the appended records.
 -- Errors:    as append().
--- Tables:    delayed_records, producer_states (written), and as count_delayed_records() and append().
+-- Tables:    delayed_records, producer_states, partition_states (written), and as count_delayed_records() and append().
 --
 -- A row of an idempotent producer has one offset per sequence number, which such a batch cannot satisfy. Its sequence
 -- numbers therefore go to producer_states, and its records enter the log without a producer.
@@ -73,6 +73,9 @@ BEGIN
         ON CONFLICT (log_id, partition, producer_id) DO UPDATE
        SET (producer_epoch, last_sequence, last_offset, kept_at, first_delayed_sequence) =
            (_producer_epoch, _last_sequence, -1, now(), least(s.first_delayed_sequence, _first_sequence));
+    UPDATE partition_states p
+       SET has_delayed_epoch = true
+     WHERE p.log_id = _log_id AND p.partition = _partition AND _producer_epoch > 0 AND NOT p.has_delayed_epoch;
   END IF;
   IF _count < cardinality(_payloads) THEN
     _result := append(

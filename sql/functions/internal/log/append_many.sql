@@ -91,7 +91,7 @@ BEGIN
       LEFT JOIN LATERAL (
         SELECT t.revision AS topic_revision, t.is_packed AS accepts_packed, t.min_in_sync_replicas,
                l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch,
-               l.log_start_offset, l.end_position
+               l.log_start_offset, l.end_position, l.has_delayed_epoch
           FROM topic_definitions t, partition_tail(r.log_id, r.partition) l
          WHERE _are_first[r.ordinality::int] AND t.log_id = r.log_id AND append_rejection(t) IS NULL
         OFFSET 0) p ON true
@@ -120,7 +120,8 @@ BEGIN
       IF _producer IS NOT NULL THEN
         _is_plain := _epochs[_producer] = _row.producer_epoch AND _sequences[_producer] = _row.first_sequence - 1;
       ELSE
-        IF (_row.newest_epoch = _row.producer_epoch AND _row.newest_sequence = _row.first_sequence - 1) IS NOT TRUE THEN
+        IF (_row.newest_epoch = _row.producer_epoch AND _row.newest_sequence = _row.first_sequence - 1
+            AND NOT _target.has_delayed_epoch) IS NOT TRUE THEN
           _known := last_producer_sequence(_row.log_id, _row.partition, _row.producer_id, _row.newest_epoch, _row.newest_sequence);
           _is_plain := _row.first_sequence - 1 = preceding_sequence(
             _known.producer_epoch, _known.last_sequence, _row.producer_epoch, _row.first_sequence, _row.may_start_anywhere);

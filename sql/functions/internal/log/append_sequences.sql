@@ -22,23 +22,18 @@
 --     numbers with them modulo 2^31.
 
 -- newest_sequence: the epoch and sequence of an idempotent producer's last record in the newest storage table.
--- Returns:   at most one row; none if a batch with delayed records has begun a later epoch.
--- Tables:    newest_batches, producer_states (read).
+-- Returns:   at most one row.
+-- Tables:    newest_batches (read).
 -- PostgreSQL inlines this function into the calling query, which a SET clause would prevent.
 CREATE OR REPLACE FUNCTION pgcursus_internal.newest_sequence(_log_id bigint, _partition int, _producer_id text)
 RETURNS TABLE (producer_epoch bigint, last_sequence bigint)
 LANGUAGE sql STABLE
 AS $$
-  SELECT n.producer_epoch, n.last_sequence
-    FROM (SELECT b.producer_epoch, b.last_sequence
-            FROM pgcursus_internal.newest_batches b
-           WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id AND b.idempotent
-           ORDER BY b.producer_epoch DESC, b.last_sequence DESC
-           LIMIT 1) n
-   WHERE NOT EXISTS (SELECT
-                       FROM pgcursus_internal.producer_states p
-                      WHERE p.log_id = _log_id AND p.partition = _partition AND p.producer_id = _producer_id
-                        AND p.producer_epoch > n.producer_epoch)
+  SELECT b.producer_epoch, b.last_sequence
+    FROM pgcursus_internal.newest_batches b
+   WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id AND b.idempotent
+   ORDER BY b.producer_epoch DESC, b.last_sequence DESC
+   LIMIT 1
 $$;
 
 -- last_producer_sequence: the epoch and sequence of an idempotent producer's last record in a partition.

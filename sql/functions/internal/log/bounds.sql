@@ -36,7 +36,8 @@
 --            end_position     the number of bytes appended so far (record_batches.end_position). It never decreases;
 --            high_watermark   where consumers stop: end_offset, unless a synchronous standby may lack the last records;
 --            committed_limit  the same for read_committed consumers, which also stop at the first open transaction;
---            first_epoch      the leader epoch in which the log began, if that was a truncation; else 0.
+--            first_epoch      the leader epoch in which the log began, if that was a truncation; else 0;
+--            has_delayed_epoch  as in partition_states.
 -- Errors:    none.
 -- Tables:    partition_states, newest_batches (read), and as last_older_batch() and replication_limit().
 --
@@ -49,7 +50,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.partition_tail(_log_id bigint, _partition int)
 RETURNS TABLE (
   earliest_offset bigint, end_offset bigint, peak_timestamp bigint, appended_at timestamptz, end_position bigint,
-  high_watermark bigint, committed_limit bigint, first_epoch int, log_start_offset bigint)
+  high_watermark bigint, committed_limit bigint, first_epoch int, log_start_offset bigint, has_delayed_epoch boolean)
 LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT p.earliest_offset, e.end_offset,
@@ -61,7 +62,7 @@ AS $$
                   least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus_internal.replication_limit(_log_id, _partition, false) END)),
          greatest(p.earliest_offset,
                   least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus_internal.replication_limit(_log_id, _partition, true) END)),
-         p.first_epoch, p.log_start_offset
+         p.first_epoch, p.log_start_offset, p.has_delayed_epoch
     FROM pgcursus_internal.partition_states p
     LEFT JOIN (
          SELECT b.base_offset, b.last_offset, b.end_position, b.peak_timestamp, b.appended_at
