@@ -1466,6 +1466,9 @@ CREATE TABLE partition_states (
   log_start_offset bigint NOT NULL GENERATED ALWAYS AS (COALESCE(remote_start_offset, earliest_offset)) STORED,
   -- A lower bound of the last row's end_position, which survives the deletion of the rows.
   end_position bigint NOT NULL DEFAULT 0,
+  -- producer_states may have a later epoch than a producer's newest batch, so every idempotent append must read
+  -- that table.
+  has_delayed_epoch boolean NOT NULL DEFAULT false,
   CONSTRAINT partition_states_pkey PRIMARY KEY (log_id, partition),
   CONSTRAINT offloaded_records_are_stored CHECK (remote_start_offset IS NULL OR (remote_start_offset < earliest_offset AND earliest_offset <= remote_end_offset) IS TRUE),
   CONSTRAINT partition_states_earliest_offset_check CHECK (earliest_offset >= 0),
@@ -2115,8 +2118,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_69 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_69)
+  version_70 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_70)
 );
 
 -- Applied migrations. The greatest version is the schema version.

@@ -74,8 +74,8 @@ BEGIN
   IF _created_at IS NOT NULL THEN
     _timestamp := floor(extract(epoch FROM _created_at) * 1000)::bigint;
   END IF;
-  _bytes := admit_record(_topic, _max_bytes, _min_in_sync, record_size(_key, _payload, _block, _event_type, _metadata), _count,
-                         octet_length(_idempotency_key), _is_keyless_tombstone => coalesce(_key, _payload) IS NULL);
+  _bytes := admit_record(_topic, _max_bytes, record_size(_key, _payload, _block, _event_type, _metadata), _count,
+                         octet_length(_idempotency_key), _is_keyless_tombstone => coalesce(_key, _payload) IS NULL, _min_in_sync => _min_in_sync);
   _partition := choose_partition(_partitioner, _partitions, _partition, _key);
   IF is_delayed(_deliver_at) THEN
     _limit := exceeded_delay_limit(_log_id, 1);
@@ -180,8 +180,8 @@ BEGIN
               coalesce(key, payload) IS NULL AS is_keyless_tombstone
   )
   SELECT array_agg(s.id ORDER BY s.id) AS ids,
-         admit_record(_found.name, _found.max_batch_bytes, _found.min_in_sync_replicas, max(s.byte_count), max(s.header_count),
-                      max(s.key_bytes), bool_or(s.is_keyless_tombstone))
+         admit_record(_found.name, _found.max_batch_bytes, max(s.byte_count), max(s.header_count), max(s.key_bytes),
+                      bool_or(s.is_keyless_tombstone), _found.min_in_sync_replicas)
     INTO _staged
     FROM staged s;
   RETURN _staged.ids;

@@ -44,9 +44,9 @@ BEGIN
   PERFORM FROM batch_storage_guard;
   LOOP
     _found := publishable_topic(verified_caller(_ticket), _topic, _partition);
-    PERFORM admit_record(_found.name, _found.max_batch_bytes, _found.min_in_sync_replicas,
-                         record_size(_key, _payload, _block, _event_type, _metadata), int_at(_block, 1),
-                         _is_keyless_tombstone => coalesce(_key, _payload) IS NULL);
+    PERFORM admit_record(_found.name, _found.max_batch_bytes, record_size(_key, _payload, _block, _event_type, _metadata),
+                         int_at(_block, 1), _is_keyless_tombstone => coalesce(_key, _payload) IS NULL,
+                         _min_in_sync => _found.min_in_sync_replicas);
     IF pg_sequence_last_value('storage_over_limit') > 0 THEN
       PERFORM check_storage_limit() WHERE NOT is_exempt_from_storage_limit(_found.log_id, ARRAY[_key], ARRAY[_payload]);
     END IF;

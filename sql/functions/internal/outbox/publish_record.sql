@@ -118,8 +118,8 @@ $$;
 --
 -- record_rules_check() in the broker is the counterpart. A record must fit in one 64 MiB frame with its other fields.
 CREATE OR REPLACE FUNCTION pgcursus_internal.admit_record(
-  _topic text, _max_batch_bytes int, _min_in_sync int, _bytes int, _header_count int, _idempotency_key_bytes int DEFAULT NULL,
-  _is_keyless_tombstone boolean DEFAULT false)
+  _topic text, _max_batch_bytes int, _bytes int, _header_count int, _idempotency_key_bytes int DEFAULT NULL,
+  _is_keyless_tombstone boolean DEFAULT false, _min_in_sync int DEFAULT NULL)
 RETURNS int
 LANGUAGE plpgsql STABLE
 AS $$

@@ -190,7 +190,7 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('record size %s of schedule "%s" exceeds the maximum of %s bytes', _bytes, _schedule.name, _max_bytes);
   END IF;
-  PERFORM admit_record(_topic.name, _topic.max_batch_bytes, _topic.min_in_sync_replicas, _bytes, int_at(_block, 1),
+  PERFORM admit_record(_topic.name, _topic.max_batch_bytes, _bytes, int_at(_block, 1), _min_in_sync => _topic.min_in_sync_replicas,
                        _is_keyless_tombstone => coalesce(_schedule.key, _schedule.payload) IS NULL);
 END
 $$;

@@ -414,7 +414,7 @@ DECLARE
     _topic.partitioner, _topic.partition_count,
     CASE WHEN _topic.partitioner <> 'murmur2' THEN partition_of_key(_key, _topic.partition_count) END, _key);
 BEGIN
-  PERFORM admit_record(_topic.name, _topic.max_batch_bytes, _topic.min_in_sync_replicas, _bytes, int_at(_headers, 1));
+  PERFORM admit_record(_topic.name, _topic.max_batch_bytes, _bytes, int_at(_headers, 1), _min_in_sync => _topic.min_in_sync_replicas);
   _id := coalesce(_id, nextval('outbox_records_id_seq'));
   INSERT INTO outbox_records (id, xid, log_id, partition, byte_count, key, payload, headers, topic, key_state_id)
   OVERRIDING SYSTEM VALUE

@@ -202,8 +202,9 @@ BEGIN
       HINT = 'The key must have 1 to 65535 bytes, and the payload must not be empty.';
   END IF;
   _digest := CASE WHEN _topic.aggregate_replay THEN encode(sha256(_payload), 'hex') END;
-  PERFORM admit_record(_topic.name, _topic.max_batch_bytes, _topic.min_in_sync_replicas,
-                       record_size(_key, _payload, NULL, _event_type, _metadata, _event_id, _digest, _producer_id), NULL);
+  PERFORM admit_record(_topic.name, _topic.max_batch_bytes,
+                       record_size(_key, _payload, NULL, _event_type, _metadata, _event_id, _digest, _producer_id), NULL,
+                       _min_in_sync => _topic.min_in_sync_replicas);
   IF _topic.aggregate_replay
      AND (coalesce(octet_length(_event_id), 0) NOT BETWEEN 1 AND 65535
           OR coalesce(_producer_id, '') = '' OR coalesce(_sequence, 0) < 1
