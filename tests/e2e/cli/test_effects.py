@@ -108,6 +108,17 @@ def test_doctor_names_rules_without_effect(database, start_broker):
     assert findings(broker) >= checks
 
 
+def test_doctor_names_a_topic_that_an_earlier_upgrade_has_opened(database, start_broker):
+    broker = start_broker(database)
+    sql(database, "SELECT pgcursus.create_topic(t) FROM unnest('{salaries,salaries.dlq}'::text[]) t")
+    sql(database, "SELECT pgcursus.add_acl_entry('topic', 'salaries', 'User:payroll', 'read')")
+    assert "topic_opened" not in findings(broker)
+    sql(database, "UPDATE pgcursus_internal.schema_migrations SET applied_at = now() WHERE version = 63")
+    assert "topic_opened" in findings(broker)
+    sql(database, "SELECT pgcursus.add_acl_entry('topic', 'salaries.dlq', 'User:payroll', 'read')")
+    assert "topic_opened" not in findings(broker)
+
+
 def test_the_last_administrator_stays(database, start_broker):
     for user in ("ann", "bob"):
         sql(database, f"SELECT pgcursus.set_user('{user}', '{{admin}}', '{credential('password')}', NULL)")
