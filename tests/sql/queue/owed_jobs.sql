@@ -83,6 +83,12 @@ SELECT postpone(receipt, '1 day'), pg_temp.clean() FROM take('g', 't') \g /dev/n
 SELECT reset_offset('g', 't', NULL, 'latest') \g /dev/null
 SELECT is(pg_temp.states('g', 't', 'skipped'), 'unknown', 'a_reset_to_the_end_skips_it');
 
+-- Truncation
+SELECT pg_temp.publish('t', 'rejected old') \g /dev/null
+SELECT reject(receipt) FROM take('g', 't') \g /dev/null
+SELECT truncate_topic('t', NULL), pg_temp.publish('t', 'new'), pg_temp.let_years_pass() \g /dev/null
+SELECT is((pg_temp.dead('g'), pg_temp.work('g', 't'))::text, '(,new*1)', 'a_queue_keeps_the_jobs_that_follow_a_truncation');
+
 -- Order per key, with compaction
 SELECT create_topic('c', 1, '{"cleanup.policy": "compact"}'), configure_queue('o', topic => 'c', ordered => true) \g /dev/null
 SELECT pg_temp.publish('c', n, 'k') FROM unnest('{k1,k2,k3}'::text[]) n \g /dev/null

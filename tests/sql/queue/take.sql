@@ -150,7 +150,7 @@ SELECT is((commit_group_offsets('g', NULL, NULL, true, ARRAY[:log], '{0}', '{1}'
 SELECT is((SELECT (committed, next_offset)::text FROM reset_offset('g', 't', NULL, '6')), '(8,6)', 'an_administrator_resets_a_queues_offset');
 SELECT is(pg_temp.got('ann', 9), '6:g:1 7:h:1', 'the_share_group_continues_there');
 SELECT truncate_topic('u', 1) \g /dev/null
-SELECT is((SELECT topics FROM groups WHERE "group" = 'h'), '{other}', 'a_queue_continues_after_its_topic_is_truncated');
+SELECT is((SELECT topics FROM groups WHERE "group" = 'h'), '{other,u}', 'a_queue_continues_after_its_topic_is_truncated');
 SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 5))$$, '55000', NULL, 'receipts_of_the_old_log_are_invalid');
 SELECT delete_topic('t', false) \g /dev/null
 SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 5))$$, '55000', NULL, 'receipts_of_a_deleted_log_are_invalid');

@@ -333,7 +333,7 @@ $$;
 -- Tables:    redrive_progress (written), and as flush_outbox().
 --
 -- A later queue of that name can run the same jobs from the log, and retrying their dead letters would run them twice. The
--- caller holds lock_group(), and runs at READ COMMITTED.
+-- caller holds lock_group(). Above READ COMMITTED, the letters that are still in the outbox stay.
 CREATE OR REPLACE FUNCTION pgcursus_internal.abandon_dead_letters(_group text, _topic text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -343,7 +343,7 @@ DECLARE
 BEGIN
   IF _letters IS NULL THEN
     RETURN;
-  ELSIF EXISTS (SELECT FROM unrelayed_records(_letters, 0)) THEN
+  ELSIF current_setting('transaction_isolation') = 'read committed' AND EXISTS (SELECT FROM unrelayed_records(_letters, 0)) THEN
     PERFORM flush_outbox(_letters, 0);
   END IF;
   INSERT INTO redrive_progress VALUES (_letters, _group, int8multirange(int8range(0, partition_end(_letters, 0))))

@@ -205,7 +205,7 @@ $$;
 -- Tables:    group_definitions (written), group_members, offset_commits, topic_definitions (read).
 --
 -- The caller has checked group_in_use(). A group is unregistered only if the topic is all that it has, and if it is
--- neither a classic group nor a queue with members. Offsets and queue state are removed with the log.
+-- neither a classic group nor a queue with members. A queue keeps a truncated topic. Offsets and queue state are removed with the log.
 CREATE OR REPLACE FUNCTION pgcursus_internal.retire_groups(_topic text, _is_deleted boolean)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -222,9 +222,10 @@ BEGIN
      ORDER BY g.name
   LOOP
     _current := lock_group(_name);
-    -- The new records must wait for such a group, instead of being offloaded before its next call; see local_readers().
-    CONTINUE WHEN NOT _is_deleted AND (_current.selector = 'queue' OR _current.kept_until = 'infinity')
-              AND (SELECT t.is_tiered FROM topic_definitions t WHERE t.name = _topic);
+    -- The new records must wait for such a group, instead of being removed or offloaded before its next call; see local_readers().
+    CONTINUE WHEN NOT _is_deleted
+              AND (_current.selector = 'queue'
+                   OR _current.kept_until = 'infinity' AND (SELECT t.is_tiered FROM topic_definitions t WHERE t.name = _topic));
     _others := array_remove(_current.topics, _topic);
     IF _others = '{}' THEN  -- a CRS2 member may have narrowed the subscription of a classic group
       _others := ARRAY(SELECT t.name FROM topic_definitions t
@@ -234,7 +235,7 @@ BEGIN
     IF _others = '{}' AND _current.selector <> 'members'
        AND NOT EXISTS (SELECT FROM group_members m WHERE m.group_id = _current.group_id) THEN
       PERFORM retire_group(_name);
-    ELSIF _is_deleted OR _current.selector = 'queue' THEN  -- ensure_queue() adds a truncated topic again
+    ELSIF _is_deleted THEN
       UPDATE group_definitions g
          SET (topics, partition_counts) = (
                SELECT coalesce(array_agg(t.name ORDER BY t.name), '{}'),

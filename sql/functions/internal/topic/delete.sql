@@ -119,7 +119,7 @@ $$;
 --            topic_revision_conflict {topic, expected, reason}; lock_not_available: try again.
 -- Tables:    topic_definitions, partition_states (read, written), and as the functions it calls.
 --
--- The topic gets a new log, whose partitions start at offset 0 in the next leader epoch. Locking is as in
+-- The topic gets a new log, whose partitions start at offset 0 in the next leader epoch, and so do its queues. Locking is as in
 -- delete_topic().
 CREATE OR REPLACE FUNCTION pgcursus_internal.truncate_topic(_topic text, _expected_revision numeric)
 RETURNS SETOF pgcursus_internal.topic_description
@@ -131,6 +131,7 @@ AS $$
 DECLARE
   _current pgcursus_internal.topic_definitions := lock_topic(_topic);
   _log_id  bigint;
+  _queue   pgcursus_internal.group_definitions;
 BEGIN
   PERFORM check_topic_unused(_topic, _current.log_id);
   IF _current.topic_id IS NULL THEN
@@ -153,6 +154,10 @@ BEGIN
   UPDATE topic_definitions t
      SET (log_id, log_salt, revision, lifecycle_epoch) = (_log_id, DEFAULT, t.revision + 1, t.lifecycle_epoch + 1)
    WHERE t.topic_id = _current.topic_id;
+  FOR _queue IN SELECT g.* FROM group_definitions g WHERE g.registered AND g.selector = 'queue' AND g.topics @> ARRAY[_topic] LOOP
+    PERFORM reset_queue_partition(_queue.group_id, _log_id, n, 0) FROM generate_series(0, _current.partition_count - 1) n;
+    PERFORM abandon_dead_letters(_queue.name, _topic);
+  END LOOP;
   PERFORM audit('truncate_topic', 'topic', _topic);
   RETURN QUERY SELECT d.* FROM topic_definition(_topic) d;
 END
