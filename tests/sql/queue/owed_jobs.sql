@@ -80,6 +80,7 @@ SELECT is((pg_temp.states('g', 't', 'running'), pg_temp.work('g', 't'), (SELECT 
           'a_trim_beyond_it_removes_it');
 SELECT pg_temp.publish('t', 'skipped') \g /dev/null
 SELECT postpone(receipt, '1 day'), pg_temp.clean() FROM take('g', 't') \g /dev/null
+SELECT is((SELECT replayed FROM reset_offset('g', 't', NULL, 'earliest', preview => true)), 1::bigint, 'a_preview_counts_a_job_that_runs_early');
 SELECT reset_offset('g', 't', NULL, 'latest') \g /dev/null
 SELECT is(pg_temp.states('g', 't', 'skipped'), 'unknown', 'a_reset_to_the_end_skips_it');
 

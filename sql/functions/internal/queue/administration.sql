@@ -452,7 +452,7 @@ BEGIN
 END
 $$;
 
--- count_reset_jobs (private): counts the settled jobs that a reset of a queue's partition runs again, and the unsettled ones that it skips.
+-- count_reset_jobs (private): counts the jobs that a reset of a queue's partition runs again or early, and the unsettled ones that it skips.
 --
 -- Arguments: _reset  with the offsets of the log and the new one; _keeps_copies  as in move_queue().
 -- Tables:    job_outcomes (read), and as unsettled_offsets().
@@ -469,8 +469,13 @@ DECLARE
       FROM job_outcomes o
      WHERE o.log_id = _log_id AND o.partition = _reset.partition AND o.group_id = _group_id AND o.outcome = 'cancelled'
        AND o.record_offset IS NOT NULL);
+  _delayed   CONSTANT int8multirange := (
+    SELECT coalesce(range_agg(d.offsets), '{}')
+      FROM current_deliveries(_group_id, _log_id, _reset.partition) d
+     WHERE d.leased_until IS NULL AND d.available_at > clock_timestamp());
 BEGIN
-  replayed := count_offsets(int8multirange(int8range(_reset.next_offset, _reset.end_offset)) - _pending - _cancelled);
+  replayed := count_offsets(int8multirange(int8range(_reset.next_offset, _reset.end_offset)) - _pending - _cancelled)
+              + count_offsets(_delayed * int8multirange(int8range(CASE WHEN NOT _keeps_copies THEN _reset.next_offset END, NULL)));
   skipped := count_offsets(int8multirange(int8range(_reset.earliest_offset, _reset.next_offset)) * _pending - _cancelled)
              + (SELECT count(*)
                   FROM redriven_records r
