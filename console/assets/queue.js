@@ -296,7 +296,7 @@ const holdNotice = (backlog) =>
           `Unsettled jobs have held back the cleanup of ${backlog.topic} for ${duration(secondsSince(backlog.held_since))}.`,
         ),
       ),
-      h('p', null, 'Process them, or they are dead-lettered when the retention hold ends.'),
+      h('p', null, 'The topic keeps their records and all later ones. Start or add workers, or cancel the jobs.'),
     ),
   );
 

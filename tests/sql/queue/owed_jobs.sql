@@ -100,6 +100,12 @@ SELECT is(pg_temp.work('o', 'c'), NULL, 'they_stay_blocked');
 SELECT run_job_now('o', 'c', pg_temp.id('k1')) \g /dev/null
 SELECT is((SELECT string_agg(pg_temp.work('o', 'c'), ', ') FROM generate_series(1, 3)), 'k1*2, k2*1, k3*1', 'and_run_in_order');
 
+-- A job whose lease never ends soon enough
+SELECT create_topic('l'), configure_queue('l', topic => 'l'), pg_temp.publish('l', 'long short') \g /dev/null
+SELECT count(*) FROM take('l', 'l', 1, '10 minutes') \g /dev/null
+SELECT pg_temp.work('l', 'l'), pg_temp.let_years_pass() \g /dev/null
+SELECT is((pg_temp.states('l', 'l', 'long'), pg_temp.stored('l'))::text, '(running,)', 'a_running_job_does_not_keep_the_log');
+
 -- More prefetched jobs than one step copies
 SELECT create_topic('w'), configure_queue('w', topic => 'w') \g /dev/null
 SELECT pg_temp.append('w', array_fill('x'::text, '{700}')) \g /dev/null

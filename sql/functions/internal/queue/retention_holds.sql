@@ -53,7 +53,12 @@ BEGIN
     settled_end := least(settled_end, _queue.first_offset);
     _holding := _holding || _queue.group_id;
     BEGIN
-      IF keep_jobs(_queue.group_id, _log_id, _partition, _end) > 0 THEN
+      -- Without waiting jobs, a long hold is that of a job whose lease is extended again and again.
+      IF keep_jobs(_queue.group_id, _log_id, _partition, _end, _overdue_since => (
+           SELECT min(h.held_since)
+             FROM queue_holds h
+            WHERE h.log_id = _log_id AND h.partition = _partition AND h.group_id = _queue.group_id AND h.cleanup = _cleanup
+              AND _queue.next_offset >= _end AND h.held_since < clock_timestamp() - interval '1 hour')) > 0 THEN
         more := true;
         CONTINUE;
       END IF;
