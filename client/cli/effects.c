@@ -13,8 +13,10 @@ bool effects_report(const struct cli *cli, struct json_object *response) {
 
 static int print_effects(const struct cli *cli, struct json_object *response) {
   static const struct api_column columns[] = {{"EFFECT", "message", TABLE_TEXT}};
-  int status = api_print_list(cli, api_member(response, "effects"), API_COLUMNS(columns));
-  cli_notice(cli, "nothing was deleted");
+  struct json_object *effects = api_member(response, "effects");
+  int status = api_length(effects) ? api_print_list(cli, effects, API_COLUMNS(columns)) : EXIT_DONE;
+  cli_notice(cli, "nothing %s",
+             api_length(effects) ? "was deleted" : "else would be lost, and nothing was deleted");
   return status;
 }
 

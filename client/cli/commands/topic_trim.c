@@ -21,15 +21,23 @@ static struct json_object *encode(const struct trim *options, const struct cli_o
   return parameters;
 }
 
+/* A relative position stops at the start of the log. Queues can have jobs from before it, which
+ * such a position must not remove. */
+static uint64_t trim_offset(struct position position, const struct cli_offsets *offsets) {
+  uint64_t offset = position_offset(position, offsets);
+  bool is_exact = position.kind == POSITION_OFFSET || position.kind == POSITION_LATEST;
+  return is_exact || offset > offsets->earliest ? offset : 0;
+}
+
 /* Reports the effects in all partitions before any is trimmed. */
 static int check_effects(struct cli *cli, const struct trim *options, struct position position,
                          const struct cli_offsets *offsets, size_t count) {
   bool needs_force = false;
   for (size_t i = 0; i < count; i++) {
     struct json_object *response;
-    int status = api_request(cli, "GET /topics/{topic}/effects/trim",
-                             encode(options, &offsets[i], position_offset(position, &offsets[i])),
-                             &response);
+    int status =
+        api_request(cli, "GET /topics/{topic}/effects/trim",
+                    encode(options, &offsets[i], trim_offset(position, &offsets[i])), &response);
     if (status != EXIT_DONE) return status;
     needs_force |= effects_report(cli, response);
     json_object_put(response);
@@ -76,7 +84,7 @@ static int trim(struct cli *cli, const struct trim *options, struct position pos
   if (!offsets) return status;
   /* An offset that one partition rejects must not trim the others. */
   for (size_t i = 0; i < count && status == EXIT_DONE; i++) {
-    if (position_offset(position, &offsets[i]) <= offsets[i].latest) continue;
+    if (trim_offset(position, &offsets[i]) <= offsets[i].latest) continue;
     (void)cli_error("offset %s is beyond the end of partition %" PRId32 ", which is %" PRIu64
                     "; nothing was deleted",
                     options->before, offsets[i].partition, offsets[i].latest);
@@ -85,7 +93,7 @@ static int trim(struct cli *cli, const struct trim *options, struct position pos
   if (status == EXIT_DONE) status = check_effects(cli, options, position, offsets, count);
   struct table table = TABLE(columns);
   for (size_t i = 0; i < count && status == EXIT_DONE; i++) {
-    uint64_t before = position_offset(position, &offsets[i]);
+    uint64_t before = trim_offset(position, &offsets[i]);
     status = trim_partition(cli, options, &offsets[i], before, &table);
   }
   free(offsets);

@@ -291,6 +291,9 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
         "user add: --save-password cannot be combined with --password-file, --ask or "
         "--keep-password");
   }
+  if (add.save_password && strcmp(add.save_password, "-") == 0) {
+    return cli_error("user add: omit --save-password to print the password");
+  }
   return add_user(cli, &add, argv[0]);
 }
 

@@ -72,6 +72,19 @@ def test_a_trim_names_the_jobs_that_it_removes(broker, topic, queue):
     assert f'Queue "{queue}" loses up to 2 unsettled jobs' in succeed(broker, "topic", "trim", topic, "--before", "3")
 
 
+def test_a_trim_keeps_a_newer_job_whose_record_has_expired(database, start_broker):
+    broker = start_broker(database, log_retention_check_interval_ms=50)
+    sql(database, """SELECT pgcursus.create_topic('t', 1, '{"retention.ms": 1, "segment.ms": 1}')""")
+    sql(database, "SELECT pgcursus.configure_queue('q', topic => 't'), pgcursus.publish_now('t', payload => 'job')")
+    sql(database, "SELECT pgcursus.postpone(receipt, '30 days') FROM pgcursus.take('q', 't')")
+    wait_until(lambda: not sql(database, "SELECT 1 FROM pgcursus.records"), what="retention")
+    for position in ("@7d", "earliest", "-1000"):
+        assert "loses" not in succeed(broker, "topic", "trim", "t", "--before", position)
+    assert sql(database, "SELECT state FROM pgcursus.jobs") == [["scheduled"]]
+    assert "loses up to 1 unsettled job" in succeed(broker, "topic", "trim", "t", "--before", "latest")
+    assert sql(database, "SELECT state FROM pgcursus.jobs") == []
+
+
 def test_a_trim_that_breaks_aggregates_needs_force(broker, client, new_name):
     topic = new_name()
     client.call("CREATE", topic=topic, partitions=1, event_sourcing=True)
