@@ -445,7 +445,9 @@ static struct access_result access_lacks(unsigned missing) {
 static struct access_result access_denies(const struct request *request, enum resource resource,
                                           struct access_result denial) {
   unsigned permissions = operations[request->operation].on[resource].permissions;
-  return permissions == CONFIG_PERMISSION_ADMIN ? access_lacks(permissions) : denial;
+  bool needs_admin =
+      permissions == CONFIG_PERMISSION_ADMIN && !(access_permissions(request) & permissions);
+  return needs_admin ? access_lacks(permissions) : denial;
 }
 
 static bool access_denies_name(const struct request *request, enum resource resource,

@@ -101,8 +101,8 @@ int database_report(const PGconn *database, const PGresult *result) {
     return EXIT_UNUSABLE;
   }
   /* invalid_parameter_value, unique_violation, no_data_found, undefined_object, object_in_use,
-   * invalid_datetime_format */
-  static const char rejections[] = "22023 23505 P0002 42704 55006 22007";
+   * invalid_datetime_format, object_not_in_prerequisite_state */
+  static const char rejections[] = "22023 23505 P0002 42704 55006 22007 55000";
   const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
   const char *hint = PQresultErrorField(result, PG_DIAG_MESSAGE_HINT);
   const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);

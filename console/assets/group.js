@@ -178,15 +178,20 @@ function resetOffsets(group, onDone) {
   update({ isReady: false });
 }
 
-function deleteGroup(name) {
+function deleteGroup(name, isQueue) {
+  const kind = isQueue ? 'queue' : 'group';
   const path = `/groups/${part(name)}`;
   const needsForce = (state) => state.effects?.some((each) => each.needs_force);
   const update = dialog({
-    title: `Delete group ${name}?`,
-    button: 'Delete group',
+    title: `Delete ${kind} ${name}?`,
+    button: `Delete ${kind}`,
     isDangerous: true,
     render: (state, change) => [
-      h('p', null, 'This deletes its offsets, but no records. A consumer that uses the name again starts a new group.'),
+      h(
+        'p',
+        null,
+        `This deletes its ${isQueue ? 'jobs' : 'offsets'}. The topic keeps its records, and a consumer that uses the name again starts a new ${kind}.`,
+      ),
       state.effects?.map((each) => h('p', null, each.message)),
       needsForce(state) &&
         h(
@@ -202,7 +207,7 @@ function deleteGroup(name) {
     ],
     async act(form, state) {
       await request('DELETE', path, { query: { force: needsForce(state) } });
-      tell(`Group ${name} has been deleted.`);
+      tell(`${isQueue ? 'Queue' : 'Group'} ${name} has been deleted.`);
       go('/console/groups');
     },
   });
@@ -300,7 +305,7 @@ export function open(view) {
         [statePill(group.state), ` ${typeOf(group)}`, hasTopics && [' · ', topicLinks(group.topics)]],
         may('admin') && [
           (isQueue || !group.member_list.length) &&
-            h('button', { class: 'danger', key: 'delete', onclick: () => deleteGroup(group.group) }, 'Delete'),
+            h('button', { class: 'danger', key: 'delete', onclick: () => deleteGroup(group.group, isQueue) }, 'Delete'),
           hasTopics &&
             h('button', { class: 'main', key: 'reset', onclick: () => resetOffsets(group, refresh) }, 'Reset offsets'),
         ],

@@ -250,5 +250,5 @@ def test_deleting_a_queue_or_its_topic_names_the_jobs(browser, mailers):
     browser.see("40 waiting", "Delete it anyway")
     browser.check_page("queue-deletion")
     browser.run("document.querySelector('[name=force]').click()")
-    browser.click("Delete group")
-    browser.see("Group mailers has been deleted")
+    browser.click("Delete queue")
+    browser.see("Queue mailers has been deleted")

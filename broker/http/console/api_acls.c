@@ -42,9 +42,8 @@ static void set_default(struct acl_entry *entry, enum acl_part part, const char 
 
 static CONTROL_STATEMENT(
     acl_entry_losses,
-    .base.sql =
-        "SELECT * FROM pgcursus_internal.acl_entry_losses($1,$2,$3,$4,$5,$6,$7,$8::jsonb,$9)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL},
+    .base.sql = "SELECT * FROM pgcursus_internal.acl_entry_losses($1,$2,$3,$4,$5,$6,$7::jsonb,$8)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL},
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum loss_column { LOSS_PRINCIPAL, LOSS_OPERATION, LOSS_RESOURCE };
 
@@ -115,10 +114,10 @@ static void create_on_losses(struct request *request, const struct control_resul
 
 static void create_acls(struct api_call *call) {
   const struct acl_entry entry = read_new_entry(call);
-  struct db_value values[ACL_PARTS + 2];
-  for (int part = 0; part < ACL_PARTS; part++) values[part] = db_text(entry.parts[part]);
-  values[ACL_PARTS] = db_text(api_configured_users(&call->request));
-  values[ACL_PARTS + 1] = db_number(api_number(call, "keep_access"));
+  struct db_value values[ACL_PARTS + 1]; /* all parts but the last, which is the permission */
+  for (int part = 0; part < ACL_PARTS - 1; part++) values[part] = db_text(entry.parts[part]);
+  values[ACL_PARTS - 1] = db_text(api_configured_users(&call->request));
+  values[ACL_PARTS] = db_number(api_number(call, "keep_access"));
   request_query(&call->request, &acl_entry_losses, values, create_on_losses);
 }
 

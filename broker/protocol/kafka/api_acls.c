@@ -1,7 +1,6 @@
 /* DescribeAcls, CreateAcls and DeleteAcls (KIP-140; prefixed patterns: KIP-290). Maps Kafka's enum
  * values to the ACL entries of auth/acls.h. */
 #include "admin/acl_entries.h"
-#include "auth/users.h"
 #include "db/control.h"
 #include "db/error_code.h"
 #include "protocol/kafka/apis.h"
@@ -27,7 +26,7 @@ static bool filter_read(struct acl_filter *filter, struct acl_message *wanted) {
 
 static enum kafka_error acls_check(const struct kafka_call *call, const char **reason) {
   *reason = "ACLs are unavailable because authentication is disabled";
-  if (!users_must_log_in(call->request.front_end->services.users)) return KAFKA_SECURITY_DISABLED;
+  if (access_is_open(&call->request)) return KAFKA_SECURITY_DISABLED;
   *reason = "permission denied: managing ACLs requires the admin permission";
   return kafka_permits(call) ? KAFKA_NONE : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
 }

@@ -1,7 +1,6 @@
 /* DescribeAcls, CreateAcls and DeleteAcls (docs/reference/srwv-protocol.md#administration). Maps
  * the protocol's enum values to the ACL entries of auth/acls.h. */
 #include "admin/acl_entries.h"
-#include "auth/users.h"
 #include "db/control.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
@@ -55,7 +54,7 @@ static void acls_find(struct srwv_call *call,
                                      .permission = request->permission};
   struct acl_filter *filter = arena_allocate_zeroed(&call->request.arena, sizeof *filter);
   filter->ignores_case = true;
-  if (!users_must_log_in(call->request.front_end->services.users)) {
+  if (access_is_open(&call->request)) {
     srwv_fail(call, SRWV_SECURITY_DISABLED, "%s", auth_disabled);
   } else if (!acl_filter_read(filter, &acl_numbers, &wanted)) {
     srwv_fail(
@@ -123,7 +122,7 @@ static void create_on_done(struct request *request, const struct control_result 
 void srwv_handle_create_acls(struct srwv_call *call) {
   const struct srwv_create_acls_request *request = call->body;
   struct srwv_create_acls_response *response = call->response;
-  bool is_valid = users_must_log_in(call->request.front_end->services.users);
+  bool is_valid = !access_is_open(&call->request);
   if (!SRWV_ARRAY_OR_FAIL(call, response->results, create_acls_response_results,
                           request->entries.count))
     return;

@@ -112,6 +112,26 @@ def test_a_first_acl_entry_names_who_loses_access_and_can_keep_it(database, star
     assert "secret" in succeed(broker, "consume", "kept", "-e")
 
 
+def test_a_first_deny_entry_keeps_the_other_access(database, start_broker):
+    broker = start_broker(database)
+    sql(database, "SELECT pgcursus.create_topic('t')")
+    succeed(
+        broker, "acl", "create", "--principal", "*", "--operation", "delete", "--deny", "--topic", "t", "--keep-access"
+    )
+    succeed(broker, "consume", "t", "-e")
+    assert "ACL" in fail(broker, "topic", "delete", "t")
+
+
+def test_a_client_without_a_login_cannot_lock_itself_out(database, start_broker):
+    broker = start_broker(database)
+    create = ("acl", "create", "--principal", "bob", "--operation", "describe", "--cluster")
+    assert "no client could manage ACLs" in fail(broker, *create)
+    succeed(broker, *create, "--keep-access")
+    assert "no client could manage ACLs" in fail(broker, "acl", "delete", "--principal", "ANONYMOUS")
+    assert "User:bob" in succeed(broker, "acl", "list")
+    succeed(broker, "acl", "delete", "--cluster")
+
+
 def test_doctor_names_rules_without_effect(database, start_broker):
     broker, checks = start_broker(database), {"acl_matches_nothing", "users_unchecked"}
     assert not findings(broker) & checks

@@ -246,13 +246,15 @@ def test_user_changes_take_effect_on_every_broker(start_broker, database, manage
             client, "CREATE"
         ), "an authenticated connection stays authenticated"
 
+        assert manage(database, "remove", "carol")[0] == 1, "the last administrator"
+        assert manage(database, "add", "dave", "--permissions", "admin")[0] == 0
         assert manage(database, "remove", "carol")[0] == 0
         wait_until(lambda: outcome(client, "CREATE").startswith("authentication_failed"), what="the removal")
         rejected(client, "CREATE", {}, "authentication_failed", principal="carol")
     for broker in brokers:
         wait_until(lambda: not may_log_in(broker, "carol", new), what="the removal")
     status, _, errors = manage(database, "remove", "carol")
-    assert status == 1 and "user carol does not exist" in errors
+    assert status == 1 and 'user "carol" does not exist' in errors
 
 
 def outcome(client, command):

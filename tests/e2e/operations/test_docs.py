@@ -327,9 +327,11 @@ def documented_settings(heading):
 def test_the_documented_options_admit_a_client_under_another_address(start_broker, database):
     settings = documented_settings("Connect from another machine")
     address = settings["advertise"] = settings["advertise"].replace("broker.example.com", "127.0.0.2")
-    start_broker(database, **settings)
-    subprocess.run(["kcat", "-b", address, "-P", "-t", "orders"], input=b"one\n", check=True, timeout=30 * SLOWNESS)
-    assert f" at {address}" in subprocess.check_output(["kcat", "-b", address, "-L"], text=True)
+    start_broker(database, sasl_users=[dict(principal="ann", password="secret", permissions=["*"])], **settings)
+    login = "security.protocol=SASL_PLAINTEXT sasl.mechanism=PLAIN sasl.username=ann sasl.password=secret"
+    kcat = ["kcat", "-b", address, *(f"-X{setting}" for setting in login.split())]
+    subprocess.run([*kcat, "-P", "-t", "orders"], input=b"one\n", check=True, timeout=30 * SLOWNESS)
+    assert f" at {address}" in subprocess.check_output([*kcat, "-L"], text=True)
 
 
 def test_the_documented_options_change_both_ports(start_broker, database):

@@ -15,9 +15,16 @@ SELECT create_topic('jobs', 1), pg_temp.publish('jobs', 'a'), relay_outbox(), pg
 SELECT reject(pg_temp.receipt('q', 'a')), relay_outbox(), redrive('q', 'jobs') \g /dev/null
 SELECT is(pg_temp.findings(), NULL, 'a_redriven_job_is_no_finding_while_its_record_exists');
 SELECT pg_temp.delete_records('jobs', 1), pg_temp.delete_records('jobs.dlq', 1), pg_temp.run_steps('clean_queues()') \g /dev/null
-SELECT alike(pg_temp.findings(), 'Queue q has copies of 1 unsettled jobs whose records topic jobs%', 'a_redriven_job_outlasts_its_record');
+SELECT alike(pg_temp.findings(), 'Queue q has 1 unsettled job whose records topic jobs%', 'a_redriven_job_outlasts_its_record');
 SELECT cancel_job('q', 'jobs', pg_temp.id('a')) \g /dev/null
 SELECT is(pg_temp.findings(), NULL, 'until_it_is_cancelled');
+
+-- Tombstones
+SELECT create_topic('split', 2, '{"cleanup.policy": "compact"}') \g /dev/null
+SELECT publish_now('split', 'k', 'v', 0), publish_now('split', 'k', NULL::text, 1), publish_now('split', 'x', 'v', n) FROM generate_series(0, 1) n \g /dev/null
+SELECT pg_sleep(0.01), pg_temp.run_steps('compact_logs(0, 1, 1)') \g /dev/null
+SELECT alike(pg_temp.findings(), 'Topic split has a tombstone whose key has a value in another partition.', 'a_misplaced_tombstone_is_named');
+SELECT drop_topic('split') \g /dev/null
 
 -- Event streams
 SELECT pg_temp.create_topic('events', 1, _event_sourcing => true), pg_temp.append_events('events', '{k}', '{1}') \g /dev/null

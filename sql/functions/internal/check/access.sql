@@ -20,7 +20,7 @@ AS $$
 BEGIN
   RETURN QUERY
   SELECT 'acl_matches_nothing', 'warning',
-         format('The ACL entry that %s %s to %s on %s %s from host %s has no effect, because %s.',
+         format('The ACL entry that %s %s to %s on %s %s from host %s matches no request, because %s.',
                 CASE e.permission WHEN 'deny' THEN 'denies' ELSE 'allows' END, e.operation, e.principal, e.resource_type, e.resource_name,
                 e.host, r.reason),
          format('Create the entry that was meant, and then: SELECT pgcursus.drop_acl_entry(%L, %L, %L, %L, %L, %L, %L);',

@@ -344,7 +344,7 @@ $$;
 
 -- check_kept_records (private): the findings of check_installation() about data that remains after its deletion or expiry by design.
 --
--- Tables:    transaction_states, transaction_partitions, topic_definitions, partition_states (read).
+-- Tables:    transaction_states, transaction_partitions, topic_definitions, partition_states, cleaner_states, latest_keys (read).
 --
 -- The commands omit names, which a client has chosen and which may contain shell syntax.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_kept_records()
@@ -369,6 +369,26 @@ BEGIN
          'To erase a snapshot, replace it. To erase the keys, truncate or delete the topic.'
     FROM topic_definitions t
    WHERE t.event_sourcing AND EXISTS (SELECT FROM partition_states p WHERE p.log_id = t.log_id AND p.log_start_offset > 0)
+   ORDER BY t.name
+   LIMIT 10;
+
+  RETURN QUERY  -- from a sample of the keys
+  SELECT 'removed_records_kept', 'notice',
+         format('Topic %s has a tombstone whose key has a value in another partition.', t.name),
+         'Give its producers the same partitioner, and publish the tombstone to that partition too.'
+    FROM topic_definitions t
+   WHERE t.cleanup_policy LIKE '%compact' AND t.partition_count > 1
+     AND EXISTS (SELECT
+                   FROM (SELECT d.record_key
+                           FROM (SELECT k.record_key, k.deleted_at
+                                   FROM cleaner_states u, latest_keys k
+                                  WHERE u.log_id = t.log_id AND u.deleted_since IS NOT NULL AND k.log_id = u.log_id AND k.partition = u.partition
+                                  LIMIT 10000) d
+                          WHERE d.deleted_at IS NOT NULL
+                          LIMIT 100) s
+                  CROSS JOIN generate_series(0, t.partition_count - 1) AS p (number)
+                   JOIN latest_keys v ON v.log_id = t.log_id AND v.partition = p.number AND v.record_key = s.record_key
+                  WHERE v.deleted_at IS NULL)
    ORDER BY t.name
    LIMIT 10;
 END

@@ -45,8 +45,8 @@ BEGIN
 
   RETURN QUERY
   SELECT 'removed_records_kept', 'notice',
-         format('Queue %s has copies of %s unsettled jobs whose records topic %s no longer has.', g.name, count(*), t.name),
-         'Start its workers, or call cancel_job(). ' || _abandoned
+         format('Queue %s has %s whose records topic %s no longer has.', g.name, counted(count(*), 'unsettled job'), t.name),
+         'A job''s copy is removed when it has run. To erase it earlier, call cancel_job(). ' || _abandoned
     FROM redriven_records r
     JOIN partition_states p USING (log_id, partition)
     JOIN group_definitions g ON g.group_id = r.group_id

@@ -224,7 +224,7 @@ BEGIN
 END
 $$;
 
--- counted (private): returns a number with a noun in the singular or the plural.
+-- counted: returns a number with a noun in the singular or the plural.
 CREATE OR REPLACE FUNCTION pgcursus_internal.counted(_count bigint, _noun text)
 RETURNS text
 LANGUAGE sql IMMUTABLE

@@ -44,7 +44,7 @@ BEGIN
     _added := _added + 1;
   END LOOP;
   IF _added > 0 THEN
-    PERFORM check_outboxes_work(_outboxes);
+    PERFORM check_outboxes_work(_outboxes), keep_anonymous_administrator();
     PERFORM notify_brokers('control', 'acls');
   ELSE
     PERFORM force_synchronous_commit();
@@ -69,7 +69,7 @@ BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.add_acl_entry');
   PERFORM check_acl_entry_can_match(resource_type, resource_name, principal, host);
   _losers := (SELECT string_agg(format('%s (%s)', l.principal, l.operation), ', ')
-                FROM acl_entry_losses(resource_type, resource_name, pattern_type, principal, host, operation, permission) l);
+                FROM acl_entry_losses(resource_type, resource_name, pattern_type, principal, host, operation) l);
   IF _losers IS NOT NULL THEN
     RAISE WARNING 'the first ACL entry of % "%" takes access away from %', resource_type, resource_name, _losers
       USING HINT = 'To keep that access, add an entry for each of them in the same transaction.';
@@ -119,7 +119,7 @@ BEGIN
     RETURN NEXT _removed.ordinal;
   END LOOP;
   IF FOUND THEN
-    PERFORM check_outboxes_work(_outboxes);
+    PERFORM check_outboxes_work(_outboxes), keep_anonymous_administrator();
     PERFORM notify_brokers('control', 'acls');
   ELSE
     PERFORM force_synchronous_commit();
@@ -175,6 +175,28 @@ BEGIN
   ELSIF _host <> '*' AND acl_host_range(_host) IS NULL THEN
     RAISE check_violation USING
       MESSAGE = format('invalid ACL host "%s": expected *, an address or a range such as 10.0.0.0/8', _host);
+  END IF;
+END
+$$;
+
+-- keep_anonymous_administrator (private): fails if a broker's client without a login could no longer manage the entries.
+--
+-- Errors:    PC001 user_rejected {reason}.
+-- Tables:    cluster_settings, acl_entries (read).
+--
+-- While authentication is disabled, that client is the last administrator. An SQL session can undo its own change.
+CREATE OR REPLACE FUNCTION pgcursus_internal.keep_anonymous_administrator()
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _client CONSTANT jsonb := current_client();
+BEGIN
+  IF _client IS NOT NULL AND NOT (SELECT s.requires_authentication FROM cluster_settings s)
+     AND EXISTS (SELECT FROM matching_acl_entries('cluster', 'kafka-cluster'))
+     AND NOT entries_allow('cluster', 'kafka-cluster', 'alter', _user => 'ANONYMOUS', _address => acl_host_range(_client ->> 'address')) THEN
+    PERFORM raise_error('user_rejected', jsonb_build_object('reason',
+      'no client could manage ACLs afterwards; while authentication is disabled, the entries of the cluster must allow alter to ANONYMOUS'));
   END IF;
 END
 $$;

@@ -20,7 +20,7 @@
 --
 -- Resources with equal policies are asked about only once, because a prefix can cover thousands.
 CREATE OR REPLACE FUNCTION pgcursus_internal.acl_entry_losses(
-  _type text, _name text, _pattern text, _principal text, _host text, _operations text, _permission text,
+  _type text, _name text, _pattern text, _principal text, _host text, _operations text,
   _configured jsonb DEFAULT '{}', _per_resource boolean DEFAULT false)
 RETURNS TABLE (principal text, operation text, resource_name text, resource_count bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -56,14 +56,14 @@ BEGIN
       FROM (SELECT s.principal::text AS name, s.permissions FROM users s WHERE NOT _configured ? s.principal
              UNION ALL
             SELECT c.key, ARRAY(SELECT jsonb_array_elements_text(c.value)) FROM jsonb_each(_configured) c) p, uses u
-     WHERE _has_logins AND NOT p.permissions && '{admin,*}' AND user_is_allowed(p.name, p.permissions, NULL, _type, u.example, u.operation)
+     WHERE NOT p.permissions && '{admin,*}' AND user_is_allowed(p.name, p.permissions, NULL, _type, u.example, u.operation)
      UNION ALL
     SELECT 'ANONYMOUS', NULL, 'all', k.names FROM kinds k WHERE NOT _has_logins
   )
   SELECT 'User:' || h.name COLLATE "default", h.operation, min(n.name COLLATE "C") COLLATE "default", count(*)
     FROM holders h, unnest(h.names) AS n (name)
    WHERE NOT ((_principal = 'User:' || h.name OR is_principal_of(substr(_principal, 6), h.role))
-              AND (_named && ARRAY['all', h.operation] OR (_permission = 'deny' AND h.operation = 'all')) AND _host = '*')
+              AND _named && ARRAY['all', h.operation] AND _host = '*')
    GROUP BY h.name, h.operation, CASE WHEN _per_resource THEN n.name END
    ORDER BY h.name COLLATE "C", h.operation, 3;
 END
