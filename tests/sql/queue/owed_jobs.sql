@@ -87,7 +87,8 @@ SELECT is(pg_temp.states('g', 't', 'skipped'), 'unknown', 'a_reset_to_the_end_sk
 -- Truncation
 SELECT pg_temp.publish('t', 'rejected old') \g /dev/null
 SELECT reject(receipt) FROM take('g', 't') \g /dev/null
-SELECT truncate_topic('t', NULL), pg_temp.publish('t', 'new'), pg_temp.let_years_pass() \g /dev/null
+SELECT count(*) FROM truncate_topic('t', NULL) \g /dev/null
+SELECT pg_temp.publish('t', 'new'), pg_temp.let_years_pass() \g /dev/null
 SELECT is((pg_temp.dead('g'), pg_temp.work('g', 't'))::text, '(,new*1)', 'a_queue_keeps_the_jobs_that_follow_a_truncation');
 
 -- Order per key, with compaction

@@ -157,3 +157,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.step_duration()
 RETURNS interval
 LANGUAGE sql IMMUTABLE
 RETURN interval '20 ms';
+
+-- counted: returns a number with a noun in the singular or the plural.
+CREATE OR REPLACE FUNCTION pgcursus_internal.counted(_count bigint, _noun text)
+RETURNS text
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT _count::text || ' ' || _noun || CASE WHEN _count = 1 THEN '' ELSE 's' END
+$$;

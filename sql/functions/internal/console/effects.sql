@@ -223,11 +223,3 @@ BEGIN
    ORDER BY g.name;
 END
 $$;
-
--- counted: returns a number with a noun in the singular or the plural.
-CREATE OR REPLACE FUNCTION pgcursus_internal.counted(_count bigint, _noun text)
-RETURNS text
-LANGUAGE sql IMMUTABLE
-AS $$
-  SELECT _count::text || ' ' || _noun || CASE WHEN _count = 1 THEN '' ELSE 's' END
-$$;

@@ -75,7 +75,10 @@ BEGIN
            (_producer_epoch, _last_sequence, -1, now(), least(s.first_delayed_sequence, _first_sequence));
     UPDATE partition_states p
        SET has_delayed_epoch = true
-     WHERE p.log_id = _log_id AND p.partition = _partition AND _producer_epoch > 0 AND NOT p.has_delayed_epoch;
+     WHERE p.ctid = (SELECT f.ctid
+                       FROM partition_states f
+                      WHERE f.log_id = _log_id AND f.partition = _partition AND _producer_epoch > 0 AND NOT f.has_delayed_epoch
+                        FOR NO KEY UPDATE SKIP LOCKED);  -- an append must not wait for housekeeping; the next batch tries again
   END IF;
   IF _count < cardinality(_payloads) THEN
     _result := append(
