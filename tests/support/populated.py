@@ -165,7 +165,7 @@ def populate(broker):
             """
             SELECT pgcursus_internal.save_topic('plain', 'alter', _configs => '{"color": "red"}', _keeps_unknown => true),
                    pgcursus_internal.assign_replicas('plain', '{"0": [1]}'),
-                   pgcursus.add_acl_entry('topic', 'plain', 'User:billing', 'read'),
+                   pgcursus.add_acl_entry('topic', 'plain', 'User:*', 'all'),
                    pgcursus.set_client_quota('billing', '', '{"producer_byte_rate": 1000000}'),
                    pgcursus_internal.broker_number('broker:9000'),
                    pgcursus_internal.register_schema('plain-key', 0, 'AVRO', '"int"', 'int', '{}', '{}', '{}'),

@@ -114,6 +114,8 @@ def test_an_import_that_is_killed_twice_keeps_every_offset(tmp_path, start, star
         copied = {name for [name] in sql(database, "SELECT resource_name FROM pgcursus.list_acl_entries()")}
         assert copied - {"archiver"} == {"archive-", "archivers", *rows}, "each topic has an entry that closes it"
         assert "archiver" in copied or '"archiver"' in errors  # librdkafka 2.0 cannot name transactional IDs
+        for kind in "topic", "group":
+            sql(database, f"SELECT pgcursus.add_acl_entry('{kind}', '*', 'User:ANONYMOUS', 'all')")
 
         for _ in range(2):
             kill_in_a_transaction(start, source, target)

@@ -47,7 +47,7 @@ LISTS_OF_EVERYTHING = {
 # These may read one table from end to end, at no more than a buffer for each object.
 SCANS = [
     # No index leads from a topic to its groups, because every join and rebalance would have to maintain it.
-    "DeleteTopics?|DELETE|TRUNCATE|CreatePartitions|CREATE|(GET|PATCH|DELETE) /api/v1/topics/{topic}|.*/truncate",
+    "DeleteTopics?|DELETE|TRUNCATE|CreatePartitions|CREATE|(GET|PATCH|DELETE) /api/v1/topics/{topic}|.*/truncate|.*/topics/{topic}/effects/.*",
     # A filter is applied to all entries, and a broker reloads them after a change.
     "(Describe|Create|Delete)Acls|.* /api/v1/acls",
     # The names of all groups are searched and counted.

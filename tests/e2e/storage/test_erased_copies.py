@@ -148,6 +148,8 @@ def test_the_copies_of_removed_jobs_are_erased(db):
     db.assert_erased(markers, after=HOUR)
 
     # An error lasts as long as its dead letter. In a compacted topic, it then waits for the next pass.
+    letters = """SELECT "group", topic, array_agg(id) AS ids FROM dead_letters WHERE topic <> 'dropped' GROUP BY 1, 2"""
+    db.run(f'SELECT discard("group", topic, ids) FROM ({letters}) l')
     db.assert_erased([f"error-of-{topic}" for topic in topics if topic != "compacted"], after=30 * DAY)
 
 
