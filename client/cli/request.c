@@ -29,7 +29,8 @@ void cli_list_names(const struct cli *cli, const char *kind, struct buffer *name
     return;
   struct pgcursus_bytes list = pgcursus_ok_field(reply.payload, is_topic ? "topics" : "groups");
   /* Group names may contain spaces, so their list extends to the end of the response. */
-  if (!is_topic && list.data) {
+  if (list.data == NULL) return;
+  if (!is_topic) {
     list.length =
         reply.payload.length - (size_t)((const char *)list.data - (const char *)reply.payload.data);
   }

@@ -3,7 +3,7 @@
 COMMENT ON COLUMN pgcursus_internal.topic_definitions.deleted_source IS
   'The name and the last read policy of the topic whose readers alone may read this one; see dead_letter_source().';
 
--- Release 0.4.0 let only the readers of a topic read the topic NAME.dlq, whoever wrote it. Migration 63 has ended that for an
+-- Release 0.4.0 let only the readers of a topic read the topic NAME.dlq, also if no queue wrote it. Migration 63 has ended that for an
 -- application's own topics. Those that the rule was protecting get it back. prepare.sql sets the setting only for such an upgrade.
 WITH earlier AS (
   SELECT nullif(current_setting('pgcursus.deleted_sources', true), '')::jsonb AS sources

@@ -235,8 +235,9 @@ class Operator(Sql):
 
     def end_long_backoffs(self):
         query = self.NAMES.format("jobs") + " AND state = 'retrying' AND until > now() + interval '1 minute'"
-        copies = "SELECT job_id FROM pgcursus_internal.redriven_records WHERE letter_offset IS NULL"
-        kept = {job_id for [job_id] in self.execute(copies)}
+        copies = """SELECT j.id FROM pgcursus.jobs j JOIN pgcursus.partitions p USING (topic, partition)
+                     WHERE topic = %s AND j."offset" < p.earliest_offset"""
+        kept = {job_id for [job_id] in self.execute(copies, TASKS)}
         for queue in JOB_QUEUES:
             for value, job_id in self.execute(query, queue, TASKS):
                 # The first ones wait until retention has had them copied.

@@ -64,7 +64,7 @@ def test_a_user_is_created_changed_and_removed(secure, root):
     assert "already exists. Use --replace" in root.fail("user", "add", name)
     renewed = root.add_user(name, "--replace")
     assert "authentication failed" in ann.fail("user", "list")
-    renewed.succeed("user", "remove", name)
+    root.succeed("user", "remove", name)
     assert "authentication failed" in renewed.fail("user", "list")
     assert f'user "{name}" does not exist' in root.fail("user", "remove", name)
 

@@ -360,7 +360,7 @@ def check_config(*arguments):
         ("[{name: a, address: 'h:1', authentication: required}]", "needs enable_sasl"),
         ("[{name: a, address: 'h:1', max_connections: -1}]", 'invalid value "-1" for max_connections'),
         ("[{name: a, address: 'h:1', tls: true}]", "tls_cert_path is not set"),
-        ("[{name: a, address: 'h:1', tls: true, tls_cert_path: /dev/null, tls_key_path: /dev/null}]", "no PEM"),
+        ("[{name: a, address: 'h:1', tls: true, tls_cert_path: /dev/null, tls_key_path: /dev/null}]", "regular"),
         ("[{name: a, address: 'h:1', client_certificates: required}]", "client_certificates needs"),
         ("[{name: a, address: 'h:1', proxy_protocol_from: 10.0.0.5/8}]", 'invalid value "10.0.0.5/8"'),
         ("[{name: a, address: 'h:1'}, {name: A, address: 'h:2'}]", "listed twice"),

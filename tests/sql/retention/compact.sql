@@ -64,7 +64,7 @@ SELECT count(pg_temp.keyed('emptied', ARRAY['d=' || n])), max(pg_temp.compacted(
 SELECT pg_temp.compacted(0.001, 1) \g /dev/null
 SELECT is(pg_temp.segments('emptied'), '4-6:0 6-7:2 7-8:0 8-9:2 9-10:0 10-60:0 60-61:3 61+3', 'updates_of_one_key_add_no_segments');
 
--- A producer's sequence outlasts its records.
+-- A producer's sequence is kept after its records are removed.
 SELECT count(*) FROM pg_temp.create_topic('p', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('p', '{1,2,3}', 0, 'idem', 1, 1, _keys => '{a,b,d}') \g /dev/null
 SELECT pg_temp.append('p', '{4}', 0, 'free', 0, 7, _idempotent => false, _keys => '{a}') \g /dev/null
