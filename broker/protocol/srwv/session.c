@@ -54,7 +54,7 @@ static void srwv_take_prelude(struct client *client) {
 /* ------------------------------------------------------------------ requests */
 
 /* The memory for a decompressed payload. Small frames are admitted long before their rows are
- * built, so an append is charged for those and for their copy in libpq from the start. */
+ * built, so an append is charged for those and for their encoded copy from the start. */
 static size_t srwv_plain_memory(const struct srwv_opcode *opcode, size_t plain_length) {
   return opcode && opcode->appends ? 3 * plain_length : plain_length;
 }
