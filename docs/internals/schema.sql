@@ -68,9 +68,6 @@ CREATE TYPE work_reason AS ENUM (
 -- The source of audit_events.event_id.
 CREATE SEQUENCE audit_event_ids AS bigint;
 
--- It is unlogged, because it is set every second; see group/clock_steps.sql.
-CREATE SEQUENCE clock_checked_at AS bigint;
-
 -- force_synchronous_commit() sets this sequence in order to write WAL. Its value is meaningless.
 CREATE SEQUENCE commit_barrier AS bigint;
 

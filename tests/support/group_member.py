@@ -32,7 +32,6 @@ def age_member(dsn, member_id, milliseconds):
     sql(
         dsn,
         f"""SET search_path = pgcursus_internal;
-            SELECT check_clock({MINUTES});  -- in case the leader is late
             UPDATE group_members SET last_heartbeat = last_heartbeat - {age} WHERE {member};
             UPDATE member_heartbeats SET heartbeat_at = heartbeat_at - {age} WHERE {member};
             SELECT expire_group_members({MINUTES})""",

@@ -109,7 +109,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.lock_class(_name text)
 RETURNS int
 LANGUAGE sql IMMUTABLE
 RETURN 1885823843 + CASE _name WHEN 'task' THEN 0 WHEN 'broker' THEN 1 WHEN 'listener' THEN 2 WHEN 'connector' THEN 3
-                               WHEN 'gateway' THEN 4 WHEN 'connector_slot' THEN 5 WHEN 'python_worker' THEN 7 END;
+                               WHEN 'gateway' THEN 4 WHEN 'connector_slot' THEN 5 WHEN 'python_worker' THEN 7 WHEN 'clock' THEN 8 END;
 
 -- task_lock_key: the second key of a lock in lock_class('task'), of which there is one for the whole installation.
 --

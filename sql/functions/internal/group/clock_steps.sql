@@ -10,17 +10,18 @@
 --   the future become the present.
 --
 --   Any request may run between a step and its repair. A function that removes members therefore first calls
---   is_clock_in_doubt(), which compares the clock with the time of the last check.
+--   is_clock_in_doubt(), which compares the clock with the time of the last check. The leader publishes that time as the key
+--   of an advisory lock. A table or a sequence would make an idle installation write WAL, and an unlogged sequence can be
+--   unreadable after a failover.
 --
 -- Invariants
 --   * A repair never shortens a session or a rebalance, so a mistaken one, after a delayed call, is harmless.
---   * check_clock() sets clock_checked_at last, so the clock stays in doubt if the repair fails.
+--   * check_clock() changes its lock last, so the clock stays in doubt if the repair fails.
 
 -- check_clock: detects a step of the clock, and corrects the times of all groups and members.
 --
--- Arguments: _elapsed_ms  the time since the caller's last successful call. A new leader passes 0, so the time without a
---              leader does not count against a session.
--- Tables:    clock_checked_at, group_definitions, group_members, member_heartbeats (written).
+-- Arguments: _elapsed_ms  the time since the caller's last successful call.
+-- Tables:    group_definitions, group_members, member_heartbeats (written), and as last_clock_check().
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_clock(_elapsed_ms bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -29,23 +30,28 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 DECLARE
-  _min_step   CONSTANT pg_catalog.interval := interval '2 s';  -- less may be the delay of this call
+  _min_step   CONSTANT pg_catalog.interval := interval '3 s';  -- less may be rounding, or the delay of this call
   _now        CONSTANT pg_catalog.timestamptz := clock_timestamp();
   _checked_at CONSTANT pg_catalog.timestamptz := last_clock_check();
   _step       CONSTANT pg_catalog.interval := _now - _checked_at - _elapsed_ms * interval '1 ms';
+  _second     CONSTANT bigint := floor(extract(epoch FROM _now))::bigint;
+  _previous   CONSTANT bigint := extract(epoch FROM _checked_at)::bigint;
 BEGIN
   IF _step > _min_step THEN
     PERFORM postpone_sessions(_step);
-  ELSIF _checked_at IS NULL OR _now < _checked_at THEN  -- NULL: after a failover, the times are from another clock
+  ELSIF _checked_at IS NULL OR _now < _checked_at THEN  -- NULL: a new leader, for example after a failover
     PERFORM limit_sessions();
   END IF;
-  PERFORM setval('clock_checked_at', (extract(epoch FROM _now) * 1000)::bigint - 1);  -- not rounded into the future
+  IF _second IS DISTINCT FROM _previous THEN  -- the casts keep the low 32 bits, which pg_locks shows unsigned
+    PERFORM pg_try_advisory_lock_shared(lock_class('clock'), _second::bit(32)::int);
+    PERFORM pg_advisory_unlock_shared(lock_class('clock'), _previous::bit(32)::int);
+  END IF;
 END
 $$;
 
 -- is_clock_in_doubt: whether the clock may have stepped forward since check_clock(), which will then run soon.
 --
--- Tables:    clock_checked_at, pg_locks (read).
+-- Tables:    as last_clock_check().
 --
 -- Without a leader no check is to come, and the clock counts as it is.
 CREATE OR REPLACE FUNCTION pgcursus_internal.is_clock_in_doubt()
@@ -53,25 +59,29 @@ RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _max_age CONSTANT interval := interval '4 s';  -- above IDLE_PING_INTERVAL_US in broker/cluster/housekeeping.c
+  _max_age CONSTANT interval := interval '5 s';  -- above IDLE_PING_INTERVAL_US in broker/cluster/housekeeping.c, and rounding
 BEGIN
-  IF clock_timestamp() > last_clock_check() + _max_age THEN
-    RETURN EXISTS (SELECT FROM pg_locks l
-                    WHERE l.locktype = 'advisory' AND l.classid = lock_class('task') AND l.objid = task_lock_key('housekeeping')
-                      AND l.objsubid = 2 AND l.granted
-                      AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database()));
-  END IF;
-  RETURN false;
+  RETURN coalesce(clock_timestamp() > last_clock_check() + _max_age, false);
 END
 $$;
 
--- last_clock_check (private): returns the time of the last check_clock(); NULL if there was none since a crash.
+-- last_clock_check (private): returns the second in which the leader last called check_clock(); NULL if no leader has.
 --
--- Tables:    clock_checked_at (read).
+-- Tables:    pg_locks (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.last_clock_check()
 RETURNS timestamptz
-LANGUAGE sql VOLATILE
-RETURN pg_catalog.to_timestamp(pg_catalog.pg_sequence_last_value('pgcursus_internal.clock_checked_at') / 1000.0);
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  RETURN (SELECT to_timestamp((max(l.objid::bigint) FILTER (WHERE l.classid = lock_class('clock')))::float8)
+            FROM pg_locks l
+           WHERE l.locktype = 'advisory' AND l.objsubid = 2 AND l.granted
+             AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())
+           GROUP BY l.pid
+          HAVING bool_or(l.classid = lock_class('task') AND l.objid = task_lock_key('housekeeping'))
+           LIMIT 1);
+END
+$$;
 
 -- postpone_sessions (private): moves the times of all groups and members forward by _step.
 --
