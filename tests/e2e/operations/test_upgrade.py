@@ -352,6 +352,9 @@ def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster
         database, "SELECT min(topic) FROM pgcursus.topics WHERE NOT event_sourcing AND retention_ms IS NULL"
     )
     sql(database, f"""SELECT pgcursus.alter_topic('{topic}', settings => '{{"retention.ms": 18000000}}')""")
+    # The upgrade removes the default limits of jobs; see test_released_data.py.
+    sql(database, """SELECT pgcursus.alter_topic('jobs.dlq', settings => '{"retention.ms": 86400000}')""")
+    sql(database, """SELECT pgcursus.configure_queue("group", max_hold => '3650 days') FROM pgcursus.queue_configs""")
     sql(database, "CREATE VIEW public.own_view AS SELECT topic, retention_hours FROM pgcursus.topics")
     before = populated.shown(database, columns)
     versions = "SELECT tableoid, ctid, xmin FROM pgcursus_internal.record_batches ORDER BY 1, 2"
@@ -364,6 +367,7 @@ def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster
         assert after[view] == rows, f"the rows of {view} changed"
     assert sql(database, "SELECT topic FROM public.own_view WHERE retention_hours = 5") == [[topic]]
     sql(database, f"""SELECT pgcursus.alter_topic('{topic}', settings => '{{"min.insync.replicas": null}}')""")
+    sql(database, "SELECT pgcursus.add_acl_entry('topic', 'plain', 'User:ANONYMOUS', 'all')")  # the changelog's step
     populated.resume_clients(start_broker(database, **populated.NO_EXPIRY))
     sql(database, "INSERT INTO public.mails DEFAULT VALUES; SELECT pgcursus.resume_connector('mails')")
     wait_until(lambda: not sql(database, "TABLE public.mails"), what="the connector to use its old gateway")
