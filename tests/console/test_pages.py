@@ -120,7 +120,7 @@ def test_group_offsets_can_be_reset(browser, broker, shop):
     browser.see("not committed")
     browser.click("Reset offsets")
     browser.click("latest offset")
-    browser.see("skipped")
+    browser.see("reads 0 records; its current position is unknown")
     browser.click("Reset 4 partitions")
     browser.see("Offsets of warehouse have been reset")
     committed = "SELECT min(committed) FROM pgcursus.group_lag WHERE \"group\" = 'warehouse'"
@@ -208,6 +208,7 @@ def test_editing_a_topic_keeps_the_configs_that_are_unchanged_or_hidden(browser,
     sql(
         database,
         """SELECT pgcursus.add_acl_entry('topic', 't', 'User:ann', 'describe_configs', 'deny');
+           SELECT pgcursus.set_user('bob', '{admin}', scram_sha256, NULL) FROM pgcursus_internal.users;
            SELECT pgcursus.set_user('ann', '{}', NULL, NULL, true)""",
     )
     browser.see("hidden")

@@ -123,7 +123,7 @@ def test_quotas_are_set_edited_and_deleted(browser, start_broker, database):
 
 def test_a_first_acl_entry_names_who_loses_access(browser, start_broker, database):
     sql(database, "SELECT pgcursus.create_topic('orders')")
-    browser.open(start_broker(database), "acls")
+    browser.open(start_broker(database), "security/acls")
     browser.click("Create ACL")
     browser.fill("Principal", "billing")
     browser.fill("Resource name", "orders")
