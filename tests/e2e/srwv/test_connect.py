@@ -183,7 +183,7 @@ def test_a_sink_stops_at_records_that_were_removed(database, start_broker):
         client.call("delete_records", topic="t", partition=0, before_offset=3)
         client.call("resume_connector", name=app.name)
         wait_until(lambda: status(client, app.name)[0] == "Failed")
-        assert "2 offsets were removed" in status(client, app.name)[1] and app.received() == ["a"]
+        assert "has lost 2 offsets" in status(client, app.name)[1] and app.received() == ["a"]
         client.call("restart_connector", name=app.name)
         wait_until(lambda: app.received() == ["a", "d"])
         assert app.view("skipped") == "2"

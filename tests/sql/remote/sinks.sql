@@ -9,7 +9,9 @@ SELECT pg_temp.check_store(), pg_temp.check_store() \g /dev/null
 SELECT pg_temp.alter('t', '{"remote.storage.enable": true, "local.retention.bytes": 0}'), pg_temp.create_sink('s', 'NULL') \g /dev/null
 SELECT pg_temp.step('s'), pg_temp.fill('t', 3), trim_partition(log_id, 0, 1) FROM topic_definition('t') \g /dev/null
 SELECT pg_temp.tier() \g /dev/null
-SELECT is(pg_temp.step('s'), '5', 'a_sink_gets_the_records_after_deleted_ones');
+SELECT alike(pg_temp.step('s'), 'the topic has lost 1 offset %', 'a_sink_stops_at_deleted_records');
+SELECT restart_connector('s') \g /dev/null
+SELECT is(pg_temp.step('s'), '5', 'and_then_gets_the_later_ones');
 
 SELECT truncate_topic('t', revision) FROM topic_definition('t') \g /dev/null
 SELECT pg_temp.fill('t', 3), pg_temp.tier() \g /dev/null

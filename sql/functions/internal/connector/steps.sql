@@ -85,7 +85,7 @@ BEGIN
     END IF;
     _limit := _limit * 2;
     IF skipped > 0 THEN
-      error := format('%s offsets were removed before the sink received them. Restart it to continue without them', skipped);
+      error := format('the topic has lost %s that the sink had not received. Restart it to continue', counted(skipped, 'offset'));
       _permanent := 5;
     END IF;
   EXCEPTION WHEN OTHERS OR query_canceled OR assert_failure THEN
