@@ -322,7 +322,11 @@ BROKER_CALLS = {
     "set_relay_idle": Call("set_relay_idle(true)", after="SELECT set_relay_idle(false)"),
     "notify_listeners": Call("notify_listeners('{records}')"),
     # Periodic statements, metrics and the console.
-    "check_clock": Call("check_clock(3600000)"),
+    "check_clock": Call(  # only a leader's first call reads the members
+        "check_clock(3600000)",
+        before="SELECT pg_advisory_lock(lock_class('task'), task_lock_key('housekeeping')), check_clock(3600000)",
+        after="SELECT pg_advisory_unlock(lock_class('task'), task_lock_key('housekeeping'))",
+    ),
     "dormant_housekeeping_tasks": Call("count(*) FROM dormant_housekeeping_tasks()"),
     "registered_brokers": Call("count(*) FROM registered_brokers()"),
     "remote_work_due": Call("* FROM remote_work_due()"),
