@@ -232,8 +232,11 @@ def test_exec_commits_successful_records_and_stops_at_a_failure(broker, client, 
 
 @pytest.mark.slow
 def test_a_record_is_not_committed_if_its_command_cannot_start(broker, client, jobs):
-    problems = ""
-    for files in range(4, 9):  # one of these limits allows the connection but not the record's file
+    problems, expected = "", "cannot buffer the record for --exec"
+    # One of these limits allows the connections but not the record's file. Which opens first can vary.
+    for files in [*range(4, 9)] * 4:
+        if expected in problems:
+            break
         process = worker(
             broker,
             jobs,
@@ -248,7 +251,7 @@ def test_a_record_is_not_committed_if_its_command_cannot_start(broker, client, j
         )
         problems += process.communicate(timeout=EXIT_TIMEOUT)[1].decode()
         assert committed(client, *jobs) == 0
-    assert "cannot buffer the record for --exec" in problems
+    assert expected in problems
 
 
 def test_sigterm_waits_for_the_running_command(broker, client, jobs, tmp_path):
