@@ -339,7 +339,8 @@ void status_report_wait(struct status *status) {
     if (!broker_registry_is_settled(parts->broker_registry))
       awaited = "the registration of this broker";
     if (waits_for_users) awaited = "the users table";
-    report_event(REPORT_WARN, "still starting", "waits_for", awaited, NULL);
+    report_event(REPORT_WARN, "still starting", "waits_for", awaited, "reason",
+                 health->is_read_only ? "PostgreSQL is read-only" : NULL, NULL);
     return;
   }
   char sessions[64];

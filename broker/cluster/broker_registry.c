@@ -342,7 +342,8 @@ static void broker_registry_proceed(struct broker_registry *registry) {
   } else if (registry->is_dirty) {
     registry->is_dirty = false;
     broker_registry_send_statement(registry, STATEMENT_LIST);
-  } else if (registry->is_report_due && registry->is_registered) {
+  } else if (registry->is_report_due && registry->is_registered &&
+             !registry->options.database->health->is_read_only) {
     registry->is_report_due = false;
     broker_registry_send_statement(registry, STATEMENT_REPORT);
   } else if (registry->is_search_due) {
@@ -395,7 +396,8 @@ static void broker_registry_on_result(struct db_batch *batch, unsigned call,
   } else if (registry->sent_statement == STATEMENT_HOLDERS) {
     report_lock_holders(result);
   } else if (registry->sent_statement == STATEMENT_REGISTER && PQntuples(result) == 1) {
-    note_registration(registry, db_get_bool(result, 0, 0));
+    /* NULL: a new broker has no node ID for Kafka's clients, so it waits for writes. */
+    if (!db_is_null(result, 0, 0)) note_registration(registry, db_get_bool(result, 0, 0));
   }
 }
 

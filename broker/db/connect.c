@@ -20,6 +20,8 @@
 #include "db/sqlstate.h"
 #include "db/timed_wait.h"
 
+#define WRITABLE_WAIT_US 1000000 /* see connect_to_any() */
+
 char *db_one_line(const char *text) {
   char *copy = memory_copy_text(text), *end = copy;
   for (const char *c = copy; *c; c++) {
@@ -193,28 +195,104 @@ static const char *check_primary(PGconn *pg, const struct db_host *host,
          "shut it down, or restart this broker to accept the older timeline";
 }
 
-/* If `primary` is given, accepts only the current primary and pins the session settings. */
-static PGconn *connect_to_any(struct db_hosts *hosts, const struct db_wait_limit *wait_limit,
-                              struct primary *primary, struct db_server_identity *server,
-                              char **error) {
-  char *preferred = primary ? primary_host(primary) : NULL;
-  bool has_primary = preferred != NULL;
-  db_hosts_prefer(hosts, preferred);
-  free(preferred);
-  struct db_race *race = db_race_start(hosts, wait_limit);
-  unsigned number;
+const char db_server_is_read_only[] =
+    "PostgreSQL is read-only (default_transaction_read_only is on)";
+
+/* Returns false on error. The parameter that libpq has received is not usable: a pooler may repeat
+ * that of an earlier session. */
+static bool query_read_only(PGconn *pg, const struct db_wait_limit *wait_limit,
+                            bool *is_read_only) {
+  PGresult *result =
+      PQsendQuery(pg, "SHOW transaction_read_only") == 1 ? db_last_result(pg, wait_limit) : NULL;
+  bool has_row = PQntuples(result) == 1;
+  *is_read_only = has_row && strcmp(PQgetvalue(result, 0, 0), "on") == 0;
+  PQclear(result);
+  return has_row;
+}
+
+/* One attempt to connect to any of the hosts. */
+struct search {
+  struct db_hosts *hosts;
+  const struct db_wait_limit *wait_limit;
+  struct primary *primary; /* if given, only the current primary is accepted */
+  bool needs_writes;
+  /* set by connect_to_any() */
+  bool has_primary;       /* a primary has been admitted before */
+  bool is_primary_listed; /* its host is the first */
+  struct db_race *race;
+  struct db_server_identity server;
+  bool is_read_only;
+};
+
+/* Returns `pg` if the search may end with it. Otherwise closes it. */
+static PGconn *admit(struct search *search, PGconn *pg, unsigned number) {
+  if (search->primary == NULL) return pg;
+  /* The migrator has checked the first primary for a pooler. */
+  char *unusable = search->has_primary && number != 0 ? server_find_problem(pg) : NULL;
+  const char *problem = unusable
+                            ? unusable
+                            : check_primary(pg, &search->hosts->list[number], search->wait_limit,
+                                            search->primary, &search->server);
+  if (problem == NULL) return pg;
+  db_race_reject(search->race, number, problem);
+  free(unusable);
+  PQfinish(pg);
+  return NULL;
+}
+
+/* Returns the next connection that accepts writes, or that is the right one for reads if no host
+ * does. Another read-only server may be a former primary that a timeline does not reveal. */
+static PGconn *next_candidate(struct search *search, unsigned *number, bool *is_read_only) {
   PGconn *pg;
-  while ((pg = db_race_next(race, &number)) != NULL && primary) {
-    /* The migrator has checked the first primary for a pooler. */
-    char *unusable = has_primary && number != 0 ? server_find_problem(pg) : NULL;
-    const char *problem =
-        unusable ? unusable : check_primary(pg, &hosts->list[number], wait_limit, primary, server);
+  while ((pg = db_race_next(search->race, number)) != NULL) {
+    *is_read_only = false;
+    if (search->hosts->wants_standby) break;
+    const char *problem = NULL;
+    if (!query_read_only(pg, search->wait_limit, is_read_only)) {
+      problem = *PQerrorMessage(pg) ? PQerrorMessage(pg) : "timed out waiting for PostgreSQL";
+    } else if (*is_read_only && search->is_primary_listed && *number != 0) {
+      problem = "server is read-only, and is not the last known primary";
+    } else if (*is_read_only && search->needs_writes) {
+      problem = db_server_is_read_only;
+    }
     if (problem == NULL) break;
-    db_race_reject(race, number, problem);
-    free(unusable);
+    db_race_reject(search->race, *number, problem);
     PQfinish(pg);
   }
-  char *errors = db_race_end(race);
+  return pg;
+}
+
+/* Prefers a host that accepts writes. Once a read-only primary has responded, the others have
+ * WRITABLE_WAIT_US, so that an unresponsive one does not delay reads for a whole timeout. */
+static PGconn *connect_to_any(struct search *search, char **error) {
+  char *preferred = search->primary ? primary_host(search->primary) : NULL;
+  search->has_primary = preferred != NULL;
+  search->is_primary_listed = db_hosts_prefer(search->hosts, preferred);
+  free(preferred);
+  struct db_wait_limit race_limit = *search->wait_limit;
+  search->race = db_race_start(search->hosts, &race_limit);
+  PGconn *pg = NULL, *candidate, *fallback = NULL;
+  unsigned number, fallback_number = 0;
+  bool is_read_only;
+  while (pg == NULL && (candidate = next_candidate(search, &number, &is_read_only)) != NULL) {
+    if (!is_read_only) {
+      pg = admit(search, candidate, number);
+    } else if (fallback) {
+      PQfinish(candidate);
+    } else {
+      fallback = candidate;
+      fallback_number = number;
+      int64_t now_us = clock_monotonic_us(), half_us = (race_limit.deadline_us - now_us) / 2;
+      race_limit.deadline_us = now_us + (half_us < WRITABLE_WAIT_US ? half_us : WRITABLE_WAIT_US);
+    }
+  }
+  search->is_read_only = pg == NULL && fallback != NULL;
+  if (search->is_read_only) {
+    pg = admit(search, fallback, fallback_number);
+  } else {
+    PQfinish(fallback);
+  }
+  char *errors = db_race_end(search->race);
   *error = pg ? NULL : describe_failure(errors);
   free(errors);
   return pg;
@@ -226,7 +304,7 @@ PGconn *db_connect_blocking(const char *conninfo, const char *application_name, 
   db_hosts_find(&hosts, conninfo, application_name, timeout_ms);
   const struct db_wait_limit wait_limit = {.deadline_us =
                                                clock_monotonic_us() + hosts.timeout_ms * 1000};
-  PGconn *pg = connect_to_any(&hosts, &wait_limit, NULL, NULL, error);
+  PGconn *pg = connect_to_any(&(struct search){.hosts = &hosts, .wait_limit = &wait_limit}, error);
   db_hosts_release(&hosts);
   return pg;
 }
@@ -246,7 +324,8 @@ static PGconn *connect_to_standby(struct db_connect *connect, struct db_hosts *h
   PGconn *pg = NULL;
   if (hosts->count > 0) {
     db_hosts_move_to_front(hosts, (unsigned)(clock_monotonic_us() % hosts->count));
-    pg = connect_to_any(hosts, wait_limit, NULL, NULL, &connect->error);
+    pg =
+        connect_to_any(&(struct search){.hosts = hosts, .wait_limit = wait_limit}, &connect->error);
   }
   if (pg == NULL && has_primary) {
     free(connect->error);
@@ -306,6 +385,12 @@ static bool check_log_epoch(struct db_connect *connect, PGconn *pg,
   PGresult *result = PQsendQuery(pg, sql) == 1 ? db_last_result(pg, wait_limit) : NULL;
   const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
   connect->is_schema_newer = state && strcmp(state, "55PC1") == 0;
+  if (state && db_fault_of(state) == DB_FAULT_READ_ONLY) {
+    connect->error = memory_format(
+        "%s, and after a crash, failover or restore a broker needs one write before it can serve "
+        "reads",
+        db_server_is_read_only);
+  }
   *is_disk_full = state && strcmp(state, "53100") == 0;
   bool is_usable = PQresultStatus(result) == PGRES_TUPLES_OK;
   PQclear(result);
@@ -369,9 +454,18 @@ static PGconn *connect_to_server(struct db_connect *connect) {
   const struct db_wait_limit wait_limit = {
       .deadline_us = clock_monotonic_us() + hosts.timeout_ms * 1000,
       .pool = database->connect_workers};
-  PGconn *pg = database->is_standby ? connect_to_standby(connect, &hosts, &wait_limit)
-                                    : connect_to_any(&hosts, &wait_limit, database->primary,
-                                                     &connect->server, &connect->error);
+  PGconn *pg;
+  if (database->is_standby) {
+    pg = connect_to_standby(connect, &hosts, &wait_limit);
+  } else {
+    struct search search = {.hosts = &hosts,
+                            .wait_limit = &wait_limit,
+                            .primary = database->primary,
+                            .needs_writes = connect->needs_writes};
+    pg = connect_to_any(&search, &connect->error);
+    connect->server = search.server;
+    connect->is_read_only = search.is_read_only;
+  }
   db_hosts_release(&hosts);
   return pg;
 }
@@ -393,7 +487,7 @@ static void run_connect(struct worker_job *job) {
     connect->pg = pg;
     return;
   }
-  connect->error = describe_failure(PQerrorMessage(pg));
+  if (connect->error == NULL) connect->error = describe_failure(PQerrorMessage(pg));
   PQfinish(pg);
 }
 

@@ -17,6 +17,7 @@ struct db_connect {
   const char *const *setup;
   const struct db_statement *statements;
   unsigned statement_count;
+  bool needs_writes;        /* a read-only primary is an error */
   int64_t contact_since_us; /* see struct db_health; 0: from now on */
   PGconn *lost;             /* previous connection, closed first; may be NULL */
   /* Called on the loop. Exactly one of `pg` (in pipeline mode, non-blocking, owned by the callee)
@@ -26,6 +27,7 @@ struct db_connect {
   PGconn *pg;
   char *error;
   bool is_schema_newer; /* the cause of `error` */
+  bool is_read_only;    /* the session rejects writes */
   int process;          /* backend PID */
   Oid gate_type;        /* see db_send_prepare() */
   /* For a standby, the primary at the time of connecting, so that a failover ends the session. */
@@ -35,12 +37,15 @@ struct db_connect {
 /* The `error` of an attempt to reach a standby at the primary's address. */
 extern const char db_host_is_primary[];
 
+/* Why a session that needs writes is not established. */
+extern const char db_server_is_read_only[];
+
 /* Connects on one of the database's connect workers and reports the server to
  * `database->primary`. */
 void db_connect_start(struct db_connect *connect);
 
-/* Blocking connect to the first host in the connection string that accepts writes (or matches its
- * target_session_attrs); see db/hosts.h. On failure returns NULL and sets `*error` to one line,
+/* Blocking connect to the first host in the connection string that accepts writes, or else to a
+ * primary that is read-only; see db/hosts.h. On failure returns NULL and sets `*error` to one line,
  * which the caller frees. */
 PGconn *db_connect_blocking(const char *conninfo, const char *application_name, int64_t timeout_ms,
                             char **error) __attribute__((warn_unused_result));

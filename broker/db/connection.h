@@ -88,7 +88,7 @@ enum db_workload {
   DB_WORKLOAD_CONTROL,      /* may also wait for locks */
   DB_WORKLOAD_TRANSACTIONS, /* likewise, for other locks */
   DB_WORKLOAD_OPTIONAL,     /* waits long for locks; the owner can do without a session */
-  DB_WORKLOAD_DEDICATED,    /* keeps a session of its own, for a session-level lock */
+  DB_WORKLOAD_DEDICATED,    /* keeps a session of its own, for a lock; none while read-only */
   DB_WORKLOAD_PRESENCE,     /* keeps one session together with all others of this workload */
 };
 

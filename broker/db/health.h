@@ -13,7 +13,8 @@ struct db_health {
   int64_t remind_us; /* the next failed connection attempt after this time is logged */
   /* Since when no shared session has been lost; 0 until the next one is established. */
   int64_t contact_since_us;
-  bool is_idle; /* set by db/pool.c; any sign of activity clears it */
+  bool is_idle;      /* set by db/pool.c; any sign of activity clears it */
+  bool is_read_only; /* the primary rejects writes; set by db/primary.c */
   bool stopping;
   /* Optional. Called whenever a connection is lost, because the next one may reach a new primary
    * that lacks unreplicated commits. */

@@ -39,33 +39,44 @@ static char *narrow_conninfo(const char *conninfo, const struct db_host *host) {
   return (char *)out.data;
 }
 
+static const char *value_of(const PQconninfoOption *options, const char *keyword) {
+  for (; options && options->keyword; options++) {
+    if (strcmp(options->keyword, keyword) == 0) return options->val;
+  }
+  return NULL;
+}
+
+/* Returns target_session_attrs, or NULL to keep that of the connection string. With read-write,
+ * libpq would reject a primary that is read-only, although it can serve reads. */
+static const char *choose_session_attrs(const struct db_hosts *hosts) {
+  if (hosts->wants_standby) return "standby";
+  PQconninfoOption *options = PQconninfoParse(hosts->conninfo, NULL);
+  const char *given = value_of(options, "target_session_attrs");
+  bool wants_primary = given == NULL || strcmp(given, "read-write") == 0;
+  PQconninfoFree(options);
+  return wants_primary ? "primary" : NULL;
+}
+
 /* In libpq a later keyword wins, so defaults precede the connection string (expanded from dbname)
  * and required values follow it. Keywords with a NULL value are ignored. */
 static PGconn *start(const struct db_hosts *hosts, const struct db_host *host,
                      const char *channel_binding) {
   bool is_expanded = host->host || host->address;
   char *narrowed = is_expanded ? narrow_conninfo(hosts->conninfo, host) : NULL;
-  const char *const keywords[] = {"tcp_user_timeout",
-                                  "keepalives_idle",
-                                  "keepalives_interval",
-                                  "keepalives_count",
-                                  "target_session_attrs",
-                                  "fallback_application_name",
-                                  "dbname",
-                                  "client_encoding",
-                                  "channel_binding",
-                                  "target_session_attrs",
-                                  NULL};
+  const char *const keywords[] = {"tcp_user_timeout",          "keepalives_idle",
+                                  "keepalives_interval",       "keepalives_count",
+                                  "fallback_application_name", "dbname",
+                                  "client_encoding",           "channel_binding",
+                                  "target_session_attrs",      NULL};
   const char *const values[] = {"10000",
                                 "10",
                                 "5",
                                 "3",
-                                "read-write",
                                 hosts->application_name,
                                 narrowed ? narrowed : hosts->conninfo,
                                 "UTF8",
                                 channel_binding,
-                                hosts->wants_standby ? "standby" : NULL,
+                                choose_session_attrs(hosts),
                                 NULL};
   PGconn *pg = PQconnectStartParams(keywords, values, 1);
   free(narrowed);
@@ -117,13 +128,6 @@ static void add_addresses(struct db_hosts *hosts, char *host, char *port) {
   freeaddrinfo(found);
   free(host);
   free(port);
-}
-
-static const char *value_of(const PQconninfoOption *options, const char *keyword) {
-  for (; options && options->keyword; options++) {
-    if (strcmp(options->keyword, keyword) == 0) return options->val;
-  }
-  return NULL;
 }
 
 /* Returns the number of hosts, or 0 if none is named or the lists differ in length. libpq then uses
@@ -237,9 +241,10 @@ void db_hosts_move_to_front(struct db_hosts *hosts, unsigned number) {
   hosts->list[0] = preferred;
 }
 
-void db_hosts_prefer(struct db_hosts *hosts, const char *name) {
+bool db_hosts_prefer(struct db_hosts *hosts, const char *name) {
   unsigned number = find_host(hosts, name);
   if (number < hosts->count) db_hosts_move_to_front(hosts, number);
+  return number < hosts->count;
 }
 
 bool db_hosts_remove(struct db_hosts *hosts, const char *name) {

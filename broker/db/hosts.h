@@ -43,16 +43,17 @@ char *db_hosts_label(const char *conninfo, unsigned number) __attribute__((warn_
 /* Returns a string that identifies the host. The caller frees it. */
 char *db_host_name(const struct db_host *host);
 
-/* Moves the named host to the front. Does nothing if `name` is NULL or unknown. */
-void db_hosts_prefer(struct db_hosts *hosts, const char *name);
+/* Moves the named host to the front. Returns false if `name` is NULL or unknown. */
+bool db_hosts_prefer(struct db_hosts *hosts, const char *name);
 void db_hosts_move_to_front(struct db_hosts *hosts, unsigned number);
 
 /* Removes the named host, which may leave none. Returns false if `name` is NULL or unknown. */
 bool db_hosts_remove(struct db_hosts *hosts, const char *name);
 
 /* Starts an asynchronous connection to one host, like PQconnectStartParams(). Keepalives and
- * target_session_attrs=read-write are defaults that the connection string may override; the client
- * encoding is always UTF-8. */
+ * target_session_attrs=primary are defaults that the connection string may override; the client
+ * encoding is always UTF-8. read-write also means primary: the caller checks whether the server
+ * accepts writes. */
 PGconn *db_hosts_start(const struct db_hosts *hosts, unsigned number);
 
 #endif

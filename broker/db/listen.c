@@ -15,6 +15,7 @@
 #include "db/connection.h"
 #include "db/database.h"
 #include "db/health.h"
+#include "db/primary.h"
 #include "db/values.h"
 
 /* After one tick without a response, the broker probes for a new primary. A connection that drops
@@ -30,7 +31,8 @@ enum { LISTEN, PING, STATEMENT_COUNT };
 static const struct db_statement statements[STATEMENT_COUNT] = {
     [LISTEN] = {"listen", "SELECT pgcursus_internal.listen_for_notifications()", {0}},
     [PING] = {"ping",
-              "SELECT (pg_notification_queue_usage() * 1000000)::int4, pg_backend_pid()",
+              "SELECT (pg_notification_queue_usage() * 1000000)::int4, pg_backend_pid(),"
+              " current_setting('transaction_read_only')::bool",
               {0}},
 };
 static const struct db_call calls[STATEMENT_COUNT] = {{.statement = LISTEN}, {.statement = PING}};
@@ -68,11 +70,12 @@ static void report_sharing(struct listen *listen) {
 static void listen_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
   struct listen *listen = container_of(batch, struct listen, batch);
   (void)call;
-  if (PQntuples(result) != 1 || PQnfields(result) != 2) return; /* the result of LISTEN */
+  if (PQntuples(result) != 1 || PQnfields(result) != 3) return; /* the result of LISTEN */
   metric_set(listen->queue_usage, db_get_int4(result, 0, 0) / 1e6);
   int32_t process = db_get_int4(result, 0, 1);
   if (listen->server_process == 0) listen->server_process = process;
   if (listen->server_process != process && listen->is_connected) report_sharing(listen);
+  if (db_get_bool(result, 0, 2)) primary_set_read_only(listen->options.database->primary, true);
 }
 
 static void listen_on_done(struct db_batch *batch, enum db_outcome outcome,

@@ -90,6 +90,8 @@ static void log_notice(void *migration, const PGresult *result) {
 static bool fail_with(struct migration *migration, const char *what, const PGresult *result) {
   const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
   snprintf(migration->sqlstate, sizeof migration->sqlstate, "%s", state ? state : "");
+  if (db_fault_of(migration->sqlstate) == DB_FAULT_READ_ONLY)
+    return fail(migration, "%s: %s", what, db_server_is_read_only);
   return fail(migration, "%s: %s", what, PQerrorMessage(migration->pg));
 }
 
@@ -503,8 +505,6 @@ static PGconn *open_connection(struct migration *migration, const char *conninfo
   const char *hint = "";
   if (*conninfo == '\0') {
     hint = ". Specify the database with --database or PGCURSUS_DATABASE";
-  } else if (strstr(problem, "read-only")) {
-    hint = ". The server is a standby, or default_transaction_read_only is on";
   }
   fail(migration, "cannot connect to PostgreSQL: %s%s", problem, hint);
   free(problem);
@@ -716,8 +716,9 @@ static bool update_schema(struct migration *migration, struct history *history) 
   bool is_optional =
       is_usable(history) && !(history->damage && migration->options->compares_definitions);
   if (apply_all(migration, history)) return true;
-  if (!is_optional || strcmp(migration->sqlstate, "42501") != 0)
-    return false; /* insufficient_privilege */
+  bool is_forbidden = strcmp(migration->sqlstate, "42501") == 0 || /* insufficient_privilege */
+                      db_fault_of(migration->sqlstate) == DB_FAULT_READ_ONLY;
+  if (!is_optional || !is_forbidden) return false;
   roll_back(migration);
   return accept_surplus(history);
 }

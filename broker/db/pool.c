@@ -30,6 +30,7 @@
 #define RETRY_FIRST_MS 50
 #define RETRY_MAX_MS 500
 #define REJECTED_RETRY_MAX_MS 10000 /* while the broker has the sessions that readiness needs */
+#define READ_ONLY_RETRY_SECONDS 1.0
 
 struct db_pool {
   const struct database *database;
@@ -49,6 +50,7 @@ struct db_pool {
   unsigned uses; /* in this idle period */
   /* backing off */
   ev_timer retry_timer;
+  ev_timer read_only_timer;
   int64_t retry_delay_ms;
   bool is_failing;   /* the last attempt failed */
   bool was_reported; /* since the last idle period without a failure */
@@ -158,6 +160,7 @@ void db_pool_assign(struct db_pool *pool, struct db_connection *connection) {
   assert(slot->keeper_count < SLOT_MAX_KEEPERS && db_session_needs_connect(slot->session));
   slot->keepers[slot->keeper_count++] = connection;
   connection->slot = slot;
+  slot->options.needs_writes = options->workload == DB_WORKLOAD_DEDICATED;
   size_t count = 0;
   while (slot->setup && slot->setup[count]) count++;
   for (const char *const *sql = options->setup; *sql; sql++) {
@@ -398,6 +401,20 @@ static void reset_backoff(struct db_pool *pool) {
   ev_timer_stop(pool->database->loop, &pool->retry_timer);
 }
 
+/* The attempts of such a slot are expected to fail, so they do not hold up the other slots. */
+static bool slot_awaits_writes(const struct db_slot *slot) {
+  return slot->options.needs_writes && slot->pool->database->health->is_read_only;
+}
+
+/* Searches for a host that accepts writes, always with the same slot (db/primary.h). */
+static void pool_on_read_only_timer(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct db_slot *slot = ((struct db_pool *)timer->data)->slots;
+  (void)events;
+  ev_timer_stop(loop, timer);
+  while (slot && !slot_awaits_writes(slot)) slot = slot->next;
+  if (slot && db_session_needs_connect(slot->session)) db_session_connect(slot->session);
+}
+
 /* Starts one attempt. The slot moves to the end of the list, so that the slots take turns. A
  * session that is kept matters more than a spare one, which therefore makes room for it on the
  * server. */
@@ -406,7 +423,8 @@ static void pool_on_retry_timer(struct ev_loop *loop, ev_timer *timer, int event
   struct db_slot *slot = pool->slots;
   (void)loop;
   (void)events;
-  while (slot && !db_session_needs_connect(slot->session)) slot = slot->next;
+  while (slot && (!db_session_needs_connect(slot->session) || slot_awaits_writes(slot)))
+    slot = slot->next;
   if (slot == NULL) return;
   if (!slot_is_shared(slot)) (void)close_spare_slot(pool);
   DL_DELETE(pool->slots, slot);
@@ -419,7 +437,10 @@ static void connect_slots(struct db_pool *pool) {
   struct db_slot *slot;
   DL_FOREACH(pool->slots, slot) {
     if (!db_session_needs_connect(slot->session)) continue;
-    if (pool->is_failing) {
+    if (slot_awaits_writes(slot)) {
+      if (!ev_is_active(&pool->read_only_timer))
+        ev_timer_again(pool->database->loop, &pool->read_only_timer);
+    } else if (pool->is_failing) {
       schedule_retry(pool);
     } else {
       db_session_connect(slot->session);
@@ -499,7 +520,7 @@ static void slot_on_state(void *owner, bool ready, const char *reason) {
   if (!has_failed) reset_backoff(pool);
   if (slot_is_shared(slot)) report_shared_state(pool, was_lost, reason);
   for (unsigned i = 0; i < slot->keeper_count; i++) report_state(slot->keepers[i], ready, reason);
-  if (has_failed) note_failure(pool, reason);
+  if (has_failed && !slot_awaits_writes(slot)) note_failure(pool, reason);
 }
 
 static void pool_proceed(void *owner) {
@@ -542,6 +563,8 @@ struct db_pool *db_pool_open(const struct database *database, unsigned max_sessi
   ev_timer_init(&pool->grow_timer, pool_on_grow_timer, 0., 0.);
   ev_timer_init(&pool->retry_timer, pool_on_retry_timer, 0., 0.);
   ev_timer_init(&pool->idle_timer, pool_on_idle_timer, idle_seconds, idle_seconds);
+  ev_timer_init(&pool->read_only_timer, pool_on_read_only_timer, 0., READ_ONLY_RETRY_SECONDS);
+  pool->read_only_timer.data = pool;
   pool->grow_timer.data = pool->retry_timer.data = pool->idle_timer.data = pool;
   ev_timer_start(database->loop, &pool->idle_timer);
   db_health_add_connection(database->health);
@@ -561,6 +584,7 @@ void db_pool_stop(struct db_pool *pool) {
   deferred_stop(&pool->deferred);
   ev_timer_stop(pool->database->loop, &pool->grow_timer);
   ev_timer_stop(pool->database->loop, &pool->retry_timer);
+  ev_timer_stop(pool->database->loop, &pool->read_only_timer);
   ev_timer_stop(pool->database->loop, &pool->idle_timer);
 }
 

@@ -8,6 +8,7 @@
 #include "base/report.h"
 #include "base/worker.h"
 #include "db/database.h"
+#include "db/health.h"
 
 struct primary {
   const struct database *database;
@@ -76,6 +77,11 @@ bool primary_is(struct primary *primary, struct db_server_identity server) {
   return is_same(primary_identity(primary), server);
 }
 
+static void call_observers(struct primary *primary) {
+  struct primary_observer *observer, *next;
+  DL_FOREACH_SAFE(primary->observers, observer, next) observer->on_change(observer);
+}
+
 void primary_notify_observers(struct primary *primary) {
   struct db_server_identity server = primary_identity(primary);
   if (is_same(server, primary->reported)) return;
@@ -85,6 +91,21 @@ void primary_notify_observers(struct primary *primary) {
   primary->reported = server;
   if (is_first) return;
   report_event(REPORT_WARN, "failover detected; closing connections to the former primary", NULL);
-  struct primary_observer *observer, *next;
-  DL_FOREACH_SAFE(primary->observers, observer, next) observer->on_change(observer);
+  call_observers(primary);
+}
+
+void primary_set_read_only(struct primary *primary, bool is_read_only) {
+  struct db_health *health = primary->database->health;
+  if (health->is_read_only == is_read_only) return;
+  if (worker_pool_is_stopping(primary->database->connect_workers)) return;
+  health->is_read_only = is_read_only;
+  if (is_read_only) {
+    report_event(REPORT_WARN, "PostgreSQL is read-only; writes get retryable errors", "hint",
+                 "default_transaction_read_only is on. A managed service sets it when its disk is "
+                 "nearly full.",
+                 NULL);
+  } else {
+    report_event(REPORT_INFO, "PostgreSQL accepts writes again", NULL);
+  }
+  call_observers(primary);
 }

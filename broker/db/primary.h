@@ -3,7 +3,12 @@
  * A primary is identified by its system identifier and its timeline, which increases with every
  * promotion. Once any connection finds a newer timeline, the others drop the old server immediately
  * (a hung server would never close them), and none reconnects to it, because writes to a former
- * primary would be lost. */
+ * primary would be lost.
+ *
+ * A primary with default_transaction_read_only on still serves reads, as long as no other host
+ * accepts writes. The sessions of housekeeping and the relay need writes, so they stay closed, and
+ * db/pool.c keeps trying to open one. When that succeeds, on whichever host, all other sessions are
+ * replaced: a session keeps the database's default with which it began. */
 #ifndef PGCURSUS_DB_PRIMARY_H
 #define PGCURSUS_DB_PRIMARY_H
 
@@ -56,5 +61,9 @@ bool primary_is(struct primary *primary, struct db_server_identity server);
 
 /* Call after a connection is admitted. Notifies the observers if the primary has changed. */
 void primary_notify_observers(struct primary *primary);
+
+/* Records whether the primary rejects writes, and notifies the observers if that has changed. Only
+ * a new session can tell that it accepts them. */
+void primary_set_read_only(struct primary *primary, bool is_read_only);
 
 #endif

@@ -5,8 +5,8 @@
  * failover if the old primary is unreachable, and 5.5 s if it hangs. With parallel attempts it
  * takes 0.2 s and 1.7 s (tests/e2e/operations/test_deployment.py, `-k resumes_soon`).
  *
- * The first host gets a head start. While any attempt is pending, hosts that failed or are
- * read-only are retried, because a standby may be promoted meanwhile. */
+ * The first host gets a head start. While any attempt is pending, hosts that failed or were
+ * rejected are retried, because a standby may be promoted meanwhile. */
 #ifndef PGCURSUS_DB_RACE_H
 #define PGCURSUS_DB_RACE_H
 
@@ -17,7 +17,7 @@
 
 struct db_race;
 
-/* Both arguments must stay valid until db_race_end(). */
+/* Both arguments must stay valid until db_race_end(). The deadline may change meanwhile. */
 struct db_race *db_race_start(const struct db_hosts *hosts, const struct db_wait_limit *wait_limit)
     __attribute__((returns_nonnull, warn_unused_result));
 

@@ -72,6 +72,7 @@ struct db_session {
   bool is_connecting; /* a worker is making an attempt */
   bool is_failing;    /* about to be lost: nothing more is sent */
   bool dispatching;   /* callbacks are running */
+  bool was_read_only; /* the primary has been read-only during this connection */
   struct db_connect connect;
   struct db_server_identity server;
   struct primary_observer observer;
@@ -531,14 +532,26 @@ void db_session_send(struct db_session *session, const struct db_sender *sender,
 
 /* ------------------------------------------------------------------ connecting and reconnecting */
 
-/* Drops a connection to a former primary without waiting, since it may never respond. */
-static void leave_old_primary(struct primary_observer *observer) {
+/* Returns why the state of the primary ends the connection (db/primary.h), or NULL. */
+static const char *find_reason_to_leave(const struct db_session *session) {
+  const struct database *database = session->options->database;
+  if (!primary_is(database->primary, session->server)) return "the server is no longer the primary";
+  if (database->is_standby || !session->was_read_only) return NULL;
+  if (!database->health->is_read_only)
+    return "reconnecting, because the primary accepts writes again";
+  return session->options->needs_writes ? db_server_is_read_only : NULL;
+}
+
+/* Drops a connection without waiting, since a former primary may never respond. */
+static void follow_primary(struct primary_observer *observer) {
   struct db_session *session = container_of(observer, struct db_session, observer);
-  if (primary_is(session->options->database->primary, session->server)) return;
+  session->was_read_only |= session->options->database->health->is_read_only;
+  const char *reason = find_reason_to_leave(session);
+  if (reason == NULL) return;
   if (session->state == DB_BULK) {
     atomic_store(&session->bulk.is_cancelled, true);
   } else if (session->state == DB_READY) {
-    lose_session(session, "the server is no longer the primary");
+    lose_session(session, reason);
   }
 }
 
@@ -554,6 +567,7 @@ static void connect_done(struct db_connect *connect) {
     free(connect->error);
     return;
   }
+  session->was_read_only = false;
   session->pg = connect->pg;
   session->server = connect->server;
   session->largest_message = 0;
@@ -563,8 +577,11 @@ static void connect_done(struct db_connect *connect) {
   watch_socket(session);
   drain_notifications(session);
   options->on_state(options->owner, true, NULL);
-  primary_notify_observers(options->database->primary);
-  leave_old_primary(&session->observer); /* a failover may have happened during setup */
+  struct primary *primary = options->database->primary;
+  if (!options->database->is_standby && primary_is(primary, session->server))
+    primary_set_read_only(primary, connect->is_read_only);
+  primary_notify_observers(primary);
+  follow_primary(&session->observer); /* a failover may have happened during setup */
 }
 
 /* The worker first closes `lost` (may be NULL), because freeing large buffers is slow. */
@@ -576,6 +593,7 @@ static void start_connecting(struct db_session *session, PGconn *lost) {
       .setup = options->setup,
       .statements = options->statements,
       .statement_count = options->statement_count,
+      .needs_writes = options->needs_writes,
       /* Only a shared session continues the broker's contact. */
       .contact_since_us = options->statements ? 0 : options->database->health->contact_since_us,
       .done = connect_done,
@@ -657,7 +675,7 @@ struct db_session *db_session_create(const struct db_session_options *options) {
   deferred_init(&session->deferred, options->database->loop, on_deferred, session);
   session->read_watcher.data = session->write_watcher.data = session;
   session->response_timer.data = session;
-  session->observer.on_change = leave_old_primary;
+  session->observer.on_change = follow_primary;
   primary_add_observer(options->database->primary, &session->observer);
   return session;
 }

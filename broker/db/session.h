@@ -23,6 +23,7 @@ struct db_session_options {
   const char *const *setup; /* NULL-terminated; may be NULL */
   const struct db_statement *statements;
   unsigned statement_count;
+  bool needs_writes; /* the session is not established while the primary is read-only */
   /* No callback may close the session. */
   void (*on_state)(void *owner, bool ready, const char *reason);
   void (*on_notify)(void *owner, const char *channel, const char *payload); /* if it listens */

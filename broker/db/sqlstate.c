@@ -15,7 +15,7 @@ static const struct {
     {"55", DB_FAULT_TRANSIENT},
     {"57P", DB_FAULT_UNAVAILABLE},
     {"57", DB_FAULT_TRANSIENT},
-    {"25006", DB_FAULT_UNAVAILABLE}, /* read-only: the server has become a standby */
+    {"25006", DB_FAULT_READ_ONLY},
     {"53", DB_FAULT_EXHAUSTED},
     {"58", DB_FAULT_EXHAUSTED},
     /* A function's result type changed, or a pooler lost the prepared statement. */

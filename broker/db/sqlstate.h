@@ -13,7 +13,8 @@ enum db_fault {
   DB_FAULT_BUSY,        /* lock timeout */
   DB_FAULT_TRANSIENT,   /* timed out, cancelled or temporarily impossible */
   DB_FAULT_EXHAUSTED,   /* out of disk space, memory or connections */
-  DB_FAULT_UNAVAILABLE, /* the server is shutting down or is read-only */
+  DB_FAULT_UNAVAILABLE, /* the server is shutting down */
+  DB_FAULT_READ_ONLY,   /* the server rejects writes; the connection can still read */
   DB_FAULT_OUTDATED,    /* prepared statements are stale; reconnect */
   DB_FAULT_LOST,        /* the connection broke before the response */
 };

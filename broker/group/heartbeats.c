@@ -12,6 +12,7 @@
 #include "db/array.h"
 #include "db/connection.h"
 #include "db/database.h"
+#include "db/health.h"
 
 #define WRITE_SECONDS 1.0
 /* A heartbeat is urgent if the stored one would expire within this time. It then waits only for
@@ -251,6 +252,7 @@ static bool has_heartbeats(const struct heartbeats *heartbeats) {
 
 static void write_heartbeats(struct heartbeats *heartbeats) {
   if (db_connection_in_flight(heartbeats->connection) > 0) return;
+  if (heartbeats->options.database->health->is_read_only) return;
   if (has_heartbeats(heartbeats) && !db_connection_acquire(heartbeats->connection)) return;
   collect_heartbeats(heartbeats);
   if (heartbeats->in_flight_count == 0) return;

@@ -234,7 +234,8 @@ static bool parse_strict_rejection(const struct db_failure *failure, struct appe
 
 /* True for faults that would affect every item. */
 static bool is_server_wide(enum db_fault fault) {
-  return fault == DB_FAULT_EXHAUSTED || fault == DB_FAULT_UNAVAILABLE;
+  return fault == DB_FAULT_EXHAUSTED || fault == DB_FAULT_UNAVAILABLE ||
+         fault == DB_FAULT_READ_ONLY;
 }
 
 /* When two transactions start the same stream in different partitions, one waits for the other and

@@ -44,6 +44,15 @@ def test_published_delayed_and_recurring_jobs_run_and_failed_ones_become_dead_le
     wait_until(lambda: app.value("SELECT count(dead_letter_offset) FROM pgcursus.dead_letters"))
 
 
+def test_a_worker_waits_while_its_sessions_are_read_only(app, granted):
+    app.db.execute(f"ALTER ROLE worker IN DATABASE {app.db.info.dbname} SET default_transaction_read_only = on")
+    job = app.enqueue("note", name="published")
+    app.start()
+    app.wait_for_log("in a read-only transaction")
+    app.db.execute(f"ALTER ROLE worker IN DATABASE {app.db.info.dbname} RESET default_transaction_read_only")
+    app.wait_for(job, "completed")
+
+
 def test_setup_names_the_schedule_of_a_queue_that_the_code_no_longer_declares(app):
     app.value("SELECT pgcursus.schedule('python:old:old:digest', %s, '@daily')", app.queue)
     command = [sys.executable, "-m", "pgcursus", "setup", "worker_tasks"]

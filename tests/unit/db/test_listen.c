@@ -48,9 +48,10 @@ static int tear_down(void **state) {
 static void commit(int32_t process) {
   PGresult *results[2] = {NULL};
   unsigned count = first_connection->sent[0].count;
-  results[count - 1] = db_fixture_result(2);
+  results[count - 1] = db_fixture_result(3);
   db_fixture_set_int4(results[count - 1], 0, 0, 1000);
   db_fixture_set_int4(results[count - 1], 0, 1, process);
+  db_fixture_set_bool(results[count - 1], 0, 2, false);
   db_fixture_commit(first_connection, results, count);
 }
 

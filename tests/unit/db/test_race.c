@@ -174,7 +174,7 @@ static void the_race_ends_when_all_hosts_have_failed(void **state) {
   start_servers(STANDBY, REFUSING);
   char *errors, port[16];
   assert_int_equal(run(&errors), -1);
-  assert_non_null(strstr(errors, "read-only"));
+  assert_non_null(strstr(errors, "hot standby"));
   assert_non_null(strstr(errors, "refused"));
   for (unsigned i = 0; i < SERVERS; i++) {
     snprintf(port, sizeof port, "port %d", servers[i].port);

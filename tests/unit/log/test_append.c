@@ -617,7 +617,7 @@ static void an_error_before_the_first_row_is_retried_after_a_backoff(void **stat
 
 static void a_server_error_fails_the_whole_batch(void **state) {
   (void)state;
-  static const char *const states[] = {"53100", "53200", "58030"};
+  static const char *const states[] = {"53100", "53200", "58030", "25006"};
   for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
     unsigned first = used;
     for (int32_t j = 0; j < 3; j++) submit(idempotent(j));
@@ -630,7 +630,7 @@ static void a_server_error_fails_the_whole_batch(void **state) {
 
 static void items_are_retried_after_connection_termination(void **state) {
   (void)state;
-  static const char *const states[] = {"57P01", "57P03", "25006"};
+  static const char *const states[] = {"57P01", "57P03"};
   for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
     struct publish *publish = submit(plain(0));
     run_iteration();

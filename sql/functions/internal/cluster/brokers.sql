@@ -29,9 +29,11 @@
 --            _remote_storage_url  that setting; NULL: none.
 --            _incarnation  the random number of the broker's process.
 -- Returns:   false if another session holds the ID: that broker is alive, or its failure has not been detected yet.
+--            NULL if the transaction is read-only, and the broker has no registration with these listeners.
 -- Tables:    broker_registrations (read, written), pg_locks (read).
 --
--- The broker is alive for as long as this connection holds its session-level advisory lock.
+-- The broker is alive for as long as this connection holds its session-level advisory lock. On a read-only server it
+-- takes only that lock, so that the brokers still list each other. Housekeeping cannot delete the row meanwhile.
 CREATE OR REPLACE FUNCTION pgcursus_internal.register_broker(
   _broker_id text, _address text, _listeners jsonb DEFAULT NULL, _remote_storage_url text DEFAULT NULL,
   _incarnation bigint DEFAULT NULL)
@@ -46,6 +48,10 @@ DECLARE
   _lock_key int;
 BEGIN
   _listeners := coalesce(_listeners, jsonb_build_object('default', _address));
+  IF current_setting('transaction_read_only')::boolean THEN
+    SELECT n.lock_key INTO _lock_key FROM broker_registrations n WHERE n.broker_id = _broker_id AND n.listeners = _listeners;
+    RETURN pg_try_advisory_lock(lock_class('broker'), _lock_key);
+  END IF;
   INSERT INTO broker_registrations (broker_id, address, listeners) VALUES (_broker_id, _address, _listeners)
   ON CONFLICT (broker_id) DO NOTHING;
   -- The row lock keeps housekeeping from deleting the registration meanwhile.

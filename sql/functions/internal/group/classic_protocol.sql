@@ -317,9 +317,13 @@ BEGIN
   group_id := _g.group_id;
   generation := _g.generation;
   IF status IS NULL THEN
-    SELECT m.* INTO _m FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member FOR NO KEY UPDATE;
-    IF FOUND THEN
-      PERFORM store_heartbeat(_g.group_id, _member);
+    IF current_setting('transaction_read_only')::boolean THEN  -- no member expires meanwhile, so it can keep reading
+      SELECT m.* INTO _m FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member;
+    ELSE
+      SELECT m.* INTO _m FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member FOR NO KEY UPDATE;
+      IF FOUND THEN
+        PERFORM store_heartbeat(_g.group_id, _member);
+      END IF;
     END IF;
     IF _g.group_type IS NULL THEN
       status := CASE WHEN _g.phase = 'joining' THEN 'rebalancing' END;
