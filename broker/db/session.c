@@ -482,6 +482,10 @@ static void on_preamble_done(struct db_batch *batch, enum db_outcome outcome,
   }
 }
 
+/* A reload may turn the setting off before the session is replaced. A write would then expire the
+ * members and transactions that could not be renewed; only a new session gives them time. */
+static const char stay_read_only_sql[] = "SET default_transaction_read_only = on";
+
 /* Queues the commands that the session needs before the calls, and returns their number. */
 static unsigned queue_preamble(struct db_session *session, const struct db_sender *sender,
                                const struct db_call *calls, unsigned count, bool *healthy) {
@@ -494,6 +498,12 @@ static unsigned queue_preamble(struct db_session *session, const struct db_sende
     free(sql);
     metric_add(session->statements_total, 1);
     commands++;
+    if (session->was_read_only) {
+      sql = db_tag_statement(&session->connect, stay_read_only_sql);
+      *healthy = *healthy && PQsendQueryParams(session->pg, sql, 0, NULL, NULL, NULL, NULL, 1) == 1;
+      free(sql);
+      commands++;
+    }
   }
   for (unsigned i = 0; i < count; i++) {
     const struct db_statement *statement = &sender->statements[calls[i].statement];
@@ -536,7 +546,7 @@ void db_session_send(struct db_session *session, const struct db_sender *sender,
 static const char *find_reason_to_leave(const struct db_session *session) {
   const struct database *database = session->options->database;
   if (!primary_is(database->primary, session->server)) return "the server is no longer the primary";
-  if (database->is_standby || !session->was_read_only) return NULL;
+  if (!session->was_read_only) return NULL;
   if (!database->health->is_read_only)
     return "reconnecting, because the primary accepts writes again";
   return session->options->needs_writes ? db_server_is_read_only : NULL;
@@ -545,7 +555,11 @@ static const char *find_reason_to_leave(const struct db_session *session) {
 /* Drops a connection without waiting, since a former primary may never respond. */
 static void follow_primary(struct primary_observer *observer) {
   struct db_session *session = container_of(observer, struct db_session, observer);
-  session->was_read_only |= session->options->database->health->is_read_only;
+  const struct database *database = session->options->database;
+  if (database->health->is_read_only && !database->is_standby) {
+    session->was_read_only = true;
+    forget_settings(session);
+  }
   const char *reason = find_reason_to_leave(session);
   if (reason == NULL) return;
   if (session->state == DB_BULK) {

@@ -159,7 +159,7 @@ class Cluster:
 
     def connect(self):
         """A session with the current primary, in autocommit mode. Its commits are durable whatever the default is."""
-        options = "-c jit=off -c synchronous_commit=on"
+        options = "-c jit=off -c synchronous_commit=on -c default_transaction_read_only=off"
         return psycopg.connect(self.admin_dsn(), autocommit=True, application_name="checker", options=options)
 
     def query(self, text, parameters=None):

@@ -147,6 +147,16 @@ def slow_commits(round, random):
     alter("RESET fsync", "RESET commit_delay", "RESET commit_siblings")
 
 
+def read_only(round, random):
+    """The primary rejects writes for a while, and sometimes the brokers lose their sessions meanwhile."""
+    dsn = round.cluster.primary.dsn
+    harness.sql(dsn, "ALTER SYSTEM SET default_transaction_read_only = on; SELECT pg_reload_conf()")
+    time.sleep(random.uniform(0.5, 3))
+    if random.random() < 0.5:
+        disconnect(round, random)
+    harness.sql(dsn, "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf()")
+
+
 def crash(round, random):
     """An immediate stop of the primary, which recovers from its WAL."""
     round.cluster.primary.crash()
@@ -251,6 +261,7 @@ FAULTS = {
         freeze,
         disconnect,
         slow_commits,
+        read_only,
         crash,
         power_loss,
         outage,

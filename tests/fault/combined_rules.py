@@ -656,7 +656,7 @@ def check_attempts(history):
         reports, redrives = reports_by_take(history, queue), by_job(history, queue, "REDRIVE")
         unknown = [o for o in history.of("TAKE", outcome=None) if o.queue == queue and o.outcome is None]
         # A broker that loses PostgreSQL's response acquires records again, and does not tell the share consumer.
-        unknown += [fault for fault in history.of("FAULT") if fault.name in ("disconnect", "slow_commits")]
+        unknown += [fault for fault in history.of("FAULT") if fault.name in ("disconnect", "slow_commits", "read_only")]
         shortcuts = by_job(history, queue, "RUN_NOW")
         for value, takes in by_job(history, queue, "TAKE").items():
             for take, following in zip(takes, takes[1:]):

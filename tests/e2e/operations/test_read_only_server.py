@@ -169,6 +169,19 @@ def test_members_keep_their_partitions(make_cluster, start_broker, way):
         wait_until(lambda: classic.heartbeat() == member.send()["error_code"] == 0, what="heartbeats")
 
 
+def test_a_session_that_was_read_only_never_writes_again(make_cluster, start_broker):
+    """It would expire the members whose heartbeats could not be stored."""
+    cluster = make_cluster()
+    dsn = cluster.create_database()
+    broker, switch = start_with_topic(start_broker, dsn), Switch(cluster, dsn)
+    switch.on()
+    wait_for_read_only(broker)
+    for_new_sessions = f"ALTER DATABASE {switch.name} SET default_transaction_read_only = on"
+    sql(cluster.dsn, f"BEGIN READ WRITE; {for_new_sessions}; COMMIT")
+    switch.off()
+    assert_rejects_writes(broker)
+
+
 def test_a_read_only_primary_is_left_for_a_host_that_accepts_writes_later(make_cluster, start_broker, scratch):
     old = make_cluster()
     new = deployment.Standby(tempfile.mkdtemp(prefix="standby-", dir=scratch), old)
