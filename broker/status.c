@@ -124,8 +124,12 @@ static void status_write_metrics(void *context, struct buffer *out) {
   reservations_update_metrics();
   metrics_render(out);
   /* Only the housekeeping leader exports cluster-wide metrics, so that sums across brokers are
-   * correct and PostgreSQL is queried once. */
-  if (housekeeping_is_active(*status->options.housekeeping)) {
+   * correct and PostgreSQL is queried once. A read-only server has no leader, so the first broker
+   * stands in. */
+  bool stands_in = db_health_is_ready(status->options.health) &&
+                   status->options.health->is_read_only &&
+                   broker_registry_is_first(status->options.parts->broker_registry);
+  if (housekeeping_is_active(*status->options.housekeeping) || stands_in) {
     stats_write_metrics(parts->stats, out);
   }
 }

@@ -210,6 +210,14 @@ bool broker_registry_has_others(const struct broker_registry *registry) {
   return false;
 }
 
+bool broker_registry_is_first(const struct broker_registry *registry) {
+  for (size_t i = 0; i < registry->list.count; i++) {
+    const struct broker_registration *entry = &registry->list.entries[i];
+    if (entry->is_alive) return strcmp(entry->id, registry->options.broker_id) == 0;
+  }
+  return false;
+}
+
 /* Exhausting max_connections would also lock out the operator's psql. This counts every client,
  * including applications and brokers that are not registered. */
 static void warn_of_connection_use(struct broker_registry *registry, int in_use, int connections) {

@@ -63,6 +63,9 @@ const struct cluster_identity *broker_registry_cluster(const struct broker_regis
 /* True if another broker is alive, or if that is unknown. */
 bool broker_registry_has_others(const struct broker_registry *registry);
 
+/* True if this broker has the lowest ID of the live brokers in the cached list. */
+bool broker_registry_is_first(const struct broker_registry *registry);
+
 /* The most PostgreSQL connections that the live brokers may open, if all have this broker's limit.
  */
 unsigned broker_registry_max_sessions(const struct broker_registry *registry);

@@ -117,6 +117,7 @@ def test_a_broker_serves_reads_and_resumes_writes(make_cluster, start_broker, wa
     assert way == "database" or losses == 0
     wait_until(lambda: sql(dsn, "SELECT alive FROM pgcursus.brokers") == [["t"]], what="the registration")
     assert count_records(dsn) == 1
+    assert broker.metric("pgcursus_storage_bytes") > 0
 
     switch.off()
     wait_until(lambda: is_written(broker), what="a write")
