@@ -25,6 +25,8 @@ TEST_PACKAGES := libfaketime haproxy pgbouncer kcat python3-hypothesis python3-p
 TEST_PACKAGES += python3-jsonschema python3-yaml openapi-specification jq
 # For the commands of the runbook.
 TEST_PACKAGES += iproute2
+# For the tests on nearly full volumes.
+TEST_PACKAGES += e2fsprogs xfsprogs btrfs-progs
 # For `make demo`, which has a test.
 DEMO_PACKAGES := python3-confluent-kafka python3-avro python3-protobuf protobuf-compiler python3-psycopg
 TEST_PACKAGES += $(DEMO_PACKAGES)

@@ -120,7 +120,7 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.notify_brokers, pgcursus_internal.listen_for_notifications,
   pgcursus_internal.register_broker, pgcursus_internal.unregister_broker, pgcursus_internal.registered_brokers,
-  pgcursus_internal.live_incarnations, pgcursus_internal.make_room_after_recovery,
+  pgcursus_internal.live_incarnations, pgcursus_internal.release_disk_reserve, pgcursus_internal.report_failed_write,
   pgcursus_internal.report_broker_activity, pgcursus_internal.broker_stats, pgcursus_internal.schedule_stats,
   pgcursus_internal.cluster_state, pgcursus_internal.cluster_partitions, pgcursus_internal.elect_leader,
   pgcursus_internal.group_lag_stats, pgcursus_internal.group_stats, pgcursus_internal.topic_size_stats, pgcursus_internal.postgresql_stats

@@ -27,22 +27,6 @@ BEGIN
 END
 $$;
 
-DO $$
-DECLARE
-  -- The new versions of the functions and their WAL, which may need another segment. As much again is left to other writers.
-  _needed CONSTANT bigint := 2 * (8388608 + pg_size_bytes(current_setting('wal_segment_size')));
-BEGIN
-  IF to_regprocedure('pgcursus_internal.is_disk_full(bigint)') IS NULL OR to_regclass('pgcursus_internal.schema_migrations') IS NULL THEN
-    RETURN;
-  ELSIF (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m) < current_setting('pgcursus.schema_version')::int THEN
-    IF pgcursus_internal.is_disk_full(_needed) THEN
-      RAISE EXCEPTION 'an upgrade of the schema needs % of free disk space', pg_size_pretty(_needed)
-        USING ERRCODE = 'disk_full', HINT = 'Nothing was changed. Free some space first.';
-    END IF;
-  END IF;
-END
-$$;
-
 -- A copy of a database must not keep the signing_secret of the original. The assignment renews it, which fails the
 -- calls that are running. A copy has another owner or OID than grants.sql has recorded in the schema's comment.
 DO $$

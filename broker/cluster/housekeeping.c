@@ -35,7 +35,16 @@
 static const char *const setup[] = {"SET statement_timeout = '10s'", "SET lock_timeout = '150ms'",
                                     "SET idle_session_timeout = '10s'", NULL};
 
-enum statement { LOCK, PING, STORE_SETTINGS, LIST_TASKS, SET_SERIALIZABLE, STEP, CHECK_CLOCK };
+enum statement {
+  LOCK,
+  PING,
+  STORE_SETTINGS,
+  LIST_TASKS,
+  SET_SERIALIZABLE,
+  STEP,
+  CHECK_CLOCK,
+  REPORT_FULL_DISK
+};
 
 static const struct db_statement statements[] = {
     [LOCK] = {"housekeeping_lock", "SELECT pg_try_advisory_lock(" DB_HOUSEKEEPING_LOCK ")", {0}},
@@ -57,6 +66,10 @@ static const struct db_statement statements[] = {
               "connector FROM pgcursus_internal.run_housekeeping_task($1)",
               {DB_TEXT}},
     [CHECK_CLOCK] = {"housekeeping_clock", "SELECT pgcursus_internal.check_clock($1)", {DB_INT8}},
+    [REPORT_FULL_DISK] = {"housekeeping_full_disk",
+                          "SELECT pgcursus_internal.report_failed_write('" DB_DISK_FULL
+                          "', encode($1, 'escape'))",
+                          {DB_BYTEA}},
 };
 
 enum { TASK_NAME, TASK_INTERVAL_MS, TASK_IS_SERIALIZABLE, TASK_MAY_BE_LATE, TASK_COUNTS_REMOVED };
@@ -86,8 +99,10 @@ struct housekeeping {
   bool holds_lock;
   bool was_reported_lost;
   bool closing;
-  int64_t sent_us; /* time of the last statement */
+  int64_t sent_us; /* time of the last statement, apart from reports */
   int64_t pinged_us;
+  int64_t reported_us; /* when `failed_write` was sent */
+  char failed_write[DB_HEALTH_TEXT_SIZE];
   int64_t pause_until_us;
   ev_timer timer;
   struct db_call calls[2];
@@ -108,7 +123,7 @@ static void housekeeping_send(struct housekeeping *housekeeping, enum statement 
                               enum statement statement) {
   housekeeping->is_busy = true;
   housekeeping->statement = statement;
-  housekeeping->sent_us = clock_monotonic_us();
+  if (statement != REPORT_FULL_DISK) housekeeping->sent_us = clock_monotonic_us();
   housekeeping->calls[0] = (struct db_call){first, &housekeeping->parameter};
   housekeeping->calls[1] = (struct db_call){statement, &housekeeping->parameter};
   db_connection_send(housekeeping->connection, &housekeeping->batch, housekeeping->calls,
@@ -128,6 +143,17 @@ static void start_step(struct housekeeping *housekeeping, struct task *task) {
   housekeeping->running = task;
   housekeeping->parameter = db_bytes(slice_text(task->name));
   housekeeping_send(housekeeping, task->is_serializable ? SET_SERIALIZABLE : STEP, STEP);
+}
+
+/* Every broker reports, because only it sees its errors. The message is sent as bytes, because it
+ * may have been cut inside a character. */
+static void report_full_disk(struct housekeeping *housekeeping, struct db_health *health,
+                             int64_t now_us) {
+  housekeeping->reported_us = now_us;
+  memcpy(housekeeping->failed_write, health->failed_write, sizeof housekeeping->failed_write);
+  health->failed_write[0] = '\0';
+  housekeeping->parameter = db_bytes(slice_text(housekeeping->failed_write));
+  housekeeping_send(housekeeping, REPORT_FULL_DISK, REPORT_FULL_DISK);
 }
 
 /* ------------------------------------------------------------------ scheduling */
@@ -176,7 +202,11 @@ static void housekeeping_proceed(struct housekeeping *housekeeping) {
     return;
   }
   int64_t now = clock_monotonic_us();
-  const struct db_health *health = housekeeping->options.database->health;
+  struct db_health *health = housekeeping->options.database->health;
+  if (*health->failed_write && now >= housekeeping->reported_us + ERROR_PAUSE_US) {
+    report_full_disk(housekeeping, health, now);
+    return;
+  }
   if (housekeeping->must_list) {
     if (now >= housekeeping->pause_until_us) {
       list_tasks(housekeeping);
@@ -348,7 +378,7 @@ static void housekeeping_on_done(struct db_batch *batch, enum db_outcome outcome
   } else if (statement == PING) {
     housekeeping->clock_checked_us = housekeeping->sent_us;
     note_dormant_tasks(housekeeping, housekeeping->rows);
-  } else {
+  } else if (statement == LOCK) {
     note_lock(housekeeping, housekeeping->rows);
   }
   PQclear(housekeeping->rows);

@@ -29,7 +29,7 @@ static void finish_batch(struct db_batch *batch, enum db_outcome outcome,
 void db_batch_take_error(struct db_batch *batch, const PGresult *result) {
   if (batch->failed) return;
   batch->failed = true;
-  const char *sqlstate = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+  const char *sqlstate = db_error_state(result);
   const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
   const char *detail = PQresultErrorField(result, PG_DIAG_MESSAGE_DETAIL);
   if (message == NULL) message = PQresultErrorMessage(result);

@@ -383,7 +383,7 @@ static bool check_log_epoch(struct db_connect *connect, PGconn *pg,
                             const struct db_wait_limit *wait_limit, bool *is_disk_full) {
   char *sql = db_tag_statement(connect, "SELECT pgcursus_internal.check_log_epoch()");
   PGresult *result = PQsendQuery(pg, sql) == 1 ? db_last_result(pg, wait_limit) : NULL;
-  const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+  const char *state = db_error_state(result);
   connect->is_schema_newer = state && strcmp(state, "55PC1") == 0;
   if (state && db_fault_of(state) == DB_FAULT_READ_ONLY) {
     connect->error = memory_format(
@@ -391,7 +391,7 @@ static bool check_log_epoch(struct db_connect *connect, PGconn *pg,
         "reads",
         db_server_is_read_only);
   }
-  *is_disk_full = state && strcmp(state, "53100") == 0;
+  *is_disk_full = state && strcmp(state, DB_DISK_FULL) == 0;
   bool is_usable = PQresultStatus(result) == PGRES_TUPLES_OK;
   PQclear(result);
   free(sql);
@@ -403,8 +403,7 @@ static bool check_database(struct db_connect *connect, PGconn *pg,
   bool is_disk_full;
   if (check_log_epoch(connect, pg, wait_limit, &is_disk_full)) return true;
   return is_disk_full &&
-         run_tagged(connect, pg, "SELECT pgcursus_internal.make_room_after_recovery()",
-                    wait_limit) &&
+         run_tagged(connect, pg, "SELECT pgcursus_internal.release_disk_reserve()", wait_limit) &&
          check_log_epoch(connect, pg, wait_limit, &is_disk_full);
 }
 

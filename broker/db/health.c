@@ -2,9 +2,11 @@
 #include "db/health.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/report.h"
+#include "db/sqlstate.h"
 
 #define REMINDER_US 30000000 /* between the log lines of an outage, after the second */
 
@@ -32,6 +34,11 @@ const char *db_health_text(const struct db_health *health) {
 void db_health_report_upgrade(struct db_health *health, const char *reason) {
   if (health->on_schema_upgraded && !health->stopping)
     health->on_schema_upgraded(health->owner, reason);
+}
+
+void db_health_report_error(struct db_health *health, const char *sqlstate, const char *message) {
+  if (strcmp(sqlstate, DB_DISK_FULL) != 0) return;
+  snprintf(health->failed_write, sizeof health->failed_write, "%s", message);
 }
 
 void db_health_report(struct db_health *health, bool was_ready, bool is_ready, const char *reason) {

@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define DB_HEALTH_TEXT_SIZE 240
+
 struct db_health {
   unsigned expected; /* number of required connections */
   unsigned ready;
@@ -22,7 +24,10 @@ struct db_health {
   /* Optional. Called whenever a new session finds a schema that is newer than this broker. */
   void (*on_schema_upgraded)(void *owner, const char *reason);
   void *owner;
-  char reason[240]; /* the last connection error; empty when healthy */
+  char reason[DB_HEALTH_TEXT_SIZE]; /* the last connection error; empty when healthy */
+  /* The last error that says that the disk is full, until cluster/housekeeping.c has reported it.
+   */
+  char failed_write[DB_HEALTH_TEXT_SIZE];
 };
 
 /* Registers a required connection, initially not ready. */
@@ -33,6 +38,9 @@ void db_health_report(struct db_health *health, bool was_ready, bool is_ready, c
 
 /* Records that a new session was rejected, because the schema is newer than this broker. */
 void db_health_report_upgrade(struct db_health *health, const char *reason);
+
+/* Records the error of a statement, if it says that the disk is full. */
+void db_health_report_error(struct db_health *health, const char *sqlstate, const char *message);
 
 /* True if every required connection is ready. */
 bool db_health_is_ready(const struct db_health *health);

@@ -146,6 +146,10 @@ static void enqueue_batch(struct db_session *session, struct db_batch *batch, un
 static struct db_batch *dequeue_batch(struct db_session *session) {
   struct db_batch *batch = session->head;
   assert(batch != NULL && session->in_flight > 0);
+  if (batch->failed) {
+    db_health_report_error(session->options->database->health, batch->failure.sqlstate,
+                           batch->failure.message);
+  }
   session->head = batch->next;
   if (session->head == NULL) session->tail = &session->head;
   session->in_flight--;

@@ -32,6 +32,14 @@ bool db_is_cancelled_wait(const PGresult *notice) {
   return function != NULL && strcmp(function, "SyncRepWaitForLSN") == 0;
 }
 
+/* is_full_disk_error() has the same test, and explains it. */
+const char *db_error_state(const PGresult *result) {
+  const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+  const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
+  if (state == NULL || message == NULL || strcmp(state, "XX000") != 0) return state;
+  return strstr(message, "base/") || strstr(message, "pg_tblspc/") ? DB_DISK_FULL : state;
+}
+
 enum db_fault db_fault_of(const char *sqlstate) {
   for (size_t i = 0; i < sizeof faults / sizeof *faults; i++) {
     if (strncmp(sqlstate, faults[i].prefix, strlen(faults[i].prefix)) == 0) return faults[i].fault;

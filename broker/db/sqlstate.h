@@ -23,6 +23,12 @@ enum db_fault {
  * reports success but may exist only on the primary, so it must not be acknowledged. */
 bool db_is_cancelled_wait(const PGresult *notice);
 
+#define DB_DISK_FULL "53100"
+
+/* The SQLSTATE of an error, or NULL. It is DB_DISK_FULL also for an exceeded quota and for a file
+ * that could not be created, which PostgreSQL reports as internal errors. */
+const char *db_error_state(const PGresult *result);
+
 /* Returns DB_FAULT_PERMANENT for an unlisted SQLSTATE. */
 enum db_fault db_fault_of(const char *sqlstate);
 

@@ -71,6 +71,9 @@ CREATE SEQUENCE audit_event_ids AS bigint;
 -- force_synchronous_commit() sets this sequence in order to write WAL. Its value is meaningless.
 CREATE SEQUENCE commit_barrier AS bigint;
 
+-- When a write has last failed on a full disk, in Unix seconds. 0: a truncation has returned space since.
+CREATE SEQUENCE disk_full_at AS bigint MINVALUE 0;
+
 -- Its last value is at least the registration epoch of every tombstone that has been deleted.
 CREATE SEQUENCE forgotten_group_epoch AS bigint MINVALUE 0;
 
@@ -639,24 +642,18 @@ CREATE TABLE delivery_progress (
 CREATE TABLE disk_budget (
   -- Limits the table to one row.
   is_only boolean NOT NULL DEFAULT true,
-  -- The space that would be free without taken_bytes.
-  free_bytes bigint NOT NULL DEFAULT 0,
-  -- What housekeeping has used of it, and not yet returned.
-  taken_bytes bigint NOT NULL DEFAULT 0,
-  -- When free_bytes was last verified.
-  measured_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
-  -- What the measurement in progress looks for, or NULL.
-  pending_bytes bigint,
-  -- What a measurement has not found. NULL: space is not short.
+  -- The space that the largest due move needs, if that is more than housekeeping may borrow. Moves then go into
+  -- free pages.
   lacked_bytes bigint,
-  -- When that was last tried.
-  lacked_at timestamp with time zone,
-  -- While space is short: housekeeping's WAL that may not be recycled yet.
-  wal_bytes bigint NOT NULL DEFAULT 0,
-  -- Where that WAL ends.
-  wal_end pg_lsn NOT NULL DEFAULT '0/0'::pg_lsn,
-  -- When it was written.
-  wal_ended_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
+  -- The allowance during the last move, or of the released reserve.
+  allowance_bytes bigint NOT NULL DEFAULT 0,
+  -- What the last move expected borrowed_bytes to reach.
+  planned_bytes bigint NOT NULL DEFAULT 0,
+  -- What moves have added to the files, and truncations have not repaid. It does not count against
+  -- max_storage_bytes.
+  borrowed_bytes bigint NOT NULL DEFAULT 0,
+  -- When disk_reserve was last released.
+  released_at timestamp with time zone,
   CONSTRAINT disk_budget_pkey PRIMARY KEY (is_only),
   CONSTRAINT disk_budget_is_only_check CHECK (is_only)
 ) WITH (vacuum_truncate=off);
@@ -2115,8 +2112,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_70 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_70)
+  version_71 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_71)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2380,9 +2377,8 @@ CREATE TABLE storage_tables (
   page_filenode oid,
   -- Progress: the start of the server that has that file.
   page_server_started_at timestamp with time zone,
-  -- How much other tables have grown by rows that were moved out of this one. It does not count against
-  -- max_storage_bytes.
-  copied_bytes bigint NOT NULL DEFAULT 0,
+  -- It is greater in the table whose state or step has begun later, whatever the clock does.
+  step_order bigint NOT NULL DEFAULT 0,
   CONSTRAINT storage_tables_pkey PRIMARY KEY (table_number),
   CONSTRAINT storage_tables_lifetime_check CHECK (lifetime = ANY (ARRAY['permanent'::text, 'expiring'::text])),
   CONSTRAINT storage_tables_state_check CHECK (state = ANY (ARRAY['empty'::text, 'newest'::text, 'closed'::text, 'moving'::text, 'expired'::text, 'released'::text])),

@@ -33,6 +33,8 @@ ERASABLE_TABLES = """
      ORDER BY s.table_number"""
 MOVE_STEP = "SELECT move_batches(s, 1048576) FROM storage_tables s WHERE table_number = %s AND state = 'moving'"
 HOUSEKEEPING_STEP = "SELECT more FROM pgcursus_internal.run_housekeeping_task('storage_tables')"
+# The tables are too small for the allowance. With 200 kB of it, moves stop halfway, and tables are erased in place.
+SPEND_ALLOWANCE = "SELECT borrow_disk_space(greatest(spare_disk_bytes() - 200000, 0))"
 DUE_WORK = """
     SELECT 1 FROM pgcursus_internal.storage_tables
      WHERE due_at <= now() AND (state IN ('moving', 'expired', 'released') OR step IN ('retain', 'erase'))"""
@@ -95,10 +97,10 @@ def begin_erasure(session, random, coverage, pause):
 
 
 def continue_after(session, number, seconds):
-    """The work does not wait for old snapshots, so that it meets them too."""
+    """The work does not wait for old snapshots, so that it meets them too. Nor has it waited for expired tables."""
     session.execute(
         """UPDATE pgcursus_internal.storage_tables
-              SET (due_at, move_until) = (now() + %s * interval '1 s', now() + interval '1 hour')
+              SET (due_at, move_until, step_order) = (now() + %s * interval '1 s', now() + interval '1 hour', 0)
             WHERE table_number = %s AND (state = 'moving' OR step = 'erase')""",
         [seconds, number],
     )
@@ -128,7 +130,7 @@ class Mover(workloads.Sql):
     """
 
     pause, role, is_steady = 1, None, False
-    has_backlog = False
+    has_backlog = lacks_space = False
 
     def rest(self, seconds):
         hurries = self.has_backlog or not all(self.round.coverage[name] for name in REQUIRED_COVERAGE)
@@ -141,6 +143,13 @@ class Mover(workloads.Sql):
                 begin_move(self.connection, self.random, self.round.coverage, pause=0, steps=50, condition=condition)
         if not self.has_backlog or not self.round.coverage["rows erased"]:
             self.begin_work()
+        lacked_space, self.lacks_space = self.lacks_space, self.random.random() < 0.2
+        if lacked_space or self.lacks_space:
+            with self.connection.transaction():
+                self.connection.execute(BEGIN_STEP)
+                self.connection.execute(
+                    SPEND_ALLOWANCE if self.lacks_space else "SELECT repay_disk_space(disk_allowance())"
+                )
         for _ in range(30):
             [[more]] = self.execute(HOUSEKEEPING_STEP)
             if not more:

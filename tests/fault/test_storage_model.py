@@ -458,9 +458,11 @@ class Storage(stateful.RuleBasedStateMachine):
         self.changed = list(self.logs.values())
 
     def begin_storage_step(self, number, state, step):
-        """The work does not wait for older snapshots."""
+        """The work waits neither for older snapshots nor for expired tables."""
         self.rows("SELECT begin_storage_step(%s::int, %s, %s)", number, state, step)
-        self.rows("UPDATE storage_tables SET move_until = now() + '1 day' WHERE table_number = %s", number)
+        self.rows(
+            "UPDATE storage_tables SET (move_until, step_order) = (now() + '1 day', 0) WHERE table_number = %s", number
+        )
 
     @stateful.rule(name=logs, choice=trim_points)
     def delete_records(self, name, choice):

@@ -29,6 +29,16 @@ GRANT {} TO provider_admin WITH ADMIN OPTION;
 CREATE ROLE shop LOGIN CREATEROLE CREATEDB PASSWORD 'secret' IN ROLE provider_admin;
 CREATE DATABASE shop OWNER shop;
 """
+TOPICS = """
+SELECT pgcursus.create_topic(t, 1, '{"retention.ms": -1}') FROM unnest('{orders,logs}'::text[]) t;
+SELECT pgcursus.create_topic('profiles', 1, '{"cleanup.policy": "compact", "segment.ms": 1000, "min.cleanable.dirty.ratio": 0.1}');
+"""
+# 25 MB, of which more must move than housekeeping may borrow.
+RECORDS = """
+SELECT count(pgcursus.publish_now('profiles', 'k', n::text)) FROM generate_series(1, 100) n;
+SELECT count(pgcursus.publish_now(CASE WHEN n % 5 < 2 THEN 'orders' ELSE 'logs' END, payload => p))
+  FROM (SELECT string_agg(sha512(int4send(i)), '') FROM generate_series(1, 1024) i) AS r (p), generate_series(1, 400) n;
+"""
 
 
 def printed(start, section="Managed PostgreSQL"):
@@ -77,7 +87,8 @@ def make_service(programs, monkeypatch, make_cluster, start_broker, tmp_path):
 @pytest.fixture
 def aurora(make_service):
     service = make_service("pg_read_all_stats, pg_monitor, pg_signal_backend", fsync="on")
-    for name in "pg_current_wal_lsn", "pg_current_wal_flush_lsn", "pg_walfile_name", "pg_control_checkpoint":
+    positions = "pg_current_wal_lsn", "pg_current_wal_flush_lsn", "pg_current_wal_insert_lsn"
+    for name in *positions, "pg_walfile_name", "pg_control_checkpoint":
         server_functions.make_fail(service.admin, name, server_functions.WAL_LEVEL)
     return service
 
@@ -143,6 +154,32 @@ def test_records_and_reports_work(service):
     assert cli_command.run(broker, "cluster")[0] == 0
     assert Api(broker).get("/blockers")["leader"]
     assert broker.metric("pgcursus_database_bytes") > 0
+
+
+def test_storage_goes_through_its_whole_life_cycle(service):
+    """Rotation, compaction, an erasure in place, a move into its pages, and truncation."""
+
+    def value(query):
+        return sql(service.admin, f"SET search_path = pgcursus, pgcursus_internal; {query}")[0][0]
+
+    def file_megabytes():
+        return int(value("SELECT sum(storage_table_size(table_number))::bigint >> 20 FROM storage_tables"))
+
+    sql(service.admin, "ALTER SYSTEM SET autovacuum_naptime = 1; SELECT pg_reload_conf()")
+    intervals = "removal_check_interval_ms", "log_retention_check_interval_ms", "log_compaction_check_interval_ms"
+    broker = service.start(service.dsn, storage_table_bytes=16 << 20, **dict.fromkeys(intervals, 100))
+    sql(service.dsn, TOPICS)
+    for tables in 1, 2:
+        sql(service.dsn, RECORDS)
+        closed = "SELECT count(*) FROM storage_tables WHERE state = 'closed'"
+        wait_until(lambda: value(closed) == str(tables), what="a rotation")
+    before = file_megabytes()
+    sql(service.dsn, "SELECT pgcursus.drop_topic('logs')")
+    wait_until(lambda: file_megabytes() < before * 0.7, every=0.2, what="the space of the topic")
+    wait_until(lambda: int(value("SELECT count(*) FROM records WHERE topic = 'profiles'")) <= 101, what="compaction")
+    assert value("SELECT count(*) FROM records WHERE topic = 'orders'") == "320"
+    assert value("SELECT count(*) FROM invariant_violations()") == "0"
+    assert "a housekeeping step failed" not in broker.log_text()
 
 
 def test_the_owner_can_apply_every_fix_that_is_printed_or_logged(service):

@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+import subprocess
 
 import psycopg
 
@@ -20,6 +21,24 @@ IS_SETTLED = """
        AND NOT EXISTS (SELECT FROM retention_schedule WHERE due_at > '-infinity' AND due_at < now() - interval '1 minute')
        AND NOT EXISTS (SELECT FROM storage_tables
                         WHERE due_at < now() - interval '1 minute' OR step IS NOT NULL OR state IN ('moving', 'expired', 'released'))"""
+
+# Autovacuum's formula, for a table or its TOAST table.
+DUE_FOR_VACUUM = """
+    SELECT DISTINCT t.oid::regclass::text
+      FROM storage_tables s
+      JOIN pg_class t ON t.oid = storage_table(s.table_number)
+      JOIN pg_class c ON c.oid IN (t.oid, t.reltoastrelid)
+     WHERE pg_stat_get_dead_tuples(c.oid) > CASE WHEN c.reloptions @> '{autovacuum_vacuum_threshold=0}' THEN 0
+                                                 ELSE 50 + 0.2 * c.reltuples END"""
+
+
+def use_small_wal_segments(cluster):
+    """Segments of 1 MB, so that housekeeping's least allowance is in proportion to small tables."""
+    cluster.stop()
+    programs = subprocess.check_output([cluster.tool, "programs", cluster.directory], text=True).strip()
+    command = cluster.tool, "exec", f"{programs}/pg_resetwal", "--wal-segsize=1", cluster.directory / "data"
+    subprocess.run(command, check=True, capture_output=True)
+    cluster.start()
 
 
 class Installation:
@@ -118,6 +137,17 @@ class Installation:
                 more, files, erased = self.run(STEP, task).fetchone()
                 self.greatest_file_bytes = max(self.greatest_file_bytes, files)
                 self.erased_bytes_seen += erased or 0
+
+    def run_tasks_and_vacuums(self):
+        """For a server without autovacuum, whose workers would time out while the clock runs fast."""
+        while True:
+            self.run_tasks()
+            self.run("SELECT pg_stat_force_next_flush()")
+            tables = self.run(DUE_FOR_VACUUM).fetchall()
+            if not tables:
+                return
+            for [table] in tables:
+                self.run(f"VACUUM {table}")
 
     def call_maintain(self):
         """Skips the pauses between the calls, until each of TASKS has run out of work."""

@@ -251,7 +251,7 @@ static void complete_rejected(struct append *append, struct append_item *item,
     append_complete(append, item, &result);
     return;
   }
-  if (strcmp(failure->sqlstate, "53100") == 0) metric_add(append->out_of_space_total, 1);
+  if (strcmp(failure->sqlstate, DB_DISK_FULL) == 0) metric_add(append->out_of_space_total, 1);
   report_event(REPORT_WARN, "PostgreSQL rejected an append", "sqlstate", failure->sqlstate,
                "reason", failure->message, NULL);
   append_complete_failed(append, item,

@@ -232,9 +232,7 @@ BEGIN
   channel := stand_in_channel();
   PERFORM clear_relay_settings();
   IF _lease.worker IS NULL OR log_epoch_is_over() THEN
-    IF NOT make_room_after_recovery() THEN
-      PERFORM begin_stand_in(worker);
-    END IF;
+    PERFORM begin_stand_in(worker);
     wait := interval '0';
   ELSE
     IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN

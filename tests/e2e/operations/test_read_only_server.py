@@ -100,6 +100,16 @@ def assert_rejects_writes(broker):
     assert status != 0 and "read-only" in errors
 
 
+def assert_reports_full_disk(broker):
+    text = "PostgreSQL is read-only, as a managed service makes it"
+    wait_until(lambda: text in str(Api(broker).get("/overview")["warnings"]), what="the console's warning")
+    assert text in str(Api(broker).request("GET", "/health")[1])
+    assert broker.metric("pgcursus_disk_full") == 1
+    for command in "cluster", "doctor":
+        status, output, errors = cli_command.run(broker, command)
+        assert status != 0 and text in " ".join((output + errors).split()) and "cannot execute" not in output + errors
+
+
 @pytest.mark.parametrize("way, attributes", [("reload", {}), ("database", {"target_session_attrs": "read-write"})])
 def test_a_broker_serves_reads_and_resumes_writes(make_cluster, start_broker, way, attributes):
     cluster = make_cluster()
@@ -117,7 +127,7 @@ def test_a_broker_serves_reads_and_resumes_writes(make_cluster, start_broker, wa
     assert way == "database" or losses == 0
     wait_until(lambda: sql(dsn, "SELECT alive FROM pgcursus.brokers") == [["t"]], what="the registration")
     assert count_records(dsn) == 1
-    assert broker.metric("pgcursus_storage_bytes") > 0
+    assert_reports_full_disk(broker)
 
     switch.off()
     wait_until(lambda: is_written(broker), what="a write")

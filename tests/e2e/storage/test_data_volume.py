@@ -11,12 +11,20 @@ import psycopg
 import pytest
 
 import disposable
-from aging import DAY, MIB, Installation
+import invariants
+from aging import DAY, MIB, Installation, use_small_wal_segments
 from harness import SLOWNESS, sql, wait_until
 
 pytestmark = pytest.mark.slow
 
-VOLUME_BYTES = 300 * MIB
+MAX_WAL_BYTES = 8 * MIB
+# The size of each volume, the command that formats it, and its mount options. XFS would otherwise show space as used
+# that it has only preallocated. btrfs needs room for a second copy of the pages that PostgreSQL overwrites.
+FILE_SYSTEMS = {
+    "ext4": (320 * MIB, ["mkfs.ext4", "-m0", "-b4096"], "loop"),
+    "xfs": (320 * MIB, ["mkfs.xfs"], "loop,allocsize=4k"),
+    "btrfs": (2048 * MIB, ["mkfs.btrfs", "--mixed"], "loop,compress=zstd:1"),
+}
 TABLE_RECORDS, LOGS_SHARE = 500, 0.4  # of 64 kB, in each of three storage tables
 PHASE = """
     SELECT to_regclass('disk_reserve') IS NULL, EXISTS (SELECT FROM removed_logs),
@@ -37,18 +45,18 @@ def succeeds(*command):
 
 
 class Volume:
-    """ext4 on a loop device, or else a tmpfs. PGCURSUS_TEST_VOLUME=ext4 allows no substitute."""
+    """A file system on a loop device. PGCURSUS_TEST_VOLUME=required makes it an error if that cannot be mounted."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, file_system):
         self.path, self._image = directory / "volume", directory / "volume.img"
         self.path.mkdir()
+        self.copies_on_write = file_system == "btrfs"
+        size, mkfs, options = FILE_SYSTEMS[file_system]
         with open(self._image, "wb") as image:
-            image.truncate(VOLUME_BYTES)
-        if succeeds("mkfs.ext4", "-m0", "-b4096", self._image) and succeeds("mount", "-oloop", self._image, self.path):
-            return
-        assert os.environ.get("PGCURSUS_TEST_VOLUME") != "ext4", "could not mount an ext4 file system"
-        if not succeeds("mount", "-t", "tmpfs", f"-osize={VOLUME_BYTES},mode=0755", "tmpfs", self.path):
-            pytest.skip("mounting a file system is not permitted here")
+            image.truncate(size)
+        if not (succeeds(*mkfs, self._image) and succeeds("mount", "-o", options, self._image, self.path)):
+            assert os.environ.get("PGCURSUS_TEST_VOLUME") != "required", f"could not mount {file_system}"
+            pytest.skip(f"{file_system} cannot be mounted here")
 
     def close(self):
         subprocess.run(["umount", "--lazy", self.path], check=True)
@@ -59,9 +67,32 @@ class Volume:
 
     def fill(self, percent):
         """Root may use the blocks that the file system reserves, so it stops at what PostgreSQL can use."""
-        os.sync()
+        subprocess.run(["sync", "--file-system", self.path], check=True)
+        size = self.free() - shutil.disk_usage(self.path).total * (100 - percent) // 100
+        assert size > 0
         with open(self.path / "other data", "ab", 0) as file, contextlib.suppress(OSError):
-            file.write(bytes(max(self.free() - shutil.disk_usage(self.path).total * (100 - percent) // 100, 0)))
+            if percent < 100:
+                os.posix_fallocate(file.fileno(), 0, size)
+            else:
+                file.write(bytes(size))
+        subprocess.run(["sync", "--file-system", self.path], check=True)
+
+    @contextlib.contextmanager
+    def watched(self):
+        """Yields the free space at the start, followed by that of every millisecond."""
+        samples, stopping = [self.free()], threading.Event()
+
+        def watch():
+            while not stopping.wait(0.001):
+                samples.append(self.free())
+
+        watcher = threading.Thread(target=watch)
+        watcher.start()
+        try:
+            yield samples
+        finally:
+            stopping.set()
+            watcher.join()
 
 
 class Application(threading.Thread):
@@ -95,9 +126,13 @@ class Site(Installation):
 
     def __init__(self, volume):
         self.volume = volume
-        settings = dict(autovacuum_naptime=2, shared_buffers="16MB")
+        # Checkpoints and vacuums are as fast in relation to max_wal_size as with the defaults.
+        settings = dict(checkpoint_completion_target=0, autovacuum_vacuum_cost_delay=8)
+        settings |= dict(autovacuum_naptime=2, shared_buffers="16MB")
         self.cluster = disposable.Cluster(volume.path / "postgres", movable_clock=True, **settings)
-        self._shrink_wal()
+        use_small_wal_segments(self.cluster)
+        for name in "min_wal_size", "max_wal_size":
+            sql(self.cluster.dsn, f"ALTER SYSTEM SET {name} = {MAX_WAL_BYTES // MIB}; SELECT pg_reload_conf()")
         super().__init__(self.cluster.create_database(), self.cluster.clock, table_bytes=256 * MIB)
         self.run("CREATE TABLE public.sales (note text)")
         for topic in "orders", "logs":
@@ -112,19 +147,6 @@ class Site(Installation):
         self.run("CHECKPOINT")
         self._initial_bytes = self.file_bytes()
 
-    def _shrink_wal(self):
-        """Segments of 1 MB are in proportion to the volume."""
-        cluster = self.cluster
-        cluster.stop()
-        programs = subprocess.check_output([cluster.tool, "programs", cluster.directory], text=True).strip()
-        data = cluster.directory / "data"
-        subprocess.run(
-            [cluster.tool, "exec", f"{programs}/pg_resetwal", "--wal-segsize=1", data], check=True, capture_output=True
-        )
-        with open(data / "postgresql.conf", "a") as settings:
-            settings.write("min_wal_size = 16MB\nmax_wal_size = 16MB\n")
-        cluster.start()
-
     def crash(self):
         self.session.close()
         self.cluster.crash()
@@ -132,16 +154,11 @@ class Site(Installation):
         self.session = psycopg.connect(self.dsn, autocommit=True, prepare_threshold=None)
         self.run("SET search_path = pgcursus, pgcursus_internal")
 
-    def configure(self, **settings):
-        for name, value in settings.items():
-            self.run(f"ALTER SYSTEM SET {name} = '{value}'")
-        self.crash()
-
     def step(self):
         """One call of maintain(), and its pause. If the clock ran faster, autovacuum's workers would time out."""
         with contextlib.suppress(psycopg.errors.DiskFull):
             pause = min(self.value("SELECT wait FROM maintain('test')").total_seconds(), 0.5)
-            time.sleep(pause / 50)
+            time.sleep(pause if pause < 0.2 else 0.01)
             self.clock.advance(pause)
 
     def has_returned_space(self):
@@ -155,7 +172,7 @@ class Site(Installation):
 
     def wait_for(self, condition):
         try:
-            wait_until(condition, 24 * SLOWNESS, every=0.001, what="the space of the topic")
+            wait_until(condition, 12 * SLOWNESS, every=0.001, what="the space of the topic")
         except AssertionError as error:
             raise AssertionError(f"{error}; {self.volume.free()} bytes are free: {sql(self.dsn, STATE)}") from None
 
@@ -164,10 +181,15 @@ class Site(Installation):
 
 
 @pytest.fixture
-def site(scratch):
+def file_system():
+    return "ext4"
+
+
+@pytest.fixture
+def site(scratch, file_system):
     directory = scratch / f"volume-{len(os.listdir(scratch))}"
     directory.mkdir()
-    with contextlib.closing(Volume(directory)) as volume, Site(volume) as site:
+    with contextlib.closing(Volume(directory, file_system)) as volume, Site(volume) as site:
         try:
             yield site
         finally:
@@ -175,110 +197,57 @@ def site(scratch):
             site.cluster.crash()
 
 
-@pytest.mark.parametrize("percent", [80, 90, 95, 100])
-def test_a_deleted_topic_returns_its_space_without_taking_the_applications(site, percent):
-    """PostgreSQL crashes once in each phase of the work, which also resets the statistics that autovacuum uses."""
+def delete_topic_beside_application(site, percent, has_crashes=False):
+    """With `has_crashes`, PostgreSQL crashes once in each phase of the work, which also resets autovacuum's statistics."""
     site.volume.fill(percent)
-    least_free, phases = [site.volume.free()], set()
+    sizes, phases = [site.file_bytes()], set()
 
     def has_returned():
-        try:
-            site.step()
-            least_free.append(site.volume.free())
-            if (phase := site.run(PHASE).fetchone()) not in phases:
-                phases.add(phase)
+        site.step()
+        sizes.append(site.file_bytes())
+        if (phase := site.run(PHASE).fetchone()) not in phases:
+            phases.add(phase)
+            invariants.check(site.session)
+            if has_crashes:
                 site.crash()
-            return site.has_returned_space()
-        except psycopg.OperationalError:
-            assert percent == 100, "only a disk that was full at the start may crash PostgreSQL"
-            site.crash()
-            return False
+        return site.has_returned_space()
 
-    with Application(site.dsn) as application:
+    with Application(site.dsn) as application, site.volume.watched() as free:
         site.run("SELECT drop_topic('logs')")
         site.wait_for(has_returned)
-        inserts = application.inserts
-        wait_until(lambda: application.inserts > inserts + 50, what="the application")
     site.assert_retained_records_are_present("orders")
-    if percent < 100:
-        assert application.errors == [] and "PANIC" not in site.server_log()
-        assert min(least_free) > least_free[0] * 0.4
+    allowance = sizes[0] // 64
+    assert application.inserts > 0 and application.errors == []
+    assert "No space left on device" not in site.server_log()
+    assert max(sizes) - sizes[0] <= allowance
+    assert free[0] - min(free) <= allowance + MAX_WAL_BYTES + (sizes[0] if site.volume.copies_on_write else 0)
 
 
-@pytest.mark.parametrize("min_wal_size", ["80MB", "1GB"])
-def test_with_a_large_max_wal_size_housekeeping_waits_for_checkpoints(site, min_wal_size):
-    """PostgreSQL would otherwise add segments until it crashes. It does not create those of min_wal_size in advance."""
-    site.volume.fill(90)
-    least_free = [site.volume.free()]
-    site.configure(min_wal_size=min_wal_size, max_wal_size="1GB")
-    site.run("SELECT drop_topic('logs')")
-
-    def is_erased():
-        site.step()
-        least_free.append(site.volume.free())
-        if site.value("SELECT is_wal_exhausted(pg_current_wal_insert_lsn())"):
-            site.run("CHECKPOINT")  # as after checkpoint_timeout
-        return site.value("SELECT count(DISTINCT log_id) FROM record_batches") == 1
-
-    site.wait_for(is_erased)
-    site.wait_for(lambda: is_erased() and site.value("SELECT count(*) FROM pg_stat_progress_vacuum"))
-    for _ in range(300):
-        is_erased()
-
-    site.configure(min_wal_size="16MB", max_wal_size="16MB")  # the runbook's advice, in proportion
-    site.run("SET vacuum_cost_delay = 20")
-    site.run("VACUUM")
-    site.wait_for(lambda: is_erased() and site.has_returned_space())
-    site.assert_retained_records_are_present("orders")
-    assert min(least_free) > least_free[0] * 0.25 and "housekeeping leaves half" in site.server_log()
+@pytest.mark.parametrize("percent", [80, 90, 95])
+@pytest.mark.parametrize("file_system", FILE_SYSTEMS)
+def test_a_deleted_topic_returns_its_space_without_taking_the_applications(site, file_system, percent):
+    delete_topic_beside_application(site, percent, has_crashes=(file_system, percent) == ("ext4", 90))
 
 
-def test_housekeeping_stops_writing_wal_that_a_slot_keeps(site):
-    site.run("SELECT pg_create_physical_replication_slot('forgotten', true)")
-    site.volume.fill(90)
-    free = site.volume.free()
-    site.run("SELECT drop_topic('logs')")
-    site.wait_for(lambda: site.step() or site.value("SELECT is_wal_exhausted(pg_current_wal_insert_lsn())"))
-    for _ in range(3):
-        site.run("CHECKPOINT")
-        for _ in range(100):
-            site.step()
-    assert site.volume.free() > free / 2
-    assert site.value("""SELECT count(*) FROM check_installation(1) WHERE "check" = 'disk_space_low'""") == 1
-
-    site.run("SELECT pg_drop_replication_slot('forgotten')")
-    site.wait_for(lambda: site.step() or site.has_returned_space())
-
-
-def test_space_that_cannot_be_measured_does_not_count_as_free(site):
-    site.volume.fill(92)
-    least_free = [site.volume.free()]
-    site.configure(temp_file_limit="10MB")
-    site.run("SELECT drop_topic('logs')")
-    site.wait_for(lambda: site.step() or least_free.append(site.volume.free()) or site.has_returned_space())
-    assert min(least_free) > least_free[0] * 0.4 and "could be measured" in site.server_log()
-
-
-def test_a_move_that_is_too_large_for_one_measurement_is_measured_before_it_begins(site, start_broker):
-    """Otherwise it would only stop when less than one measurement is left, and keep the rest."""
-    probe = 4 * MIB
-    site.run(f"CREATE OR REPLACE FUNCTION pgcursus_internal.max_probe_bytes() RETURNS bigint RETURN {probe}")
-    site.run("ALTER SYSTEM SET autovacuum = off")
+def test_room_for_temporary_files_is_not_taken_for_room_for_the_tables(site, scratch):
+    directory = scratch / "temporary"
+    directory.mkdir()
+    shutil.chown(directory, (site.cluster.directory / "data").owner())
+    site.run(f"CREATE TABLESPACE roomy LOCATION '{directory}'")
+    site.run("ALTER SYSTEM SET temp_tablespaces = roomy")
     site.run("SELECT pg_reload_conf()")
-    site.volume.fill(93)
-    free = site.volume.free()
-    start_broker(site.dsn, no_migrate=True, removal_check_interval_ms=50)
+    delete_topic_beside_application(site, 95)
+
+
+def test_with_a_storage_limit_space_returns_without_an_erasure(site):
+    site.run("UPDATE broker_limits SET max_storage_bytes = %s", 128 * MIB)
     site.run("SELECT drop_topic('logs')")
-    wait_until(lambda: site.value("SELECT is_disk_short()"), what="the measurement")
-    assert abs(site.value("SELECT free_bytes FROM disk_budget") - free) < probe
-    assert site.value("SELECT sum(copied_bytes) FROM storage_tables") == 0
-    wait_until(lambda: site.volume.free() > free - probe, what="the removal of the measurement's files")
-
-    site.run("ALTER SYSTEM RESET autovacuum")
-    site.run("SELECT pg_reload_conf()")
-    wait_until(lambda: site.clock.advance(1) or site.has_returned_space(), 10 * SLOWNESS, every=0.1, what="the space")
+    site.wait_for(lambda: site.step() or not site.value(HAS_WORK) and site.has_returned_space())
+    assert site.value("SELECT sum(deleted_bytes) FROM storage_tables") == 0
+    invariants.check(site.session)
 
 
+@pytest.mark.parametrize("file_system", ["ext4", "xfs"])
 def test_a_broker_serves_reads_and_frees_the_disk_after_a_crash(site, start_broker):
     """Others have taken the space that recovery has freed."""
     site.crash()
@@ -293,10 +262,41 @@ def test_a_broker_serves_reads_and_frees_the_disk_after_a_crash(site, start_brok
     broker.kill()
 
 
-def test_a_table_is_shrunk_only_if_its_copy_leaves_a_margin(site):
-    site.run(
-        "SELECT create_bucket('b'); SELECT kv_put('b', n::text, repeat(md5(n::text), 30)) FROM generate_series(1, 5000) n"
-    )
-    site.volume.fill(97)
-    with pytest.raises(psycopg.errors.DiskFull, match="needs .* of free disk space"):
-        site.run("SELECT shrink_table('kv_entries')")
+def test_maintain_frees_a_full_disk_through_crashes(site):
+    """The WAL has its space on another volume."""
+    site.session.close()
+    site.cluster.crash()
+    wal = site.cluster.directory / "data/pg_wal"
+    subprocess.run(["mv", wal, site.volume.path.parent], check=True)
+    wal.symlink_to(site.volume.path.parent / "pg_wal")
+    site.cluster.start()
+    site.crash()
+    sql(site.dsn, "SELECT")
+    site.volume.fill(100)
+    site.run("SELECT drop_topic('logs')")
+
+    def has_returned():
+        try:
+            return site.step() or site.has_returned_space()
+        except psycopg.OperationalError:
+            site.crash()
+            return False
+
+    site.wait_for(has_returned)
+    assert "releasing the reserve" in site.server_log()
+    site.wait_for(lambda: site.step() or not site.value("SELECT is_reserve_released()"))
+    site.publish("orders", 10)
+    site.assert_retained_records_are_present("orders")
+
+
+@pytest.mark.parametrize("file_system", ["btrfs"])
+def test_the_reserve_takes_its_size_on_a_file_system_that_compresses(site):
+    def free():
+        site.run("CHECKPOINT")
+        subprocess.run(["sync", "--file-system", site.volume.path], check=True)
+        return site.volume.free()
+
+    site.run("SELECT create_disk_reserve(%s)", 32 * MIB)
+    before = free()
+    site.run("SELECT release_disk_reserve()")
+    wait_until(lambda: free() > before + 28 * MIB, what="the space of the reserve")

@@ -244,3 +244,58 @@ def test_a_full_disk_shows_in_health_console_metrics_and_cli(small_database, sta
     status, _, errors = cli_command.run(broker, "cluster")
     assert status == 1 and text in errors
     broker.kill()
+
+
+QUOTA = """
+    CREATE FUNCTION exceed_quota() RETURNS trigger LANGUAGE plpgsql AS
+      $$BEGIN RAISE internal_error USING MESSAGE = 'could not extend file "base/5/16384": Disk quota exceeded'; END$$;
+    CREATE TRIGGER quota BEFORE INSERT ON pgcursus_internal.record_batches_1 EXECUTE FUNCTION exceed_quota()"""
+STATE = "SELECT state FROM pgcursus_internal.storage_status()"
+
+
+def test_any_broker_recognizes_a_quota(database, start_broker):
+    """The trigger raises what PostgreSQL does for EDQUOT."""
+    leader = start_broker(database)
+    wait_until(lambda: leader.metric("pgcursus_housekeeping_active"), what="a leader")
+    with start_broker(database).client() as client:
+        client.call("CREATE", topic="t", partitions=1)
+        sql(database, QUOTA)
+        with pytest.raises(BrokerError, match="cluster_metadata_unavailable"):
+            client.publish_batch(Batch("t", records=[Record(b"x")]))
+        wait_until(lambda: sql(database, STATE) == [["disk_full"]], what="the report")
+        sql(database, "DROP FUNCTION exceed_quota CASCADE")
+        assert publish(client, "t", 10)
+
+
+def test_maintain_recognizes_a_quota_and_notices_its_end(primary):
+    with Installation(primary.create_database(), primary.clock) as site:
+        site.create_topic("t", {})
+        site.run(QUOTA)
+        site.run("SELECT publish('t', payload => 'x'::text)")
+        wait_until(lambda: site.run("SELECT maintain('test')") and site.value(STATE) == "disk_full", what="the report")
+        site.run("DROP FUNCTION exceed_quota CASCADE")
+        site.clock.advance(70)
+        site.call_maintain()
+        assert site.value(STATE) == "ok" and site.value("SELECT count(*) FROM records") == 1
+
+
+def test_appends_resume_on_an_enlarged_disk_although_no_space_has_returned(primary, small_database, scratch):
+    disk = scratch / "small-disk"
+    subprocess.run([BROKER, "migrate", "--database", small_database], check=True, capture_output=True)
+    with Installation(small_database, primary.clock) as site:
+        for topic in "logs", "orders":
+            site.create_topic(topic, {"retention.ms": -1})
+            site.publish(topic, 40)
+        site.let_pass(HOUR)
+        site.run("ALTER TABLE record_batches_1 SET (autovacuum_enabled = off, toast.autovacuum_enabled = off)")
+        site.run("CHECKPOINT")
+        fill_with_other_data(disk)
+        site.run("SELECT drop_topic('logs')")
+        site.let_pass(20)
+        with pytest.raises(psycopg.errors.DiskFull, match="using the disk reserve"):
+            site.publish("orders", 1)
+
+        subprocess.run(["mount", "-o", "remount,size=64m", disk], check=True)
+        site.let_pass(6 * 60)
+        site.publish("orders", 100)
+        site.assert_retained_records_are_present("orders")

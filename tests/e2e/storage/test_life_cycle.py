@@ -1,12 +1,16 @@
 """Removed records leave the database, and their space returns, at any age. PostgreSQL's clock is moved."""
 
+import contextlib
 import json
+import struct
 import subprocess
 
+import psycopg
 import pytest
 
 import cli_command
-from aging import DAY, HOUR, MIB, Installation
+import invariants
+from aging import DAY, HOUR, MIB, Installation, use_small_wal_segments
 from harness import SqlSession, dsn_with, wait_until
 
 FOREVER = {"retention.ms": -1}
@@ -271,6 +275,27 @@ def test_a_few_large_rows_among_many_small_ones_are_not_mistaken_for_free_space(
     assert max(site.copies.values()) == 0
 
 
+@pytest.mark.slow
+def test_appends_keep_rotating_although_no_table_fits_into_the_allowance(make_cluster):
+    """Half of the records are permanent. Without the last empty table, the newest would never be closed again."""
+    cluster = make_cluster(movable_clock=True, autovacuum="off")
+    use_small_wal_segments(cluster)
+    with Installation(cluster.create_database(), cluster.clock, table_bytes=2 * MIB) as site:
+        site.run_housekeeping = site.run_tasks_and_vacuums
+        site.create_topic("history", FOREVER)
+        site.create_topic("clicks", retention(HOUR))
+        rotations = []
+        for _ in range(60):
+            site.publish("history", 8)
+            site.publish("clicks", 8)
+            site.let_pass(6 * HOUR)
+            rotations.append(site.value("SELECT opened_at FROM storage_tables WHERE state = 'newest'"))
+            invariants.check(site.session)
+        assert len(set(rotations[40:])) > 1
+        assert has_small_files(site)
+        site.assert_retained_records_are_present("history")
+
+
 # ---- erasure
 
 ERASURES = {
@@ -347,6 +372,38 @@ def test_doctor_names_the_snapshot_that_delays_an_erasure(site, start_broker):
     site.clock.advance(120)
     wait_until(lambda: not findings(), every=0.3, what="the erasure")
     assert not is_in_dump(site)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("history_records", [20, 2], ids=["erased", "moved"])
+def test_a_forgotten_replication_slot_delays_no_erasure(site, history_records):
+    """It keeps WAL, and the last snapshot that its standby has reported."""
+    site.run("SELECT pg_create_physical_replication_slot('forgotten', true)")
+    try:
+        report_standby_snapshot(site, "forgotten")
+        site.create_topic("history", FOREVER)
+        site.create_topic("people", FOREVER)
+        site.run("SELECT publish_now('people', payload => %s::bytea)", SECRET)
+        site.publish("people", 21 - history_records)
+        site.publish("history", history_records)
+        site.let_pass(HOUR)
+        site.run(ERASURES["drop"])
+        for _ in range(7 * 4):
+            site.let_pass(6 * HOUR)
+        assert not is_in_dump(site)
+    finally:
+        site.run("SELECT pg_drop_replication_slot('forgotten')")
+
+
+def report_standby_snapshot(site, slot):
+    """Sends one "hot standby feedback" message of the streaming replication protocol, and disconnects."""
+    xid, position = site.run("SELECT pg_current_xact_id()::text::bigint, pg_current_wal_flush_lsn()::text").fetchone()
+    with contextlib.closing(psycopg.connect(site.dsn, replication="true")) as standby:
+        standby.pgconn.exec_(f"START_REPLICATION SLOT {slot} {position}".encode())
+        standby.pgconn.put_copy_data(struct.pack("!cqIIII", b"h", 0, xid % 2**32, xid >> 32, 0, 0))
+        standby.pgconn.flush()
+        wait_until(lambda: site.value("SELECT xmin IS NOT NULL FROM pg_replication_slots"), what="the snapshot")
+    wait_until(lambda: site.value("SELECT NOT active FROM pg_replication_slots"), what="the standby's end")
 
 
 # ---- max_storage_bytes

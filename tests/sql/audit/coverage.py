@@ -34,7 +34,7 @@ DATA_PLANE = set(
     share_member_heartbeat share_member_release store_topic_defaults streams_group_heartbeat sync_group
     table_rows_statement take take_as take_table_rows terminate_overdue_connectors terminate_stalled_sessions
     kv_listen kv_listen_as listen listen_as trim_unnotified_writes
-    maintain make_room_after_recovery store_housekeeping_settings
+    maintain release_disk_reserve report_failed_write store_housekeeping_settings
     transaction_status trim_buckets trim_offset_commits report_broker_activity unregister_broker wake_listeners
 """.split()
 )

@@ -26,8 +26,8 @@ SELECT is(pg_temp.compact_now(), '16 32 2 f', 'all_removable_records_go_includin
 SELECT is(pg_temp.compact_now(), '0 0 2 f', 'a_second_compaction_removes_nothing');
 SELECT is(c::text, '(c,2,compact,4,4)', 'the_status_counts_the_remaining_records') FROM compaction_status('{c,kept}') c;
 
-UPDATE disk_budget
-   SET (free_bytes, taken_bytes, measured_at, lacked_bytes, lacked_at) = (1048576, 0, clock_timestamp(), 1073741824, clock_timestamp());
+SET client_min_messages = error;
+SELECT release_disk_reserve() \g /dev/null
 SELECT throws_ok('SELECT pg_temp.compact_now()', '53100', NULL, 'a_request_does_not_take_the_last_disk_space');
 SELECT * FROM finish();
 ROLLBACK;

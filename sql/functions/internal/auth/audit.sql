@@ -60,7 +60,7 @@ BEGIN
                     'delete_bucket', 'abort_transaction') THEN
     BEGIN
       INSERT INTO audit_events SELECT * FROM unnest(_events);
-    EXCEPTION WHEN disk_full THEN  -- these operations are the way to free space
+    EXCEPTION WHEN disk_full OR internal_error THEN  -- these operations are the way to free space; the second is for a quota
       RAISE WARNING 'could not write audit event because the disk is full: %', to_jsonb(_events);
     END;
   ELSE

@@ -119,12 +119,16 @@ BEGIN
          WHERE (s.has_removed_rows OR s.step = 'erase' OR s.state IN ('moving', 'expired', 'released'))
            AND s.clean_at < now() - bounded_interval(h.max_erasure_delay_ms)
          UNION ALL
-        SELECT 'disk_space_low', 'warning',
-               format('Housekeeping needs %s of free disk space, but has found only %s, so it returns space slowly.',
-                      pg_size_pretty(b.lacked_bytes), pg_size_pretty(b.free_bytes)),
-               'Free some space, or see "Low disk space" in docs/operations/runbook.md.'
-          FROM disk_budget b
-         WHERE b.lacked_bytes IS NOT NULL AND EXISTS (SELECT FROM storage_tables s WHERE s.state = 'closed' AND is_sparse(s));
+        SELECT 'disk_space_low', 'notice',
+               format('Housekeeping would have to borrow %s of disk space, but may take only %s. It therefore deletes rows in place,'
+                      ' which writes more WAL, and tables may keep their size.',
+                      pg_size_pretty(b.lacked_bytes), pg_size_pretty(spare_disk_bytes())),
+               format('If pgcursus may use %s of the disk, set max_storage_bytes to %s.', pg_size_pretty(l.bytes * 3 / 2), l.bytes)
+          FROM disk_budget b,  -- the allowance is half of the limit, and the alert fires at 80 % of it
+               LATERAL (SELECT (greatest(2 * (b.lacked_bytes + b.borrowed_bytes), sum(f.bytes) * 3 / 2)::bigint >> 26) + 1 << 26 AS bytes
+                          FROM table_file_sizes() f) l
+         WHERE b.lacked_bytes > spare_disk_bytes() AND NOT is_reserve_released()
+           AND (next_storage_table() IS NULL OR EXISTS (SELECT FROM storage_tables s WHERE s.state = 'closed' AND is_sparse(s)));
       WHEN 'queues' THEN RETURN QUERY
         SELECT * FROM check_queues();
       WHEN 'compaction' THEN RETURN QUERY

@@ -12,8 +12,7 @@
 -- Invariants
 --   * shrinkable_tables() excludes the storage tables, and log_epoch_marker, because log_epoch_is_over() depends on the
 --     identity of that table's row.
---   * shrink_table() waits at most 200 ms for a lock, and does not begin unless twice the estimated size of the copy
---     and its WAL is free.
+--   * shrink_table() waits at most 200 ms for a lock.
 --   * shrink_table() allocates a first page again in each table that must accept rows on a full disk
 --     (docs/internals/schema.md#full-disks). A new table of that kind must be added to its list.
 
@@ -38,8 +37,8 @@ BEGIN
   SELECT 'table_oversized', 'notice',
          format('Table %s takes %s with its indexes, but its rows need about %s.', l.name, pg_size_pretty(l.bytes),
                 pg_size_pretty(s.bytes)),
-         format('After any old snapshot has ended, run as a member of %I: BEGIN; SET LOCAL statement_timeout = ''2s'';'
-                ' SELECT pgcursus_internal.shrink_table(%L); COMMIT;', current_user, l.name)
+         format('After any old snapshot has ended, and with %s of disk space free, run as a member of %I: BEGIN; SET LOCAL statement_timeout = ''2s'';'
+                ' SELECT pgcursus_internal.shrink_table(%L); COMMIT;', pg_size_pretty(2 * s.bytes), current_user, l.name)
     FROM large l, sample_table(l.relation, 1024) AS s (bytes)
    WHERE l.bytes > 4 * s.bytes
    ORDER BY l.bytes DESC;
@@ -49,7 +48,7 @@ $$;
 -- shrink_table: rewrites a table and its indexes without their free space; see docs/operations/runbook.md#shrinking-tables.
 --
 -- Arguments: _name  of a table in pgcursus_internal, other than a storage table.
--- Errors:    undefined_table; disk_full if the copy would leave less free space than it takes; lock_not_available: try again.
+-- Errors:    undefined_table; lock_not_available: try again.
 -- Tables:    that table (locked until the transaction ends, and rewritten).
 --
 -- The schema's owner calls it, with a statement_timeout. Unlike VACUUM FULL, which reads every page, CLUSTER can follow the
@@ -65,18 +64,11 @@ AS $$
 #print_strict_params off
 DECLARE
   _table record;
-  _bytes bigint;
 BEGIN
   SELECT t.* INTO _table FROM shrinkable_tables() t WHERE t.name = _name;
   IF NOT FOUND THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_table', MESSAGE = format('table "%s" does not exist, or cannot be shrunk', _name),
       HINT = 'Pass a name that pgcursus doctor reports.';
-  END IF;
-  _bytes := 2 * sample_table(_table.relation, 1024);  -- the copy and its WAL
-  IF is_disk_full(2 * _bytes) THEN
-    RAISE EXCEPTION USING ERRCODE = 'disk_full',
-      MESSAGE = format('shrinking table "%s" needs %s of free disk space', _name, pg_size_pretty(2 * _bytes)),
-      DETAIL = 'Half of that is for the copy and its WAL, and half is left to other writers.';
   END IF;
   EXECUTE format('CLUSTER pgcursus_internal.%I USING %I', _table.name, _table.primary_key);
   EXECUTE format('ALTER TABLE pgcursus_internal.%I SET WITHOUT CLUSTER', _table.name);

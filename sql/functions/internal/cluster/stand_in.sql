@@ -24,7 +24,8 @@
 --            object_not_in_prerequisite_state during a restore.
 -- Tables:    stand_in_leases, stand_in_tasks (written), and as the functions it calls.
 --
--- Every step is due at once, and the relay polls, whatever state its predecessor has left.
+-- Every step is due at once, and the relay polls, whatever state its predecessor has left. On a full disk it only releases
+-- the reserve, and the next call tries again.
 CREATE OR REPLACE FUNCTION pgcursus_internal.begin_stand_in(_worker text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -32,18 +33,27 @@ AS $$
 DECLARE
   _version CONSTANT bigint := coalesce((stand_in_lease()).version, 0) + 1;
 BEGIN
-  PERFORM check_initial_rows();
-  PERFORM check_log_epoch();
-  IF log_epoch_is_over() THEN  -- the marker is valid only if the top-level transaction has written it
+  BEGIN
+    PERFORM check_initial_rows();
+    PERFORM check_log_epoch();
+    PERFORM raise_sequences();
+    DELETE FROM stand_in_leases;
+    INSERT INTO stand_in_leases (version, worker, expires_at, schedule)
+    VALUES (_version, _worker, clock_timestamp() + stand_in_lease_time(), take_over_relay(_is_stand_in => true));
+    PERFORM set_config('synchronous_commit', 'local', true);
+    DELETE FROM stand_in_tasks;
+    INSERT INTO stand_in_tasks (name) SELECT t.name FROM housekeeping_tasks() t WHERE 'needs_broker' <> ALL (t.flags);
+  EXCEPTION WHEN disk_full OR internal_error THEN
+    IF (CASE WHEN is_full_disk_error(SQLSTATE, SQLERRM) THEN release_disk_reserve() END) THEN
+      RETURN;
+    END IF;
+    RAISE;
+  END;
+  -- The marker of a new log epoch is valid only if the top-level transaction has written it. Its page exists now.
+  UPDATE log_epoch_marker SET written_by = DEFAULT WHERE log_epoch_is_over();
+  IF log_epoch_is_over() THEN
     RAISE EXCEPTION USING ERRCODE = 'active_sql_transaction', MESSAGE = 'maintain() cannot begin a log epoch in a subtransaction';
   END IF;
-  PERFORM raise_sequences();
-  DELETE FROM stand_in_leases;
-  INSERT INTO stand_in_leases (version, worker, expires_at, schedule)
-  VALUES (_version, _worker, clock_timestamp() + stand_in_lease_time(), take_over_relay(_is_stand_in => true));
-  PERFORM set_config('synchronous_commit', 'local', true);
-  DELETE FROM stand_in_tasks;
-  INSERT INTO stand_in_tasks (name) SELECT t.name FROM housekeeping_tasks() t WHERE 'needs_broker' <> ALL (t.flags);
 END
 $$;
 
@@ -211,6 +221,7 @@ RETURNS text
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
+  PERFORM report_failed_write(_sqlstate, _message);
   RAISE LOG 'step "%" of pgcursus.maintain() failed: %', _step, _message;
   RETURN format('step "%s" failed with SQLSTATE %s and will be retried; the PostgreSQL log has the message', _step, _sqlstate);
 END

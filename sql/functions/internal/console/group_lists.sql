@@ -169,7 +169,7 @@ BEGIN
       VALUES (least(_recent.expires_at, _began_at + least((clock_timestamp() - _began_at) * _reuse_factor, _max_age)),
               _recent.figures || _measured)
           ON CONFLICT (is_only) DO UPDATE SET (expires_at, figures) = (excluded.expires_at, excluded.figures);
-    EXCEPTION WHEN serialization_failure OR lock_not_available OR disk_full OR read_only_sql_transaction THEN
+    EXCEPTION WHEN serialization_failure OR lock_not_available OR disk_full OR internal_error OR read_only_sql_transaction THEN
       NULL;  -- the next list measures them again
     END;
   END IF;

@@ -17,11 +17,11 @@
 --
 -- Arguments: _limit  max_storage_bytes; 0: none.
 -- Errors:    a warning when the limit is exceeded and when usage is back under it, which brokers write to their log.
--- Tables:    storage_used, storage_over_limit, storage_first_over_limit (written), broker_limits (locked), and as
---            sample_table().
+-- Tables:    storage_used, storage_over_limit, storage_first_over_limit (written), broker_limits (locked), disk_budget
+--            (read), and as sample_table().
 --
 -- Storage tables count with their file size, so the limit also holds while an old snapshot prevents their truncation;
--- reclaim_storage() shrinks them. The second copies of moved rows do not count. The other tables do not shrink when rows
+-- begin_move() shrinks them. The second copies of moved rows do not count. The other tables do not shrink when rows
 -- are deleted, but reuse the space, so they count with their live rows. Those are sampled only when the files are close to
 -- the limit. Their free space counts too, except for a quarter of the limit, or the storage tables could take as much again.
 -- Measuring takes at most a twentieth of the time.
@@ -38,7 +38,6 @@ DECLARE
   _was_over    CONSTANT bigint := coalesce(pg_sequence_last_value('storage_over_limit'), 0);
   _used        bigint := 0::bigint;
   _over        bigint;
-  _copies      bigint;
   _sizes       record;
 BEGIN
   IF _limit > 0 THEN
@@ -51,10 +50,8 @@ BEGIN
                     ELSE least(f.bytes, sample_table(f.relation, 1024)) END) AS other_rows
       INTO _sizes
       FROM (SELECT z.*, sum(z.bytes) OVER () AS total FROM table_file_sizes() z) f;
-    _copies := (SELECT coalesce(sum(least(s.copied_bytes, storage_table_size(s.table_number))), 0)::bigint
-                  FROM storage_tables s
-                 WHERE s.copied_bytes > 0);
-    _used := (_sizes.storage_files - _copies + greatest(_sizes.other_rows, least(_sizes.other_files, _limit) - _limit / 4))::bigint;
+    _used := (_sizes.storage_files - (SELECT b.borrowed_bytes FROM disk_budget b)
+              + greatest(_sizes.other_rows, least(_sizes.other_files, _limit) - _limit / 4))::bigint;
     PERFORM set_config('pgcursus.measure_storage_at', (_now + (clock_timestamp() - _now) * 20)::text, false);
   END IF;
   _over := CASE WHEN _used > _limit THEN _used ELSE 0 END;
@@ -138,18 +135,22 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
+DECLARE
+  _is_read_only CONSTANT boolean := NOT pg_is_in_recovery()
+                                    AND (SELECT s.reset_val = 'on' FROM pg_settings s WHERE s.name = 'default_transaction_read_only');
 BEGIN
   limit_bytes := (SELECT l.max_storage_bytes FROM broker_limits l);
   file_bytes := (SELECT sum(z.bytes)::bigint FROM table_file_sizes() z);
   used_bytes := coalesce(nullif(pg_sequence_last_value('storage_used'), 0), file_bytes);
-  state := CASE WHEN to_regclass('pgcursus_internal.disk_reserve') IS NULL OR is_disk_full() THEN 'disk_full'
+  state := CASE WHEN _is_read_only OR is_reserve_released() OR is_disk_full() THEN 'disk_full'
                 WHEN pg_sequence_last_value('storage_over_limit') > 0 THEN 'over_limit'
                 WHEN limit_bytes > 0 AND used_bytes > 0.8 * limit_bytes THEN 'near_limit'
                 ELSE 'ok' END;
-  summary := CASE state WHEN 'disk_full' THEN 'the disk of PostgreSQL is full: '
-                        WHEN 'over_limit' THEN 'publishes are rejected: '
-                        WHEN 'near_limit' THEN 'close to the limit: '
-                        ELSE '' END
+  summary := CASE WHEN _is_read_only THEN 'PostgreSQL is read-only, as a managed service makes it when its disk is nearly full: '
+                  WHEN state = 'disk_full' THEN 'the disk of PostgreSQL is full: '
+                  WHEN state = 'over_limit' THEN 'publishes are rejected: '
+                  WHEN state = 'near_limit' THEN 'close to the limit: '
+                  ELSE '' END
              || format('%s in use, and max_storage_bytes is %s', pg_size_pretty(used_bytes),
                        coalesce(pg_size_pretty(nullif(limit_bytes, 0)), 'not set'));
 END

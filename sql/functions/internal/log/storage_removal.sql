@@ -35,10 +35,8 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 #print_strict_params off
 DECLARE
-  _wal      bigint;
   _deadline pg_catalog.timestamptz := clock_timestamp() + interval '20 ms';
   _previous CONSTANT bigint := coalesce(nullif(current_setting('pgcursus.removed_log', true), '')::bigint, 0);
-  _start    CONSTANT pg_catalog.pg_lsn := pg_current_wal_insert_lsn();
   _log      pgcursus_internal.removed_logs;
   _removed  bigint;
 BEGIN
@@ -58,15 +56,6 @@ BEGIN
   END IF;
 
   PERFORM set_config('synchronous_commit', 'off', true);
-  -- Deleting records writes an image of their pages to the WAL. maintain_storage_tables() can also remove them.
-  _wal := CASE WHEN _log.stage = 'records' THEN wal_growth(2 * storage_table_size(newest_batches_table())) ELSE 0 END;
-  IF _wal > 0 THEN
-    PERFORM has_disk_space(least(_wal, step_wal_bytes()));
-    IF is_disk_short() THEN
-      _log.stage := 'versions';
-      _log.position := 0;
-    END IF;
-  END IF;
   LOOP
     SELECT c.removed, (c.next).* INTO _removed, _log.log_id, _log.removed_at, _log.stage,
            _log.partition_count, _log.partition, _log.position, _log.stream_key, _log.row_key
@@ -86,7 +75,6 @@ BEGIN
      WHERE r.log_id = _log.log_id;
     more := true;
   END IF;
-  PERFORM charge_disk_budget(0, _start);  -- last, as in maintain_storage_tables()
   RETURN NEXT;
 END
 $$;

@@ -18,7 +18,7 @@
 
 -- rotate_storage_table: rotates to an empty storage table if the newest one is large enough.
 --
--- Arguments: _table_bytes  as maintain_storage_tables();
+-- Arguments: _table_bytes  as maintain_storage_tables(), or NULL if no size is enough;
 --            _force  rotate even if the newest table is below its share, or a standby is reading.
 -- Returns:   true if it rotated.
 -- Errors:    none.
@@ -195,7 +195,7 @@ AS $$
 BEGIN
   UPDATE storage_tables s
      SET (state, step, step_began_at, due_at) = (_state, _step, clock_timestamp(), clock_timestamp()),
-         (log_id, partition, next_offset, page) = (0, 0, 0, 0),
+         (log_id, partition, next_offset, page, step_order) = (0, 0, 0, 0, (SELECT max(o.step_order) + 1 FROM storage_tables o)),
          (move_xid, move_checked_at, move_until) = (NULL, NULL, NULL),
          needed_bytes = CASE WHEN s.step = 'measure' THEN NULL ELSE s.needed_bytes END  -- a partial sum
    WHERE s.table_number = _storage;
@@ -262,31 +262,31 @@ $$;
 -- storage_chunk_end: the end of the next chunk of a partition's rows in one storage table.
 --
 -- Arguments: _storage  the number of the table; _log_id, _partition;
---            _from  the least base offset; _to  the rows end below this offset; NULL: no limit.
+--            _from  the least base offset; _to  the rows end below this offset; NULL: no limit; _max_bytes  a lower limit on the size.
 -- Returns:   end_offset  the offset after the chunk, which has at least one row and ends at 500 rows, or with the row that
---              reaches 2 MiB, or 256 kB while disk space is short; NULL if there is no such row;
---            bytes  the approximate size of its rows, before compression.
+--              reaches 2 MiB; NULL if there is no such row;
+--            bytes  the space that its rows take.
 -- Errors:    none.
 -- Tables:    the storage table (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.storage_chunk_end(
-  _storage int, _log_id bigint, _partition int, _from bigint, _to bigint, OUT end_offset bigint, OUT bytes bigint)
+  _storage int, _log_id bigint, _partition int, _from bigint, _to bigint, _max_bytes bigint DEFAULT NULL,
+  OUT end_offset bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
-DECLARE
-  _max_bytes CONSTANT int := CASE WHEN is_disk_short() THEN 262144 ELSE 2097152 END;
 BEGIN
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that a regclass is quoted
   EXECUTE format($sql$
-    SELECT max(c.last_offset) + 1, max(c.bytes) + 200 * count(*)  -- with the other columns and the index entries
-      FROM (SELECT b.last_offset, b.byte_count, sum(b.byte_count) OVER (ORDER BY b.base_offset) AS bytes
-              FROM ONLY %s b
-             WHERE b.log_id = $1 AND b.partition = $2 AND b.base_offset >= $3 AND b.base_offset < $4
-             ORDER BY b.base_offset
+    SELECT max(c.last_offset) + 1, sum(c.bytes)
+      FROM (SELECT t.last_offset, %1$s AS bytes,
+                   sum(greatest(t.byte_count, %1$s)) OVER (ORDER BY t.base_offset ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
+              FROM ONLY %2$s t
+             WHERE t.log_id = $1 AND t.partition = $2 AND t.base_offset >= $3 AND t.base_offset < $4
+             ORDER BY t.base_offset
              LIMIT 500) c
-     WHERE c.bytes - c.byte_count < $5 AND c.last_offset < $4$sql$, storage_table(_storage))
+     WHERE (c.before >= $5) IS NOT TRUE AND c.last_offset < $4$sql$, row_size_expression(storage_table(_storage)), storage_table(_storage))
     INTO end_offset, bytes
-    USING _log_id, _partition, _from, coalesce(_to, 9223372036854775807), _max_bytes;
+    USING _log_id, _partition, _from, coalesce(_to, 9223372036854775807), least(_max_bytes, 2097152);
 END
 $$;
 

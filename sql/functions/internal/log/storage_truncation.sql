@@ -48,7 +48,7 @@ BEGIN
     PERFORM postpone_truncation(_storage, interval '1 second');
   ELSE
     PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that a regclass is quoted
-    PERFORM charge_disk_budget(-storage_table_size(_storage.table_number));
+    PERFORM repay_disk_space(storage_table_size(_storage.table_number));
     EXECUTE format('TRUNCATE ONLY %s', storage_table(_storage.table_number));
     DELETE FROM storage_tables s WHERE s.table_number = _storage.table_number;
     INSERT INTO storage_tables (table_number) VALUES (_storage.table_number);
@@ -181,7 +181,7 @@ $$;
 -- therefore notes the current transaction ID, and waits until all reported snapshots are newer. If that took long, another
 -- transaction may have begun meanwhile, so it starts again.
 --
--- It does not wait if the disk or max_storage_bytes is almost exhausted. Transactions may always overlap, so after two hours
+-- It does not wait if the disk or max_storage_bytes is exhausted. Transactions may always overlap, so after two hours
 -- it allows all locks for a few minutes.
 CREATE OR REPLACE FUNCTION pgcursus_internal.may_lock_out_standbys()
 RETURNS boolean
@@ -198,8 +198,7 @@ DECLARE
                                                    (SELECT max(age(r.xmin)) FROM pg_replication_slots r WHERE r.active));
   _pass         housekeeping_progress;
 BEGIN
-  IF _oldest IS NULL OR pg_sequence_last_value('storage_over_limit') > 0
-     OR is_disk_short() AND spare_disk_bytes() < max_probe_bytes() THEN
+  IF _oldest IS NULL OR pg_sequence_last_value('storage_over_limit') > 0 OR is_disk_full() OR is_reserve_released() THEN
     RETURN true;
   END IF;
   SELECT p.* INTO STRICT _pass FROM housekeeping_progress p WHERE p.task = 'storage_tables';
@@ -224,12 +223,14 @@ $$;
 -- Arguments: _before_xid, _before_time  a transaction ID (xid8) and the time at that point.
 -- Returns:   a description of each, for the log.
 -- Errors:    none.
--- Tables:    pg_replication_slots (read), and as session_snapshots().
+-- Tables:    pg_replication_slots, housekeeping_settings (read), and as session_snapshots().
 --
 -- The rule is that of VACUUM: an xmin below _before_xid counts. A standby with hot_standby_feedback reports its xmin
 -- through its WAL sender or its slot. There is one exception. A long write transaction, in any database, gives every
 -- new snapshot its id as xmin; so a session does not count if it started after _before_time and has the current xmin.
 -- Without pg_read_all_stats the start is unknown, and the session counts.
+--
+-- The standby of an inactive slot may never return, so that slot counts only for a small part of max_erasure_delay_ms.
 CREATE OR REPLACE FUNCTION pgcursus_internal.old_snapshots(_before_xid bigint, _before_time timestamptz)
 RETURNS SETOF text
 LANGUAGE plpgsql VOLATILE
@@ -246,8 +247,9 @@ BEGIN
      AND (s.is_standby OR (s.began_at > _before_time AND s.xmin_age <= _current_age) IS NOT TRUE)
    UNION ALL
   SELECT format('replication slot "%s"', r.slot_name)
-    FROM pg_replication_slots r
-   WHERE _xid - age(r.xmin) < _before_xid;
+    FROM pg_replication_slots r, housekeeping_settings h
+   WHERE _xid - age(r.xmin) < _before_xid
+     AND (r.active OR _before_time > clock_timestamp() - bounded_interval(h.max_erasure_delay_ms) / 32);
 END
 $$;
 

@@ -38,7 +38,7 @@
 -- A review visits every partition, and adds those with unfinished work to compaction_queue. These then take turns of one
 -- chunk each, so a busy partition delays the others only by its share.
 --
--- It does nothing while a synchronous standby is unavailable, or the disk budget is used up.
+-- It does nothing while a synchronous standby is unavailable, or the disk reserve is released.
 -- Time limit and locking are as in retain_logs().
 CREATE OR REPLACE FUNCTION pgcursus_internal.compact_logs(
   _dirty_ratio double precision, _segment_bytes bigint, _roll_ms bigint, _review_ms bigint DEFAULT 300000,
@@ -53,8 +53,6 @@ DECLARE
   _large_backlog CONSTANT int := 8 * 1024 * 1024;  -- bytes: a few seconds of work
   _now           CONSTANT pg_catalog.timestamptz := clock_timestamp();
   _review_at     CONSTANT pg_catalog.timestamptz := _now + bounded_interval(_review_ms);
-  _start_lsn     CONSTANT pg_catalog.pg_lsn := pg_current_wal_insert_lsn();
-  _file_bytes    bigint;
   _pass          pgcursus_internal.housekeeping_progress;
   _step          pg_catalog.record;
 BEGIN
@@ -69,17 +67,8 @@ BEGIN
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
   PERFORM check_standbys();
-  IF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
+  IF current_setting('pgcursus.standby_is_missing', true) = 'on' OR is_reserve_released() THEN
     RETURN;
-  END IF;
-  -- Work that ends within a review is too small to matter.
-  IF EXISTS (SELECT FROM compaction_queue) THEN
-    IF is_wal_exhausted(_start_lsn) THEN
-      RETURN;
-    ELSIF NOT has_disk_space(compaction_step_bytes()) THEN
-      RETURN;
-    END IF;
-    _file_bytes := (SELECT sum(f.bytes)::bigint FROM table_file_sizes() f WHERE is_disk_short());  -- otherwise the WAL is its measure
   END IF;
   more := true;
   is_behind := (SELECT coalesce(sum(q.backlog_bytes), 0) FROM compaction_queue q) >= _large_backlog;
@@ -112,11 +101,6 @@ BEGIN
     EXIT WHEN clock_timestamp() > _now + step_duration();
   END LOOP;
   PERFORM store_pass(_pass, more);
-  IF _file_bytes IS NOT NULL THEN
-    PERFORM charge_disk_budget((SELECT sum(f.bytes)::bigint FROM table_file_sizes() f) - _file_bytes, _start_lsn);
-  ELSIF EXISTS (SELECT FROM compaction_queue) THEN
-    PERFORM charge_disk_budget(0, _start_lsn);
-  END IF;
 END
 $$;
 
@@ -127,8 +111,8 @@ $$;
 -- Returns:   next_log_id, next_partition  where the next step starts;
 --            more  whether another step is needed; NULL, with nothing done, while a synchronous standby is unavailable;
 --            records, bytes  the amounts removed; segments  the number of segments in the finished partitions.
--- Errors:    disk_full while disk space is short.
--- Tables:    topic_definitions, log_segments (read), and as compact_partition() and has_disk_space().
+-- Errors:    disk_full while the disk reserve is released.
+-- Tables:    topic_definitions, log_segments (read), and as compact_partition().
 --
 -- It rolls the active segment first and ignores the dirty ratio, but honours min.compaction.lag.ms and
 -- delete.retention.ms. Unlike compact_logs(), it retries a locked partition in the next step.
@@ -143,7 +127,6 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 #print_strict_params off
 DECLARE
-  _start_lsn    CONSTANT pg_catalog.pg_lsn := pg_current_wal_insert_lsn();
   _deadline     pg_catalog.timestamptz;
   _requested_at pg_catalog.timestamptz := clock_timestamp() - _age_ms * interval '1 millisecond';
   _topic        pgcursus_internal.topic_definitions;
@@ -160,11 +143,7 @@ BEGIN
     RETURN;
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
-  PERFORM has_disk_space(compaction_step_bytes());
-  IF is_disk_short() THEN
-    RAISE EXCEPTION USING ERRCODE = 'disk_full', MESSAGE = 'could not compact the topics on request: disk space is short',
-      HINT = 'Housekeeping compacts them as far as the space allows. See "Low disk space" in docs/operations/runbook.md.';
-  END IF;
+  PERFORM fail_disk_full() WHERE is_reserve_released();
   _deadline := clock_timestamp() + step_duration();
   IF _log_id = 0 THEN  -- the first step of a request
     PERFORM audit('compact_logs', 'cluster', NULL);
@@ -202,16 +181,7 @@ BEGIN
     END IF;
     EXIT WHEN clock_timestamp() > _deadline;
   END LOOP;
-  PERFORM charge_disk_budget(0, _start_lsn);
 END
-$$;
-
--- compaction_step_bytes (private): the most disk space that the new row versions and index entries of one step of compaction take.
-CREATE OR REPLACE FUNCTION pgcursus_internal.compaction_step_bytes()
-RETURNS bigint
-LANGUAGE sql STABLE
-AS $$
-  SELECT 4194304::bigint
 $$;
 
 -- review_next_partition (private): gives the next partition of a compacted topic one turn, and queues it if it needs more.

@@ -304,9 +304,9 @@ BEGIN
       PERFORM unindex_events(_log_id, _partition, _batch.base_offset, _to);
       PERFORM save_producer_states(_log_id, _partition, ARRAY[_batch.base_offset]);
       PERFORM cut_batch(_log_id, _partition, _batch.base_offset, _to);
-    EXCEPTION WHEN disk_full THEN
+    EXCEPTION WHEN disk_full OR internal_error THEN
       -- Cutting rewrites the row. Deleting the rows before it needs no space, and may free some.
-      IF _batch.base_offset <= _earliest THEN
+      IF _batch.base_offset <= _earliest OR NOT is_full_disk_error(SQLSTATE, SQLERRM) THEN
         RAISE;
       END IF;
       _cleaner := _uncut;

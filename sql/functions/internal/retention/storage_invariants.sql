@@ -11,10 +11,10 @@
 -- Invariants
 --   * The rules hold in every snapshot, so the function takes only the locks of a reader.
 
--- storage_violations: verifies the states of the storage tables, and the continuity of each log.
+-- storage_violations: verifies the states of the storage tables, the policy's rules, and the continuity of each log.
 --
 -- Returns:   as invariant_violations().
--- Tables:    storage_tables, record_batches, partition_states, topic_definitions (read), and as partitions_with_gaps().
+-- Tables:    storage_tables, disk_budget, record_batches, partition_states, topic_definitions (read), and as partitions_with_gaps().
 CREATE OR REPLACE FUNCTION pgcursus_internal.storage_violations()
 RETURNS TABLE (invariant text, object text)
 LANGUAGE plpgsql STABLE
@@ -26,11 +26,19 @@ BEGIN
   RETURN QUERY
   SELECT r.invariant, 'the storage tables'
     FROM (SELECT count(*) FILTER (WHERE s.state = 'newest') AS newest_count,
-                 count(*) FILTER (WHERE s.state = 'moving') AS moving_count
+                 count(*) FILTER (WHERE s.state = 'moving') AS moving_count,
+                 min(s.step_order) FILTER (WHERE s.state IN ('expired', 'released'))
+                   < max(s.step_order) FILTER (WHERE s.state = 'moving') AS has_moved_early,
+                 bool_or(s.has_moved_rows) FILTER (WHERE s.state IN ('empty', 'newest')) AS has_misplaced_rows
             FROM storage_tables s) n
+   CROSS JOIN disk_budget b
    CROSS JOIN LATERAL (VALUES
       ('exactly one storage table is the newest', n.newest_count = 1),
-      ('at most one storage table is moving', n.moving_count <= 1)
+      ('at most one storage table is moving', n.moving_count <= 1),
+      ('no move begins while another storage table is expired or released', NOT n.has_moved_early),
+      ('no move begins whose rows exceed the allowance and the free pages', b.planned_bytes <= b.allowance_bytes),
+      ('housekeeping has borrowed at most its allowance of disk space', b.borrowed_bytes <= b.allowance_bytes),
+      ('only a closed storage table receives moved rows', NOT n.has_misplaced_rows)
     ) AS r (invariant, holds)
    WHERE NOT r.holds;
 

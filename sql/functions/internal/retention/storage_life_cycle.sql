@@ -44,7 +44,7 @@
 -- each release, because only retention can remove a row's keys from the compaction index.
 -- Each step also enforces max_storage_bytes; see measure_storage().
 --
--- A step that fails on a full disk releases the disk reserve and is repeated. A move is postponed instead.
+-- A step that fails on a full disk releases the disk reserve and is repeated. A move ends, and has to fit into that space.
 CREATE OR REPLACE FUNCTION pgcursus_internal.maintain_storage_tables(
   _table_bytes bigint, _retention_ms bigint, _hours bigint, _bytes bigint, _segment_bytes bigint, _roll_ms bigint,
   _erasure_ms bigint DEFAULT 604800000, OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
@@ -59,7 +59,7 @@ DECLARE
   _limit           CONSTANT bigint := (SELECT l.max_storage_bytes FROM broker_limits l);
   _retention_delay CONSTANT interval := 2 * _retention_ms * interval '1 millisecond';
   _erasure_delay   CONSTANT interval := bounded_interval(_erasure_ms);
-  _start_lsn       CONSTANT pg_catalog.pg_lsn := pg_current_wal_insert_lsn();
+  _is_urgent       boolean;
   _storage         pgcursus_internal.storage_tables;
   _released        pg_catalog.record;
 BEGIN
@@ -73,16 +73,14 @@ BEGIN
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
   PERFORM measure_storage(_limit);
-  PERFORM measure_disk_budget(b.pending_bytes) FROM disk_budget b WHERE b.pending_bytes IS NOT NULL;
-  IF FOUND THEN
-    more := true;
-    RETURN;
-  END IF;
+  PERFORM restore_disk_reserve(_is_needed => true) WHERE is_reserve_released();
+  -- An operator may stop the writers before freeing the disk, so a failed write is remembered for longer here.
+  _is_urgent := is_disk_full('1 hour') OR is_reserve_released() OR coalesce(pg_sequence_last_value('storage_over_limit'), 0) > 0;
   IF _limit > 0 THEN  -- space returns one table at a time, so eight must fit into the limit
     _table_bytes := least(_table_bytes, greatest(_limit / 8, 1048576));
   END IF;
   BEGIN
-    IF rotate_storage_table(_table_bytes) THEN
+    IF rotate_storage_table(CASE WHEN may_rotate(_table_bytes) THEN _table_bytes END) THEN
       -- Appends wait for this transaction, so it truncates only tables that are overdue.
       PERFORM truncate_released_tables(interval '10 seconds');
       more := true;
@@ -100,13 +98,12 @@ BEGIN
                    ELSE 3 END, s.due_at
      LIMIT 1;
     IF NOT FOUND THEN
-      IF NOT restore_disk_reserve() THEN
-        more := reclaim_storage(_is_full => true);
-      ELSIF begin_move(_table_bytes, _retention_delay, _erasure_delay) THEN
-        more := true;
-      ELSIF pg_sequence_last_value('storage_over_limit') > 0 THEN
-        more := reclaim_storage(_is_full => false);
-      END IF;
+      more := begin_move(_table_bytes, _retention_delay, _erasure_delay, _is_urgent);
+      -- All tables are then assessed and measured again after the next interval.
+      FOR _storage IN SELECT s.* FROM storage_tables s WHERE _is_urgent AND NOT more AND s.state IN ('newest', 'closed') AND s.step IS NULL LOOP
+        PERFORM begin_storage_step(_storage.table_number, _storage.state, CASE WHEN _storage.state = 'newest' THEN 'retain' END);
+        UPDATE storage_tables s SET measure_at = clock_timestamp() WHERE s.table_number = _storage.table_number;
+      END LOOP;
       RETURN;
     END IF;
     IF _storage.step = 'retain' OR _storage.state = 'expired' AND _storage.page = 0 THEN
@@ -125,13 +122,12 @@ BEGIN
       records := records + _released.records;
       bytes := bytes + _released.bytes;
     ELSIF _storage.state = 'moving' OR _storage.step = 'erase' THEN
-      IF may_rewrite_table(_storage) THEN
+      IF may_delete_batches(_storage) THEN
         IF _storage.state = 'moving' THEN
           done := move_batches(_storage, _table_bytes);
         ELSE
           SELECT e.done, e.records, e.bytes INTO done, records, bytes FROM erase_batches(_storage) e;
         END IF;
-        PERFORM charge_disk_budget(0, _start_lsn);
       END IF;
     ELSIF _storage.step = 'measure' THEN
       PERFORM measure_storage_table(_storage);
@@ -139,21 +135,22 @@ BEGIN
       PERFORM assess_storage_table(_storage, _erasure_delay);
       -- Under load, a step may always be due. The choice must then not wait for a pause, only for recent assessments.
       IF NOT EXISTS (SELECT FROM storage_tables s WHERE s.step IN ('assess', 'measure') OR s.due_at < now() - interval '1 minute') THEN
-        PERFORM begin_move(_table_bytes, _retention_delay, _erasure_delay);
+        PERFORM begin_move(_table_bytes, _retention_delay, _erasure_delay, _is_urgent);
       END IF;
     END IF;
     more := true;
-  EXCEPTION WHEN disk_full THEN
+  EXCEPTION WHEN disk_full OR internal_error THEN
+    IF NOT is_full_disk_error(SQLSTATE, SQLERRM) THEN
+      RAISE;
+    END IF;
     done := 0;
     records := 0;
     bytes := 0;
-    IF _storage.state = 'moving' THEN
-      more := false;
-      PERFORM end_move(_storage.table_number, _problem => SQLERRM);
-      RETURN;
-    END IF;
+    PERFORM report_failed_write(SQLSTATE, SQLERRM);
     more := release_disk_reserve();
-    IF NOT more THEN
+    IF _storage.state = 'moving' THEN
+      PERFORM end_move(_storage.table_number, _problem => SQLERRM);
+    ELSIF NOT more THEN
       RAISE;
     END IF;
   END;
@@ -211,6 +208,14 @@ BEGIN
      ORDER BY f.n$sql$, storage_table(_storage.table_number))
     USING _storage.log_id, _storage.partition, _storage.next_offset;
 END
+$$;
+
+-- next_measurement_at: when a storage table may be measured again. The pause for each page keeps the cost below 1 %.
+CREATE OR REPLACE FUNCTION pgcursus_internal.next_measurement_at(_storage int)
+RETURNS timestamptz
+LANGUAGE sql VOLATILE
+AS $$
+  SELECT clock_timestamp() + least(pg_relation_size(pgcursus_internal.storage_table(_storage)) / 8192 * interval '16 ms', interval '12 hours')
 $$;
 
 -- release_storage_table (private): saves the producer and transaction state of an expired storage table, one step per call, and
@@ -389,7 +394,6 @@ DECLARE
   _minimum_bytes CONSTANT int := 131072;              -- the files of a table with one row
   _min_fill      CONSTANT numeric := 2.0 / 3;         -- of files from which nothing was deleted
   _kind_share    CONSTANT numeric := 2.0 / 3;         -- a table with so many rows of one kind is a destination for that kind
-  _page_pause    CONSTANT interval := interval '16 ms';  -- before the next measurement, which keeps the cost below 1 %
   _table      CONSTANT regclass := storage_table(_storage.table_number);
   _pages      bigint;
   _end        bigint;
@@ -448,7 +452,7 @@ BEGIN
   IF _storage.state = 'newest' THEN
     _storage.measure_at := 'infinity';
   ELSE
-    _storage.measure_at := clock_timestamp() + least(_pages * _page_pause, interval '12 hours');
+    _storage.measure_at := next_measurement_at(_storage.table_number);
     _storage.lifetime := CASE WHEN _storage.permanent_bytes > _storage.byte_count * _kind_share THEN 'permanent'
                               WHEN _storage.has_moved_rows AND _storage.needed_bytes > _storage.byte_count * _kind_share THEN 'expiring' END;
   END IF;
@@ -476,6 +480,7 @@ AS $$
 DECLARE
   _pace      CONSTANT int := 16;  -- a pause is this fraction of the table's age, and this multiple of the assessment's duration
   _unchanged_factor CONSTANT int := 4;  -- lengthens the second of these if the assessment has found no change
+  _max_pause CONSTANT interval := interval '10 minutes';  -- for which an operator waits who has shortened a retention time
   _now       CONSTANT timestamptz := clock_timestamp();
   _deadline  CONSTANT timestamptz := _now + step_duration();
   _partition record;
@@ -525,18 +530,18 @@ BEGIN
   _storage.fingerprint := _storage.partial_fingerprint;
   _storage.step := NULL;
   -- With many partitions the pause is longer, or assessments would leave no time for the other steps.
-  _pause := greatest(least((_now - _storage.closed_at) / _pace, _erasure_delay * erasure_share('assessment')), _rest);
+  _pause := greatest(least((_now - _storage.closed_at) / _pace, _erasure_delay * erasure_share('assessment'), _max_pause), _rest);
   _storage.due_at := _now + least(greatest(_pause, interval '1 second'), interval '1 hour');
   PERFORM update_storage_table(_storage);
-  PERFORM set_vacuum_mode(_storage.table_number, 'default') WHERE NOT is_disk_short();
+  PERFORM end_vacuum_request(_storage.table_number) WHERE NOT needs_vacuum(_storage);
 
   IF _storage.state = 'closed' AND NOT _storage.has_retained_rows THEN
     PERFORM begin_storage_step(_storage.table_number, 'expired');
   ELSIF NOT _storage.is_measured AND _storage.measure_at <= _now THEN
     PERFORM begin_storage_step(_storage.table_number, _storage.state, 'measure');
   ELSIF _storage.has_removed_rows AND _storage.clean_at < _now - _erasure_delay * erasure_share('erase') THEN
-    -- begin_move() is about to empty such a table, unless that has failed before or another table is taking long.
-    IF _storage.state = 'closed' AND is_sparse(_storage) AND _storage.move_ended_at IS NULL
+    -- begin_move() is about to empty such a table, unless it is too large, that has failed before, or another table is taking long.
+    IF _storage.state = 'closed' AND is_sparse(_storage) AND _storage.move_ended_at IS NULL AND move_fits(_storage)
        AND NOT EXISTS (SELECT FROM storage_tables s WHERE s.state IN ('moving', 'expired', 'released')
                                                   AND s.step_began_at < _now - _erasure_delay * erasure_share('stalled_move')) THEN
       RETURN;

@@ -9,55 +9,13 @@
 --   rows from one table and inserts them into another. Readers query the parent of all tables, so they notice nothing.
 --   merge_batches() joins small rows on the way. erase_batches() deletes removed rows in the same kind of steps.
 --
---   may_rewrite_table() pauses both while an old snapshot would keep the deleted rows, or the disk has no room for their WAL.
+--   may_delete_batches() pauses both while an old snapshot would keep the deleted rows.
 --
 -- Invariants
 --   * Every snapshot sees a record in exactly one table.
 --   * A move locks the partition's row in partition_states and the topic's row, and skips a partition if it cannot.
 --   * A move ends with the table closed again. Only an assessment decides that no retained row is left.
 --   * A table that receives rows is marked as having retained ones, so that a running assessment cannot let it expire.
-
--- may_rewrite_table: decides whether a move or an erasure may take its next step, and otherwise postpones or ends it.
---
--- Arguments: _storage  its row of storage_tables, in state moving or in step erase.
--- Errors:    none.
--- Tables:    storage_tables (written), and as the functions it calls.
---
--- Appends are rejected while the disk reserve is released. A move therefore does not wait for old snapshots then, and
--- restores the reserve as soon as the disk has room again.
-CREATE OR REPLACE FUNCTION pgcursus_internal.may_rewrite_table(_storage pgcursus_internal.storage_tables)
-RETURNS boolean
-LANGUAGE plpgsql VOLATILE
-AS $$
-DECLARE
-  _wal bigint;
-BEGIN
-  IF is_wal_exhausted(pg_current_wal_insert_lsn()) THEN
-    UPDATE storage_tables s SET due_at = clock_timestamp() + interval '1 s' WHERE s.table_number = _storage.table_number;
-    RETURN false;
-  ELSIF _storage.state <> 'moving' THEN
-    -- Deleting the rows and vacuuming them can each write an image of every page. All of that is measured at the start.
-    _wal := wal_growth(2 * storage_table_size(_storage.table_number));
-    IF _wal > 0 THEN
-      PERFORM has_disk_space(CASE WHEN _storage.log_id = 0 THEN _wal ELSE least(_wal, step_wal_bytes()) END, _wal);
-      IF EXISTS (SELECT FROM disk_budget b WHERE b.pending_bytes IS NOT NULL) THEN
-        RETURN false;
-      END IF;
-    END IF;
-    PERFORM set_vacuum_mode(_storage.table_number, 'soon') WHERE is_disk_short();
-    RETURN may_delete_batches(_storage);
-  END IF;
-
-  IF NOT move_fits(_storage) THEN
-    PERFORM end_move(_storage.table_number, _problem => 'the disk has too little free space');
-    RETURN false;
-  ELSIF to_regclass('pgcursus_internal.disk_reserve') IS NULL AND NOT is_disk_short() THEN
-    PERFORM restore_disk_reserve();
-  END IF;
-  PERFORM set_vacuum_mode(_storage.table_number, 'never') WHERE is_disk_short();  -- a vacuum would also delay the truncation
-  RETURN CASE WHEN to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN true ELSE may_delete_batches(_storage) END;
-END
-$$;
 
 -- move_batches: one step of moving the retained rows out of a storage table.
 --
@@ -79,9 +37,9 @@ AS $$
 #print_strict_params off
 DECLARE
   _deadline    CONSTANT timestamptz := clock_timestamp() + step_duration();
-  _start_lsn   CONSTANT pg_lsn := pg_current_wal_insert_lsn();
   _partition   record;
   _earliest    bigint;
+  _room        bigint;
   _chunk       record;
   _destination int;
   _moved       bigint := 0::bigint;
@@ -98,21 +56,19 @@ BEGIN
        FOR KEY SHARE OF t SKIP LOCKED;
     _storage.next_offset := greatest(_earliest, _partition.first_offset);
     WHILE _earliest IS NOT NULL LOOP
-      _chunk := storage_chunk_end(_storage.table_number, _storage.log_id, _storage.partition, _storage.next_offset, NULL);
+      -- Free pages no longer count after a crash, for example. The move then stops before it has spent the allowance.
+      _room := (SELECT CASE WHEN move_fits(s) THEN move_room(s) ELSE 0 END FROM storage_tables s WHERE s.table_number = _storage.table_number);
+      _chunk := storage_chunk_end(_storage.table_number, _storage.log_id, _storage.partition, _storage.next_offset, NULL, _room / 4);
       EXIT WHEN _chunk.end_offset IS NULL;
-      -- The destination may grow although it has free pages. Others may also have taken the space of a released reserve.
-      IF is_disk_short() THEN
-        IF move_size(_chunk.bytes) > spare_disk_bytes()
-           OR (CASE WHEN to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN is_disk_full(2 * move_size(_chunk.bytes)) END) THEN
-          PERFORM end_move(_storage.table_number, _problem => 'the disk has too little free space');
-          RETURN _moved;
-        END IF;
+      IF move_size(_chunk.bytes) > _room THEN  -- the destination may grow although it has free pages
+        PERFORM end_move(_storage.table_number, _problem => 'housekeeping may borrow no more disk space');
+        RETURN _moved;
       END IF;
       _destination := destination_table(_partition.is_permanent, _table_bytes);
       EXIT WHEN _destination IS NULL;
       _moved := _moved + move_chunk(_storage, _chunk.end_offset, _destination, _partition.is_permanent);
       _storage.next_offset := _chunk.end_offset;
-      EXIT partitions WHEN clock_timestamp() > _deadline OR is_wal_exhausted(_start_lsn);
+      EXIT partitions WHEN clock_timestamp() > _deadline;
     END LOOP;
     _storage.partition := _partition.partition + 1;
     _storage.next_offset := 0;
@@ -142,7 +98,6 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _deadline  CONSTANT timestamptz := clock_timestamp() + step_duration();
-  _start_lsn CONSTANT pg_lsn := pg_current_wal_insert_lsn();
   _partition record;
   _chunk     record;
 BEGIN
@@ -162,7 +117,7 @@ BEGIN
       records := records + _chunk.records;
       bytes := bytes + _chunk.bytes;
       _storage.next_offset := _chunk.next_offset;
-      EXIT partitions WHEN clock_timestamp() > _deadline OR is_wal_exhausted(_start_lsn);
+      EXIT partitions WHEN clock_timestamp() > _deadline;
     END LOOP;
     _storage.partition := _partition.partition + 1;
     _storage.next_offset := 0;
@@ -176,6 +131,46 @@ BEGIN
     UPDATE storage_tables s SET (has_removed_rows, clean_at) = (false, s.step_began_at) WHERE s.table_number = _storage.table_number;
     PERFORM begin_storage_step(_storage.table_number, _storage.state);
   END IF;
+END
+$$;
+
+-- may_delete_batches: decides whether a move or an erasure may take its next step, and postpones it if an old snapshot exists.
+--
+-- Arguments: _storage  its row of storage_tables, in state moving or in step erase.
+-- Errors:    none.
+-- Tables:    storage_tables (written), and as old_snapshots().
+--
+-- An old snapshot keeps the deleted rows in the storage table, where readers have to pass them, and it prevents the
+-- truncation that a move prepares. The work therefore runs in periods, and begins one only when the snapshots from before
+-- the previous one have ended. A period lasts a second, so short transactions do not interrupt it. After a longer pause
+-- it lasts as long as the pause did, so the work also ends if long transactions always overlap.
+--
+-- Values restored from a dump may be in this server's future, and are replaced as in truncate_storage_table().
+CREATE OR REPLACE FUNCTION pgcursus_internal.may_delete_batches(_storage pgcursus_internal.storage_tables)
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _now   CONSTANT timestamptz := clock_timestamp();
+  _xid   CONSTANT bigint := pg_current_xact_id()::text::bigint;
+  _pause CONSTANT interval := _now - coalesce(_storage.move_until, _now);
+BEGIN
+  IF _pause < interval '0' OR _storage.state = 'moving' AND is_reserve_released() THEN  -- appends are waiting for it then
+    RETURN true;
+  END IF;
+  _storage.move_xid := least(_storage.move_xid, _xid);
+  _storage.move_checked_at := least(_storage.move_checked_at, _now);
+  IF EXISTS (SELECT FROM old_snapshots(_storage.move_xid, _storage.move_checked_at)) THEN
+    UPDATE storage_tables s
+       SET (move_xid, move_checked_at, move_until) = (_storage.move_xid, _storage.move_checked_at, _now - _pause),
+           due_at = _now + least(greatest(_pause / 16, interval '1 second'), interval '1 minute')
+     WHERE s.table_number = _storage.table_number;
+    RETURN false;
+  END IF;
+  UPDATE storage_tables s
+     SET (move_xid, move_checked_at, move_until) = (_xid, _now, _now + greatest(_pause, interval '1 second'))
+   WHERE s.table_number = _storage.table_number;
+  RETURN true;
 END
 $$;
 
@@ -207,46 +202,6 @@ RETURNS int
 LANGUAGE sql IMMUTABLE
 RETURN 4096;
 
--- may_delete_batches (private): decides whether a move or an erasure may take its next step, and postpones it if an old snapshot exists.
---
--- Arguments: _storage  its row of storage_tables, in state moving or in step erase.
--- Errors:    none.
--- Tables:    storage_tables (written), and as old_snapshots().
---
--- An old snapshot keeps the deleted rows in the storage table, where readers have to pass them, and it prevents the
--- truncation that a move prepares. The work therefore runs in periods, and begins one only when the snapshots from before
--- the previous one have ended. A period lasts a second, so short transactions do not interrupt it. After a longer pause
--- it lasts as long as the pause did, so the work also ends if long transactions always overlap.
---
--- Values restored from a dump may be in this server's future, and are replaced as in truncate_storage_table().
-CREATE OR REPLACE FUNCTION pgcursus_internal.may_delete_batches(_storage pgcursus_internal.storage_tables)
-RETURNS boolean
-LANGUAGE plpgsql VOLATILE
-AS $$
-DECLARE
-  _now   CONSTANT timestamptz := clock_timestamp();
-  _xid   CONSTANT bigint := pg_current_xact_id()::text::bigint;
-  _pause CONSTANT interval := _now - coalesce(_storage.move_until, _now);
-BEGIN
-  IF _pause < interval '0' THEN
-    RETURN true;
-  END IF;
-  _storage.move_xid := least(_storage.move_xid, _xid);
-  _storage.move_checked_at := least(_storage.move_checked_at, _now);
-  IF EXISTS (SELECT FROM old_snapshots(_storage.move_xid, _storage.move_checked_at)) THEN
-    UPDATE storage_tables s
-       SET (move_xid, move_checked_at, move_until) = (_storage.move_xid, _storage.move_checked_at, _now - _pause),
-           due_at = _now + least(greatest(_pause / 16, interval '1 second'), interval '1 minute')
-     WHERE s.table_number = _storage.table_number;
-    RETURN false;
-  END IF;
-  UPDATE storage_tables s
-     SET (move_xid, move_checked_at, move_until) = (_xid, _now, _now + greatest(_pause, interval '1 second'))
-   WHERE s.table_number = _storage.table_number;
-  RETURN true;
-END
-$$;
-
 -- move_chunk (private): moves a range of a partition's rows from one storage table to another.
 --
 -- Arguments: _storage  the source's row of storage_tables, whose log_id, partition and next_offset are the start of the range.
@@ -254,7 +209,7 @@ $$;
 --            _end  the end of the range; _destination  from destination_table(); _is_permanent  as partition_lifetime().
 -- Returns:   the number of rows deleted from the source.
 -- Errors:    disk_full.
--- Tables:    both storage tables, storage_tables (written), and as merge_batches() and charge_disk_budget().
+-- Tables:    both storage tables, storage_tables (written), and as merge_batches() and borrow_disk_space().
 --
 -- Every snapshot sees a record in exactly one of the two tables.
 CREATE OR REPLACE FUNCTION pgcursus_internal.move_chunk(
@@ -268,7 +223,6 @@ DECLARE
   _before  CONSTANT bigint := storage_table_size(_destination);
   _batches record_batches[];
   _bytes   bigint;
-  _growth  bigint;
 BEGIN
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that the names are quoted
   EXECUTE format($sql$
@@ -281,21 +235,19 @@ BEGIN
     INTO _batches, _bytes
     USING _storage.log_id, _storage.partition, _storage.next_offset, _end;
   EXECUTE format('INSERT INTO %s SELECT m.* FROM merge_batches($1) m', storage_table(_destination)) USING _batches;
-  _growth := greatest(storage_table_size(_destination) - _before, 0);
-  PERFORM charge_disk_budget(_growth);
+  PERFORM borrow_disk_space(greatest(storage_table_size(_destination) - _before, 0));
 
   -- These sizes hold until the next measurements.
   UPDATE storage_tables s
      SET (row_bytes, needed_bytes) = (greatest(s.row_bytes - _bytes, 0), greatest(s.needed_bytes - _bytes, 0)),
-         (deleted_bytes, copied_bytes) = (s.deleted_bytes + _bytes, s.copied_bytes + _growth)
+         deleted_bytes = s.deleted_bytes + _bytes
    WHERE s.table_number = _storage.table_number;
   -- An assessment in progress may have passed this partition, and would let the table expire.
   UPDATE storage_tables s
      SET (has_moved_rows, has_retained_rows, fingerprint, needed_since) = (true, true, NULL, clock_timestamp()),
          (row_bytes, needed_bytes) = (s.row_bytes + _bytes, s.needed_bytes + _bytes),
          permanent_bytes = s.permanent_bytes + CASE WHEN _is_permanent THEN _bytes ELSE 0 END,
-         byte_count = greatest(s.byte_count, s.row_bytes + _bytes),
-         copied_bytes = greatest(s.copied_bytes - _bytes, 0)  -- its free pages are in use again
+         byte_count = greatest(s.byte_count, s.row_bytes + _bytes)
    WHERE s.table_number = _destination AND s.state = 'closed';
   IF NOT FOUND THEN
     RAISE EXCEPTION 'cannot move rows to table "%": it is not closed', storage_table(_destination);

@@ -23,97 +23,68 @@
 --   A table without a reason keeps its removed rows until shortly before their deadline, and then has them deleted (erase_batches()).
 --   Where it can, destination_table() keeps the two kinds apart, so that the expiry of one kind does not move the other again.
 --
---   A move needs space before it frees any, so move_fits() first asks the disk budget (log/disk_budget.sql). If the move does not
---   fit, or max_storage_bytes is exceeded, reclaim_storage() takes over. It accepts a much smaller gain. If even that does not
---   fit, prepare_free_pages() deletes the removed rows and has their pages vacuumed, so that a table can move into those pages.
+--   A move needs space before it frees any, and may borrow only an allowance (log/disk_budget.sql). If a table's rows exceed
+--   that, prepare_free_pages() deletes its removed rows in place and has their pages vacuumed. Another table then moves into them.
 --
 -- Invariants
 --   * No move begins while another table is moving, expired or released, because its rows take space twice until the TRUNCATE.
---   * No move begins that may take more than housekeeping's half of the free disk space.
+--   * No move begins whose rows exceed the rest of the allowance and the free pages of other tables.
 --   * Only a closed table receives moved rows. An append takes a log's last row in the newest table for the log's end.
 --   * The policy decides only when work is done. A wrong estimate costs space or time, and never a record.
-
--- begin_move: starts to empty a closed storage table, if one is worth it and its rows fit on the disk.
 --
--- Arguments: as is_worth_emptying().
+--   storage_violations() in retention/storage_invariants.sql verifies all of them.
+
+-- begin_move: starts to empty a storage table, if one is worth it and its rows fit. Otherwise it makes room for that.
+--
+-- Arguments: _is_urgent  appends are failing, so a small gain is enough, even in the newest table; the rest as is_worth_emptying().
 -- Returns:   whether maintain_storage_tables() should continue at once.
--- Errors:    none.
--- Tables:    as the functions it calls.
-CREATE OR REPLACE FUNCTION pgcursus_internal.begin_move(_table_bytes bigint, _retention_delay interval, _erasure_delay interval)
+-- Errors:    disk_full.
+-- Tables:    disk_budget, storage_tables (written), and as the functions it calls.
+CREATE OR REPLACE FUNCTION pgcursus_internal.begin_move(
+  _table_bytes bigint, _retention_delay interval, _erasure_delay interval, _is_urgent boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
-  _storage storage_tables;
-BEGIN
-  FOR _storage IN SELECT s.* FROM movable_tables(interval '1 day') s WHERE s.state = 'closed' LOOP
-    IF is_worth_emptying(_storage, _table_bytes, _retention_delay, _erasure_delay) THEN
-      EXIT WHEN to_regclass('pgcursus_internal.disk_reserve') IS NULL;  -- the caller handles a full disk
-      IF NOT move_fits(_storage) THEN
-        RETURN reclaim_storage(_is_full => false);
-      END IF;
-      PERFORM begin_storage_step(_storage.table_number, 'moving');
-      RETURN true;
-    END IF;
-  END LOOP;
-  RETURN false;
-END
-$$;
-
--- reclaim_storage: one step of freeing space while max_storage_bytes is exceeded, or the disk is full or too short for a move.
---
--- Arguments: _is_full  the disk is full, or its reserve is released.
--- Returns:   whether maintain_storage_tables() should continue at once.
--- Errors:    none.
--- Tables:    storage_tables (written), and as the functions it calls.
---
--- A small gain is then enough to empty a table, and if appends are being rejected, even the newest. While disk space
--- is short, its rows must fit into the budget and the free pages of other tables. The disk reserve adds to the budget if it
--- is more than half of the free space. If no table qualifies, prepare_free_pages() makes more room.
-CREATE OR REPLACE FUNCTION pgcursus_internal.reclaim_storage(_is_full boolean)
-RETURNS boolean
-LANGUAGE plpgsql VOLATILE
-AS $$
-DECLARE
-  _min_gain  CONSTANT bigint := 262144::bigint;  -- twice the files of an almost empty table
-  _max_copy  CONSTANT int := 16;                 -- as a multiple of the gain
-  _is_urgent CONSTANT boolean := _is_full OR coalesce(pg_sequence_last_value('storage_over_limit'), 0) > 0;
-  _reserve   CONSTANT bigint := coalesce(pg_relation_size(to_regclass('pgcursus_internal.disk_reserve')), 0);
-  -- What a release of the reserve would add to the budget: all that it has taken from there, and half of the rest.
-  _released  CONSTANT bigint := (SELECT CASE WHEN b.lacked_bytes IS NOT NULL AND b.free_bytes - b.taken_bytes < 2 * _reserve
-                                             THEN (_reserve + least(_reserve, b.taken_bytes)) / 2 ELSE 0 END
-                                   FROM disk_budget b);
+  _max_copy  CONSTANT int := 16;  -- in an urgent case, as a multiple of the gain
+  _max_pause CONSTANT interval := CASE WHEN _is_urgent THEN interval '1 minute' ELSE interval '1 day' END;  -- after a failed move
+  _now       CONSTANT timestamptz := clock_timestamp();
+  _wanted    int[];
+  _lacked    bigint;
   _storage   storage_tables;
-  _has_gain  boolean;
 BEGIN
-  FOR _storage IN SELECT s.* FROM movable_tables(interval '1 minute') s WHERE s.byte_count >= _min_gain LOOP
-    CONTINUE WHEN _storage.state = 'newest' AND (NOT _is_urgent OR next_storage_table() IS NULL);
-    _has_gain := _storage.byte_count - _storage.needed_bytes >= greatest(_storage.byte_count / _max_copy, _min_gain);
-    -- A table without removed rows gains only by moving into free pages.
-    CONTINUE WHEN NOT move_fits(_storage, _may_grow => _has_gain, _extra_bytes => _released);
-    IF _released > 0 THEN
-      RETURN release_disk_reserve();  -- its space is free after the commit
-    END IF;
-    IF _storage.state = 'newest' THEN
-      RETURN rotate_storage_table(0, _force => true);
-    END IF;
-    PERFORM begin_storage_step(_storage.table_number, 'moving');
-    RETURN true;
-  END LOOP;
   IF EXISTS (SELECT FROM storage_tables s WHERE s.state IN ('moving', 'expired', 'released')) THEN
     RETURN false;
   END IF;
+  SELECT array_agg(s.table_number), max(move_size(s.needed_bytes)) INTO _wanted, _lacked
+    FROM storage_tables s
+   WHERE s.needed_bytes IS NOT NULL AND s.step IS DISTINCT FROM 'measure'
+     AND (_is_urgent AND s.byte_count - s.needed_bytes >= greatest(s.byte_count / _max_copy, min_gain_bytes())
+          OR s.state = 'closed' AND is_worth_emptying(s, _table_bytes, _retention_delay, _erasure_delay));
+  _lacked := CASE WHEN _lacked > spare_disk_bytes() THEN _lacked END;
+  UPDATE disk_budget b SET lacked_bytes = _lacked WHERE b.lacked_bytes IS DISTINCT FROM _lacked;
 
-  IF is_disk_short() THEN
-    PERFORM prepare_free_pages(_is_full, _min_gain);
-  END IF;
-  IF _is_urgent THEN  -- all tables are assessed again after the next interval
-    FOR _storage IN SELECT s.* FROM storage_tables s WHERE s.state IN ('newest', 'closed') AND s.step IS NULL LOOP
-      PERFORM begin_storage_step(_storage.table_number, _storage.state, CASE WHEN _storage.state = 'newest' THEN 'retain' END);
-      UPDATE storage_tables s SET measure_at = clock_timestamp() WHERE s.table_number = _storage.table_number;
-    END LOOP;
-  END IF;
-  RETURN false;
+  FOR _storage IN
+    SELECT s.*
+      FROM storage_tables s
+     WHERE (s.state = 'closed' OR s.state = 'newest' AND _is_urgent AND next_storage_table() IS NOT NULL)
+       AND s.needed_bytes IS NOT NULL AND s.step IS DISTINCT FROM 'measure'
+       AND (s.move_ended_at BETWEEN _now - least(2 ^ least(s.move_failures, 20) * interval '1 second', _max_pause) AND _now) IS NOT TRUE
+       -- A table without a reason still gains by filling free pages, unless its rows would expire there, or appends cannot use it.
+       AND (s.table_number = ANY (_wanted) OR (_is_urgent OR s.needed_bytes = s.permanent_bytes AND s.table_number > 0)
+            AND s.needed_bytes BETWEEN min_gain_bytes() AND free_page_bytes(s.table_number))
+     ORDER BY s.needed_bytes
+  LOOP
+    CONTINUE WHEN NOT move_fits(_storage);
+    IF _storage.state = 'newest' THEN
+      RETURN rotate_storage_table(0, _force => true);
+    END IF;
+    UPDATE disk_budget b SET (allowance_bytes, planned_bytes) = (disk_allowance(), b.borrowed_bytes + move_growth(_storage));
+    PERFORM begin_storage_step(_storage.table_number, 'moving');
+    RETURN true;
+  END LOOP;
+  RETURN prepare_free_pages(CASE WHEN _lacked IS NOT NULL THEN _wanted END, _is_urgent);
 END
 $$;
 
@@ -126,7 +97,7 @@ $$;
 --
 -- Permanent and expiring rows go to different tables, so that the expiry of one kind does not make the other move again.
 --
--- While disk space is short, free pages in any table come first.
+-- While a table cannot move for lack of space, free pages in any table come first.
 CREATE OR REPLACE FUNCTION pgcursus_internal.destination_table(_is_permanent boolean, _table_bytes bigint)
 RETURNS int
 LANGUAGE plpgsql VOLATILE
@@ -140,15 +111,9 @@ DECLARE
   _tables   record;
   _number   int;
 BEGIN
-  IF is_disk_short() THEN
-    SELECT s.table_number INTO _number
-      FROM storage_tables s, reusable_bytes(s) AS r (bytes)
-     WHERE r.bytes > 0
-     ORDER BY r.bytes DESC
-     LIMIT 1;
-    IF FOUND THEN
-      RETURN _number;
-    END IF;
+  SELECT s.table_number INTO _number FROM storage_tables s, reusable_bytes(s) AS r (bytes) WHERE r.bytes > 0 ORDER BY r.bytes DESC LIMIT 1;
+  IF FOUND THEN
+    RETURN _number;
   END IF;
 
   SELECT count(*) FILTER (WHERE s.state = 'closed' AND s.lifetime = _lifetime) AS of_this_kind,
@@ -188,116 +153,71 @@ BEGIN
 END
 $$;
 
--- move_fits: whether the retained rows of a storage table can move without taking the application's margin.
+-- may_rotate: decides whether appends may switch to an empty storage table.
 --
--- Arguments: _storage  its row of storage_tables; _may_grow  false: only into free pages;
---            _extra_bytes  an addition to the budget.
--- Errors:    none.
--- Tables:    storage_tables (read), and as has_disk_space() and reusable_bytes().
-CREATE OR REPLACE FUNCTION pgcursus_internal.move_fits(
-  _storage pgcursus_internal.storage_tables, _may_grow boolean DEFAULT true, _extra_bytes bigint DEFAULT 0)
+-- Arguments: _table_bytes  as maintain_storage_tables().
+-- Tables:    storage_tables (written), and as disk_allowance().
+--
+-- If every table had more permanent rows than can move, none would ever be empty again. The last empty table is therefore taken
+-- only if some table's permanent rows fit into the allowance, or into the pages that the newest table's other rows will leave.
+-- Until then the newest table grows, and is measured.
+CREATE OR REPLACE FUNCTION pgcursus_internal.may_rotate(_table_bytes bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _wal       CONSTANT bigint := wal_growth(2 * _storage.needed_bytes);  -- page images of the source, and the inserts
-  _new       CONSTANT bigint := move_size(_storage.needed_bytes) + _wal;
-  _chunk     CONSTANT bigint := least(_storage.needed_bytes, 393216);  -- move_batches() wants room for it, even in free pages
-  _has_space boolean := false;
-  _reusable  bigint;
-  _growth    bigint;
+  _newest CONSTANT storage_tables := (SELECT s FROM storage_tables s WHERE s.state = 'newest');
 BEGIN
-  IF _may_grow THEN
-    -- A move that has begun was measured as a whole. It is measured again in parts, in case others have taken the space.
-    _has_space := has_disk_space(CASE WHEN _storage.state = 'moving' THEN 0 ELSE _new END, _new);
+  IF (SELECT count(*) FROM storage_tables s WHERE s.state = 'empty' AND s.table_number > 0) <> 1
+     OR storage_table_size(_newest.table_number) < _table_bytes
+     OR EXISTS (SELECT FROM storage_tables s
+                 WHERE s.table_number > 0 AND s.needed_bytes IS NOT NULL AND s.step IS DISTINCT FROM 'measure'
+                   AND move_size(s.permanent_bytes) <= greatest(
+                         disk_allowance(),
+                         CASE WHEN s.state <> 'newest' AND _newest.step IS NULL THEN _newest.byte_count - _newest.permanent_bytes END,
+                         CASE WHEN s.state = 'newest' THEN free_page_bytes(s.table_number) END)) THEN
+    RETURN true;
   END IF;
-  IF NOT is_disk_short() THEN
-    RETURN _has_space;
-  END IF;
-  -- The WAL does not count here, because is_wal_exhausted() limits it while space is short.
-  _reusable := (SELECT sum(reusable_bytes(s))::bigint FROM storage_tables s WHERE s.table_number <> _storage.table_number);
-  _growth := move_size(greatest(_storage.needed_bytes - _reusable, _chunk));
-  IF NOT _may_grow AND _storage.needed_bytes > _reusable OR _growth > spare_disk_bytes() + _extra_bytes THEN
-    RETURN false;
-  END IF;
-  RETURN CASE WHEN _storage.state = 'moving' THEN true ELSE confirm_disk_budget(_growth) END;
+  UPDATE storage_tables s SET measure_at = next_measurement_at(s.table_number) WHERE s.state = 'newest' AND s.measure_at = 'infinity';
+  RETURN false;
 END
+$$;
+
+-- move_fits: estimates whether the retained rows of a storage table can move. move_batches() stops if the estimate is wrong.
+CREATE OR REPLACE FUNCTION pgcursus_internal.move_fits(_storage pgcursus_internal.storage_tables)
+RETURNS boolean
+LANGUAGE sql VOLATILE
+AS $$
+  SELECT pgcursus_internal.move_growth(_storage) <= pgcursus_internal.move_room(_storage)
+$$;
+
+-- move_room: how much more the move of a storage table may borrow.
+--
+-- A move that depends on free pages may stop halfway, and then repays nothing. It leaves a quarter of the allowance to those
+-- that are certain to finish.
+CREATE OR REPLACE FUNCTION pgcursus_internal.move_room(_storage pgcursus_internal.storage_tables)
+RETURNS bigint
+LANGUAGE sql VOLATILE
+AS $$
+  SELECT s.bytes - CASE WHEN pgcursus_internal.move_size(_storage.needed_bytes) > s.bytes THEN pgcursus_internal.disk_allowance() / 4
+                        ELSE 0 END
+    FROM pgcursus_internal.spare_disk_bytes() AS s (bytes)
 $$;
 
 -- move_size: by how much the files may grow if rows move into new pages.
 --
 -- Arguments: _row_bytes  the size of the rows, as row_size_expression() counts it.
--- Returns:   bytes. Partly filled pages can add a quarter.
+-- Returns:   bytes. Partly filled pages can add a quarter, and the first row creates several pages.
 CREATE OR REPLACE FUNCTION pgcursus_internal.move_size(_row_bytes bigint)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE
-AS $$
-  SELECT _row_bytes * 5 / 4
-$$;
+RETURN _row_bytes * 5 / 4 + 131072;
 
--- set_vacuum_mode: tells autovacuum how to treat a storage table.
---
--- Arguments: _storage  the number of the table;
---            _mode     default; or while disk space is short: soon, to free its pages, or never, because it is being emptied.
--- Errors:    none. It does nothing while the table is being vacuumed, or if the disk has no page for it.
--- Tables:    the storage table (altered; written and rolled back), and as wal_allowance().
---
--- A function cannot run VACUUM. Autovacuum waits until it has counted enough dead rows, and a crash or a failover resets
--- that count. The mode `soon` therefore lowers the threshold to one row, and provides that row by an insert that it rolls back.
---
--- It also slows that vacuum down, to about 2 MB a second, so that the checkpoints keep up with its WAL. With checksums, the first
--- vacuum of a table writes an image of every page, so all workers together may have to stay within wal_allowance().
-CREATE OR REPLACE FUNCTION pgcursus_internal.set_vacuum_mode(_storage int, _mode text)
-RETURNS void
-LANGUAGE plpgsql VOLATILE
-AS $$
-#print_strict_params off
-DECLARE
-  _cost_bytes CONSTANT int := 3700;  -- written per second for each unit of the cost limit, at a delay of 100 ms
-  _max_cost   CONSTANT int := 500;
-  _names      CONSTANT text[] := ARRAY['enabled', 'vacuum_threshold', 'vacuum_scale_factor', 'vacuum_cost_delay', 'vacuum_cost_limit'];
-  _table      CONSTANT regclass := storage_table(_storage);
-  _cost_limit bigint := _max_cost::bigint;
-  _values     text[];
-  _state      record;
-BEGIN
-  PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that a regclass is quoted
-  SELECT CASE WHEN c.reloptions @> '{autovacuum_vacuum_threshold=0,autovacuum_enabled=off}' THEN 'never'
-              WHEN c.reloptions @> '{autovacuum_vacuum_threshold=0}' THEN 'soon'
-              WHEN c.reloptions @> '{autovacuum_enabled=off}' THEN 'disabled'  -- by an administrator
-              ELSE 'default' END AS mode,
-         least(pg_stat_get_dead_tuples(c.oid), pg_stat_get_dead_tuples(c.reltoastrelid)) > 0 AS has_dead_rows
-    INTO _state
-    FROM pg_class c
-   WHERE c.oid = _table;
-  IF _state.mode NOT IN (_mode, 'disabled') THEN
-    IF _mode = 'soon' AND (current_setting('data_checksums') = 'on' OR current_setting('wal_log_hints') = 'on') THEN
-      _cost_limit := (SELECT CASE WHEN NOT a.is_binding THEN _max_cost
-                                  ELSE a.bytes / current_setting('autovacuum_max_workers')::int / _cost_bytes
-                                       / extract(epoch FROM 2 * current_setting('checkpoint_timeout')::interval)::int END
-                        FROM wal_allowance() a);
-    END IF;
-    _values := ARRAY[CASE _mode WHEN 'soon' THEN 'on' ELSE 'off' END, '0', '0', '100', greatest(least(_cost_limit, _max_cost), 1)::text];
-    EXECUTE (SELECT format('ALTER TABLE %s %s (%s)', _table, CASE WHEN _mode = 'default' THEN 'RESET' ELSE 'SET' END,
-                           string_agg(concat(prefix, 'autovacuum_', o.name, CASE WHEN _mode <> 'default' THEN ' = ' || o.value END), ', '))
-               FROM unnest(_names, _values) AS o (name, value), unnest(ARRAY['', 'toast.']) AS prefix);
-  END IF;
-  IF _mode = 'soon' AND NOT _state.has_dead_rows THEN
-    BEGIN
-      -- The payload does not compress, so it goes to the TOAST table.
-      EXECUTE format($sql$
-        INSERT INTO %s (log_id, partition, base_offset, last_offset, appended_at, record_count, byte_count, kind, idempotent, payloads)
-        SELECT -1, 0, 0, 0, now(), 1, 0, batch_kind('data'), false, ARRAY[string_agg(sha512(int4send(n)), '')]
-          FROM generate_series(1, 160) n$sql$, _table);
-      RAISE SQLSTATE 'PC003';
-    EXCEPTION WHEN SQLSTATE 'PC003' THEN
-      NULL;
-    END;
-  END IF;
-EXCEPTION WHEN lock_not_available OR disk_full THEN
-  NULL;
-END
-$$;
+-- min_gain_bytes: less space than this is not worth a move or a VACUUM. It is twice the files of an almost empty table.
+CREATE OR REPLACE FUNCTION pgcursus_internal.min_gain_bytes()
+RETURNS bigint
+LANGUAGE sql IMMUTABLE
+RETURN 262144::bigint;
 
 -- erasure_share: a part of max_erasure_delay_ms, within which removed records must leave the disk.
 --
@@ -320,32 +240,7 @@ AS $$
   SELECT _storage.needed_bytes <= _storage.byte_count * 2 / 3
 $$;
 
--- movable_tables (private): the storage tables whose retained rows could begin to move now.
---
--- Arguments: _max_pause  the longest pause after a failed move, which otherwise doubles with each failure.
--- Returns:   the measured newest and closed tables, those with the least to move first.
--- Errors:    none.
--- Tables:    storage_tables (read).
---
--- There are none while a table is being emptied, because its retained rows need space twice until it is truncated.
-CREATE OR REPLACE FUNCTION pgcursus_internal.movable_tables(_max_pause interval)
-RETURNS SETOF pgcursus_internal.storage_tables
-LANGUAGE plpgsql VOLATILE
-AS $$
-DECLARE
-  _now CONSTANT timestamptz := clock_timestamp();
-BEGIN
-  RETURN QUERY
-  SELECT s.*
-    FROM storage_tables s
-   WHERE s.state IN ('newest', 'closed') AND s.needed_bytes IS NOT NULL AND s.step IS DISTINCT FROM 'measure'
-     AND (s.move_ended_at BETWEEN _now - least(2 ^ least(s.move_failures, 20) * interval '1 second', _max_pause) AND _now) IS NOT TRUE
-     AND NOT EXISTS (SELECT FROM storage_tables o WHERE o.state IN ('moving', 'expired', 'released'))
-   ORDER BY s.needed_bytes;
-END
-$$;
-
--- is_worth_emptying (private): whether the retained rows of a closed storage table should move, although space is not short.
+-- is_worth_emptying (private): whether the retained rows of a closed storage table should move.
 --
 -- Arguments: _storage  its row of storage_tables; _table_bytes  as maintain_storage_tables();
 --            _retention_delay  the time that retention needs to notice expired records; _erasure_delay  max_erasure_delay_ms.
@@ -414,103 +309,55 @@ RETURNS int
 LANGUAGE sql IMMUTABLE
 RETURN 4;
 
--- prepare_free_pages (private): one step of making room for a move without using disk space.
---
--- Arguments: _is_full  as reclaim_storage(); _min_bytes  less than this is not worth a VACUUM.
--- Errors:    none.
--- Tables:    storage_tables (written), and as the functions it calls.
---
--- The removed rows of all tables are erased, and autovacuum then makes their pages reusable.
-CREATE OR REPLACE FUNCTION pgcursus_internal.prepare_free_pages(_is_full boolean, _min_bytes bigint)
-RETURNS void
-LANGUAGE plpgsql VOLATILE
-AS $$
-DECLARE
-  _storage        storage_tables;
-  _has_free_pages boolean;  -- or will have after a VACUUM
-  _has_work       boolean := false;
-BEGIN
-  IF is_wal_exhausted(pg_current_wal_insert_lsn()) THEN
-    RETURN;
-  END IF;
-  FOR _storage IN
-    SELECT s.* FROM storage_tables s WHERE (s.state = 'closed' OR s.state = 'newest' AND _is_full) AND s.step IS NULL
-  LOOP
-    _has_free_pages := least(_storage.byte_count, storage_table_size(_storage.table_number)) - _storage.row_bytes >= _min_bytes;
-    IF _storage.has_removed_rows
-       OR _has_free_pages AND (NOT was_vacuumed(_storage.table_number) OR dead_tuple_bytes(_storage.table_number) >= _min_bytes) THEN
-      PERFORM set_vacuum_mode(_storage.table_number, 'soon');
-      PERFORM begin_storage_step(_storage.table_number, _storage.state, 'erase') WHERE _storage.has_removed_rows;
-      _has_work := true;
-    END IF;
-  END LOOP;
-
-  IF _has_work THEN
-    PERFORM release_disk_reserve() WHERE _is_full;  -- for checkpoints, and the visibility map that autovacuum creates
-  ELSIF to_regclass('pgcursus_internal.disk_reserve') IS NULL
-        AND NOT EXISTS (SELECT FROM storage_tables s WHERE s.step = 'erase' OR s.needed_bytes IS NULL AND s.state = 'closed') THEN
-    -- No more space is going to be freed soon, so a smaller reserve will do: appends may reuse the free pages.
-    PERFORM create_disk_reserve(least(disk_reserve_target(), spare_disk_bytes()));
-  END IF;
-END
-$$;
-
--- was_vacuumed (private): whether PostgreSQL's statistics show a VACUUM of a storage table and of its TOAST table.
---
--- Arguments: _storage  the number of the table.
--- Tables:    pg_class (read).
---
--- A crash or a failover resets the statistics. Until the next VACUUM, they then lack the rows that were deleted before.
-CREATE OR REPLACE FUNCTION pgcursus_internal.was_vacuumed(_storage int)
-RETURNS boolean
+-- move_growth (private): estimates by how much the files grow if the retained rows of a storage table move.
+CREATE OR REPLACE FUNCTION pgcursus_internal.move_growth(_storage pgcursus_internal.storage_tables)
+RETURNS bigint
 LANGUAGE sql VOLATILE
 AS $$
-  SELECT bool_and(pg_stat_get_vacuum_count(r.oid) + pg_stat_get_autovacuum_count(r.oid) > 0)
-    FROM pg_class t, unnest(ARRAY[t.oid, t.reltoastrelid]) AS r (oid)
-   WHERE t.oid = pgcursus_internal.storage_table(_storage)
+  SELECT pgcursus_internal.move_size(greatest(_storage.needed_bytes - pgcursus_internal.free_page_bytes(_storage.table_number), 0))
 $$;
 
--- dead_tuple_bytes (private): estimates the space of a storage table's deleted rows that VACUUM has not removed yet.
---
--- Arguments: _storage  the number of the table.
--- Returns:   bytes in the heap and the TOAST table.
--- Errors:    none.
--- Tables:    pg_class (read).
---
--- It includes the deletions that this session has not reported yet. A tuple has at most a quarter of a page.
-CREATE OR REPLACE FUNCTION pgcursus_internal.dead_tuple_bytes(_storage int)
+-- free_page_bytes (private): estimates how much of a storage table's rows the others can receive without growing.
+CREATE OR REPLACE FUNCTION pgcursus_internal.free_page_bytes(_storage int)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE
+LANGUAGE sql VOLATILE
 AS $$
-BEGIN
-  RETURN (SELECT sum(d.tuples * least(2048, pg_relation_size(c.oid) / greatest(c.reltuples::bigint, d.tuples, 1)))::bigint
-            FROM pg_class t
-            JOIN pg_class c ON c.oid IN (t.oid, t.reltoastrelid)
-           CROSS JOIN LATERAL (SELECT pg_stat_get_dead_tuples(c.oid) + pg_stat_get_xact_tuples_deleted(c.oid)) AS d (tuples)
-           WHERE t.oid = storage_table(_storage));
-END
+  SELECT sum(pgcursus_internal.reusable_bytes(s))::bigint FROM pgcursus_internal.storage_tables s WHERE s.table_number <> _storage
 $$;
 
--- reusable_bytes (private): estimates how much a storage table can receive without growing.
+-- prepare_free_pages (private): one step of making room without using disk space, when no table can move.
 --
--- Arguments: _storage  its row of storage_tables.
--- Returns:   most of the space of the deleted rows that VACUUM has removed; 0 unless the table is closed.
--- Errors:    none.
--- Tables:    as was_vacuumed() and dead_tuple_bytes().
+-- Arguments: _tables  those that are worth emptying, or NULL if space is not what they lack; _is_urgent  as begin_move().
+-- Returns:   whether maintain_storage_tables() should continue at once.
+-- Errors:    disk_full.
+-- Tables:    storage_tables (written), and as the functions it calls.
 --
--- Only an extension can read the free space map.
-CREATE OR REPLACE FUNCTION pgcursus_internal.reusable_bytes(_storage pgcursus_internal.storage_tables)
-RETURNS bigint
+-- It erases one table, and waits for autovacuum before the next, whose rows may then fit. The table with the most to move comes
+-- first, since it is the most likely to stay. If no table is empty, appends have to reuse the pages of the newest.
+CREATE OR REPLACE FUNCTION pgcursus_internal.prepare_free_pages(_tables int[], _is_urgent boolean)
+RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
 DECLARE
-  _margin CONSTANT bigint := _storage.byte_count / 32 + 131072;  -- index entries and partly filled pages
-  _bytes  bigint;
+  _max_kept_share CONSTANT numeric := 3.0 / 4;  -- as in is_worth_emptying()
+  _storage        storage_tables;
 BEGIN
-  IF _storage.state <> 'closed' OR _storage.needed_bytes IS NULL OR NOT was_vacuumed(_storage.table_number) THEN
-    RETURN 0::bigint;
+  SELECT s.* INTO _storage
+    FROM storage_tables s
+   WHERE (s.table_number = ANY (_tables) AND (_is_urgent OR s.needed_bytes <= s.byte_count * _max_kept_share)
+          OR s.state = 'newest' AND _tables IS NOT NULL AND next_storage_table() IS NULL)
+     AND (s.has_removed_rows OR needs_vacuum(s))
+   ORDER BY s.step = 'erase' IS TRUE DESC, s.state = 'newest', s.has_removed_rows, s.needed_bytes DESC
+   LIMIT 1;
+  IF NOT FOUND THEN
+    PERFORM restore_disk_reserve(_is_needed => EXISTS (SELECT FROM storage_tables s WHERE s.step IS NOT NULL));
+    RETURN false;
+  ELSIF (CASE WHEN is_disk_full() THEN release_disk_reserve() END) THEN  -- for checkpoints, and the vacuum's visibility map
+    RETURN true;
   END IF;
-  _bytes := least(_storage.byte_count, storage_table_size(_storage.table_number));  -- VACUUM may have cut off the end
-  RETURN greatest(_bytes - _storage.row_bytes - dead_tuple_bytes(_storage.table_number) - _margin, 0);
+  PERFORM request_vacuum(s.table_number) FROM storage_tables s WHERE s.step IS NULL AND needs_vacuum(s);
+  PERFORM begin_storage_step(_storage.table_number, _storage.state, 'erase') WHERE _storage.has_removed_rows AND _storage.step IS NULL;
+  RETURN FOUND;
 END
 $$;
