@@ -37,8 +37,9 @@ BEGIN
   SELECT 'table_oversized', 'notice',
          format('Table %s takes %s with its indexes, but its rows need about %s.', l.name, pg_size_pretty(l.bytes),
                 pg_size_pretty(s.bytes)),
-         format('After any old snapshot has ended, and with %s of disk space free, run as a member of %I: BEGIN; SET LOCAL statement_timeout = ''2s'';'
-                ' SELECT pgcursus_internal.shrink_table(%L); COMMIT;', pg_size_pretty(2 * s.bytes), current_user, l.name)
+         format('After any old snapshot has ended, and with %s of disk space free, run as a member of %I: BEGIN;'
+                ' SET LOCAL statement_timeout = ''2s''; SELECT pgcursus_internal.shrink_table(%L); COMMIT;',
+                pg_size_pretty(2 * s.bytes), current_user, l.name)
     FROM large l, sample_table(l.relation, 1024) AS s (bytes)
    WHERE l.bytes > 4 * s.bytes
    ORDER BY l.bytes DESC;

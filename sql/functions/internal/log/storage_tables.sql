@@ -279,7 +279,8 @@ BEGIN
   EXECUTE format($sql$
     SELECT max(c.last_offset) + 1, sum(c.bytes)
       FROM (SELECT t.last_offset, %1$s AS bytes,
-                   sum(greatest(t.byte_count, %1$s)) OVER (ORDER BY t.base_offset ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
+                   sum(greatest(t.byte_count, %1$s))
+                     OVER (ORDER BY t.base_offset ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
               FROM ONLY %2$s t
              WHERE t.log_id = $1 AND t.partition = $2 AND t.base_offset >= $3 AND t.base_offset < $4
              ORDER BY t.base_offset

@@ -100,7 +100,9 @@ BEGIN
     IF NOT FOUND THEN
       more := begin_move(_table_bytes, _retention_delay, _erasure_delay, _is_urgent);
       -- All tables are then assessed and measured again after the next interval.
-      FOR _storage IN SELECT s.* FROM storage_tables s WHERE _is_urgent AND NOT more AND s.state IN ('newest', 'closed') AND s.step IS NULL LOOP
+      FOR _storage IN
+        SELECT s.* FROM storage_tables s WHERE _is_urgent AND NOT more AND s.state IN ('newest', 'closed') AND s.step IS NULL
+      LOOP
         PERFORM begin_storage_step(_storage.table_number, _storage.state, CASE WHEN _storage.state = 'newest' THEN 'retain' END);
         UPDATE storage_tables s SET measure_at = clock_timestamp() WHERE s.table_number = _storage.table_number;
       END LOOP;
@@ -215,7 +217,8 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.next_measurement_at(_storage int)
 RETURNS timestamptz
 LANGUAGE sql VOLATILE
 AS $$
-  SELECT clock_timestamp() + least(pg_relation_size(pgcursus_internal.storage_table(_storage)) / 8192 * interval '16 ms', interval '12 hours')
+  SELECT clock_timestamp()
+         + least(pg_relation_size(pgcursus_internal.storage_table(_storage)) / 8192 * interval '16 ms', interval '12 hours')
 $$;
 
 -- release_storage_table (private): saves the producer and transaction state of an expired storage table, one step per call, and

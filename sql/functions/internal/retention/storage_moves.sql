@@ -57,7 +57,8 @@ BEGIN
     _storage.next_offset := greatest(_earliest, _partition.first_offset);
     WHILE _earliest IS NOT NULL LOOP
       -- Free pages no longer count after a crash, for example. The move then stops before it has spent the allowance.
-      _room := (SELECT CASE WHEN move_fits(s) THEN move_room(s) ELSE 0 END FROM storage_tables s WHERE s.table_number = _storage.table_number);
+      _room := (SELECT CASE WHEN move_fits(s) THEN move_room(s) ELSE 0 END
+                  FROM storage_tables s WHERE s.table_number = _storage.table_number);
       _chunk := storage_chunk_end(_storage.table_number, _storage.log_id, _storage.partition, _storage.next_offset, NULL, _room / 4);
       EXIT WHEN _chunk.end_offset IS NULL;
       IF move_size(_chunk.bytes) > _room THEN  -- the destination may grow although it has free pages
