@@ -15,8 +15,9 @@
 
 -- disk_allowance: how much housekeeping may borrow in all.
 --
--- Returns:   bytes. At least half a WAL segment, since PostgreSQL may take a whole one at any time. An operator who sets
---            max_storage_bytes provides half as much again. On a full disk, release_disk_reserve() sets the allowance.
+-- Returns:   bytes. At least half a WAL segment, since PostgreSQL may take a whole one at any time, and at least what the
+--            smallest reserve allows on a full disk. An operator who sets max_storage_bytes provides half as much again.
+--            On a full disk, release_disk_reserve() sets the allowance.
 -- Tables:    disk_budget, storage_tables, broker_limits (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.disk_allowance()
 RETURNS bigint
@@ -27,7 +28,7 @@ BEGIN
     RETURN (SELECT b.allowance_bytes FROM disk_budget b);
   END IF;
   RETURN greatest((SELECT sum(storage_table_size(s.table_number))::bigint / 64 FROM storage_tables s),
-                  pg_size_bytes(current_setting('wal_segment_size')) / 2,
+                  pg_size_bytes(current_setting('wal_segment_size')) / 2, 1048576,
                   (SELECT l.max_storage_bytes / 2 FROM broker_limits l));
 END
 $$;
