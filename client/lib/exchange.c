@@ -259,7 +259,7 @@ enum pgcursus_result pgcursus_send(struct pgcursus *client, uint16_t command,
 
 /* ---- responses ------------------------------------------------------------------------------- */
 
-static enum pgcursus_result decode_error_reply(struct pgcursus *client, struct slice payload) {
+enum pgcursus_result client_decode_error(struct pgcursus *client, struct slice payload) {
   struct wire_error error;
   const char *reason = error_decode(payload, &client->scratch, &error);
   if (reason) return client_fail_codec(client, PGCURSUS_BROKEN, "malformed error", reason);
@@ -315,7 +315,7 @@ static enum pgcursus_result accept_reply(struct pgcursus *client, const struct f
   }
   /* Decode first, so that the request stays pending if memory runs out. */
   enum pgcursus_result result =
-      header->status == FRAME_ERROR ? decode_error_reply(client, payload) : PGCURSUS_OK;
+      header->status == FRAME_ERROR ? client_decode_error(client, payload) : PGCURSUS_OK;
   if (result != PGCURSUS_OK && result != PGCURSUS_REJECTED) return result;
   if (!take_pending(client, header)) {
     return client_fail(client, PGCURSUS_BROKEN, "the broker sent a response out of order");

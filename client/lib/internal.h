@@ -79,6 +79,9 @@ struct slice client_input(const struct pgcursus *client);
 enum pgcursus_result client_queue(struct pgcursus *client, uint16_t command, struct slice payload,
                                   bool expects_response, uint64_t *request_id);
 
+/* Makes an encoded error the last one of the connection. Returns REJECTED unless that fails. */
+enum pgcursus_result client_decode_error(struct pgcursus *client, struct slice payload);
+
 /* Whether another response has been read, in which case poll(2) would not report it. */
 bool client_has_frame(const struct pgcursus *client);
 
