@@ -22,6 +22,7 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_GROUP_IN_USE] = "group_in_use",
     [DB_ERROR_GROUP_REBALANCING] = "group_rebalancing",
     [DB_ERROR_GROUP_EPOCH_MISMATCH] = "group_epoch_mismatch",
+    [DB_ERROR_HISTORY_CHANGED] = "history_changed",
     [DB_ERROR_NOT_A_QUEUE] = "not_a_queue",
     [DB_ERROR_POSITION_LOST] = "position_lost",
     [DB_ERROR_NEEDS_FORCE] = "needs_force",

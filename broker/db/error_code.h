@@ -30,6 +30,7 @@ enum db_error_code {
   DB_ERROR_GROUP_IN_USE,      /* it has members */
   DB_ERROR_GROUP_REBALANCING, /* a rebalance is in progress */
   DB_ERROR_GROUP_EPOCH_MISMATCH,
+  DB_ERROR_HISTORY_CHANGED,
   DB_ERROR_NOT_A_QUEUE,
   DB_ERROR_POSITION_LOST, /* a queue's start offset was deleted */
   DB_ERROR_NEEDS_FORCE,   /* the operation would destroy work */

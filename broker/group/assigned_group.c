@@ -213,9 +213,16 @@ struct name_list assigned_group_listed(struct request *request,
 static CONTROL_STATEMENT(
     fetch_offset,
     .base.sql =
-        "SELECT next_offset, registration_epoch FROM pgcursus_internal.fetch_offset($1,$2,$3)",
+        "SELECT next_offset, registration_epoch, salted_log_id, leader_epoch, log_epoch"
+        " FROM pgcursus_internal.fetch_offset($1,$2,$3)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT4}, .is_read_only = true);
-enum fetch_offset_column { FETCH_NEXT_OFFSET, FETCH_REGISTRATION_EPOCH };
+enum fetch_offset_column {
+  FETCH_NEXT_OFFSET,
+  FETCH_REGISTRATION_EPOCH,
+  FETCH_SALTED_LOG_ID,
+  FETCH_LEADER_EPOCH,
+  FETCH_LOG_EPOCH
+};
 
 static CONTROL_STATEMENT(
     validate_commit, .base.sql = "SELECT pgcursus_internal.validate_commit($1,$2,$3,$4,$5,$6,$7)",
@@ -232,7 +239,10 @@ struct assigned_offset assigned_group_fetched_offset(const struct control_result
   return (struct assigned_offset){
       .is_found = !db_is_null(result->rows, 0, FETCH_NEXT_OFFSET),
       .next_offset = db_get_int8(result->rows, 0, FETCH_NEXT_OFFSET),
-      .registration_epoch = db_get_int8(result->rows, 0, FETCH_REGISTRATION_EPOCH)};
+      .registration_epoch = db_get_int8(result->rows, 0, FETCH_REGISTRATION_EPOCH),
+      .salted_log_id = db_get_int8(result->rows, 0, FETCH_SALTED_LOG_ID),
+      .leader_epoch = db_get_int4(result->rows, 0, FETCH_LEADER_EPOCH),
+      .log_epoch = db_get_int4(result->rows, 0, FETCH_LOG_EPOCH)};
 }
 
 void assigned_group_validate_commit(struct request *request, struct assigned_member member,

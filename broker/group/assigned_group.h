@@ -99,6 +99,9 @@ struct assigned_offset {
   bool is_found;
   int64_t next_offset; /* 0 if not found */
   int64_t registration_epoch;
+  /* The history to which the offset belongs. */
+  int64_t salted_log_id; /* 0 if the partition does not exist */
+  int32_t leader_epoch, log_epoch;
 };
 
 void assigned_group_fetch_offset(struct request *request, struct slice group, struct slice topic,

@@ -39,10 +39,11 @@ static const struct db_statement statements[] = {
     [STATEMENT_BEGIN] = {"begin_durable_change",
                          "SELECT pgcursus_internal.begin_durable_change()",
                          {0}},
-    [STATEMENT_COMMIT] =
-        {"commit_offsets",
-         "SELECT status, code, fields FROM pgcursus_internal.commit_offsets($1,$2,$3,$4,$5,$6,$7)",
-         {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT4_ARRAY, DB_INT8_ARRAY}},
+    [STATEMENT_COMMIT] = {"commit_offsets",
+                          "SELECT status, code, fields FROM "
+                          "pgcursus_internal.commit_offsets($1,$2,$3,$4,$5,$6,$7,$8)",
+                          {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT4_ARRAY,
+                           DB_INT8_ARRAY, DB_INT8}},
 };
 
 /* ------------------------------------------------------------------ items */
@@ -111,6 +112,7 @@ static void offset_commits_encode_item(struct offset_commit *item) {
       item->registration_epoch ? db_int8(&item->scalars[1], item->registration_epoch) : db_null();
   *p++ = db_array_parameter(&item->partitions);
   *p++ = db_array_parameter(&item->offsets);
+  *p++ = item->has_log_epoch ? db_int8(&item->scalars[2], item->log_epoch) : db_null();
 }
 
 static bool offset_commits_send_batch(void *owner, struct db_connection *connection) {

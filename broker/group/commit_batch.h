@@ -15,7 +15,7 @@
 #include "db/control.h"
 #include "db/queue.h"
 
-#define COMMIT_PARAMETERS 7
+#define COMMIT_PARAMETERS 8
 
 struct database;
 struct offset_commits;
@@ -29,14 +29,16 @@ struct offset_commit {
   struct slice group, topic, member;
   int64_t generation;
   int64_t registration_epoch; /* 0: any */
-  uint64_t principal;         /* see db/queue.h */
-  int64_t deadline_us;        /* monotonic */
+  bool has_log_epoch;
+  int64_t log_epoch;   /* in which the member has read the records */
+  uint64_t principal;  /* see db/queue.h */
+  int64_t deadline_us; /* monotonic */
   void (*on_done)(struct offset_commit *item, const struct control_result *result);
   /* private to group/commit_batch.c */
   struct db_array partitions, offsets;
   bool alone;           /* needs a transaction of its own */
   bool maybe_committed; /* an earlier attempt had an unknown outcome */
-  union db_scalar scalars[2];
+  union db_scalar scalars[3];
   struct db_parameter parameters[COMMIT_PARAMETERS];
 };
 

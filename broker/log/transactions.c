@@ -12,10 +12,10 @@ static CONTROL_STATEMENT(lock_changes,
 /* The arguments are 1-based parameter numbers, or 0 for none: the transactional id, the same id if
  * its transaction may end, and the group (lock_changes()). */
 #define LOCKS(...) .lock = &lock_changes, .locks = {__VA_ARGS__}
-#define SELECT_RESULT                                                                    \
-  "SELECT error_code, error_fields, more, producer_id, producer_epoch, state, messages," \
-  " participants, offsets, log_ids, partitions, end_offsets, aborted_id, abort_reason"   \
-  " FROM pgcursus_internal."
+#define RESULT_COLUMNS                                                            \
+  "error_code, error_fields, more, producer_id, producer_epoch, state, messages," \
+  " participants, offsets, log_ids, partitions, end_offsets, aborted_id, abort_reason"
+#define SELECT_RESULT "SELECT " RESULT_COLUMNS " FROM pgcursus_internal."
 
 /* A call has `needs_client` if nothing in it shows that it is older than its retry. Run late, it
  * would fence its own producer, replace newer offsets, or begin or end the producer's next
@@ -23,7 +23,10 @@ static CONTROL_STATEMENT(lock_changes,
 CONTROL_STATEMENT(transaction_init_producer, .base.sql = SELECT_RESULT "init_producer_id($1,$2,$3)",
                   .base.types = {DB_TEXT, DB_INT8, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
                   .needs_client = true, LOCKS(1, 1), .audit = {.object_type = "transactional_id"});
-CONTROL_STATEMENT(transaction_begin, .base.sql = SELECT_RESULT "begin_transaction($1,$2,$3,$4)",
+CONTROL_STATEMENT(transaction_begin,
+                  .base.sql = "SELECT " RESULT_COLUMNS
+                              ", pgcursus_internal.current_log_epoch() AS log_epoch"
+                              " FROM pgcursus_internal.begin_transaction($1,$2,$3,$4)",
                   .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_INT8},
                   .isolation = CONTROL_READ_COMMITTED, LOCKS(1));
 CONTROL_STATEMENT(transaction_stage_offsets,
@@ -33,8 +36,9 @@ CONTROL_STATEMENT(transaction_stage_offsets,
                                  DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .needs_client = true, .is_repeatable = true,
                   LOCKS(1, 0, 4));
-CONTROL_STATEMENT(transaction_end, .base.sql = SELECT_RESULT "end_transaction($1,$2,$3,$4,$5,$6)",
-                  .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
+CONTROL_STATEMENT(transaction_end,
+                  .base.sql = SELECT_RESULT "end_transaction($1,$2,$3,$4,$5,$6,$7)",
+                  .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4, DB_INT8},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
 CONTROL_STATEMENT(transaction_status, .base.sql = SELECT_RESULT "transaction_status($1,$2)",
                   .base.types = {DB_TEXT, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,

@@ -23,6 +23,10 @@ void single_txn_begin(struct request *request, struct single_txn_producer produc
       on_done);
 }
 
+int32_t single_txn_log_epoch(const struct control_result *begun) {
+  return db_get_int4(begun->rows, 0, PQfnumber(begun->rows, "log_epoch"));
+}
+
 void single_txn_add_offsets(struct request *request, struct single_txn_producer producer,
                             struct assigned_member member, const int32_t *partitions,
                             const int64_t *offsets, size_t count, request_callback on_done) {
@@ -44,16 +48,17 @@ void single_txn_add_offsets(struct request *request, struct single_txn_producer 
 }
 
 void single_txn_end(struct request *request, struct single_txn_producer producer, bool commit,
-                    request_callback on_done) {
+                    const int64_t *log_epoch, request_callback on_done) {
   struct slice principal = slice_text(access_user(request));
   if (principal.data) { /* the client may disconnect or reauthenticate */
     principal = arena_copy(&request->arena, principal);
   }
-  request_query(request, &transaction_end,
-                DB_VALUES(db_text(producer.transactional_id), db_text(producer.producer_id),
-                          db_number(producer.epoch), db_number(commit), db_text(principal),
-                          db_number(TRANSACTION_MARKER_BATCH)),
-                on_done);
+  request_query(
+      request, &transaction_end,
+      DB_VALUES(db_text(producer.transactional_id), db_text(producer.producer_id),
+                db_number(producer.epoch), db_number(commit), db_text(principal),
+                db_number(TRANSACTION_MARKER_BATCH), log_epoch ? db_number(*log_epoch) : DB_NULL),
+      on_done);
 }
 
 void single_txn_describe(struct request *request, struct slice transactional_id,

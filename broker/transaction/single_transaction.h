@@ -23,15 +23,19 @@ void single_txn_init_producer(struct request *request, struct slice transactiona
 void single_txn_begin(struct request *request, struct single_txn_producer producer,
                       request_callback on_done);
 
+/* The log epoch in which single_txn_begin() has begun the transaction. */
+int32_t single_txn_log_epoch(const struct control_result *begun);
+
 /* Adds `count` offsets that commit with the transaction. `member` must specify its topic and
  * generation. The arrays are copied. */
 void single_txn_add_offsets(struct request *request, struct single_txn_producer producer,
                             struct assigned_member member, const int32_t *partitions,
                             const int64_t *offsets, size_t count, request_callback on_done);
 
-/* Commits or aborts, as the request's user. */
+/* Commits or aborts, as the request's user. A commit fails outside `log_epoch`, which may be NULL.
+ */
 void single_txn_end(struct request *request, struct single_txn_producer producer, bool commit,
-                    request_callback on_done);
+                    const int64_t *log_epoch, request_callback on_done);
 
 /* Reads the status. Like any other access, it aborts a transaction that has timed out. */
 void single_txn_describe(struct request *request, struct slice transactional_id,

@@ -1,5 +1,5 @@
-/* The consumer's interface: it polls the readers of its partitions in turn. member.c keeps the
- * assignment and commits. */
+/* The consumer's interface: it takes records from the readers of its partitions in turn. lane.c
+ * fetches them, and member.c keeps the assignment and commits. */
 #include "consumer.h"
 
 #include <stdlib.h>
@@ -14,7 +14,7 @@
   250000 /* a waiting member looks this often for news from the heartbeats \
           */
 
-/* A reader that takes this long has waited for a connection, and the others would wait as long. */
+/* A lane that takes this long has waited for a connection, and the others would wait as long. */
 #define STALL_US 1000000
 
 /* ---- opening and closing --------------------------------------------------------------------- */
@@ -40,6 +40,7 @@ enum pgcursus_result pgcursus_consumer_open(struct pgcursus_session *session,
                                          .options = *options,
                                          .commit_link.session = session,
                                          .state = options->group ? MEMBER_OUTSIDE : MEMBER_STABLE};
+  for (size_t i = 0; i < LANE_COUNT; i++) consumer->lanes[i].link.session = session;
   struct pgcursus_consumer_options *own = &consumer->options;
   if (own->client_id == NULL) own->client_id = "pgcursus";
   if (own->heartbeat_interval_ms == 0) own->heartbeat_interval_ms = DEFAULT_HEARTBEAT_MS;
@@ -77,6 +78,7 @@ void pgcursus_consumer_close(struct pgcursus_consumer *consumer) {
     next = reader->next;
     reader_free(reader);
   }
+  for (size_t i = 0; i < LANE_COUNT; i++) lane_release(&consumer->lanes[i]);
   link_release(&consumer->commit_link);
   arena_release(&consumer->arena);
   free(consumer->entries);
@@ -91,12 +93,16 @@ enum pgcursus_result pgcursus_consumer_assign(struct pgcursus_consumer *consumer
   if (partition->topic == NULL || partition->partition < 0) {
     return failure_set(failure, PGCURSUS_INVALID, "an assignment needs a topic and a partition");
   }
+  if (*partition->topic == '\0' || strpbrk(partition->topic, ",*?")) {
+    return failure_set(failure, PGCURSUS_INVALID, "\"%s\" is not the name of one topic",
+                       partition->topic);
+  }
   if (consumer->options.group && !reader_find(consumer, partition->topic, partition->partition)) {
     return failure_set(failure, PGCURSUS_INVALID,
                        "group \"%s\" has not assigned partition %d of topic \"%s\" to this member",
                        consumer->options.group, partition->partition, partition->topic);
   }
-  return reader_assign(consumer, partition, PGCURSUS_NO_OFFSET);
+  return reader_assign(consumer, partition, NULL);
 }
 
 void pgcursus_consumer_store(struct pgcursus_consumer *consumer, const char *topic,
@@ -129,15 +135,29 @@ static void pass_turn(struct pgcursus_consumer *consumer, struct reader *served)
   served->next = NULL;
 }
 
-static void take_records(const struct pgcursus_consumer *consumer, struct reader *reader,
-                         size_t max_records, struct pgcursus_batch *batch) {
-  size_t count = reader->record_count - reader->taken;
-  if (count == 0) return;
-  batch->record_count = count < max_records ? count : max_records;
-  batch->records = reader->records + reader->taken;
-  reader->taken += batch->record_count;
-  reader->position = batch->records[batch->record_count - 1].offset + 1;
-  if (!consumer->options.stores_manually) reader->stored = reader->position;
+static void name_partition(const struct reader *reader, struct pgcursus_batch *batch) {
+  batch->topic = pgcursus_text(reader->topic);
+  batch->partition = reader->partition;
+}
+
+/* A failure names the lane's first partition. After that, or after a wait for a connection, the
+ * other lanes go first in the next poll. */
+static enum pgcursus_result work_lanes(struct pgcursus_consumer *consumer,
+                                       struct pgcursus_batch *batch) {
+  for (size_t i = 0; i < LANE_COUNT; i++) lane_follow_changes(consumer, &consumer->lanes[i]);
+  for (size_t i = 0; i < LANE_COUNT && consumer->state == MEMBER_STABLE; i++) {
+    struct lane *lane = &consumer->lanes[consumer->next_lane++ % LANE_COUNT];
+    int64_t began_us = clock_monotonic_us();
+    enum pgcursus_result result = lane_work(consumer, lane);
+    if (result != PGCURSUS_OK) {
+      const struct reader *reader = consumer->readers;
+      while (reader->lane != lane) reader = reader->next;
+      name_partition(reader, batch);
+      return result;
+    }
+    if (clock_monotonic_us() - began_us > STALL_US) break;
+  }
+  return PGCURSUS_OK;
 }
 
 static enum pgcursus_result poll_once(struct pgcursus_consumer *consumer, size_t max_records,
@@ -146,22 +166,18 @@ static enum pgcursus_result poll_once(struct pgcursus_consumer *consumer, size_t
   if (result != PGCURSUS_OK) return result;
   free_revoked_readers(consumer);
   member_continue_commit(consumer);
+  result = work_lanes(consumer, batch);
+  /* A member that is no longer stable may have fetched records that are lost. */
+  if (result != PGCURSUS_OK || consumer->state != MEMBER_STABLE) return result;
   bool is_at_end = consumer->options.stops_at_end;
   for (struct reader *reader = consumer->readers; reader; reader = reader->next) {
-    int64_t began_us = clock_monotonic_us();
-    result = reader_work(consumer, reader);
-    if (result == PGCURSUS_OK) take_records(consumer, reader, max_records, batch);
+    result = reader_take(consumer, reader, max_records, batch);
     if (result != PGCURSUS_OK || batch->record_count > 0) {
-      batch->topic = pgcursus_text(reader->topic);
-      batch->partition = reader->partition;
+      name_partition(reader, batch);
       pass_turn(consumer, reader);
       return result;
     }
-    if (clock_monotonic_us() - began_us > STALL_US) {
-      pass_turn(consumer, reader);
-      return PGCURSUS_OK;
-    }
-    is_at_end &= reader->state == READER_AT_END;
+    is_at_end &= reader->is_at_end;
   }
   return is_at_end ? failure_set(&consumer->session->failure, PGCURSUS_END,
                                  "all partitions have been read")
@@ -171,8 +187,7 @@ static enum pgcursus_result poll_once(struct pgcursus_consumer *consumer, size_t
 /* Returns INTERRUPTED after a signal, without setting the session's error. */
 static enum pgcursus_result wait_until(struct pgcursus_consumer *consumer, struct pollfd *own,
                                        size_t own_count, int64_t until_us) {
-  size_t count = 1;
-  for (const struct reader *reader = consumer->readers; reader; reader = reader->next) count++;
+  const size_t count = 1 + LANE_COUNT;
   if (count + own_count > consumer->entry_room) {
     struct pollfd *entries =
         memory_resize(consumer->entries, (count + own_count) * sizeof *entries);
@@ -182,10 +197,9 @@ static enum pgcursus_result wait_until(struct pgcursus_consumer *consumer, struc
   }
   struct pollfd *entry = consumer->entries;
   *entry++ = link_poll_entry(&consumer->commit_link);
-  for (const struct reader *reader = consumer->readers; reader; reader = reader->next) {
-    bool awaits_response = reader->state == READER_POLLING || reader->state == READER_STREAMING;
-    *entry++ = awaits_response ? link_poll_entry(&reader->link) : (struct pollfd){.fd = -1};
-    until_us = earlier_of(until_us, reader_due_us(reader));
+  for (const struct lane *lane = consumer->lanes; lane < consumer->lanes + LANE_COUNT; lane++) {
+    *entry++ = lane->state != LANE_IDLE ? link_poll_entry(&lane->link) : (struct pollfd){.fd = -1};
+    until_us = earlier_of(until_us, lane_due_us(lane));
   }
   if (consumer->state != MEMBER_STABLE) until_us = 0;
   if (consumer->options.group)

@@ -1,21 +1,45 @@
-/* The state of a consumer, for consumer.c, reader.c, member.c and transaction.c. Not installed. */
+/* The state of a consumer, for consumer.c, reader.c, lane.c, member.c and transaction.c. Not
+ * installed. */
 #ifndef PGCURSUS_CLIENT_CONSUMER_H
 #define PGCURSUS_CLIENT_CONSUMER_H
 
+#include "protocol/crs2/wire/position.h"
 #include "session.h"
 
 #define MEMBER_ID_SIZE 256
+#define NO_LOG_EPOCH INT64_MAX /* of a member without partitions */
 
-/* Reads one partition over its own link. The offsets are in this order:
+/* With the session's connection and those for heartbeats and commits, a consumer has seven. */
+#define LANE_COUNT 4
+
+/* A connection that fetches for some of the readers, with one request for all of them.
  *
- *   base <= marked <= stored <= position <= wanted
+ * The application may still use records that it has polled, which point into `payloads`. Other
+ * calls therefore only set `has_changed`, and the next poll acts on that. */
+struct lane {
+  struct link link;
+  enum { LANE_IDLE, LANE_POLLING, LANE_STREAMING } state;
+  size_t reader_count;
+  size_t active_count;   /* the readers that are not at their end */
+  struct buffer listed;  /* the readers of the last request, as an array of pointers */
+  size_t turn;           /* the next request begins with this active reader */
+  struct arena payloads; /* copies of the last response, or of a stream's last frames */
+  size_t untaken;        /* the records and failures that its readers have yet to return */
+  bool has_changed;      /* a reader has been added, moved or revoked */
+  bool may_stream;       /* every position has been valid in a poll, which has typed errors */
+  int64_t responded_us;
+};
+
+/* The position in one partition. The offsets are in this order:
  *
- * The application may still use records that it has polled, which are in the connection's buffer.
- * Other calls therefore only set `is_revoked` or `has_moved`, and the next poll acts on that. */
+ *   base <= marked <= stored <= position <= wanted */
 struct reader {
   struct reader *next;
-  struct link link;
+  struct lane *lane;
   int32_t partition;
+  /* To which the offsets belong. A member has it from its committed offset, and any other reader
+   * from its last response. */
+  struct history history;
   uint64_t base;       /* where the records without a commit begin */
   uint64_t marked;     /* `stored` when the application last asked for a commit */
   uint64_t stored;     /* after the records that count as processed */
@@ -27,14 +51,10 @@ struct reader {
   bool must_commit;    /* its base, because the partition's next owner would begin later */
   bool is_unlisted;    /* its offset belongs in the commit that is being built */
 
-  const struct pgcursus_record *records; /* fetched, of which `taken` were returned */
-  size_t record_count, taken;
-  struct arena frames;    /* of a stream: copies of the payloads that the records point into */
-  struct buffer gathered; /* of a stream: the array of the records */
-  enum { READER_IDLE, READER_POLLING, READER_STREAMING, READER_AT_END } state;
-  bool must_poll; /* once, to learn why its stream has ended */
-  int64_t responded_us;
-  bool is_revoked, has_moved;
+  struct buffer records; /* an array of those that were fetched, of which `taken` were returned */
+  size_t taken;
+  struct failure *failure; /* to be returned after them; may be NULL */
+  bool is_at_end, is_revoked, has_moved;
   char topic[];
 };
 
@@ -52,6 +72,8 @@ struct pgcursus_consumer {
   struct arena arena;                       /* for their strings */
   struct pgcursus_producer *producer;       /* whose transactions commit the offsets, or NULL */
   struct reader *readers;                   /* the one whose turn is next comes first */
+  struct lane lanes[LANE_COUNT];
+  size_t next_lane;
   struct pollfd *entries;
   size_t entry_room;
 
@@ -59,7 +81,8 @@ struct pgcursus_consumer {
   enum member_state state;
   char member[MEMBER_ID_SIZE];             /* empty: none */
   int64_t generation, assigned_generation; /* the latest one, and that of the readers */
-  bool is_new_member;                      /* until it has its first assignment */
+  int64_t log_epoch;  /* of the committed offsets; the broker rejects a commit in a later one */
+  bool is_new_member; /* until it has its first assignment */
   /* Since the last commit, it has returned records that it can no longer commit. */
   bool has_lost_records;
   struct heartbeat *heartbeat;
@@ -74,22 +97,52 @@ struct pgcursus_consumer {
 struct reader *reader_find(const struct pgcursus_consumer *consumer, const char *topic,
                            int32_t partition);
 
-/* Adds a reader, or moves the one that exists. `committed` is as in struct reader. */
+/* What a member has learned with its committed offset. */
+struct committed {
+  int64_t offset; /* PGCURSUS_NO_OFFSET: none */
+  struct history history;
+};
+
+/* Adds a reader, or moves the one that exists. `committed` is NULL outside a rebalance. */
 enum pgcursus_result reader_assign(struct pgcursus_consumer *consumer,
                                    const struct pgcursus_partition *partition,
-                                   int64_t committed) PGCURSUS_MUST_CHECK;
+                                   const struct committed *committed) PGCURSUS_MUST_CHECK;
+
+/* Sets the partition's offset to its `bound`, which is "earliest" or "latest". */
+enum pgcursus_result reader_look_up(const struct pgcursus_consumer *consumer,
+                                    struct pgcursus_partition *partition,
+                                    const char *bound) PGCURSUS_MUST_CHECK;
 
 /* Makes `offset` the position, with no record between it and the base. */
 void reader_move(struct reader *reader, uint64_t offset);
 
-/* Sends and receives without waiting. It invalidates the records that the reader has returned. */
-enum pgcursus_result reader_work(const struct pgcursus_consumer *consumer,
-                                 struct reader *reader) PGCURSUS_MUST_CHECK;
+/* Frees its records and its failure, whether or not it has returned them. */
+void reader_discard(struct reader *reader);
 
-/* When reader_work() must run even without input, or INT64_MAX. */
-int64_t reader_due_us(const struct reader *reader);
+/* Moves the reader as the failure of its partition requires. Returns false if the application has
+ * to see the failure. */
+bool reader_recover(struct pgcursus_consumer *consumer, struct reader *reader,
+                    const struct failure *failure) PGCURSUS_MUST_CHECK;
+
+/* Returns up to `max_records`, or else its failure if it has one. */
+enum pgcursus_result reader_take(const struct pgcursus_consumer *consumer, struct reader *reader,
+                                 size_t max_records,
+                                 struct pgcursus_batch *batch) PGCURSUS_MUST_CHECK;
 
 void reader_free(struct reader *reader);
+
+/* ---- lane.c ---------------------------------------------------------------------------------- */
+
+/* Both invalidate the records that the lane's readers have returned. The first acts on
+ * `has_changed`. The second sends and receives without waiting. */
+void lane_follow_changes(const struct pgcursus_consumer *consumer, struct lane *lane);
+enum pgcursus_result lane_work(struct pgcursus_consumer *consumer,
+                               struct lane *lane) PGCURSUS_MUST_CHECK;
+
+/* When lane_work() or reader_take() must run even without input, or INT64_MAX. */
+int64_t lane_due_us(const struct lane *lane);
+
+void lane_release(struct lane *lane);
 
 /* ---- member.c -------------------------------------------------------------------------------- */
 

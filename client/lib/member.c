@@ -2,14 +2,20 @@
  *
  * A rebalance takes effect at once, and the member learns of it from a heartbeat or a commit. It
  * then fetches its assignment, and the committed offset of each partition. In a partition that it
- * keeps, it continues at its position, so that no record is delivered twice. */
+ * keeps, it continues at its position, so that no record is delivered twice.
+ *
+ * A crash, failover or restore of PostgreSQL may have lost records, and commits with the output of
+ * their transactions. Every fetch and every commit therefore names the history that came with the
+ * committed offsets, and the broker rejects it in another. The member then returns to those that
+ * are committed now. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/clock.h"
 #include "consumer.h"
 
-#define MAX_REBALANCES 20 /* in a row, during one call */
+#define MAX_REBALANCES 20       /* in a row, during one call */
+#define MAX_COMMIT_OFFSETS 1024 /* in one request, by the protocol */
 
 static void add_member_fields(const struct pgcursus_consumer *consumer, const char *topic,
                               struct field_list *list) {
@@ -34,6 +40,7 @@ static bool note_fence(struct pgcursus_consumer *consumer, const struct failure 
   }
   bool is_fenced = failure_has_code(failure, "GEN_MISMATCH") ||
                    failure_has_code(failure, "NOT_OWNER") ||
+                   failure_has_code(failure, "history_changed") ||
                    failure_has_code(failure, "offset_regression");
   if (is_fenced && consumer->state == MEMBER_STABLE) consumer->state = MEMBER_STALE;
   return is_fenced;
@@ -129,22 +136,47 @@ static enum pgcursus_result read_assignment(const struct pgcursus_consumer *cons
   return PGCURSUS_OK;
 }
 
+/* Lowers `*log_epoch` to that of the offset. */
 static enum pgcursus_result fetch_committed(const struct pgcursus_consumer *consumer,
-                                            struct pgcursus_partition *partition) {
+                                            const struct pgcursus_partition *partition,
+                                            struct committed *committed, int64_t *log_epoch) {
   struct field_list list = {.count = 0};
   field_list_add_text(&list, "group", consumer->options.group);
   field_list_add_text(&list, "topic", partition->topic);
   field_list_add_signed(&list, "partition", partition->partition);
   field_list_add_text(&list, "include_found", "true");
+  field_list_add_text(&list, "include_history", "true");
   struct pgcursus_reply reply;
   enum pgcursus_result result =
       session_call(consumer->session, COMMAND_FETCH_OFFSET, &list, NULL, &reply);
-  if (result != PGCURSUS_OK ||
-      slice_equals_text(client_slice(pgcursus_ok_field(reply.payload, "found")), "false"))
-    return result;
-  if (client_read_natural(pgcursus_ok_field(reply.payload, "offset"), &partition->offset))
+  if (result != PGCURSUS_OK) return result;
+  int64_t epoch;
+  if (!history_parse(client_slice(pgcursus_ok_field(reply.payload, "history")),
+                     &committed->history) ||
+      !client_read_natural(pgcursus_ok_field(reply.payload, "log_epoch"), &epoch)) {
+    return session_fail_malformed(consumer->session, &reply, "history");
+  }
+  *log_epoch = earlier_of(*log_epoch, epoch);
+  committed->offset = PGCURSUS_NO_OFFSET;
+  if (slice_equals_text(client_slice(pgcursus_ok_field(reply.payload, "found")), "false") ||
+      client_read_natural(pgcursus_ok_field(reply.payload, "offset"), &committed->offset)) {
     return PGCURSUS_OK;
+  }
   return session_fail_malformed(consumer->session, &reply, "offset");
+}
+
+/* Without a committed offset, it returns to the earliest one, so that it skips nothing. */
+static enum pgcursus_result leave_history(struct pgcursus_consumer *consumer, struct reader *reader,
+                                          const struct committed *committed) {
+  struct pgcursus_partition start = {reader->topic, reader->partition, committed->offset,
+                                     PGCURSUS_NO_OFFSET};
+  enum pgcursus_result result =
+      start.offset < 0 ? reader_look_up(consumer, &start, "earliest") : PGCURSUS_OK;
+  if (result != PGCURSUS_OK) return result;
+  if (reader->position != reader->base && reader->position != (uint64_t)start.offset)
+    consumer->has_lost_records = true;
+  reader->sent = PGCURSUS_NO_OFFSET;
+  return reader_assign(consumer, &start, committed);
 }
 
 /* Another member may have had the partition between two generations that this one has seen. */
@@ -176,29 +208,35 @@ static bool is_assigned(const struct pgcursus_assignment *assignment, const stru
 static enum pgcursus_result apply_assignment(struct pgcursus_consumer *consumer,
                                              struct arena *arena,
                                              struct pgcursus_assignment *assignment) {
-  int64_t *committed = arena_try_allocate(arena, (assignment->count + 1) * sizeof *committed);
+  struct committed *committed =
+      arena_try_allocate(arena, (assignment->count + 1) * sizeof *committed);
   if (committed == NULL) return session_fail_without_memory(consumer->session);
   for (struct reader *reader = consumer->readers; reader; reader = reader->next) {
     if (!is_assigned(assignment, reader)) revoke_reader(consumer, reader);
   }
   enum pgcursus_result result = PGCURSUS_OK;
-  for (size_t i = 0; i < assignment->count && result == PGCURSUS_OK; i++) {
-    result = fetch_committed(consumer, &assignment->partitions[i]);
-    committed[i] = assignment->partitions[i].offset;
+  int64_t log_epoch = NO_LOG_EPOCH;
+  for (size_t i = 0; i < assignment->count; i++) {
+    result = fetch_committed(consumer, &assignment->partitions[i], &committed[i], &log_epoch);
+    if (result != PGCURSUS_OK) return result;
+    assignment->partitions[i].offset = committed[i].offset;
   }
   bool is_known = !consumer->is_new_member && consumer->assigned_generation == consumer->generation;
-  if (result == PGCURSUS_OK && consumer->options.on_assignment && !is_known) {
+  if (consumer->options.on_assignment && !is_known) {
     result = consumer->options.on_assignment(consumer->options.context, assignment);
   }
   for (size_t i = 0; i < assignment->count && result == PGCURSUS_OK; i++) {
     const struct pgcursus_partition *partition = &assignment->partitions[i];
     struct reader *reader = reader_find(consumer, partition->topic, partition->partition);
-    if (reader) {
-      keep_reader(consumer, reader, committed[i]);
+    if (reader == NULL) {
+      result = reader_assign(consumer, partition, &committed[i]);
+    } else if (history_equals(reader->history, committed[i].history)) {
+      keep_reader(consumer, reader, committed[i].offset);
     } else {
-      result = reader_assign(consumer, partition, committed[i]);
+      result = leave_history(consumer, reader, &committed[i]);
     }
   }
+  if (result == PGCURSUS_OK) consumer->log_epoch = log_epoch;
   return result;
 }
 
@@ -209,6 +247,7 @@ static enum pgcursus_result commit_start(const struct pgcursus_consumer *consume
   add_member_fields(consumer, reader->topic, &list);
   field_list_add_signed(&list, "partition", reader->partition);
   field_list_add_unsigned(&list, "offset", reader->base);
+  field_list_add_signed(&list, "log_epoch", consumer->log_epoch);
   struct pgcursus_reply reply;
   enum pgcursus_result result =
       session_call(consumer->session, COMMAND_COMMIT_OFFSET, &list, NULL, &reply);
@@ -304,9 +343,11 @@ static void begin_commit(struct pgcursus_consumer *consumer) {
 static bool list_next_topic(const struct pgcursus_consumer *consumer, struct buffer *offsets,
                             struct field_list *list) {
   const char *topic = NULL;
+  size_t count = 0;
   offsets->length = 0;
   for (struct reader *reader = consumer->readers; reader; reader = reader->next) {
     if (!reader->is_unlisted || (topic && strcmp(topic, reader->topic) != 0)) continue;
+    if (count++ == MAX_COMMIT_OFFSETS) break;
     buffer_append_format(offsets, "%sP%" PRId32 ":%" PRId64, topic ? "," : "", reader->partition,
                          reader->sent);
     reader->is_unlisted = false;
@@ -315,6 +356,8 @@ static bool list_next_topic(const struct pgcursus_consumer *consumer, struct buf
   if (topic == NULL) return false;
   add_member_fields(consumer, topic, list);
   field_list_add_bytes(list, "offsets", client_bytes(buffer_slice(offsets)));
+  if (!consumer->producer)
+    field_list_add_signed(list, "log_epoch", consumer->log_epoch); /* or END_TXN has it */
   return true;
 }
 
@@ -367,7 +410,8 @@ enum pgcursus_result pgcursus_consumer_commit(struct pgcursus_consumer *consumer
   if (!consumer->has_lost_records) return PGCURSUS_OK;
   consumer->has_lost_records = false;
   return failure_set(failure, PGCURSUS_ABORTED,
-                     "group \"%s\" has rebalanced, so some records are delivered again",
+                     "group \"%s\" has rebalanced or PostgreSQL has recovered, so some records are "
+                     "delivered again",
                      consumer->options.group);
 }
 

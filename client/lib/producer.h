@@ -68,6 +68,7 @@ struct pgcursus_producer {
     bool has_failed;        /* the last one */
     char producer_id[256];
     int64_t epoch;
+    int64_t log_epoch, began_us; /* of its beginning */
     uint64_t last_sequence;
   } transaction;
 };

@@ -1,5 +1,7 @@
 /* Transactions (docs/guides/transactions.md#crs2-transactions). Each has an epoch of its own, so
  * beginning one also aborts any that an earlier run or a failed call has left open. */
+#include <string.h>
+
 #include "base/clock.h"
 #include "consumer.h"
 #include "producer.h"
@@ -29,7 +31,13 @@ static enum pgcursus_result begin_epoch(struct pgcursus_producer *producer) {
   }
   list.count = 0;
   transaction_add_fields(producer, &list);
-  return session_call(session, COMMAND_BEGIN_TXN, &list, NULL, &reply);
+  field_list_add_text(&list, "include_history", "true");
+  result = session_call(session, COMMAND_BEGIN_TXN, &list, NULL, &reply);
+  if (result != PGCURSUS_OK || client_read_natural(pgcursus_ok_field(reply.payload, "log_epoch"),
+                                                   &producer->transaction.log_epoch)) {
+    return result;
+  }
+  return session_fail_malformed(session, &reply, "log_epoch");
 }
 
 const char *transaction_check_consumer(const struct pgcursus_session *session,
@@ -75,17 +83,23 @@ enum pgcursus_result pgcursus_transaction_begin(struct pgcursus_producer *produc
     }
   }
   producer->transaction.is_open = result == PGCURSUS_OK;
+  producer->transaction.began_us = clock_monotonic_us();
   producer->transaction.last_sequence = 0;
   if (consumer && result != PGCURSUS_OK) member_rewind(consumer, false);
   return result;
 }
 
 /* transaction_commit_failed has a retriable class, but it also means that a rebalance prevents the
- * commit for good. */
+ * commit for good. So does a later log epoch, in which the transaction's input, its first records
+ * or earlier transactions may be lost. */
 static enum pgcursus_result send_end(struct pgcursus_producer *producer, const char *outcome) {
   struct field_list list = {.count = 0};
   transaction_add_fields(producer, &list);
   field_list_add_text(&list, "result", outcome);
+  const struct pgcursus_consumer *consumer = producer->options.consumer;
+  field_list_add_signed(
+      &list, "log_epoch",
+      earlier_of(producer->transaction.log_epoch, consumer ? consumer->log_epoch : NO_LOG_EPOCH));
   struct pgcursus_reply reply;
   return session_call(producer->session, COMMAND_END_TXN, &list, "transaction_commit_failed",
                       &reply);
@@ -107,6 +121,18 @@ void pgcursus_transaction_abort(struct pgcursus_producer *producer) {
   close_transaction(producer);
 }
 
+/* Requests in such a transaction fail with several codes, of which some have other causes too. */
+static bool was_aborted_by_broker(const struct failure *failure) {
+  static const char ending[] = " is aborted";
+  struct slice reason = client_slice(pgcursus_error_field(&failure->error, "reason"));
+  size_t length = sizeof ending - 1;
+  return failure_has_code(failure, "transaction_aborted") ||
+         slice_equals_text(client_slice(pgcursus_error_field(&failure->error, "state")),
+                           "aborted") ||
+         (reason.length >= length &&
+          memcmp(reason.data + reason.length - length, ending, length) == 0);
+}
+
 /* Whether the next transaction can succeed where this one has failed. */
 static bool is_routine(const struct failure *failure) {
   static const char *const codes[] = {"aborted",
@@ -118,6 +144,7 @@ static bool is_routine(const struct failure *failure) {
   for (size_t i = 0; i < sizeof codes / sizeof *codes; i++) {
     if (failure_has_code(failure, codes[i])) return true;
   }
+  if (was_aborted_by_broker(failure)) return true;
   if (failure_has_code(failure, "limit_exceeded") || failure_has_code(failure, "offset_regression"))
     return false;
   return failure->error.error_class == ERROR_FENCING ||
@@ -140,9 +167,10 @@ static enum pgcursus_result send_offsets(const struct pgcursus_producer *produce
   enum pgcursus_result result = member_update(consumer);
   if (result != PGCURSUS_OK) return result;
   if (consumer->has_lost_records) {
-    return failure_set(&producer->session->failure, PGCURSUS_ABORTED,
-                       "group \"%s\" has rebalanced during the transaction",
-                       consumer->options.group);
+    return failure_set(
+        &producer->session->failure, PGCURSUS_ABORTED,
+        "group \"%s\" has rebalanced or PostgreSQL has recovered during the transaction",
+        consumer->options.group);
   }
   struct field_list list = {.count = 0};
   transaction_add_fields(producer, &list);
@@ -202,7 +230,16 @@ enum pgcursus_result pgcursus_transaction_commit(struct pgcursus_producer *produ
   if (!producer->transaction.is_open) {
     return failure_set(&producer->session->failure, PGCURSUS_INVALID, "no transaction is open");
   }
+  struct failure *failure = &producer->session->failure;
+  int64_t open_us = clock_monotonic_us() - producer->transaction.began_us;
   enum pgcursus_result result = commit(producer);
+  if (result == PGCURSUS_ABORTED && was_aborted_by_broker(failure)) {
+    failure_set(failure, result,
+                "the transaction of \"%s\" has timed out within %.1f s (the broker's "
+                "transaction_timeout_ms), "
+                "unless an operator has aborted it",
+                producer->options.transactional_id, (double)open_us / 1e6);
+  }
   bool fails_again = result != PGCURSUS_OK && producer->transaction.has_failed;
   producer->transaction.pause_us = fails_again ? next_pause_us(producer->transaction.pause_us) : 0;
   producer->transaction.has_failed = result != PGCURSUS_OK;

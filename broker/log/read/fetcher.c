@@ -720,7 +720,7 @@ void fetcher_next(struct fetcher *fetcher) {
     if (source->is_behind) source->has_bounds = false;
     source->probe = PROBE_NONE;
   }
-  fetcher->current = 0;
+  if (!fetcher->takes_turns || !fetcher_find_source(fetcher, false)) fetcher->current = 0;
   if (fetcher_find_source(fetcher, false)) {
     fetcher_resume(fetcher);
   } else { /* use the timer: on_ready must not run before this returns */

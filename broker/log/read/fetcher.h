@@ -150,6 +150,7 @@ struct fetcher {
   bool only_committed; /* skip markers and aborted records */
   bool accepts_packed; /* otherwise all batches have columns (log/batch.h) */
   bool from_earliest;  /* raise an offset below the log start offset to it */
+  bool takes_turns;    /* a fetch begins with the source after the last one that was read */
   bool waits_beyond;   /* wait for an offset beyond the end instead of failing */
   /* Report the bounds of every source. They are queried during the fetch, except for a source that
    * follows the end of its log. That one's are as recent as the last wake-up or poll. One that
@@ -196,6 +197,11 @@ struct fetcher {
 /* Starts the first fetch. The caller has authorized `identity` for the topics; the fetcher retains
  * it and rechecks before each later read. */
 void fetcher_begin(struct fetcher *fetcher, struct identity *identity);
+
+/* In on_ready(): whether the source had no further records when it was last read. */
+static inline bool fetcher_is_caught_up(const struct fetcher_source *source) {
+  return !source->is_behind;
+}
 
 /* A record's position in a fetch result. source == source_count denotes the end. */
 struct fetcher_position {

@@ -24,12 +24,13 @@ struct arguments {
   struct slice transactional_id, producer_id, event_id, event_type, metadata;
   struct slice acks, isolation, result, principal, token, broker, method, path, standalone;
   struct slice offset_reset, partitioner, auth_policy, cleanup_policy, read_acl, write_acl;
-  struct slice header_block, message_is;
+  struct slice header_block, message_is, positions;
   struct offset_list *offsets;
   int64_t broker_defaults, headers, resume;
   int64_t partition, offset, generation, epoch, sequence, version, schema_version;
   int64_t partitions, replication_factor, min_in_sync_replicas, retention_hours, retention_bytes;
-  int64_t expected_revision, registration_epoch;
+  int64_t expected_revision, registration_epoch, log_epoch;
+  int64_t exact_history, include_history;
   int64_t from, to, since, max_records, max_bytes, wait_ms;
   int64_t idempotent, event_sourcing, aggregate_replay, if_exists; /* booleans, or ABSENT */
   int64_t include_found, include_epoch, validate_only, ownership_only, list, internal_txn_publish;

@@ -60,14 +60,9 @@ static void auth_fail(struct call *call, const struct access_result *result) {
 
 /* ------------------------------------------------------------------ resources of a call */
 
-/* Adds the topics selected by `topics` or `pattern`. Multiple selectors and overlong patterns are
- * rejected later, by field validation. Returns false if it has rejected the call. */
-static bool auth_claim_selection(struct call *call, struct access_claim *claim) {
-  struct slice csv = call_field(call, "topics"), pattern = call_field(call, "pattern");
-  if (pattern.length && pattern.length <= MAX_PATTERN_BYTES) {
-    claim->pattern = pattern;
-    return true;
-  }
+/* Adds the topics in `topics`. Returns false if it has rejected the call. */
+static bool auth_claim_list(struct call *call, struct access_claim *claim) {
+  struct slice csv = call_field(call, "topics");
   size_t named = 1, limit = (size_t)call->request.front_end->services.config->max_topics;
   for (size_t i = 0; i < csv.length && named <= limit; i++) named += csv.data[i] == ',';
   if (named > limit) { /* checked before allocating */
@@ -82,6 +77,16 @@ static bool auth_claim_selection(struct call *call, struct access_claim *claim) 
     if (field_check_topic_name(name) == NULL) names[claim->topic_count++] = name;
   }
   claim->topics = names;
+  return true;
+}
+
+/* Adds the topics selected by `topics` or `pattern`. Multiple selectors and overlong patterns are
+ * rejected later, by field validation. Returns false if it has rejected the call. */
+static bool auth_claim_selection(struct call *call, struct access_claim *claim) {
+  struct slice pattern = call_field(call, "pattern");
+  if (pattern.length == 0 || pattern.length > MAX_PATTERN_BYTES)
+    return auth_claim_list(call, claim);
+  claim->pattern = pattern;
   return true;
 }
 
@@ -103,13 +108,13 @@ static bool auth_claim_topics(struct call *call, struct access_claim *claim) {
   call->concerned_topic = call->is_batch ? call->batch.topic : call_field(call, "topic");
   claim->topics = &call->concerned_topic;
   claim->topic_count = field_check_topic_name(call->concerned_topic) == NULL;
+  bool reads = command->handle == handle_consume || command->handle == handle_stream;
   /* Any other value is a pattern, or is rejected by field validation. */
-  if (claim->topic_count == 0 &&
-      (command->handle == handle_consume || command->handle == handle_stream))
-    claim->pattern = call->concerned_topic;
+  if (claim->topic_count == 0 && reads) claim->pattern = call->concerned_topic;
   struct slice group = call_field(call, "group");
   if (command->handle == handle_consume) group = consume_group(group);
   if (field_is_identifier(group)) claim->group = group;
+  if (reads && call_field(call, "positions").length) return auth_claim_list(call, claim);
   return !command->selects_topics || auth_claim_selection(call, claim);
 }
 

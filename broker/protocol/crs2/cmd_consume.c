@@ -2,11 +2,11 @@
  * optionally waiting for records. */
 #include <string.h>
 
-#include "base/clock.h"
 #include "group/assigned_group.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/consume_response.h"
 #include "protocol/crs2/handlers.h"
+#include "protocol/crs2/listed_read.h"
 #include "protocol/crs2/pattern.h"
 #include "protocol/crs2/positions.h"
 #include "protocol/crs2/reading.h"
@@ -142,6 +142,10 @@ struct slice consume_group(struct slice given) {
 
 void handle_consume(struct call *call) {
   const struct arguments *given = &call->arguments;
+  if (given->positions.length) {
+    listed_read_consume(call);
+    return;
+  }
   struct consume *consume = reading_create(call, sizeof *consume, consume_on_found);
   struct reading *reading = &consume->reading;
   reading->group =
@@ -153,11 +157,7 @@ void handle_consume(struct call *call) {
               FIELD_TEXT("reason", "a topic pattern has at most 256 characters"));
     return;
   }
-  if (given->wait_ms) {
-    int64_t until_us = clock_monotonic_us() + given->wait_ms * 1000;
-    reading->fetcher.until_us =
-        until_us < call->request.deadline_us ? until_us : call->request.deadline_us;
-  }
+  reading_set_wait(reading);
   reading->fetcher.max_bytes = FRAME_SAFE_PAYLOAD;
   reading->fetcher.on_ready = consume_on_ready;
   call->request.on_cancel = consume_on_cancel;

@@ -10,6 +10,7 @@
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/offset_list.h"
 #include "protocol/crs2/push.h"
+#include "protocol/crs2/wire/position.h"
 
 /* ------------------------------------------------------------------ FETCH_OFFSET */
 
@@ -22,6 +23,11 @@ static void respond_fetch(struct call *call, const struct control_result *result
     if (call->arguments.include_epoch) {
       buffer_append_format(&out, " registration_epoch=%lld", (long long)offset.registration_epoch);
     }
+  }
+  if (call->arguments.include_history == true && offset.salted_log_id != 0) {
+    buffer_append_text(&out, " history=");
+    history_format((struct history){(uint64_t)offset.salted_log_id, offset.leader_epoch}, &out);
+    buffer_append_format(&out, " log_epoch=%d", offset.log_epoch);
   }
   call_reply_bytes(call, buffer_slice(&out));
   buffer_release(&out);
@@ -101,7 +107,7 @@ static bool query_if_repeated(struct commit *commit) {
                                .member = item->member,
                                .partitions = db_array_keep(&partitions, &request->arena),
                                .topic = item->topic};
-  const int64_t numbers[] = {item->generation, item->registration_epoch};
+  const int64_t numbers[] = {item->generation, item->registration_epoch, item->log_epoch};
   const struct slice fields[] = {
       slice_of(commit->offsets, commit->entry_count * sizeof *commit->offsets),
       slice_of(numbers, sizeof numbers)};
@@ -120,6 +126,8 @@ static void submit_commit(struct call *call, const int32_t *partitions, const in
                                      .member = given->member,
                                      .generation = given->generation,
                                      .registration_epoch = given->registration_epoch,
+                                     .has_log_epoch = given->log_epoch != ABSENT,
+                                     .log_epoch = given->log_epoch,
                                      .principal = identity_key(call->request.identity),
                                      .deadline_us = call->request.deadline_us,
                                      .on_done = commit_on_done},

@@ -65,10 +65,14 @@ void handle_init_producer_id(struct call *call) {
 /* ------------------------------------------------------------------ BEGIN_TXN */
 
 static void respond_begin(struct call *call, const struct control_result *result) {
-  (void)result;
-  call_reply_format(call, "OK transactional_id=%.*s state=open producerId=%.*s epoch=%lld",
-                    SLICE_PRINT(call->arguments.transactional_id),
-                    SLICE_PRINT(call->arguments.producer_id), (long long)call->arguments.epoch);
+  const struct arguments *given = &call->arguments;
+  const char *history =
+      given->include_history == true
+          ? arena_format(&call->request.arena, " log_epoch=%d", single_txn_log_epoch(result))
+          : "";
+  call_reply_format(call, "OK transactional_id=%.*s state=open producerId=%.*s epoch=%lld%s",
+                    SLICE_PRINT(given->transactional_id), SLICE_PRINT(given->producer_id),
+                    (long long)given->epoch, history);
 }
 
 void handle_begin_txn(struct call *call) {
@@ -103,8 +107,10 @@ static void respond_end(struct call *call, const struct control_result *result) 
 /* Cursus validates `result` after the producer epoch, which only the database knows. An invalid
  * result fails either way, so it is rejected earlier, with the other fields. */
 void handle_end_txn(struct call *call) {
-  single_txn_end(&call->request, producer_of(call),
-                 slice_equals_text(call->arguments.result, "commit"), call_then(call, respond_end));
+  const struct arguments *given = &call->arguments;
+  single_txn_end(&call->request, producer_of(call), slice_equals_text(given->result, "commit"),
+                 given->log_epoch == ABSENT ? NULL : &given->log_epoch,
+                 call_then(call, respond_end));
 }
 
 /* ------------------------------------------------------------------ TXN_STATUS */

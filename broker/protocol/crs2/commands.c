@@ -60,6 +60,11 @@
 #define READ_STANDALONE                                                      \
   FIELD(standalone), IS_WORD, "invalid_standalone {value}", .words = "true", \
                                                             .operation = OPERATION_FETCH
+/* clang-format off */
+#define READ_POSITIONS {FIELD(topics), IS_BYTES}, {FIELD(positions), IS_BYTES}, {FIELD(exact_history), IS_BOOLEAN}
+/* clang-format on */
+#define LOG_EPOCH \
+  FIELD(log_epoch), IS_INTEGER, "invalid_epoch {reason}", .maximum = INT32_MAX, .otherwise = ABSENT
 #define READ_MEMBER FIELD(member), IS_IDENTIFIER, "invalid_member {command}", .may_be_empty = true
 #define READ_ISOLATION                                        \
   FIELD(isolation), IS_WORD, "invalid_isolation {isolation}", \
@@ -167,10 +172,11 @@ static const struct command commands[] = {
      "a batch",
      {
          {READ_STANDALONE},
-         {FIELD(topic), IS_BYTES, .missing = "invalid_consume_syntax"},
-         {MISSING("partition", "invalid_consume_syntax")},
-         {MISSING("offset", "invalid_consume_syntax")},
-         {MISSING("member", "invalid_consume_syntax")},
+         {MISSING("topic positions", "invalid_consume_syntax")},
+         {MISSING("partition positions", "invalid_consume_syntax")},
+         {MISSING("offset positions", "invalid_consume_syntax")},
+         {MISSING("member positions", "invalid_consume_syntax")},
+         {FIELD(topic), IS_BYTES},
          {READ_GROUP},
          {READ_MEMBER},
          {READ_ISOLATION},
@@ -182,15 +188,17 @@ static const struct command commands[] = {
           .above = "fetch_wait_too_large {requested, maximum}", .maximum = 30000},
          {FIELD(headers), IS_BOOLEAN},
          {FIELD(resume), IS_BOOLEAN},
+         READ_POSITIONS,
      }},
     {COMMAND(STREAM, handle_stream, OPERATION_CONSUME, OPERATION_FETCH),
      "Pushes records as they arrive; the connection is dedicated to the stream",
      "stream frames",
      {
          {READ_STANDALONE},
-         {FIELD(topic), IS_BYTES, .missing = "invalid_stream_syntax"},
-         {MISSING("partition", "invalid_stream_syntax")},
-         {MISSING("group", "invalid_stream_syntax")},
+         {MISSING("topic positions", "invalid_stream_syntax")},
+         {MISSING("partition positions", "invalid_stream_syntax")},
+         {MISSING("group positions", "invalid_stream_syntax")},
+         {FIELD(topic), IS_BYTES},
          {READ_GROUP},
          {READ_MEMBER},
          {READ_ISOLATION},
@@ -200,6 +208,7 @@ static const struct command commands[] = {
          {READ_BATCH},
          {NAMED("autoOffsetReset", offset_reset), IS_WORD, .words = "latest"},
          {FIELD(headers), IS_BOOLEAN},
+         READ_POSITIONS,
      },
      .is_streamed = true},
     {COMMAND(JOIN_GROUP, handle_join_group, OPERATION_JOIN_GROUP),
@@ -256,6 +265,7 @@ static const struct command commands[] = {
          {MEMBER_ID, .phase = AFTER_GROUP},
          {GENERATION, .missing = "missing_generation {command}", .phase = AFTER_GROUP},
          {FIELD(registration_epoch), IS_INTEGER, .minimum = 1, .may_be_empty = true},
+         {LOG_EPOCH},
          {FIELD(validate_only), IS_BOOLEAN},
          {FIELD(ownership_only), IS_BOOLEAN},
      }},
@@ -274,10 +284,11 @@ static const struct command commands[] = {
          {FIELD(offsets), IS_OFFSETS, "invalid_batch_commit_entry {reason}",
           "invalid_batch_commit_entry {reason}", .phase = AFTER_GROUP},
          {FIELD(registration_epoch), IS_INTEGER, .minimum = 1, .may_be_empty = true},
+         {LOG_EPOCH},
      }},
     {COMMAND(FETCH_OFFSET, handle_fetch_offset, OPERATION_FETCH_OFFSETS),
      "Reads a committed offset",
-     "OK offset=8 [found=true] [registration_epoch=1]",
+     "OK offset=8 [found=true] [registration_epoch=1] [history=4294967297.0 log_epoch=0]",
      {
          {MISSING("topic", "missing_topic {command}")},
          {FIELD(partition), IS_INTEGER, "invalid_partition", "missing_partition {command}"},
@@ -285,6 +296,7 @@ static const struct command commands[] = {
          {TOPIC_TEXT},
          {FIELD(include_found), IS_BOOLEAN},
          {FIELD(include_epoch), IS_BOOLEAN},
+         {FIELD(include_history), IS_BOOLEAN},
      }},
     {COMMAND(LIST_OFFSETS, handle_list_offsets, OPERATION_INSPECT_TOPIC),
      "Returns partition start and end offsets, and the first offset `since` a Unix ms time",
@@ -304,8 +316,12 @@ static const struct command commands[] = {
      {{ANY_TRANSACTIONAL_ID, .missing = "missing_transactional_id {command}"}}},
     {COMMAND(BEGIN_TXN, handle_begin_txn, OPERATION_TRANSACT),
      "Begins a transaction",
-     "OK transactional_id=invoices state=open producerId=txn-c44474038d459e40 epoch=0",
-     {{TRANSACTIONAL_ID, "missing_transactional_id {command}"}, {PRODUCER}, {EPOCH}}},
+     "OK transactional_id=invoices state=open producerId=txn-c44474038d459e40 epoch=0 "
+     "[log_epoch=0]",
+     {{TRANSACTIONAL_ID, "missing_transactional_id {command}"},
+      {PRODUCER},
+      {EPOCH},
+      {FIELD(include_history), IS_BOOLEAN}}},
     {COMMAND(TXN_PUBLISH, handle_txn_publish, OPERATION_PRODUCE_IN_TRANSACTION),
      "Appends a record in a transaction",
      "OK transactional_id=invoices appended=true topic=orders partition=1 state=open",
@@ -373,6 +389,7 @@ static const struct command commands[] = {
          {EPOCH},
          {NAMED("result action state", result), IS_WORD, "invalid_transaction_result {value}",
           "invalid_transaction_result {value}", .words = "commit abort"},
+         {LOG_EPOCH},
      }},
     {COMMAND(TXN_STATUS, handle_txn_status, OPERATION_DESCRIBE_TRANSACTION,
              OPERATION_LIST_ALL_TRANSACTIONS),

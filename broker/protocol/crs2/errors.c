@@ -80,6 +80,7 @@ static const char *const rejections[DB_ERROR_COUNT] = {
     [DB_ERROR_GROUP_IN_USE] = "command_failed|group",
     [DB_ERROR_GROUP_REBALANCING] = "command_failed|group",
     [DB_ERROR_GROUP_EPOCH_MISMATCH] = "group_epoch_mismatch|group",
+    [DB_ERROR_HISTORY_CHANGED] = "history_changed|group",
     [DB_ERROR_INVALID_SUBSCRIPTION] = "invalid_subscription|reason",
     [DB_ERROR_TOPIC_NEEDED] = "missing_topic|command",
     [DB_ERROR_TOPIC_NOT_ASSIGNED_TO_GROUP] = "topic_not_assigned_to_group|expected|actual",

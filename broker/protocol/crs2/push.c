@@ -7,6 +7,7 @@
 #include <ev.h>
 #include <stddef.h>
 #include <stdlib.h>
+#include <string.h>
 #include <utlist.h>
 
 #include "base/clock.h"
@@ -24,6 +25,7 @@
 #include "protocol/crs2/consume_response.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
+#include "protocol/crs2/listed_read.h"
 #include "protocol/crs2/reading.h"
 #include "protocol/crs2/wire/frame.h"
 #include "server/client.h"
@@ -66,7 +68,7 @@ struct push {
   int64_t begun_at_us;
 
   struct fetcher fetcher;
-  struct fetcher_source source;
+  struct told_position *told; /* NULL unless the request has `positions` */
   struct worker_job job;
   struct buffer frame;
   struct fetcher_position rest; /* first record not in the frame */
@@ -87,6 +89,8 @@ static void push_free_when_idle(struct push *push) {
   push->crs2->base.unfinished--;
   fetcher_end(&push->fetcher);
   buffer_release(&push->frame);
+  free(push->fetcher.sources);
+  free(push->told);
   free(push->group);
   free(push->topic);
   identity_release(push->client_push.identity);
@@ -109,9 +113,17 @@ static const char *push_encode(const struct push *push, enum frame_status status
   return frame_encode(out, &header, payload);
 }
 
+/* The first source that has failed, or else the first one. */
+static const struct fetcher_source *push_subject(const struct push *push) {
+  for (unsigned i = 0; i < push->fetcher.source_count; i++) {
+    if (push->fetcher.sources[i].status != FETCHER_OK) return &push->fetcher.sources[i];
+  }
+  return push->fetcher.sources;
+}
+
 /* Sends the close frame and releases the connection. */
 static void push_close(struct push *push, const char *reason) {
-  const struct fetcher_source *source = &push->source;
+  const struct fetcher_source *source = push_subject(push);
   struct client *client = push->client;
   struct buffer text = {0}, frame = {0};
   buffer_append_format(&text, "STREAM_CONTROL type=CLOSE reason=%s offset=%lld", reason,
@@ -136,13 +148,13 @@ static void push_close(struct push *push, const char *reason) {
 static void push_close_denied(struct push *push) {
   report_event(REPORT_INFO, "closing a stream: permission denied to read the topic", "peer",
                client_peer(push->client), "principal", push->client->identity->principal, "topic",
-               push->source.topic->name, NULL);
+               push_subject(push)->topic->name, NULL);
   push_close(push, "removed");
 }
 
 static void push_fail(struct push *push, const char *reason) {
   report_event(REPORT_ERROR, "a stream failed", "peer", client_peer(push->client), "topic",
-               push->source.topic->name, "reason", reason, NULL);
+               push_subject(push)->topic->name, "reason", reason, NULL);
   push_close(push, "error");
 }
 
@@ -177,10 +189,15 @@ static void push_build_frame(struct worker_job *job) {
   struct frame_header header = push->header;
   header.status = FRAME_OK;
   size_t start = frame_begin(&push->frame);
-  const struct consume_response built =
-      consume_response_build(&push->fetcher, slice_text(push->source.topic->name),
-                             push->source.partition, INT64_MAX, push->is_extended, &push->frame);
-  push->rest = built.rest;
+  const struct fetcher_source *source = push->fetcher.sources;
+  if (push->told) {
+    push->rest = listed_read_build(&push->fetcher, push->told, push->is_extended, &push->frame);
+  } else {
+    push->rest =
+        consume_response_build(&push->fetcher, slice_text(source->topic->name), source->partition,
+                               INT64_MAX, push->is_extended, &push->frame)
+            .rest;
+  }
   push->encode_error = frame_finish(&push->frame, start, &header);
 }
 
@@ -216,12 +233,13 @@ static void push_on_ready(struct fetcher *fetcher) {
     push_free_when_idle(push);
     return;
   }
-  switch (push->source.status) {
+  switch (push_subject(push)->status) {
     case FETCHER_OK:
       push_start_building(push);
       break;
     case FETCHER_OUT_OF_RANGE:
     case FETCHER_TRUNCATED:
+    case FETCHER_FENCED:
       push_close(push, "offset_out_of_range");
       break;
     case FETCHER_TOPIC_GONE:
@@ -238,8 +256,6 @@ static void push_on_ready(struct fetcher *fetcher) {
 static void push_start_fetching(struct push *push) {
   push->step = STEP_FETCHING;
   push_limit_frame(push);
-  push->source.epoch_rule = EPOCH_VALIDATE;
-  push->source.leader_epoch = topic_leader_epoch(push->source.topic, push->source.partition);
   fetcher_begin(&push->fetcher, push->client_push.identity);
 }
 
@@ -310,9 +326,9 @@ static void push_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
 
 static bool push_is_of(const struct push *push, struct slice topic, int64_t partition,
                        struct slice group) {
-  return *push->group && push->source.partition == partition &&
+  return *push->group && push->fetcher.sources->partition == partition &&
          slice_equals_text(group, push->group) &&
-         slice_equals_text(topic, push->source.topic->name);
+         slice_equals_text(topic, push->fetcher.sources->topic->name);
 }
 
 static void push_on_claim(struct push_claim *claim, bool is_superseded) {
@@ -332,7 +348,7 @@ static void push_claim(struct push *push) {
   push->claim = (struct push_claim){.control = services->control,
                                     .topic = push->topic,
                                     .group = push->group,
-                                    .partition = push->source.partition,
+                                    .partition = push->fetcher.sources->partition,
                                     .since_us = push->begun_at_us,
                                     .on_done = push_on_claim};
   if (*push->group && broker_registry_has_others(services->broker_registry)) {
@@ -381,11 +397,20 @@ static void push_begin(struct reading *reading) {
   push->group = memory_copy_slice(reading->group);
   push->topic = memory_copy_text(found->topic->name);
   push->is_extended = call->arguments.headers == true;
-  push->source = *found;
-  topic_retain(found->topic);
+  unsigned count = reading->fetcher.source_count;
+  struct fetcher_source *sources = memory_allocate(count * sizeof *sources);
+  for (unsigned i = 0; i < count; i++) {
+    sources[i] = found[i];
+    topic_retain(sources[i].topic);
+  }
+  if (call->arguments.positions.length) {
+    push->told = memory_allocate(count * sizeof *push->told);
+    memcpy(push->told, listed_read_told(reading), count * sizeof *push->told);
+  }
   push->fetcher = (struct fetcher){.services = crs2->base.services.fetcher,
-                                   .sources = &push->source,
-                                   .source_count = 1,
+                                   .sources = sources,
+                                   .source_count = count,
+                                   .takes_turns = true,
                                    .below_stable = reading->fetcher.below_stable,
                                    .only_committed = reading->fetcher.only_committed,
                                    .max_records = reading->fetcher.max_records,
@@ -407,8 +432,6 @@ static void push_begin(struct reading *reading) {
 /* The connection limit is checked last, so that other errors take precedence. */
 static void push_admit(struct reading *reading) {
   struct call *call = reading->call;
-  const struct arguments *given = &call->arguments;
-  struct fetcher_source *source = &reading->fetcher.sources[0];
   if (reservation_total(RESERVED_STREAMS) >=
       call->request.front_end->services.config->max_stream_connections) {
     limit_report("max_stream_connections", "a stream was rejected");
@@ -416,8 +439,6 @@ static void push_admit(struct reading *reading) {
   } else if (call_session(call) == NULL) {
     call_fail_plain(call, "request_cancelled"); /* the client has disconnected */
   } else {
-    bool has_start = reading->starts[0].committed >= 0 || call_field(call, "offset").length;
-    if (!has_start && given->offset_reset.length) source->offset = FETCHER_FROM_LATEST;
     push_begin(reading);
   }
 }
@@ -430,6 +451,11 @@ static void push_on_owner_checked(struct call *call, const struct control_result
 static void push_on_found(struct reading *reading) {
   struct call *call = reading->call;
   const struct arguments *given = &call->arguments;
+  struct fetcher_source *source = &reading->fetcher.sources[0];
+  bool has_start = reading->starts[0].committed >= 0 || call_field(call, "offset").length;
+  if (!has_start && given->offset_reset.length) source->offset = FETCHER_FROM_LATEST;
+  source->epoch_rule = EPOCH_VALIDATE;
+  source->leader_epoch = topic_leader_epoch(source->topic, source->partition);
   if (reading->group.length == 0 || (given->member.length == 0 && given->generation < 0)) {
     push_admit(reading);
     return;
@@ -444,6 +470,10 @@ static void push_on_found(struct reading *reading) {
 }
 
 void handle_stream(struct call *call) {
+  if (call->arguments.positions.length) {
+    listed_read_begin(call, push_admit);
+    return;
+  }
   struct reading *reading = reading_create(call, sizeof *reading, push_on_found);
   reading->group =
       call->request.operation == OPERATION_FETCH ? slice_text("") : call->arguments.group;
@@ -456,7 +486,7 @@ void push_note_commit(struct crs2 *crs2, struct slice group, struct slice topic,
                       int64_t next_offset) {
   struct push *push;
   DL_FOREACH(crs2->pushes, push) {
-    struct fetcher_source *source = &push->source;
+    struct fetcher_source *source = push->fetcher.sources;
     if (source->partition != partition || !slice_equals_text(topic, source->topic->name)) continue;
     if (source->offset < next_offset && slice_equals_text(group, push->group)) {
       source->offset = next_offset;

@@ -3,6 +3,7 @@
 #include "protocol/crs2/reading.h"
 #include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"
+#include "base/clock.h"
 
 #include "protocol/crs2/auth.h"
 #include "protocol/crs2/call.h"
@@ -34,6 +35,14 @@ void *reading_create(struct call *call, size_t size, void (*on_found)(struct rea
   call->request.state = reading;
   call->on_free = reading_release;
   return reading;
+}
+
+void reading_set_wait(struct reading *reading) {
+  const struct call *call = reading->call;
+  if (call->arguments.wait_ms == 0) return;
+  int64_t until_us = clock_monotonic_us() + call->arguments.wait_ms * 1000;
+  reading->fetcher.until_us =
+      until_us < call->request.deadline_us ? until_us : call->request.deadline_us;
 }
 
 void reading_charge(struct reading *reading, size_t copies) {

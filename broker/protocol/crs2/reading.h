@@ -70,6 +70,9 @@ unsigned reading_find_failure(const struct reading *reading);
  * restarted the lookup because a topic changed. */
 bool reading_is_done(struct reading *reading) __attribute__((warn_unused_result));
 
+/* Lets the fetch wait for records as long as the request says. */
+void reading_set_wait(struct reading *reading);
+
 /* Charges the call for the fetched batches plus `copies` copies of them. */
 void reading_charge(struct reading *reading, size_t copies);
 

@@ -67,6 +67,7 @@ static const struct {
     {"GEN_MISMATCH", ERROR_FENCING},
     {"NOT_OWNER", ERROR_FENCING},
     {"group_epoch_mismatch", ERROR_FENCING},
+    {"history_changed", ERROR_FENCING},
     {"member_not_found", ERROR_FENCING},
     {"producer_fenced", ERROR_FENCING},
     {"stale_producer_epoch", ERROR_FENCING},

@@ -181,13 +181,14 @@ $$;
 
 -- commit_offsets: atomically commits a member's offsets for one topic. Offsets may only advance.
 --
+-- Arguments: _log_epoch  in which the member has read the records; checked unless NULL. They may have been lost since.
 -- Returns:   a commit_result. A rejection is returned, not raised, so the rest of the commit batch succeeds.
 -- Tables:    as check_commit_fence() and apply_offset_commit().
 --
 -- Runs at READ COMMITTED. It never waits for a group: during a rebalance the status tells the caller to retry.
 CREATE OR REPLACE FUNCTION pgcursus_internal.commit_offsets(
   _group text, _topic text, _member text, _generation bigint, _registration_epoch bigint,
-  _partitions int[], _offsets bigint[])
+  _partitions int[], _offsets bigint[], _log_epoch bigint DEFAULT NULL)
 RETURNS pgcursus_internal.commit_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -200,6 +201,8 @@ DECLARE
 BEGIN
   IF NOT pg_try_advisory_xact_lock_shared(group_lock_key(_group)) THEN
     RETURN commit_result_of('busy');
+  ELSIF _log_epoch <> log_epoch() THEN
+    RETURN commit_result_of('rejected', _code => 'history_changed', _fields => jsonb_build_object('group', _group)::text);
   END IF;
   _fence := check_commit_fence(_group, _topic, _member, _generation, _partitions,
                                _registration_epoch);

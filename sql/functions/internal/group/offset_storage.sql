@@ -203,10 +203,12 @@ $$;
 -- fetch_offset: returns a group's committed offset for a partition, and its registration epoch.
 --
 -- Returns:   next_offset is NULL if there is none or the partition does not exist. For a queue, queue_start().
+--            salted_log_id, leader_epoch, log_epoch  the history to which that offset belongs.
 -- Errors:    PC001 group_not_found {group}, topic_not_assigned_to_group.
--- Tables:    group_definitions, topic_definitions, offset_commits (read).
+-- Tables:    group_definitions, topic_definitions, partition_states, offset_commits, log_epochs (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_offset(
-  _group text, _topic text, _partition int, OUT next_offset bigint, OUT registration_epoch bigint)
+  _group text, _topic text, _partition int, OUT next_offset bigint, OUT registration_epoch bigint,
+  OUT salted_log_id bigint, OUT leader_epoch int, OUT log_epoch int)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -224,10 +226,14 @@ BEGIN
   _name := group_topic(_current.topics, _topic);
   PERFORM require_group_topic(_current, _name);
   registration_epoch := _current.registration_epoch;
-  next_offset := (SELECT CASE _current.selector WHEN 'queue' THEN queue_start(_current.group_id, t.log_id, _partition)
-                                                ELSE committed_offset(_current.group_id, t.log_id, _partition) END
-                    FROM topic_definitions t
-                   WHERE t.name = _name);
+  log_epoch := log_epoch();
+  SELECT CASE _current.selector WHEN 'queue' THEN queue_start(_current.group_id, t.log_id, _partition)
+                                ELSE committed_offset(_current.group_id, t.log_id, _partition) END,
+         CASE WHEN p.log_id IS NOT NULL THEN salted_log_id(t.log_id) END, fetch_offset.log_epoch + p.leader_epoch
+    INTO next_offset, salted_log_id, leader_epoch
+    FROM topic_definitions t
+    LEFT JOIN partition_states p ON p.log_id = t.log_id AND p.partition = _partition
+   WHERE t.name = _name;
 END
 $$;
 

@@ -27,7 +27,8 @@
 --
 -- Arguments: _transactional_id, _producer_id, _producer_epoch; _commit  true: commit; false: abort;
 --            _principal  the client's principal, or NULL. A commit checks its authorization again;
---            _batch  as in decide_transaction().
+--            _batch  as in decide_transaction();
+--            _log_epoch  in which the producer has read and written; checked unless NULL. Either may have been lost since.
 -- Returns:   as decide_transaction(); a retry gets the same state and counts. These errors are returned rather than
 --            raised, so that the abort of a timed-out transaction commits: transaction_aborted,
 --            transaction_already_committed {transactional_id}, transaction_not_abortable {transactional_id, state}.
@@ -36,7 +37,7 @@
 -- Tables:    as decide_transaction() and check_commit().
 CREATE OR REPLACE FUNCTION pgcursus_internal.end_transaction(
   _transactional_id text, _producer_id text, _producer_epoch bigint, _commit boolean,
-  _principal text, _batch int)
+  _principal text, _batch int, _log_epoch bigint DEFAULT NULL)
 RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -56,7 +57,8 @@ BEGIN
   END IF;
   IF _result.state IS NULL THEN
     IF _transaction.state = 'open' AND _commit THEN
-      _failure := check_commit(_transaction, _principal);
+      _failure := CASE WHEN _log_epoch <> log_epoch() THEN 'history_changed: PostgreSQL has crashed, failed over or been restored'
+                       ELSE check_commit(_transaction, _principal) END;
       IF _failure IS NOT NULL THEN
         PERFORM raise_error('commit_rejected',
                        jsonb_build_object('state', 'open', 'reason', _failure));

@@ -156,6 +156,7 @@ static void commands_that_access_a_topic_authorize_it(void **state) {
     bool names_topic = takes_field(row, "topic", &needs_topic);
     bool names_group = takes_field(row, "group", &needs_other);
     bool selects = takes_field(row, "pattern", &needs_other);
+    if (takes_field(row, "positions", &needs_other)) needs_topic = true; /* or a list of topics */
     enum operation operation = row->operations[0];
     if (operation_concerns(operation, ON_CLUSTER)) continue;
     CHECK(row->name, !names_topic || operation_concerns(operation, ON_TOPIC));
