@@ -16,6 +16,8 @@
 #include "protocol/crs2/wire/request.h"
 
 #define READ_SIZE (256u * 1024u)
+/* A larger buffer is freed once it is empty. Batches of the usual size need no more. */
+#define KEPT_BUFFER_BYTES (8u << 20)
 #define REQUEST_ID_POSITION 12u
 
 static const char cannot_send[] = "the request cannot be sent";
@@ -66,29 +68,33 @@ struct slice client_input(const struct pgcursus *client) {
                   client->input.length - client->input_used);
 }
 
+/* Moves the rest of a buffer to the front, but only if it is no larger than the part that is used
+ * up, so that a 64 MiB frame is not moved on every read or write. */
+static void compact(struct buffer *buffer, size_t *used) {
+  size_t rest = buffer->length - *used;
+  if (rest == 0 && buffer->capacity > KEPT_BUFFER_BYTES) {
+    buffer_release(buffer);
+    *used = 0;
+  } else if (*used > 0 && rest <= *used) {
+    buffer_drop_front(buffer, *used);
+    *used = 0;
+  }
+}
+
 enum pgcursus_result client_write_some(struct pgcursus *client) {
   struct pgcursus_transport *transport = client->transport;
   while (client->output_sent < client->output.length) {
     ssize_t count = transport->write(transport, client->output.data + client->output_sent,
                                      client->output.length - client->output_sent);
-    if (count < 0 && errno == EAGAIN) return PGCURSUS_AGAIN;
+    if (count < 0 && errno == EAGAIN) break;
     if (count < 0) {
       return client_fail_transport(client);
     }
     client->output_sent += (size_t)count;
   }
-  client->output.length = 0;
-  client->output_sent = 0;
-  return PGCURSUS_OK;
-}
-
-/* Moves unread input to the front, but only if it is no larger than the consumed part, so that a 64
- * MiB frame is not moved on every read. */
-static void compact_input(struct pgcursus *client) {
-  size_t unread = client->input.length - client->input_used;
-  if (client->input_used == 0 || unread > client->input_used) return;
-  buffer_drop_front(&client->input, client->input_used);
-  client->input_used = 0;
+  compact(&client->output, &client->output_sent);
+  client->is_congested = client->output.length > 0;
+  return client->is_congested ? PGCURSUS_AGAIN : PGCURSUS_OK;
 }
 
 /* The read size starts at READ_SIZE and doubles with the buffered data, so memory use follows the
@@ -98,7 +104,7 @@ enum pgcursus_result client_read_some(struct pgcursus *client) {
     return client_fail(client, PGCURSUS_BROKEN, "the broker closed the connection");
   }
   struct pgcursus_transport *transport = client->transport;
-  compact_input(client);
+  compact(&client->input, &client->input_used);
   size_t room = client->input.length > READ_SIZE ? client->input.length : READ_SIZE;
   uint8_t *out = buffer_reserve(&client->input, room);
   if (!out) {
@@ -334,7 +340,8 @@ static enum pgcursus_result accept_reply(struct pgcursus *client, const struct f
 static void forget_reply(struct pgcursus *client) {
   client->input_used += client->reply_size;
   client->reply_size = 0;
-  if (client->input_used == client->input.length) client->input.length = client->input_used = 0;
+  if (client->input_used == client->input.length) compact(&client->input, &client->input_used);
+  if (client->plain.capacity > KEPT_BUFFER_BYTES) buffer_release(&client->plain);
   client->plain.length = 0;
   if (client->scratch.chunks) arena_release(&client->scratch);
 }

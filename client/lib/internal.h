@@ -28,6 +28,7 @@ struct pgcursus {
   /* Bytes to write: output.data[output_sent ..]. */
   struct buffer output;
   size_t output_sent;
+  bool is_congested; /* the last write would have blocked */
   /* Unconsumed input: input.data[input_used ..]. Its first `reply_size` bytes hold the last
    * reply. */
   struct buffer input;

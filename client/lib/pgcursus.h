@@ -1,4 +1,4 @@
-/* libpgcursus: a client for pgcursus and other brokers that speak CRS2 ("Wire v2").
+/* libpgcursus: the client library of pgcursus. It speaks CRS2 ("Wire v2").
  *
  * Open a session, and with it a producer or a consumer, or load an aggregate. They connect, log in,
  * follow redirects and retry by themselves. pgcursus_connection.h has the single connection below

@@ -1,5 +1,5 @@
-/* The producer's interface: it partitions records and collects them in batches. sender.c sends
- * those. */
+/* The producer's interface: it collects records in batches. partitioner.c chooses their
+ * partitions, and sender.c sends them. */
 #include "producer.h"
 
 #include <inttypes.h>
@@ -14,21 +14,6 @@
 #define DEFAULT_BATCH_RECORDS 1000u
 #define DEFAULT_BUFFER_BYTES (32u << 20)
 #define BATCH_BYTES (1u << 20)
-#define METADATA_AGE_US \
-  INT64_C(300000000) /* as Kafka's metadata.max.age.ms; a topic can get more partitions */
-#define MAX_PARTITIONS 65536
-
-struct topic {
-  struct topic *next;
-  const char *name;
-  int32_t partition_count; /* 0: the client may not describe the topic */
-  int32_t (*partition_of_key)(struct pgcursus_bytes key,
-                              int32_t partition_count); /* NULL: in turn */
-  uint32_t turn;
-  int64_t described_us;
-  /* A small hash table, by the partition's number. */
-  struct destination *destinations[64];
-};
 
 /* ---- opening and closing --------------------------------------------------------------------- */
 
@@ -101,88 +86,26 @@ void pgcursus_producer_close(struct pgcursus_producer *producer) {
   struct failure closed = {0};
   failure_set(&closed, PGCURSUS_INTERRUPTED, "the producer was closed");
   sender_abandon(producer, &closed);
+  partitioner_release(producer);
   link_release(&producer->link);
   failure_clear(&producer->first_failure);
   arena_release(&producer->arena);
   free(producer);
 }
 
-/* ---- partitioning ---------------------------------------------------------------------------- */
-
-static enum pgcursus_result describe_topic(struct pgcursus_session *session, struct topic *topic) {
-  struct field_list list = {.count = 0};
-  field_list_add_text(&list, "topic", topic->name);
-  struct pgcursus_reply reply;
-  enum pgcursus_result result = session_call(session, COMMAND_METADATA, &list, NULL, &reply);
-  /* A client that may only write leaves the partitions to the broker. */
-  if (result == PGCURSUS_REJECTED && session->failure.error.error_class == ERROR_AUTHORIZATION &&
-      slice_starts_with(client_slice(session->failure.error.code), slice_text("NOT_AUTHORIZED"))) {
-    return PGCURSUS_OK;
-  }
-  if (result != PGCURSUS_OK) return result;
-  int64_t count;
-  if (!client_read_natural(pgcursus_ok_field(reply.payload, "partitions"), &count) || count == 0 ||
-      count > MAX_PARTITIONS) {
-    return session_fail_malformed(session, &reply, "partition count");
-  }
-  struct slice partitioner = client_slice(pgcursus_ok_field(reply.payload, "partitioner"));
-  topic->partition_count = (int32_t)count;
-  topic->partition_of_key = slice_equals_text(partitioner, "murmur2") ? pgcursus_murmur2_partition
-                                                                      : pgcursus_partition_of_key;
-  if (slice_equals_text(partitioner, "round_robin")) topic->partition_of_key = NULL;
-  return PGCURSUS_OK;
-}
-
-/* Returns NULL if out of memory. */
-static struct topic *find_topic(struct pgcursus_producer *producer, const char *name) {
-  struct topic *topic = producer->topics;
-  while (topic && strcmp(topic->name, name) != 0) topic = topic->next;
-  if (topic) return topic;
-  topic = arena_try_allocate_zeroed(&producer->arena, sizeof *topic);
-  if (topic == NULL || !client_keep_text(&producer->arena, &name)) return NULL;
-  topic->name = name;
-  /* Short runs should spread evenly, but a repeated input must meet the same partitions. */
-  topic->turn = producer->options.numbers_from_1 ? 0 : (uint32_t)clock_monotonic_us();
-  topic->next = producer->topics;
-  producer->topics = topic;
-  return topic;
-}
-
-static enum pgcursus_result choose_partition(struct pgcursus_producer *producer,
-                                             struct topic *topic, struct pgcursus_bytes key,
-                                             int32_t *partition) {
-  if (*partition != PGCURSUS_ANY_PARTITION) return PGCURSUS_OK;
-  int64_t now = clock_monotonic_us();
-  if (topic->described_us <= producer->topics_outdated_us ||
-      now - topic->described_us > METADATA_AGE_US) {
-    enum pgcursus_result result = describe_topic(producer->session, topic);
-    if (result != PGCURSUS_OK) return result;
-    topic->described_us = now;
-  }
-  if (topic->partition_count == 0) return PGCURSUS_OK;
-  *partition = key.length && topic->partition_of_key
-                   ? topic->partition_of_key(key, topic->partition_count)
-                   : (int32_t)(topic->turn++ % (uint32_t)topic->partition_count);
-  return PGCURSUS_OK;
-}
-
-/* Returns NULL if out of memory. */
-static struct destination *find_destination(struct pgcursus_producer *producer, struct topic *topic,
-                                            int32_t partition) {
-  size_t slots = sizeof topic->destinations / sizeof *topic->destinations;
-  struct destination **slot = &topic->destinations[(uint32_t)partition % slots], *found = *slot;
-  while (found && found->partition != partition) found = found->next;
-  if (found) return found;
-  found = arena_try_allocate(&producer->arena, sizeof *found);
-  if (found == NULL) return NULL;
-  *found = (struct destination){.next = *slot, .topic = topic->name, .partition = partition};
-  *slot = found;
-  return found;
-}
-
 /* ---- batches --------------------------------------------------------------------------------- */
 
+/* Returns NULL if out of memory. */
+static struct send_batch *send_batch_create(struct destination *destination) {
+  struct send_batch *batch = memory_allocate(sizeof *batch);
+  if (batch == NULL) return NULL;
+  *batch = (struct send_batch){.destination = destination, .opened_us = clock_monotonic_us()};
+  destination_hold(destination);
+  return batch;
+}
+
 void send_batch_free(struct send_batch *batch) {
+  destination_release(batch->destination);
   arena_release(&batch->arena);
   free(batch->records);
   free((void *)batch->tags);
@@ -216,33 +139,55 @@ static bool copy_record(struct send_batch *batch, const struct pgcursus_record *
                                      .is_tombstone = from->is_tombstone};
   struct pgcursus_bytes *parts[] = {&record->payload, &record->key, &record->event_type,
                                     &record->metadata, &record->headers};
+  size_t bytes = 0;
   for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
     if (!client_keep_bytes(&batch->arena, parts[i])) return false;
+    bytes += parts[i]->length;
   }
+  if (bytes > batch->largest_bytes) batch->largest_bytes = bytes;
   batch->tags[batch->count++] = tag;
   return true;
+}
+
+static void charge_batch(struct pgcursus_producer *producer, struct send_batch *batch) {
+  size_t size = sizeof *batch + batch->arena.allocated +
+                batch->room * (sizeof *batch->records + sizeof *batch->tags);
+  producer->buffered_bytes += size - batch->charged;
+  batch->charged = size;
+}
+
+struct send_batch *send_batch_split(struct pgcursus_producer *producer, struct send_batch *batch) {
+  size_t kept = batch->count / 2;
+  struct send_batch *later = send_batch_create(batch->destination);
+  if (later == NULL) return NULL;
+  for (size_t i = kept; i < batch->count; i++) {
+    if (copy_record(later, &batch->records[i], batch->tags[i])) continue;
+    send_batch_free(later);
+    return NULL;
+  }
+  charge_batch(producer, later);
+  later->first_sequence = batch->first_sequence ? batch->first_sequence + kept : 0;
+  later->restarts = batch->restarts;
+  later->may_be_stored = batch->may_be_stored;
+  later->is_split = batch->is_split = true;
+  batch->count = kept;
+  batch->largest_bytes = 0; /* not known, and it must not count as accepted */
+  return later;
 }
 
 /* Returns false if out of memory. */
 static bool add_record(struct pgcursus_producer *producer, struct destination *destination,
                        const struct pgcursus_record *record, void *tag) {
-  /* A large record goes alone, so that its rejection does not fail others. */
+  /* A large record goes alone, so that no request exceeds the size of a frame. */
   if (record->payload.length >= BATCH_BYTES) destination->open = NULL;
-  struct send_batch *batch = destination->open;
-  if (batch == NULL) {
-    batch = memory_allocate(sizeof *batch);
-    if (batch == NULL) return false;
-    *batch = (struct send_batch){.destination = destination, .opened_us = clock_monotonic_us()};
-  }
+  struct send_batch *batch = destination->open ? destination->open : send_batch_create(destination);
+  if (batch == NULL) return false;
   if (!copy_record(batch, record, tag)) {
     if (batch->count == 0) send_batch_free(batch);
     return false;
   }
   if (batch->count == 1) batch_list_append(&producer->unsent, batch);
-  size_t size = sizeof *batch + batch->arena.allocated +
-                batch->room * (sizeof *batch->records + sizeof *batch->tags);
-  producer->buffered_bytes += size - batch->charged;
-  batch->charged = size;
+  charge_batch(producer, batch);
   bool is_single =
       destination->partition == PGCURSUS_ANY_PARTITION || producer->options.transactional_id;
   bool is_full = is_single || batch->count == producer->options.batch_records ||
@@ -277,13 +222,10 @@ static enum pgcursus_result produce(struct pgcursus_producer *producer, const ch
   if (result == PGCURSUS_OK && producer->is_stopped)
     result = failure_copy(&session->failure, &producer->first_failure);
   if (result != PGCURSUS_OK) return result;
-  struct topic *topic = find_topic(producer, name);
-  if (topic == NULL) return session_fail_without_memory(session);
-  result = choose_partition(producer, topic, record->key, &partition);
+  struct destination *destination;
+  result = partitioner_route(producer, name, partition, record->key, &destination);
   if (result != PGCURSUS_OK) return result;
-  struct destination *destination = find_destination(producer, topic, partition);
-  if (destination == NULL || !add_record(producer, destination, record, tag))
-    return session_fail_without_memory(session);
+  if (!add_record(producer, destination, record, tag)) return session_fail_without_memory(session);
   /* The record is accepted, so a failure reaches the caller through its delivery report. */
   if (destination->open == NULL) (void)!sender_work(producer, false);
   return PGCURSUS_OK;

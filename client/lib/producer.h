@@ -1,4 +1,5 @@
-/* The state of a producer, for producer.c, sender.c and transaction.c. Not installed.
+/* The state of a producer, for producer.c, partitioner.c, sender.c and transaction.c. Not
+ * installed.
  *
  * A record joins the open batch of its partition in `unsent`. sender.c moves batches to
  * `in_flight`, and reports each one's outcome or moves it back. */
@@ -10,9 +11,12 @@
 /* Where records go, and how they are numbered there. */
 struct destination {
   struct destination *next; /* of its topic; see struct topic */
+  struct topic *owner;
   const char *topic;
-  int32_t partition;       /* PGCURSUS_ANY_PARTITION: the broker chooses, record by record */
-  struct send_batch *open; /* the batch that takes the next record, or NULL */
+  int32_t partition;            /* PGCURSUS_ANY_PARTITION: the broker chooses, record by record */
+  struct send_batch *open;      /* the batch that takes the next record, or NULL */
+  struct send_batch *last_sent; /* NULL if that one is no longer in flight */
+  size_t accepted_bytes;        /* of the largest record that the broker has stored */
   uint64_t last_sequence;
   int64_t restarts;      /* added to the producer's epoch */
   uint64_t failed_round; /* see `round` of the producer */
@@ -26,7 +30,9 @@ struct send_batch {
   struct pgcursus_record *records;
   void **tags;
   size_t count, room;
-  size_t charged; /* its part of `buffered_bytes` */
+  size_t charged;       /* its part of `buffered_bytes` */
+  size_t largest_bytes; /* of one record */
+  bool is_split;        /* it is a part of a batch that was rejected */
   int64_t opened_us;
   uint64_t first_sequence; /* 0: not numbered yet */
   int64_t restarts;        /* of its destination when it was numbered */
@@ -41,9 +47,11 @@ struct batch_list {
 struct pgcursus_producer {
   struct pgcursus_session *session;
   struct pgcursus_producer_options options; /* with the defaults filled in */
-  struct arena arena;                       /* for their strings, and for topics */
-  struct topic *topics;
-  int64_t topics_outdated_us; /* descriptions from before this time are void */
+  struct arena arena;                       /* for their strings */
+  struct topic *topics;                     /* a hash table, by name */
+  struct topic *topics_by_use;              /* a list, with the least recently used first */
+  size_t topic_bytes;                       /* of those and their destinations */
+  int64_t first_restarts;                   /* of a new destination */
   bool has_generated_id, numbers_records, awaits_responses;
 
   struct link link;
@@ -90,6 +98,28 @@ void sender_abandon(struct pgcursus_producer *producer, const struct failure *re
 void sender_note_failure(struct pgcursus_producer *producer, const struct failure *failure);
 
 void send_batch_free(struct send_batch *batch);
+
+/* Moves the later half of the records to a new batch. Returns NULL if out of memory. */
+struct send_batch *send_batch_split(struct pgcursus_producer *producer, struct send_batch *batch);
+
+/* Finds the destination of a record. It waits only if it needs a description and has none. */
+enum pgcursus_result partitioner_route(struct pgcursus_producer *producer, const char *topic,
+                                       int32_t partition, struct pgcursus_bytes key,
+                                       struct destination **destination) PGCURSUS_MUST_CHECK;
+
+/* An old description stays in use. The request for a new one precedes the topic's next batch. */
+void partitioner_request_refresh(const struct destination *destination, struct pgcursus *client);
+void partitioner_take_refresh(struct pgcursus_producer *producer, struct pgcursus_bytes response);
+
+/* Discards the description of a topic that the broker has not found as described. */
+void partitioner_invalidate(const struct destination *destination);
+
+/* Forgets all topics. No batch may be left. */
+void partitioner_release(struct pgcursus_producer *producer);
+
+/* Each batch keeps its topic from being forgotten. */
+void destination_hold(struct destination *destination);
+void destination_release(struct destination *destination);
 
 /* Returns why the options' consumer cannot belong to a new producer, or NULL. */
 const char *transaction_check_consumer(const struct pgcursus_session *session,

@@ -8,13 +8,18 @@
  * epoch, which also fences the requests that are still on their way. A batch that may be stored
  * under its old numbers cannot be sent under new ones, so its outcome is unknown.
  *
- * A batch without numbers is never sent again, unless the broker has only redirected it. Neither is
- * a record of a transaction: the broker accepts those in any order, so the later ones would pass
- * it. */
+ * One invalid record makes the broker reject its whole batch. The halves of such a batch are sent
+ * again, until that record fails alone.
+ *
+ * Otherwise a batch without numbers is never sent again, unless the broker has only redirected it.
+ * Neither is a record of a transaction: the broker accepts those in any order, so the later ones
+ * would pass it. */
 #include "base/clock.h"
 #include "producer.h"
 
 #define MAX_IN_FLIGHT 64u
+/* The requests are a second copy of the records, so only this much is encoded before a write. */
+#define WRITE_BYTES (1u << 20)
 
 /* ---- lists ----------------------------------------------------------------------------------- */
 
@@ -32,6 +37,7 @@ static struct send_batch *batch_list_take(struct batch_list *list, struct send_b
   if (list->last == batch) list->last = before;
   list->count--;
   if (batch->destination->open == batch) batch->destination->open = NULL;
+  if (batch->destination->last_sent == batch) batch->destination->last_sent = NULL;
   return batch;
 }
 
@@ -89,6 +95,32 @@ static void give_up_batch(struct pgcursus_producer *producer, struct send_batch 
   report(producer, batch, batch->may_be_stored ? PGCURSUS_UNKNOWN : PGCURSUS_FAILED, failure, -1);
 }
 
+/* Whether the failure may be due to one of the records. broker_error also has causes that concern
+ * them all, such as a storage limit, so it takes the reasons of log/append/record_rules.c. */
+static bool blames_record(const struct failure *failure) {
+  struct slice reason = client_slice(pgcursus_error_field(&failure->error, "reason"));
+  if (failure_has_code(failure, "broker_error")) {
+    return slice_starts_with(reason, slice_text("the record")) ||
+           slice_starts_with(reason, slice_text("compacted topic"));
+  }
+  return failure->result == PGCURSUS_INVALID || failure_has_code(failure, "invalid_metadata") ||
+         failure_has_code(failure, "invalid_aggregate_version") ||
+         failure_has_code(failure, "batch_decode_failed");
+}
+
+/* Appends the halves of a failed batch to `list`, or gives it up. */
+static void split_or_give_up(struct pgcursus_producer *producer, struct send_batch *batch,
+                             const struct failure *failure, struct batch_list *list) {
+  bool splits = batch->count > 1 && !producer->options.transactional_id && blames_record(failure);
+  struct send_batch *later = splits ? send_batch_split(producer, batch) : NULL;
+  if (later) {
+    batch_list_append(list, batch);
+    batch_list_append(list, later);
+  } else {
+    give_up_batch(producer, batch, failure);
+  }
+}
+
 void sender_abandon(struct pgcursus_producer *producer, const struct failure *reason) {
   if (producer->in_flight.first) link_disconnect(&producer->link);
   for (struct send_batch *batch = producer->in_flight.first; batch; batch = batch->next)
@@ -128,11 +160,14 @@ static void handle_failure(struct pgcursus_producer *producer, struct send_batch
   producer->is_draining = true;
   if (is_unanswered || (error->retryable && !is_redirected)) batch->may_be_stored = true;
   if (error->retryable) pause_for(producer, failure);
-  if (error->error_class == ERROR_NOT_FOUND) producer->topics_outdated_us = clock_monotonic_us();
+  if (error->error_class == ERROR_NOT_FOUND) partitioner_invalidate(destination);
   if (is_forgotten) restart_numbers(destination);
   if (is_follower || is_forgotten || is_redirected ||
       (error->retryable && is_numbered(producer, batch))) {
     batch_list_append(&producer->returned, batch);
+  } else if (is_numbered(producer, batch) || destination->last_sent == NULL) {
+    split_or_give_up(producer, batch, failure,
+                     &producer->returned); /* no later one has passed it */
   } else {
     give_up_batch(producer, batch, failure);
   }
@@ -166,6 +201,10 @@ static bool receive_response(struct pgcursus_producer *producer) {
   struct pgcursus_ack ack = {.last_offset = -1};
   enum pgcursus_result result = pgcursus_try_receive(client, &reply);
   if (result == PGCURSUS_AGAIN) return false;
+  if ((result == PGCURSUS_OK || result == PGCURSUS_REJECTED) && reply.command == COMMAND_METADATA) {
+    if (result == PGCURSUS_OK) partitioner_take_refresh(producer, reply.payload);
+    return true;
+  }
   if (result == PGCURSUS_OK && !producer->options.transactional_id)
     result = pgcursus_read_ack(client, &reply, &ack);
   if (result != PGCURSUS_OK && result != PGCURSUS_REJECTED) {
@@ -176,6 +215,8 @@ static bool receive_response(struct pgcursus_producer *producer) {
   producer->responded_us = clock_monotonic_us();
   if (result == PGCURSUS_OK) {
     if (!producer->is_draining) link_succeed(&producer->link);
+    if (batch->largest_bytes > batch->destination->accepted_bytes)
+      batch->destination->accepted_bytes = batch->largest_bytes;
     report(producer, batch, PGCURSUS_STORED, NULL, ack.last_offset);
   } else {
     struct failure failure = {0};
@@ -266,30 +307,59 @@ static void send_batch(struct pgcursus_producer *producer, struct send_batch *ba
     give_up_batch(producer, batch, &failure);
     return;
   }
+  partitioner_request_refresh(batch->destination, producer->link.client);
   enum pgcursus_result result = send_request(producer, batch);
-  if (result != PGCURSUS_OK) {
-    failure_take(&failure, producer->link.client, result);
-    give_up_batch(producer, batch, &failure);
-    producer->is_draining = true; /* batches with the partition's old numbers may be in flight */
-  } else if (!producer->awaits_responses) {
-    link_succeed(&producer->link);
-    report(producer, batch, PGCURSUS_UNKNOWN, NULL, -1);
-  } else {
+  if (result == PGCURSUS_OK) {
     if (producer->in_flight.first == NULL) producer->responded_us = clock_monotonic_us();
     batch_list_append(&producer->in_flight, batch);
+    batch->destination->last_sent = batch;
+    return;
   }
+  struct batch_list halves = {0};
+  failure_take(&failure, producer->link.client, result);
+  split_or_give_up(producer, batch, &failure, &halves);
+  batch_list_prepend_all(&producer->unsent, &halves);
+  producer->is_draining = true; /* batches with the partition's old numbers may be in flight */
+}
+
+/* Without acknowledgements, a batch is in flight until it is written. A response to METADATA must
+ * have arrived too: closing a socket that then receives one would discard what it has not sent. */
+static void write_requests(struct pgcursus_producer *producer) {
+  enum pgcursus_result result = pgcursus_try_flush(producer->link.client);
+  if (result != PGCURSUS_OK && result != PGCURSUS_AGAIN) lose_connection_by(producer, result);
+  if (result != PGCURSUS_OK || producer->awaits_responses ||
+      pgcursus_outstanding(producer->link.client) > 0) {
+    return;
+  }
+  while (producer->in_flight.first) {
+    link_succeed(&producer->link);
+    report(producer, batch_list_take(&producer->in_flight, NULL), PGCURSUS_UNKNOWN, NULL, -1);
+  }
+}
+
+/* Whether a partition must wait for the response to a batch that may be rejected and split. Later
+ * batches without numbers would pass its halves, and those with numbers would be sent in vain. */
+static bool awaits_verdict(const struct pgcursus_producer *producer,
+                           const struct destination *destination) {
+  const struct send_batch *last = destination->last_sent;
+  if (last == NULL || !producer->awaits_responses || producer->options.transactional_id)
+    return false;
+  return last->is_split || (!is_numbered(producer, last) && last->count > 1 &&
+                            last->largest_bytes > destination->accepted_bytes);
 }
 
 /* A batch that is not full waits until nothing is in flight, and grows meanwhile. Slow input is
  * therefore sent record by record, and fast input in large batches. */
 static int64_t batch_due_us(const struct pgcursus_producer *producer,
                             const struct send_batch *batch, bool is_idle) {
+  if (awaits_verdict(producer, batch->destination)) return INT64_MAX;
   if (batch->destination->open != batch || producer->is_flushing) return 0;
   return is_idle ? batch->opened_us + producer->options.linger_ms * INT64_C(1000) : INT64_MAX;
 }
 
 static bool may_send(const struct pgcursus_producer *producer) {
-  return !producer->is_draining && !producer->is_stopped &&
+  const struct pgcursus *client = producer->link.client;
+  return !producer->is_draining && !producer->is_stopped && !(client && client->is_congested) &&
          producer->in_flight.count < MAX_IN_FLIGHT;
 }
 
@@ -306,6 +376,7 @@ static enum pgcursus_result send_due_batches(struct pgcursus_producer *producer,
     enum pgcursus_result result = link_open(&producer->link);
     if (result != PGCURSUS_OK) return result;
     send_batch(producer, batch_list_take(&producer->unsent, before));
+    if (producer->link.client->output.length >= WRITE_BYTES) write_requests(producer);
   }
   return PGCURSUS_OK;
 }
@@ -335,12 +406,7 @@ enum pgcursus_result sender_work(struct pgcursus_producer *producer, bool sends_
     sender_abandon(producer, &session->failure);
     return result;
   }
-  if (producer->link.client) {
-    /* Without responses, a blocking write is the only backpressure. */
-    result =
-        (producer->awaits_responses ? pgcursus_try_flush : pgcursus_flush)(producer->link.client);
-    if (result != PGCURSUS_OK && result != PGCURSUS_AGAIN) lose_connection_by(producer, result);
-  }
+  if (producer->link.client) write_requests(producer);
   if (!producer->is_stopped || producer->in_flight.first) return PGCURSUS_OK;
   sender_abandon(producer, &producer->first_failure);
   return failure_copy(&session->failure, &producer->first_failure);

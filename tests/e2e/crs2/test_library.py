@@ -3,12 +3,13 @@
 import contextlib
 import itertools
 import json
+import subprocess
 
 import pytest
 
 import certificates
 import crs2_proxy
-from harness import free_port, sql, wait_until
+from harness import CLI, free_port, sql, wait_until
 from library_driver import RESET_ERROR, RESET_LATEST, Failure, Library
 
 pytestmark = pytest.mark.slow
@@ -203,6 +204,29 @@ def test_a_rejected_batch_does_not_fail_the_later_ones(library, client, new_name
     assert failure_of(library.call, "flush").result == "REJECTED"
     assert outcomes(library) == ["STORED", "FAILED", "STORED", "STORED"]
     assert stored(client, topic) == [b"first", b"third", b"fourth"]
+
+
+@pytest.mark.parametrize("acks", ["all", "1"])
+def test_a_record_above_the_topics_limit_fails_alone(library, client, new_name, shared, acks):
+    topic = new_name()
+    sql(shared.dsn, f"""SELECT pgcursus.create_topic('{topic}', 1, '{{"max.message.bytes": "1000"}}')""")
+    library.call("open_producer", acks=acks, batch_records=10)
+    payloads = [b"x" * 2000 if number in (0, 13, 14, 29, 42) else b"%d" % number for number in range(45)]
+    for payload in payloads:
+        library.produce(topic, payload)
+    assert "max.message.bytes" in failure_of(library.call, "flush").text
+    expected = [("FAILED" if len(payload) > 1000 else "STORED", payload) for payload in payloads]
+    assert [(delivery.outcome, delivery.payload) for delivery in library.deliveries] == expected
+    assert stored(client, topic) == [payload for outcome, payload in expected if outcome == "STORED"]
+
+
+def test_a_tombstone_without_a_key_fails_alone(broker, client, new_name):
+    topic = new_name()
+    sql(broker.dsn, f"""SELECT pgcursus.create_topic('{topic}', 1, '{{"cleanup.policy": "compact"}}')""")
+    lines = b"a:1\nb:2\n\nc:3\n"
+    done = subprocess.run([CLI, "-b", broker.listen, "produce", topic, "-ZK:"], input=lines, capture_output=True)
+    assert b"stopped before line 3: 2 lines before it are stored\n" in done.stderr
+    assert stored(client, topic) == [b"1", b"2"]
 
 
 def test_a_full_buffer_makes_the_producer_wait(library, topic):
