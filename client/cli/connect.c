@@ -147,7 +147,6 @@ char *cli_read_password(const char *path) {
   const char *problem;
   if (lines_wait(&reader, &line, &problem)) {
     password = memory_copy_slice(line);
-    password[strcspn(password, "\r")] = '\0';
   } else {
     (void)cli_error("cannot read a password from %s: %s", lines_name(&reader),
                     problem ? problem : "the file is empty");

@@ -10,10 +10,11 @@
 
 int record_maker_check(struct record_maker *maker) {
   maker->reads_json = strcmp(maker->format, "json") == 0;
-  maker->reads_files = strcmp(maker->format, "file") == 0;
-  maker->unit = maker->reads_files ? "file" : "line";
-  if (!maker->reads_json && !maker->reads_files && strcmp(maker->format, "lines") != 0) {
-    return cli_error("produce: invalid value \"%s\" for -f: expected lines, json or file",
+  if (strcmp(maker->format, "binary") == 0) maker->mode = LINES_BINARY;
+  if (strcmp(maker->format, "file") == 0) maker->mode = LINES_WHOLE;
+  maker->unit = maker->mode == LINES_WHOLE ? "file" : "line";
+  if (!maker->reads_json && maker->mode == LINES_TEXT && strcmp(maker->format, "lines") != 0) {
+    return cli_error("produce: invalid value \"%s\" for -f: expected lines, binary, json or file",
                      maker->format);
   }
   if (maker->reads_json && (maker->key || maker->separator || maker->makes_tombstones)) {

@@ -3,6 +3,7 @@
 #define PGCURSUS_CLI_PRODUCE_RECORD_H
 
 #include "base/arena.h"
+#include "lines.h"
 #include "schema_cache.h"
 
 struct serializer {
@@ -19,15 +20,16 @@ struct input_record {
 
 /* The caller sets the options in a zeroed struct. */
 struct record_maker {
-  const char *format; /* lines, json or file */
+  const char *format; /* lines, binary, json or file */
   const char *key, *separator;
   bool makes_tombstones;
   struct option_list header_options; /* NAME=VALUE */
   struct serializer key_serializer, payload_serializer;
 
-  bool reads_json, reads_files; /* set by record_maker_check() */
-  const char *unit;             /* likewise; of the input, in messages */
-  struct buffer headers;        /* this and `arena` hold the current record */
+  bool reads_json;       /* set by record_maker_check() */
+  enum lines_mode mode;  /* likewise */
+  const char *unit;      /* likewise; of the input, in messages */
+  struct buffer headers; /* this and `arena` hold the current record */
   struct arena arena;
 };
 

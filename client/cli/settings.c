@@ -123,7 +123,7 @@ struct json_object *settings_load_file(void) {
     return json_object_new_object();
   }
   struct buffer text = {0};
-  if (lines_read_file(path, FILE_LIMIT, &text) != EXIT_DONE) {
+  if (lines_read_text(path, FILE_LIMIT, &text) != EXIT_DONE) {
     free(path);
     return NULL;
   }

@@ -46,7 +46,7 @@ static int check_property(const char *name, const char *value, int line, const c
 static int read_properties(const char *path, struct json_object *kafka,
                            struct json_object *registry) {
   struct buffer text = {0};
-  int status = lines_read_file(path, PROPERTIES_LIMIT, &text);
+  int status = lines_read_text(path, PROPERTIES_LIMIT, &text);
   struct slice rest = buffer_slice(&text), item;
   for (int number = 1; status == EXIT_DONE && text_take_item(&rest, '\n', &item); number++) {
     char *line = (char *)text.data + (item.data - text.data);

@@ -110,11 +110,20 @@ static struct pgcursus_bytes bytes_of(struct slice slice) {
   return (struct pgcursus_bytes){slice.data, slice.length};
 }
 
+/* Returns the exit status of reading. */
+static int report_input(const struct run *run, const char *problem) {
+  if (problem == NULL) return EXIT_DONE;
+  bool may_be_binary = run->input.is_not_text && !run->options.records.reads_json;
+  return cli_error("cannot read %s: %s%s", lines_name(&run->input), problem,
+                   may_be_binary ? ", or keep every byte with -f binary or -f file" : "");
+}
+
 /* Produces the buffered lines. Returns the exit status of an invalid line. */
 static int produce_lines(struct run *run) {
   struct slice line;
   struct input_record input;
-  while (run->status == EXIT_DONE && lines_next(&run->input, &line)) {
+  const char *problem = NULL;
+  while (run->status == EXIT_DONE && lines_next(&run->input, &line, &problem)) {
     if (!record_maker_make(&run->options.records, run->input.line, line, &input)) {
       run->input.line--;
       return EXIT_REJECTED;
@@ -130,7 +139,7 @@ static int produce_lines(struct run *run) {
     note_result(run, result);
     if (result != PGCURSUS_OK) leave_line(run, run->input.line);
   }
-  return EXIT_DONE;
+  return report_input(run, problem);
 }
 
 static void show_progress(struct run *run) {
@@ -150,8 +159,7 @@ static int read_more(struct run *run) {
   show_progress(run);
   note_result(run, pgcursus_producer_poll(run->producer, &entry, 1, opens_file ? 0 : PROGRESS_MS));
   if (run->status != EXIT_DONE || (!opens_file && entry.revents == 0)) return EXIT_DONE;
-  const char *problem = lines_fill(input);
-  return problem ? cli_error("cannot read %s: %s", lines_name(input), problem) : EXIT_DONE;
+  return report_input(run, lines_fill(input));
 }
 
 /* The lines before an invalid one, or before an interrupt, are still published. */
@@ -252,7 +260,7 @@ static int produce(struct cli *cli, const struct produce_options *options, char 
   struct run run = {.cli = cli, .options = *options};
   lines_open(&run.input, files, count,
              options->records.reads_json ? JSON_LINE_LIMIT : LINES_RECORD_LIMIT);
-  run.input.is_whole = options->records.reads_files;
+  run.input.mode = options->records.mode;
   int status = open_producer(&run);
   run.started_at = run.progress_at = clock_monotonic_us();
   if (status == EXIT_DONE && options->transactional_id) {
@@ -298,8 +306,11 @@ int cmd_produce(struct cli *cli, int argc, char **argv) {
       {'p', "partition", "N", OPTION_INTEGER, &values.partition, -1, INT32_MAX,
        "Publish to partition N. Default: by key hash, or round robin without a key."},
       {'f', "format", "FORMAT", OPTION_TEXT, &values.records.format, 0, 0,
-       "Input format. lines: each line is a payload. file: each file, or standard input, is one "
-       "payload. json: each line is a record as printed by consume --json, with its key, headers "
+       "Input format. lines: each line of UTF-8 text is a payload, without its LF or CRLF and a "
+       "byte order mark. binary: the same with every byte before the LF. file: each file, or "
+       "standard input, is one "
+       "payload with every byte. json: each line is a record as printed by consume --json, with "
+       "its key, headers "
        "and timestamp. Default: lines, or json with --json."},
       {'k', "key", "KEY", OPTION_TEXT, &values.records.key, 0, 0, "The key of every record."},
       {'K', "key-separator", "SEP", OPTION_TEXT, &values.records.separator, 0, 0,

@@ -126,7 +126,6 @@ static int send_standard_input(struct cli *cli) {
   const char *problem = NULL;
   int worst = EXIT_DONE;
   while (worst != EXIT_UNUSABLE && !cli_is_stopping() && lines_wait(&input, &line, &problem)) {
-    while (line.length > 0 && line.data[line.length - 1] == '\r') line.length--;
     if (line.length == 0 || line.data[0] == '#') continue;
     int status = send_line(cli, line);
     if (status > worst) worst = status;

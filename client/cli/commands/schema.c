@@ -1,5 +1,6 @@
 /* `schema` commands, which manage the schema registry through the management API. */
 #include <string.h>
+#include <strings.h>
 
 #include "api_client.h"
 #include "lines.h"
@@ -98,7 +99,7 @@ int cmd_schema_get(struct cli *cli, int argc, char **argv) {
 
 static int add_text(struct json_object *fields, const char *path) {
   struct buffer text = {0};
-  int status = lines_read_file(path, SCHEMA_MAX_BYTES, &text);
+  int status = lines_read_text(path, SCHEMA_MAX_BYTES, &text);
   if (status != EXIT_DONE) return status;
   json_object_object_add(fields, "schema",
                          json_object_new_string_len((char *)text.data, (int)text.length));
@@ -126,8 +127,8 @@ static int add_references(struct json_object *fields, const struct option_list *
 
 static const char *type_of_file(const char *path) {
   const char *ending = strrchr(path, '.');
-  if (ending && strcmp(ending, ".proto") == 0) return "PROTOBUF";
-  return ending && strcmp(ending, ".json") == 0 ? "JSON" : "AVRO";
+  if (ending && strcasecmp(ending, ".proto") == 0) return "PROTOBUF";
+  return ending && strcasecmp(ending, ".json") == 0 ? "JSON" : "AVRO";
 }
 
 /* Parses the arguments SUBJECT FILE and sends the schema. `*response` is NULL unless that worked.

@@ -27,7 +27,7 @@ LINES = b"first\nsecond line = 2\n\xff\xfe bytes\tand tabs\nmessage=x acks=0\n" 
     ids=str,
 )
 def test_produced_lines_are_consumed_unchanged(cli, topic, options):
-    assert cli("produce", topic, *options, data=LINES)[:2] == (0, b"")
+    assert cli("produce", topic, "-f", "binary", *options, data=LINES)[:2] == (0, b"")
     status, out, _ = cli("consume", topic, "-p", 0, "-e")
     assert status == 0 and same(out, LINES)
 

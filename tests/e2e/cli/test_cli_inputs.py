@@ -14,6 +14,7 @@ import subprocess
 import pytest
 
 import kafka_wire
+from api_client import Api
 from certificates import CertificateAuthority
 from cli_command import ENVIRONMENT, EXIT_TIMEOUT, command_line, completions, run
 from harness import CLI, SANITIZED, sql, wait_until
@@ -299,12 +300,13 @@ def on_terminal(broker, *words):
 
 def test_stored_text_reaches_a_terminal_without_controls_and_a_pipe_unchanged(broker, topic):
     value = CONTROLS.encode()
-    succeed(broker, "produce", topic, "-k", CONTROLS, "-p", 0, data=value)
+    succeed(broker, "produce", topic, "-f", "file", "-k", CONTROLS, "-p", 0, data=value)
     succeed(broker, "topic", "create", f"{topic}-events", "--event-sourcing")
     succeed(broker, "stream", "append", f"{topic}-events", "k", "--event-type", CONTROLS, data=value)
     succeed(broker, "kv", "create", topic)
     succeed(broker, "kv", "put", topic, "k", data=value)
-    succeed(broker, "schema", "register", topic, "-", "--type", "protobuf", data=b"/* %s */ message M {}" % value)
+    schema = {"schemaType": "PROTOBUF", "schema": f"/* {CONTROLS} */ message M {{}}"}
+    assert Api(broker).request("POST", f"/api/v1/subjects/{topic}/versions", schema)[0] in (200, 201)
     unchanged = ["consume", topic, "-e", "-f", "%k %s"], ["kv", "get", topic, "k"], ["schema", "get", topic]
     for words in unchanged:
         assert CONTROLS in succeed(broker, *words)

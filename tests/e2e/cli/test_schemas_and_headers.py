@@ -112,7 +112,7 @@ def test_values_that_do_not_match_a_schema_are_reported(cli, topic):
     status, _, errors = cli("produce", topic, "--schema", "missing")
     assert status == 1 and "pgcursus schema list" in errors
 
-    assert cli("produce", topic, data=b"\0\x7f\x7f\x7f\x7fraw\nplain\n")[0] == 0
+    assert cli("produce", topic, "-f", "binary", data=b"\0\x7f\x7f\x7f\x7fraw\nplain\n")[0] == 0
     status, output, errors = cli("consume", topic, "-e", "-d")
     assert (status, output) == (0, b"1\n2\n\0\x7f\x7f\x7f\x7fraw\nplain\n")
     assert errors == (

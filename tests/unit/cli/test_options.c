@@ -93,7 +93,8 @@ static void lines_are_read_across_files(void **state) {
   while (!reader.ended || reader.searched < reader.bytes.length) {
     assert_null(lines_fill(&reader));
     struct slice line;
-    while (lines_next(&reader, &line)) {
+    const char *problem;
+    while (lines_next(&reader, &line, &problem)) {
       assert_true(count < 4);
       assert_true(slice_equals_text(line, expected[count++]));
       assert_int_equal(reader.line, count);
