@@ -88,7 +88,9 @@ static int follow_stream(const struct cli *cli, struct pgcursus *client,
                          struct pgcursus_reply *reply) {
   while (!reply->is_stream_end && !begins_with(reply->payload, "STREAM_CONTROL type=CLOSE")) {
     if (cli_output_fails() || cli_is_stopping()) return EXIT_DONE;
-    int status = cli_report(client, pgcursus_receive(client, reply));
+    enum pgcursus_result result = pgcursus_receive(client, reply);
+    if (result == PGCURSUS_INTERRUPTED) return EXIT_DONE;
+    int status = cli_report(client, result);
     if (status == EXIT_DONE) status = print_frame(cli, client, reply);
     if (status != EXIT_DONE) return status;
   }

@@ -10,10 +10,10 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "internal.h"
 #include "protocol/crs2/wire/error.h"
 #include "protocol/crs2/wire/frame.h"
 #include "protocol/crs2/wire/request.h"
+#include "session.h"
 
 #define READ_SIZE (256u * 1024u)
 /* A larger buffer is freed once it is empty. Batches of the usual size need no more. */
@@ -54,12 +54,35 @@ int64_t client_deadline(int timeout_ms) {
   return timeout_ms < 0 ? -1 : clock_monotonic_us() + (int64_t)timeout_ms * 1000;
 }
 
-enum pgcursus_result client_wait(struct pgcursus *client, short events, int64_t deadline) {
-  int error = client_await_socket(client->transport->fd, events, deadline);
-  if (error == 0) return PGCURSUS_OK;
-  if (error == ETIMEDOUT)
+enum pgcursus_result client_check_usable(struct pgcursus *client) {
+  if (client->process != client_process()) {
+    return client_fail(client, PGCURSUS_BROKEN,
+                       "the connection was opened before fork() and belongs to the parent process");
+  }
+  return client->broken ? PGCURSUS_BROKEN : PGCURSUS_OK;
+}
+
+/* For a blocking call that starts now. */
+static int64_t wait_deadline(const struct pgcursus *client) {
+  if (client->session && client->session->exit_at_us)
+    return client_deadline(session_timeout_ms(client->session));
+  return client->timeout_ms < 0 ? INT64_MAX : client_deadline(client->timeout_ms);
+}
+
+/* Waits for the transport, or for a part of the time. Returns OK, TIMEOUT or INTERRUPTED. */
+static enum pgcursus_result client_wait(struct pgcursus *client, int64_t deadline) {
+  struct pgcursus_session *session = client->session;
+  int64_t now = clock_monotonic_us();
+  if (now >= deadline)
     return client_fail(client, PGCURSUS_TIMEOUT, "timed out waiting for a response");
-  return client_fail(client, PGCURSUS_BROKEN, "poll: %s", strerror(error));
+  if (session && session_must_stop(session, &session->stop_at_us)) {
+    client->broken = true;
+    return client_fail(client, PGCURSUS_INTERRUPTED, "interrupted before the broker responded");
+  }
+  struct pollfd entry = {.fd = pgcursus_fd(client), .events = pgcursus_poll_events(client)};
+  (void)client_poll(&entry, 1, NULL, 0,
+                    session ? earlier_of(deadline, now + STOP_CHECK_US) : deadline);
+  return PGCURSUS_OK;
 }
 
 struct slice client_input(const struct pgcursus *client) {
@@ -156,13 +179,9 @@ size_t pgcursus_outstanding(const struct pgcursus *client) {
   return count > 0 && client->pending[client->pending_first].has_response ? count - 1 : count;
 }
 
-static enum pgcursus_result check_not_broken(struct pgcursus *client) {
-  return client->broken ? PGCURSUS_BROKEN : PGCURSUS_OK;
-}
-
 enum pgcursus_result client_queue(struct pgcursus *client, uint16_t command, struct slice payload,
                                   bool expects_response, uint64_t *request_id) {
-  if (check_not_broken(client)) return PGCURSUS_BROKEN;
+  if (client_check_usable(client)) return PGCURSUS_BROKEN;
   struct frame_header header = {
       .kind = FRAME_REQUEST,
       .compression = client->compression,
@@ -180,7 +199,7 @@ enum pgcursus_result client_queue(struct pgcursus *client, uint16_t command, str
 
 enum pgcursus_result pgcursus_send_frame(struct pgcursus *client, uint8_t *frame, size_t length,
                                          bool expects_response) {
-  if (check_not_broken(client)) return PGCURSUS_BROKEN;
+  if (client_check_usable(client)) return PGCURSUS_BROKEN;
   if (length < FRAME_HEADER_SIZE) {
     return client_fail(client, PGCURSUS_INVALID, "incomplete frame");
   }
@@ -326,6 +345,7 @@ static enum pgcursus_result accept_reply(struct pgcursus *client, const struct f
   if (!take_pending(client, header)) {
     return client_fail(client, PGCURSUS_BROKEN, "the broker sent a response out of order");
   }
+  if (client->session) client->session->stop_at_us = 0;
   *reply = (struct pgcursus_reply){
       .request_id = header->request_id,
       .command = header->command,
@@ -369,11 +389,11 @@ static enum pgcursus_result parse_reply(struct pgcursus *client, struct pgcursus
 }
 
 enum pgcursus_result pgcursus_try_flush(struct pgcursus *client) {
-  return client->broken ? PGCURSUS_BROKEN : client_write_some(client);
+  return client_check_usable(client) ? PGCURSUS_BROKEN : client_write_some(client);
 }
 
 enum pgcursus_result pgcursus_try_receive(struct pgcursus *client, struct pgcursus_reply *reply) {
-  if (client->broken) return PGCURSUS_BROKEN;
+  if (client_check_usable(client)) return PGCURSUS_BROKEN;
   forget_reply(client);
   for (;;) {
     enum pgcursus_result result = parse_reply(client, reply);
@@ -406,12 +426,12 @@ short pgcursus_poll_events(const struct pgcursus *client) {
 /* Reads while it writes. The broker stops reading requests while the client leaves responses
  * unread, so writing alone could deadlock. */
 enum pgcursus_result pgcursus_flush(struct pgcursus *client) {
-  int64_t deadline = client_deadline(client->timeout_ms);
+  int64_t deadline = wait_deadline(client);
   forget_reply(client);
   for (;;) {
     enum pgcursus_result result = pgcursus_try_flush(client);
     if (result != PGCURSUS_AGAIN) return result;
-    result = client_wait(client, pgcursus_poll_events(client), deadline);
+    result = client_wait(client, deadline);
     if (result != PGCURSUS_OK) return result;
     result = client_read_some(client);
     if (result != PGCURSUS_OK && result != PGCURSUS_AGAIN) return result;
@@ -419,13 +439,13 @@ enum pgcursus_result pgcursus_flush(struct pgcursus *client) {
 }
 
 enum pgcursus_result pgcursus_receive(struct pgcursus *client, struct pgcursus_reply *reply) {
-  int64_t deadline = client_deadline(client->timeout_ms);
+  int64_t deadline = wait_deadline(client);
   for (;;) {
     enum pgcursus_result result = pgcursus_try_flush(client);
     if (result == PGCURSUS_BROKEN) return result;
     result = pgcursus_try_receive(client, reply);
     if (result != PGCURSUS_AGAIN) return result;
-    result = client_wait(client, pgcursus_poll_events(client), deadline);
+    result = client_wait(client, deadline);
     if (result == PGCURSUS_TIMEOUT) {
       return client_fail(client, result,
                          "timed out waiting for a response; the outcome of the request is unknown");
@@ -437,7 +457,7 @@ enum pgcursus_result pgcursus_receive(struct pgcursus *client, struct pgcursus_r
 enum pgcursus_result pgcursus_call(struct pgcursus *client, uint16_t command,
                                    const struct pgcursus_field *fields, size_t field_count,
                                    struct pgcursus_reply *reply) {
-  if (check_not_broken(client)) return PGCURSUS_BROKEN;
+  if (client_check_usable(client)) return PGCURSUS_BROKEN;
   if (pgcursus_outstanding(client) > 0) {
     return client_fail(client, PGCURSUS_INVALID, "earlier responses are still outstanding");
   }

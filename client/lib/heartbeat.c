@@ -1,7 +1,5 @@
 /* The thread that keeps a member in its group while the application is busy. It has a session of
  * its own, and shares only the fields below the mutex with the application's thread. */
-#include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -10,8 +8,7 @@
 #include "base/memory.h"
 #include "consumer.h"
 
-/* Well below a session timeout, so that another broker gets a chance. Closing waits this long too.
- */
+/* Well below a session timeout, so that another broker gets a chance. */
 #define RESPONSE_TIMEOUT_MS 3000
 #define FAILURE_PAUSE_MS 250
 
@@ -19,13 +16,14 @@ struct heartbeat {
   const struct pgcursus_consumer_options *options;
   const char *topic;
   struct pgcursus_session *session;
+  unsigned process;
   pthread_t thread;
   pthread_cond_t stopped;
   pthread_mutex_t mutex;
   char member[MEMBER_ID_SIZE];
   int64_t generation;
   int64_t alive_us; /* when the application has last polled or committed */
-  bool has_news, is_stopping;
+  bool has_news, is_sending, is_stopping;
 };
 
 /* Without a generation, a heartbeat also renews the session of a member that has not seen the last
@@ -58,9 +56,11 @@ static int beat(struct heartbeat *heartbeat) {
   }
   char member[MEMBER_ID_SIZE];
   memcpy(member, heartbeat->member, sizeof member);
+  heartbeat->is_sending = true;
   pthread_mutex_unlock(&heartbeat->mutex);
   int64_t generation = send_heartbeat(heartbeat, member);
   pthread_mutex_lock(&heartbeat->mutex);
+  heartbeat->is_sending = false;
   if (generation < 0) return interval_ms < FAILURE_PAUSE_MS ? interval_ms : FAILURE_PAUSE_MS;
   if (generation != heartbeat->generation) heartbeat->has_news = true;
   return interval_ms;
@@ -85,23 +85,32 @@ static void *run(void *argument) {
   return NULL;
 }
 
-enum pgcursus_result heartbeat_start(struct pgcursus_consumer *consumer) {
-  struct pgcursus_config config = consumer->session->config;
-  config.retry_ms = -1; /* the callbacks are not called then */
+/* Returns NULL if out of memory. */
+static struct pgcursus_session *open_session_like(struct pgcursus_session *model) {
+  struct pgcursus_config config = model->config;
+  config.retry_ms = -1;
+  config.on_retry = NULL;
+  config.should_stop = NULL;
   if (config.timeout_ms > RESPONSE_TIMEOUT_MS) config.timeout_ms = RESPONSE_TIMEOUT_MS;
+  struct pgcursus_session *session = pgcursus_session_open(&config);
+  if (session == NULL) return NULL;
+  /* If the files are not valid, the first poll reports that. */
+  if (config.tls) (void)tls_context_load(&model->tls_context, config.tls, &session->failure);
+  session->tls_context = tls_context_share(&model->tls_context);
+  session->place = model->place;
+  return session;
+}
+
+enum pgcursus_result heartbeat_start(struct pgcursus_consumer *consumer) {
   struct heartbeat *heartbeat = memory_allocate(sizeof *heartbeat);
   if (heartbeat == NULL) return session_fail_without_memory(consumer->session);
   *heartbeat = (struct heartbeat){.options = &consumer->options,
                                   .topic = consumer->only_topic,
-                                  .session = pgcursus_session_open(&config),
+                                  .session = open_session_like(consumer->session),
+                                  .process = client_process(),
                                   .stopped = PTHREAD_COND_INITIALIZER,
                                   .mutex = PTHREAD_MUTEX_INITIALIZER};
-  sigset_t all, before;
-  sigfillset(&all);
-  pthread_sigmask(SIG_SETMASK, &all, &before);
-  bool is_started =
-      heartbeat->session && pthread_create(&heartbeat->thread, NULL, run, heartbeat) == 0;
-  pthread_sigmask(SIG_SETMASK, &before, NULL);
+  bool is_started = heartbeat->session && client_start_thread(&heartbeat->thread, run, heartbeat);
   if (is_started) {
     consumer->heartbeat = heartbeat;
     return PGCURSUS_OK;
@@ -129,13 +138,21 @@ bool heartbeat_has_news(struct heartbeat *heartbeat) {
   return has_news;
 }
 
-void heartbeat_stop(struct heartbeat *heartbeat) {
-  if (heartbeat == NULL) return;
+static void join_thread(struct heartbeat *heartbeat) {
+  heartbeat->session->exit_at_us = clock_monotonic_us();
   pthread_mutex_lock(&heartbeat->mutex);
   heartbeat->is_stopping = true;
   pthread_cond_signal(&heartbeat->stopped);
   pthread_mutex_unlock(&heartbeat->mutex);
   pthread_join(heartbeat->thread, NULL);
-  pgcursus_session_close(heartbeat->session);
+}
+
+/* A child of fork(2) has no thread, and its mutex may be locked for good. If the thread was
+ * sending, the child's copy of the session may be from the middle of a change, and is left alone.
+ */
+void heartbeat_stop(struct heartbeat *heartbeat) {
+  if (heartbeat == NULL) return;
+  if (heartbeat->process == client_process()) join_thread(heartbeat);
+  if (!heartbeat->is_sending) pgcursus_session_close(heartbeat->session);
   free(heartbeat);
 }

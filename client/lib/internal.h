@@ -2,6 +2,9 @@
 #ifndef PGCURSUS_CLIENT_INTERNAL_H
 #define PGCURSUS_CLIENT_INTERNAL_H
 
+#include <openssl/types.h>
+#include <pthread.h>
+
 #include "base/arena.h"
 #include "base/buffer.h"
 #include "base/compress.h"
@@ -11,6 +14,17 @@
 /* Exceeds the broker's request timeout (30 s, plus 5 s to resolve the outcome), so that the client
  * receives the broker's more informative error. */
 #define DEFAULT_TIMEOUT_MS 40000
+#define DEFAULT_PORT "9000"
+
+/* A number that differs in every child of fork(2) from that of its ancestors. It needs no system
+ * call. Each handle remembers the one in which it was opened. */
+unsigned client_process(void);
+
+/* Starts a thread that blocks all signals. */
+bool client_start_thread(pthread_t *thread, void *(*run)(void *),
+                         void *argument) PGCURSUS_MUST_CHECK;
+
+bool client_is_ip_address(const char *host);
 
 /* A request that awaits its response. */
 struct pending_request {
@@ -21,6 +35,8 @@ struct pending_request {
 
 struct pgcursus {
   struct pgcursus_transport *transport;
+  struct pgcursus_session *session; /* which may end its waits, or NULL */
+  unsigned process;
   enum compression compression;
   int timeout_ms; /* < 0: none */
   bool broken;
@@ -55,17 +71,34 @@ enum pgcursus_result client_fail_codec(struct pgcursus *client, enum pgcursus_re
 /* The absolute deadline for a timeout that starts now, or -1 for none. */
 int64_t client_deadline(int timeout_ms);
 
-/* Waits for `events` until the deadline: OK, TIMEOUT or BROKEN. */
-enum pgcursus_result client_wait(struct pgcursus *client, short events, int64_t deadline);
+/* Returns BROKEN if the handle is broken, or belongs to another process. */
+enum pgcursus_result client_check_usable(struct pgcursus *client);
 
-/* Waits until the socket is ready for `events`: 0, or an errno (ETIMEDOUT after the deadline). */
-int client_await_socket(int fd, short events, int64_t deadline);
+/* The loaded certificates, which any number of connections share. Zeroed: none yet. */
+struct tls_context {
+  SSL_CTX *ssl;
+  uint64_t version; /* of the files */
+};
 
-/* Performs the TLS handshake on a connected socket, which the transport then owns. On failure,
- * closes the socket and returns NULL with a message in `problem`. */
-struct pgcursus_transport *client_tls_connect(int fd, const struct pgcursus_tls *options,
-                                              const char *host, int64_t deadline, char *problem,
-                                              size_t size);
+struct failure;
+
+/* Loads the files, unless they are unchanged. If they have changed and are not valid, as in the
+ * middle of a renewal, the earlier ones stay in use. */
+bool tls_context_load(struct tls_context *context, const struct pgcursus_tls *options,
+                      struct failure *failure);
+
+/* Returns another reference, which any thread may use. */
+struct tls_context tls_context_share(const struct tls_context *context);
+void tls_context_release(struct tls_context *context);
+
+/* Takes ownership of a non-blocking socket, for TLS to the server `name`. After a failure, errno
+ * is EKEYREJECTED if the name is not valid. */
+struct pgcursus_transport *client_tls_open(int fd, const struct tls_context *context,
+                                           const char *name);
+
+/* Continues the handshake. If it returns false, errno is EAGAIN to wait for `read_wants`, or else
+ * the transport has a problem. */
+bool client_tls_handshake(struct pgcursus_transport *transport) PGCURSUS_MUST_CHECK;
 
 /* Writes queued bytes. Returns OK once all are written, AGAIN or BROKEN. */
 enum pgcursus_result client_write_some(struct pgcursus *client);

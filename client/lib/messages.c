@@ -139,7 +139,7 @@ static enum pgcursus_result finish_publish(struct pgcursus *client, struct pgcur
 }
 
 static enum pgcursus_result check_idle(struct pgcursus *client) {
-  if (client->broken) return PGCURSUS_BROKEN;
+  if (client_check_usable(client)) return PGCURSUS_BROKEN;
   if (pgcursus_outstanding(client) == 0) return PGCURSUS_OK;
   return client_fail(client, PGCURSUS_INVALID, "earlier responses are still outstanding");
 }

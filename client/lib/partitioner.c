@@ -35,7 +35,7 @@ struct topic {
 /* ---- topics and destinations ----------------------------------------------------------------- */
 
 /* The broker still has the numbers of its partitions, so new destinations need a later epoch. */
-static void forget_topic(struct pgcursus_producer *producer, struct topic *topic) {
+static void forget_destinations(struct pgcursus_producer *producer, struct topic *topic) {
   for (size_t slot = 0; slot < DESTINATION_SLOTS; slot++) {
     for (struct destination *each = topic->destinations[slot], *next; each; each = next) {
       int64_t restarts = each->restarts + (each->last_sequence > 0);
@@ -44,7 +44,12 @@ static void forget_topic(struct pgcursus_producer *producer, struct topic *topic
       free(each);
       producer->topic_bytes -= sizeof *each;
     }
+    topic->destinations[slot] = NULL;
   }
+}
+
+static void forget_topic(struct pgcursus_producer *producer, struct topic *topic) {
+  forget_destinations(producer, topic);
   HASH_DEL(producer->topics, topic);
   DL_DELETE(producer->topics_by_use, topic);
   producer->topic_bytes -= sizeof *topic + strlen(topic->name);
@@ -57,6 +62,13 @@ static void forget_unused_topics(struct pgcursus_producer *producer) {
   while (producer->topic_bytes > MAX_TOPIC_BYTES && !producer->options.numbers_from_1 &&
          producer->topics_by_use->batch_count == 0) {
     forget_topic(producer, producer->topics_by_use);
+  }
+}
+
+void partitioner_restart(struct pgcursus_producer *producer) {
+  for (struct topic *topic = producer->topics_by_use; topic; topic = topic->next) {
+    forget_destinations(producer, topic);
+    topic->turn = (uint32_t)clock_monotonic_us();
   }
 }
 

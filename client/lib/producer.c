@@ -59,6 +59,7 @@ enum pgcursus_result pgcursus_producer_open(struct pgcursus_session *session,
   if (producer == NULL) return session_fail_without_memory(session);
   *producer =
       (struct pgcursus_producer){.session = session,
+                                 .process = client_process(),
                                  .options = own,
                                  .has_generated_id = own.producer_id == NULL,
                                  .numbers_records = awaits_all && !own.transactional_id &&
@@ -79,13 +80,41 @@ enum pgcursus_result pgcursus_producer_open(struct pgcursus_session *session,
   return PGCURSUS_OK;
 }
 
-void pgcursus_producer_close(struct pgcursus_producer *producer) {
-  if (producer == NULL) return;
-  if (producer->transaction.is_open) pgcursus_transaction_abort(producer);
-  if (producer->options.consumer) producer->options.consumer->producer = NULL;
+static void abandon_records(struct pgcursus_producer *producer) {
   struct failure closed = {0};
   failure_set(&closed, PGCURSUS_INTERRUPTED, "the producer was closed");
   sender_abandon(producer, &closed);
+}
+
+enum pgcursus_result producer_enter(struct pgcursus_producer *producer) {
+  if (producer->process == client_process()) return PGCURSUS_OK;
+  struct pgcursus_session *session = producer->session;
+  if (producer->options.transactional_id || !producer->has_generated_id) {
+    return session_check_process(session, producer->process,
+                                 "a producer with a transactional_id or a producer_id");
+  }
+  const char *id = generate_id(&producer->arena);
+  if (id == NULL) return session_fail_without_memory(session);
+  abandon_records(producer); /* it reports nothing in another process */
+  partitioner_restart(producer);
+  link_release(&producer->link);
+  failure_clear(&producer->first_failure);
+  producer->link = (struct link){.session = session};
+  producer->is_stopped = false;
+  producer->options.producer_id = id;
+  producer->process = client_process();
+  return PGCURSUS_OK;
+}
+
+void pgcursus_producer_close(struct pgcursus_producer *producer) {
+  if (producer == NULL) return;
+  if (producer->transaction.is_open && producer->process == client_process()) {
+    session_begin_exit(producer->session);
+    pgcursus_transaction_abort(producer);
+    session_end_exit(producer->session);
+  }
+  if (producer->options.consumer) producer->options.consumer->producer = NULL;
+  abandon_records(producer);
   partitioner_release(producer);
   link_release(&producer->link);
   failure_clear(&producer->first_failure);
@@ -201,9 +230,15 @@ static bool add_record(struct pgcursus_producer *producer, struct destination *d
 /* Sends also the batches that are not full, until at most `max_bytes` are buffered. */
 static enum pgcursus_result drain_buffer(struct pgcursus_producer *producer, size_t max_bytes) {
   enum pgcursus_result result = PGCURSUS_OK;
+  struct pgcursus_session *session = producer->session;
+  int64_t stop_at_us = 0;
   producer->is_flushing = true;
   while (result == PGCURSUS_OK && producer->buffered_bytes > max_bytes) {
-    result = pgcursus_producer_poll(producer, NULL, 0, -1);
+    result = pgcursus_producer_poll(producer, NULL, 0, STOP_CHECK_US / 1000);
+    if (producer->buffered_bytes <= max_bytes || !session_must_stop(session, &stop_at_us)) continue;
+    result = failure_set(&session->failure, PGCURSUS_INTERRUPTED,
+                         "interrupted before the broker responded");
+    sender_abandon(producer, &session->failure);
   }
   producer->is_flushing = false;
   return result;
@@ -235,19 +270,23 @@ enum pgcursus_result pgcursus_produce(struct pgcursus_producer *producer, const 
                                       int32_t partition, const struct pgcursus_record *record,
                                       void *tag) {
   struct pgcursus_session *session = producer->session;
+  enum pgcursus_result result = producer_enter(producer);
+  if (result != PGCURSUS_OK) return result;
   if (!producer->options.transactional_id) return produce(producer, topic, partition, record, tag);
   if (!producer->transaction.is_open) {
     return failure_set(&session->failure, PGCURSUS_INVALID,
                        "transactional ID \"%s\" has no open transaction",
                        producer->options.transactional_id);
   }
-  enum pgcursus_result result = produce(producer, topic, partition, record, tag);
+  result = produce(producer, topic, partition, record, tag);
   if (result != PGCURSUS_OK) sender_note_failure(producer, &session->failure);
   return result;
 }
 
 enum pgcursus_result pgcursus_producer_poll(struct pgcursus_producer *producer, struct pollfd *own,
                                             size_t own_count, int timeout_ms) {
+  enum pgcursus_result result = producer_enter(producer);
+  if (result != PGCURSUS_OK) return result;
   struct pollfd entries[1 + PGCURSUS_MAX_OWN] = {link_poll_entry(&producer->link)};
   if (own_count > PGCURSUS_MAX_OWN) {
     return failure_set(&producer->session->failure, PGCURSUS_INVALID, "more than %d descriptors",
@@ -259,9 +298,11 @@ enum pgcursus_result pgcursus_producer_poll(struct pgcursus_producer *producer, 
 }
 
 enum pgcursus_result pgcursus_producer_flush(struct pgcursus_producer *producer) {
+  enum pgcursus_result result = producer_enter(producer);
+  if (result != PGCURSUS_OK) return result;
   (void)drain_buffer(producer, 0); /* it fails only after every record has its outcome */
   if (producer->first_failure.result == PGCURSUS_OK) return PGCURSUS_OK;
-  enum pgcursus_result result = failure_copy(&producer->session->failure, &producer->first_failure);
+  result = failure_copy(&producer->session->failure, &producer->first_failure);
   if (!producer->is_stopped) failure_clear(&producer->first_failure);
   return result;
 }

@@ -46,6 +46,7 @@ struct batch_list {
 
 struct pgcursus_producer {
   struct pgcursus_session *session;
+  unsigned process;
   struct pgcursus_producer_options options; /* with the defaults filled in */
   struct arena arena;                       /* for their strings */
   struct topic *topics;                     /* a hash table, by name */
@@ -81,6 +82,10 @@ struct pgcursus_producer {
   } transaction;
 };
 
+/* Every call begins with this. In a child of fork(2), it forgets the parent's records and
+ * connection, and takes a new ID. It fails if the ID is the application's. */
+enum pgcursus_result producer_enter(struct pgcursus_producer *producer) PGCURSUS_MUST_CHECK;
+
 void batch_list_append(struct batch_list *list, struct send_batch *batch);
 
 /* Does what is possible without waiting. Fails if it has given up retrying or has stopped, and then
@@ -113,6 +118,9 @@ void partitioner_take_refresh(struct pgcursus_producer *producer, struct pgcursu
 
 /* Discards the description of a topic that the broker has not found as described. */
 void partitioner_invalidate(const struct destination *destination);
+
+/* Begins the numbers at 1 for a new ID, and keeps the descriptions. */
+void partitioner_restart(struct pgcursus_producer *producer);
 
 /* Forgets all topics. No batch may be left. */
 void partitioner_release(struct pgcursus_producer *producer);

@@ -64,6 +64,7 @@ static void report(struct pgcursus_producer *producer, struct send_batch *batch,
                                        .topic = batch->destination->topic,
                                        .partition = batch->destination->partition};
   for (size_t i = 0; producer->options.on_delivery && i < batch->count; i++) {
+    if (producer->process != client_process()) break; /* the parent reports its own records */
     int64_t later = (int64_t)(batch->count - 1 - i);
     delivery.offset = last_offset < later ? -1 : last_offset - later;
     delivery.record = &batch->records[i];
@@ -359,8 +360,8 @@ static int64_t batch_due_us(const struct pgcursus_producer *producer,
 
 static bool may_send(const struct pgcursus_producer *producer) {
   const struct pgcursus *client = producer->link.client;
-  return !producer->is_draining && !producer->is_stopped && !(client && client->is_congested) &&
-         producer->in_flight.count < MAX_IN_FLIGHT;
+  return producer->process == client_process() && !producer->is_draining && !producer->is_stopped &&
+         !(client && client->is_congested) && producer->in_flight.count < MAX_IN_FLIGHT;
 }
 
 static enum pgcursus_result send_due_batches(struct pgcursus_producer *producer,

@@ -1,21 +1,27 @@
-/* Sessions and links: choosing a broker, logging in, following redirects, and retrying. */
+/* Sessions and links: following redirects, retrying, and ending waits. dial.c connects. */
 #include "session.h"
 
-#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/socket.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/text.h"
+#include "connector.h"
 
 #define DEFAULT_BROKER "127.0.0.1:9000"
 #define DEFAULT_RETRY_MS 120000 /* as Kafka's delivery.timeout.ms */
-#define CONNECT_TIMEOUT_MS 5000 /* short, because connecting delays a consumer's other links */
 #define FIRST_PAUSE_US 100000
 #define LONGEST_PAUSE_US 2000000
+#define DIAL_PAUSE_US 10000 /* between the calls of a link that is connecting */
+
+/* A program that stops usually makes a last commit and closes its handles, and a healthy broker
+ * should get to serve that. With a frozen one, all of it must take less than five seconds. */
+#define STOP_GRACE_US 2000000
+#define REPEATED_STOP_GRACE_US 500000
+#define EXIT_US 2000000
+#define EXIT_RESPONSE_MS 1000 /* so that a second broker gets a chance */
 
 /* ---- sessions -------------------------------------------------------------------------------- */
 
@@ -59,6 +65,7 @@ struct pgcursus_session *pgcursus_session_open(const struct pgcursus_config *con
 void pgcursus_session_close(struct pgcursus_session *session) {
   if (session == NULL) return;
   link_release(&session->control);
+  tls_context_release(&session->tls_context);
   failure_clear(&session->failure);
   arena_release(&session->arena);
   free(session);
@@ -84,85 +91,51 @@ enum pgcursus_result session_fail_malformed(struct pgcursus_session *session,
                      pgcursus_command_name(reply->command), what, SLICE_PRINT(shown));
 }
 
-/* ---- connecting ------------------------------------------------------------------------------ */
-
-static enum pgcursus_result log_in(const struct pgcursus_config *config, struct pgcursus *client) {
-  if (config->user == NULL) return PGCURSUS_OK;
-  struct field_list list = {.count = 0};
-  field_list_add_text(&list, "principal", config->user);
-  field_list_add_text(&list, "token", config->password);
-  struct pgcursus_reply reply;
-  return pgcursus_call(client, COMMAND_AUTH, list.fields, list.count, &reply);
+enum pgcursus_result session_check_process(struct pgcursus_session *session, unsigned process,
+                                           const char *handle) {
+  if (process == client_process()) return PGCURSUS_OK;
+  return failure_set(&session->failure, PGCURSUS_INVALID,
+                     "%s cannot be used after fork(): open it in the child process", handle);
 }
 
-static enum pgcursus_result connect_to(const struct pgcursus_config *config, struct slice address,
-                                       struct pgcursus **connection, struct failure *failure) {
-  char text[ADDRESS_SIZE], problem[sizeof failure->text];
-  if (address.length == 0 || address.length >= sizeof text) {
-    return failure_set(failure, PGCURSUS_INVALID, "a broker's address must have 1 to %zu bytes",
-                       sizeof text - 1);
-  }
-  snprintf(text, sizeof text, "%.*s", SLICE_PRINT(address));
-  struct pgcursus_options options = {.compressions = config->compressions,
-                                     .compression_count = config->compression_count,
-                                     .timeout_ms = config->timeout_ms < CONNECT_TIMEOUT_MS
-                                                       ? config->timeout_ms
-                                                       : CONNECT_TIMEOUT_MS,
-                                     .tls = config->tls};
-  text_split_address(text, &options.host, &options.port);
-  struct pgcursus *client = pgcursus_connect(&options, problem, sizeof problem);
-  if (client == NULL) {
-    bool is_permanent = errno == EKEYREJECTED;
-    if (strstr(problem, memory_is_exhausted))
-      return failure_set(failure, PGCURSUS_NO_MEMORY, "%s", problem);
-    failure_set(failure, PGCURSUS_BROKEN, "%s", problem);
-    failure->error.retryable = !is_permanent;
-    return PGCURSUS_BROKEN;
-  }
-  int size = config->socket_buffer_bytes;
-  if (size > 0) {
-    (void)setsockopt(pgcursus_fd(client), SOL_SOCKET, SO_RCVBUF, &size, sizeof size);
-    (void)setsockopt(pgcursus_fd(client), SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
-  }
-  pgcursus_set_timeout(client, config->timeout_ms);
-  enum pgcursus_result result = log_in(config, client);
-  if (result == PGCURSUS_OK) {
-    *connection = client;
-  } else {
-    result = failure_take(failure, client, result);
-    pgcursus_close(client);
-  }
-  return result;
+/* ---- stopping -------------------------------------------------------------------------------- */
+
+static bool should_stop(const struct pgcursus_session *session) {
+  return session->config.should_stop && session->config.should_stop(session->config.context);
 }
 
-static void skip_broker(struct pgcursus_session *session) {
-  session->broker = (session->broker + 1) % session->broker_count;
-}
-
-static enum pgcursus_result connect_to_any(struct pgcursus_session *session,
-                                           struct pgcursus **connection, struct failure *failure) {
-  for (size_t attempt = 0; attempt < session->broker_count; attempt++) {
-    struct slice rest = slice_text(session->config.brokers), address = {0};
-    for (size_t i = 0; i <= session->broker; i++) {
-      if (!text_take_item(&rest, ',', &address)) address = slice_text("");
-    }
-    enum pgcursus_result result =
-        connect_to(&session->config, text_trim(address), connection, failure);
-    if (result == PGCURSUS_OK || !failure->error.retryable) return result;
-    skip_broker(session);
+bool session_must_stop(struct pgcursus_session *session, int64_t *stop_at_us) {
+  int64_t now = clock_monotonic_us(), exit_at_us = session->exit_at_us;
+  if (!should_stop(session)) {
+    *stop_at_us = 0;
+    session->was_interrupted = false;
+  } else if (*stop_at_us == 0) {
+    *stop_at_us = now + (session->was_interrupted ? REPEATED_STOP_GRACE_US : STOP_GRACE_US);
+  } else if (now >= *stop_at_us) {
+    *stop_at_us = 0;
+    session->was_interrupted = true;
+    return true;
   }
-  return failure->result;
+  return exit_at_us && now >= exit_at_us;
 }
 
-enum pgcursus_result pgcursus_session_connect(struct pgcursus_session *session,
-                                              struct pgcursus **connection) {
-  *connection = NULL;
-  return connect_to_any(session, connection, &session->failure);
+void session_begin_exit(struct pgcursus_session *session) {
+  session->exit_at_us = clock_monotonic_us() + EXIT_US;
+}
+
+void session_end_exit(struct pgcursus_session *session) {
+  session->exit_at_us = 0;
+}
+
+int session_timeout_ms(const struct pgcursus_session *session) {
+  int timeout_ms = session->config.timeout_ms;
+  return session->exit_at_us && timeout_ms > EXIT_RESPONSE_MS ? EXIT_RESPONSE_MS : timeout_ms;
 }
 
 /* ---- links ----------------------------------------------------------------------------------- */
 
 void link_disconnect(struct link *link) {
+  dial_cancel(link);
   pgcursus_close(link->client);
   link->client = NULL;
 }
@@ -174,7 +147,7 @@ void link_release(struct link *link) {
 
 void link_succeed(struct link *link) {
   link->give_up_at_us = 0;
-  link->session->is_failing = false;
+  link->session->is_failing = link->session->was_interrupted = false;
 }
 
 struct pollfd link_poll_entry(const struct link *link) {
@@ -203,19 +176,19 @@ static bool take_redirect(struct link *link) {
 
 /* A broker that has lost its database rejects every request, so the retry goes to another one. */
 static void leave_broker(struct link *link) {
-  struct pgcursus_session *session = link->session;
+  bool has_others = link->session->broker_count > 1 || link->address_count > 1;
   bool is_lost = link->failure.result != PGCURSUS_REJECTED;
   if (take_redirect(link)) {
     link_disconnect(link);
-  } else if (link->client &&
-             (is_lost || (link->failure.error.retryable && session->broker_count > 1))) {
-    if (link->broker == session->broker) skip_broker(session);
+  } else if ((link->client || link->dial) &&
+             (is_lost || (link->failure.error.retryable && has_others))) {
+    dial_skip_address(link);
     link_disconnect(link);
   }
 }
 
 static enum pgcursus_result give_up(struct link *link) {
-  link->give_up_at_us = link->paused_until_us = 0;
+  link->give_up_at_us = link->paused_until_us = link->session->stop_at_us = 0;
   return failure_copy(&link->session->failure, &link->failure);
 }
 
@@ -230,9 +203,11 @@ enum pgcursus_result link_retry(struct link *link) {
   if (link->failure.result != PGCURSUS_INVALID) leave_broker(link);
   if (!link->failure.error.retryable) return give_up(link);
   bool is_first = link->give_up_at_us == 0;
-  if (is_first) link->give_up_at_us = now + config->retry_ms * INT64_C(1000);
+  int64_t retry_ms = earlier_of(config->retry_ms, session->exit_at_us ? LAST_RETRY_MS : INT_MAX);
+  if (is_first) link->give_up_at_us = now + retry_ms * 1000;
   if (now >= link->give_up_at_us) return give_up(link);
-  if (config->should_stop && config->should_stop(config->context)) {
+  if (should_stop(session)) {
+    session->was_interrupted = true;
     failure_set(&link->failure, PGCURSUS_INTERRUPTED, "interrupted before the broker responded: %s",
                 link->failure.error.readable);
     return give_up(link);
@@ -244,6 +219,7 @@ enum pgcursus_result link_retry(struct link *link) {
   }
   /* The clock's low bits provide jitter, so that clients do not reconnect in step. */
   link->paused_until_us = now + link->pause_us - link->pause_us * (now % 256) / 1024;
+  link->paused_until_us = earlier_of(link->paused_until_us, link->give_up_at_us);
   if (!session->is_failing && config->on_retry)
     config->on_retry(config->context, &link->failure.error);
   session->is_failing = true;
@@ -256,25 +232,53 @@ enum pgcursus_result link_fail(struct link *link, enum pgcursus_result result) {
 }
 
 enum pgcursus_result link_open(struct link *link) {
-  if (link->paused_until_us && clock_monotonic_us() < link->paused_until_us) return PGCURSUS_AGAIN;
+  if (link->client && link->client->process != client_process()) link_disconnect(link);
+  if (!link->dial && link->paused_until_us && clock_monotonic_us() < link->paused_until_us)
+    return PGCURSUS_AGAIN;
   link->paused_until_us = 0;
-  if (link->client) return PGCURSUS_OK;
+  enum pgcursus_result result = link->client ? PGCURSUS_OK : dial_advance(link);
+  if (result == PGCURSUS_AGAIN) link->paused_until_us = clock_monotonic_us() + DIAL_PAUSE_US;
+  return result == PGCURSUS_OK || result == PGCURSUS_AGAIN ? result : link_retry(link);
+}
+
+/* Sleeps for a part of a pause or of a dial. Returns AGAIN, or INTERRUPTED. */
+static enum pgcursus_result link_sleep(struct link *link) {
   struct pgcursus_session *session = link->session;
-  enum pgcursus_result result =
-      link->redirect[0]
-          ? connect_to(&session->config, slice_text(link->redirect), &link->client, &link->failure)
-          : connect_to_any(session, &link->client, &link->failure);
-  link->broker = session->broker;
-  return result == PGCURSUS_OK ? result : link_retry(link);
+  if (session_must_stop(session, &session->stop_at_us)) {
+    failure_set(&link->failure, PGCURSUS_INTERRUPTED, "interrupted before the broker responded");
+    return link_retry(link);
+  }
+  int64_t until_us = clock_monotonic_us() + STOP_CHECK_US;
+  if (link->dial) {
+    struct pollfd entry = dial_poll_entry(link);
+    (void)client_poll(&entry, 1, NULL, 0, until_us);
+  } else if (session->stop_at_us) {
+    link->paused_until_us = 0; /* the next attempt is the last */
+  } else {
+    (void)client_poll(NULL, 0, NULL, 0, earlier_of(until_us, link->paused_until_us));
+  }
+  return PGCURSUS_AGAIN;
 }
 
 enum pgcursus_result link_await(struct link *link) {
   for (;;) {
     enum pgcursus_result result = link_open(link);
+    if (result == PGCURSUS_AGAIN) result = link_sleep(link);
     if (result != PGCURSUS_AGAIN) return result;
-    /* After a signal, the next failure asks should_stop without delay. */
-    if (client_poll(NULL, 0, NULL, 0, link->paused_until_us)) link->paused_until_us = 0;
   }
+}
+
+enum pgcursus_result pgcursus_session_connect(struct pgcursus_session *session,
+                                              struct pgcursus **connection) {
+  struct link link = {.session = session};
+  enum pgcursus_result result = dial_advance(&link);
+  while (result == PGCURSUS_AGAIN && link_sleep(&link) == PGCURSUS_AGAIN)
+    result = dial_advance(&link);
+  *connection = link.client;
+  if (link.client) link.client->session = NULL; /* it may outlive the session */
+  if (result != PGCURSUS_OK) result = give_up(&link);
+  failure_clear(&link.failure);
+  return result;
 }
 
 bool client_poll(struct pollfd *entries, size_t count, struct pollfd *own, size_t own_count,
@@ -298,7 +302,7 @@ static enum pgcursus_result call_with_retries(struct pgcursus_session *session, 
   session->was_resent = false;
   /* An idle connection has input only if it is closed. A request on it would count as resent. */
   struct pollfd entry = link_poll_entry(link);
-  if (link->client && poll(&entry, 1, 0) > 0) link_disconnect(link);
+  if (link->client && (link->client->broken || poll(&entry, 1, 0) > 0)) link_disconnect(link);
   for (;;) {
     enum pgcursus_result result = link_await(link);
     if (result != PGCURSUS_OK) return result;

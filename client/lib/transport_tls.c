@@ -1,8 +1,7 @@
-/* The TLS transport. client_tls_connect() completes the handshake, so reads and writes only
+/* The TLS transport. client_tls_handshake() completes the handshake, so reads and writes only
  * transfer data.
  *
  * The broker's certificate and its host name or address are verified unless `insecure` is set. */
-#include <arpa/inet.h>
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
@@ -10,14 +9,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/container_of.h"
 #include "base/file.h"
+#include "base/hash.h"
 #include "base/memory.h"
-#include "internal.h"
 #include "net/tls_identity.h"
 #include "net/tls_socket.h"
+#include "session.h"
 
 enum { RECORD_SIZE = 16384 };
 
@@ -25,6 +26,7 @@ struct tls_transport {
   struct pgcursus_transport base;
   SSL *ssl;
   struct tls_socket socket;
+  unsigned process; /* that has last written */
   char problem[200];
 };
 
@@ -125,6 +127,7 @@ static ssize_t tls_read(struct pgcursus_transport *transport, void *data, size_t
 static ssize_t tls_write(struct pgcursus_transport *transport, const void *data, size_t length) {
   struct tls_transport *tls = tls_of(transport);
   size_t written = 0;
+  tls->process = client_process();
   ERR_clear_error();
   int result = SSL_write_ex(tls->ssl, data, length, &written);
   if (result != 1) return outcome(tls, result, &transport->write_wants, POLLOUT);
@@ -140,7 +143,9 @@ static void tls_close(struct pgcursus_transport *transport) {
   struct tls_transport *tls = tls_of(transport);
   int saved = errno;
   ERR_clear_error();
-  if (tls->ssl && SSL_is_init_finished(tls->ssl) && !*tls->problem) (void)SSL_shutdown(tls->ssl);
+  /* A child's close_notify would end its parent's connection. */
+  if (tls->process == client_process() && SSL_is_init_finished(tls->ssl) && !*tls->problem)
+    (void)SSL_shutdown(tls->ssl);
   ERR_clear_error();
   SSL_free(tls->ssl);
   close(transport->fd);
@@ -199,32 +204,69 @@ static SSL_CTX *make_context(const struct pgcursus_tls *tls, char *problem, size
   return NULL;
 }
 
-static bool is_address(const char *name) {
-  unsigned char bytes[sizeof(struct in6_addr)];
-  return inet_pton(AF_INET, name, bytes) == 1 || inet_pton(AF_INET6, name, bytes) == 1;
+/* Changes when one of the files is written or replaced. A pipe can be read only once. */
+static uint64_t version_of_files(const struct pgcursus_tls *tls) {
+  const char *store = getenv(X509_get_default_cert_file_env());
+  if (store == NULL) store = X509_get_default_cert_file();
+  const char *paths[] = {tls->ca_file ? tls->ca_file : store, tls->cert_file, tls->key_file};
+  int64_t marks[3][4] = {0};
+  for (size_t i = 0; i < 3; i++) {
+    struct stat file;
+    if (paths[i] == NULL || stat(paths[i], &file) != 0 || !S_ISREG(file.st_mode)) continue;
+    marks[i][0] = (int64_t)file.st_ino;
+    marks[i][1] = file.st_size;
+    marks[i][2] = file.st_ctim.tv_sec;
+    marks[i][3] = file.st_ctim.tv_nsec;
+  }
+  return hash_fnv1a64(slice_of(marks, sizeof marks));
+}
+
+bool tls_context_load(struct tls_context *context, const struct pgcursus_tls *options,
+                      struct failure *failure) {
+  uint64_t version = version_of_files(options);
+  if (context->ssl && context->version == version) return true;
+  char problem[sizeof failure->text];
+  SSL_CTX *loaded = make_context(options, problem, sizeof problem);
+  if (loaded) {
+    SSL_CTX_free(context->ssl);
+    *context = (struct tls_context){loaded, version};
+  } else if (context->ssl == NULL) {
+    failure_set(failure, PGCURSUS_BROKEN, "cannot use TLS: %s", problem);
+    failure->error.retryable = false;
+  }
+  return context->ssl != NULL;
+}
+
+struct tls_context tls_context_share(const struct tls_context *context) {
+  return context->ssl && SSL_CTX_up_ref(context->ssl) == 1 ? *context : (struct tls_context){0};
+}
+
+void tls_context_release(struct tls_context *context) {
+  SSL_CTX_free(context->ssl);
+  context->ssl = NULL;
 }
 
 /* Sets the identity to verify. A host name is also sent as SNI. */
 static bool expect_name(SSL *ssl, const char *name) {
-  if (is_address(name)) return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1;
+  if (client_is_ip_address(name))
+    return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1;
   SSL_set_hostflags(ssl, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
   return SSL_set1_host(ssl, name) == 1 && SSL_set_tlsext_host_name(ssl, name) == 1;
 }
 
-static struct tls_transport *make_transport(int fd, const struct pgcursus_tls *options,
-                                            const char *name, char *problem, size_t size) {
-  SSL_CTX *context = make_context(options, problem, size);
-  SSL *ssl = context ? SSL_new(context) : NULL;
-  SSL_CTX_free(context);
+struct pgcursus_transport *client_tls_open(int fd, const struct tls_context *context,
+                                           const char *name) {
   struct tls_transport *tls = memory_allocate_zeroed(1, sizeof *tls);
-  if (!tls) {
-    snprintf(problem, size, "%s", memory_is_exhausted);
-    SSL_free(ssl);
+  SSL *ssl = tls ? SSL_new(context->ssl) : NULL;
+  if (ssl == NULL) {
+    free(tls);
     close(fd);
+    errno = ENOMEM;
     return NULL;
   }
   tls->socket.fd = fd;
   tls->ssl = ssl;
+  tls->process = client_process();
   tls->base = (struct pgcursus_transport){
       .fd = fd,
       .read_wants = POLLIN,
@@ -234,42 +276,25 @@ static struct tls_transport *make_transport(int fd, const struct pgcursus_tls *o
       .close = tls_close,
       .problem = tls_problem,
   };
-  if (ssl && tls_socket_attach(ssl, &tls->socket) && expect_name(ssl, name)) {
+  bool is_attached = tls_socket_attach(ssl, &tls->socket);
+  if (is_attached && expect_name(ssl, name)) {
     SSL_set_connect_state(ssl);
-    return tls;
+    return &tls->base;
   }
-  if (context) (void)fail(problem, size, "TLS setup failed for", name, NULL);
   tls_close(&tls->base);
-  errno = EKEYREJECTED;
+  errno = is_attached ? EKEYREJECTED : ENOMEM;
   return NULL;
 }
 
-/* One handshake step. Returns 1 when done, 0 to wait for `*wants`, or -1 on failure. */
-static int handshake(struct tls_transport *tls, short *wants) {
+bool client_tls_handshake(struct pgcursus_transport *transport) {
+  struct tls_transport *tls = tls_of(transport);
   ERR_clear_error();
   int result = SSL_do_handshake(tls->ssl);
-  if (result == 1) return 1;
-  return outcome(tls, result, wants, POLLIN) < 0 && errno == EAGAIN ? 0 : -1;
-}
-
-struct pgcursus_transport *client_tls_connect(int fd, const struct pgcursus_tls *options,
-                                              const char *host, int64_t deadline, char *problem,
-                                              size_t size) {
-  const char *name = options->server_name ? options->server_name : host;
-  struct tls_transport *tls = make_transport(fd, options, name, problem, size);
-  if (!tls) return NULL;
-  for (;;) {
-    short wants = POLLIN;
-    int done = handshake(tls, &wants);
-    if (done > 0) return &tls->base;
-    if (done < 0) break;
-    int error = client_await_socket(fd, wants, deadline);
-    if (error) {
-      snprintf(tls->problem, sizeof tls->problem, "TLS handshake: %s", strerror(error));
-      break;
-    }
+  transport->read_wants = POLLIN;
+  if (result == 1) return true;
+  if (outcome(tls, result, &transport->read_wants, POLLIN) == 0) {
+    snprintf(tls->problem, sizeof tls->problem, "TLS handshake failed");
+    errno = EPROTO;
   }
-  snprintf(problem, size, "%s", *tls->problem ? tls->problem : "TLS handshake failed");
-  tls_close(&tls->base);
-  return NULL;
+  return false;
 }
