@@ -27,6 +27,9 @@ static const struct {
     {"NOT_AUTHORIZED_FOR_TOPIC",
      "an ACL or the access policy of topic {topic} denies {operation} access"},
     {"OFFSET_OUT_OF_RANGE",
+     "the last {lost} offsets that were read are lost, after a restore, a failover or a "
+     "truncation: read again from offset {latest}"},
+    {"OFFSET_OUT_OF_RANGE",
      "offset {requested} is out of range: the partition starts at {earliest} and ends at {latest}"},
     {"event_sourcing_not_enabled",
      "topic {topic} has no event streams: it was created without --event-sourcing"},

@@ -198,8 +198,11 @@ struct pgcursus_consumer_options {
   enum pgcursus_result (*on_assignment)(void *context, struct pgcursus_assignment *assignment);
 };
 
-/* A member joins its group in the first poll. Each partition is read over a connection of its own.
- */
+/* A member joins its group in the first poll. A consumer uses at most seven connections.
+ *
+ * A restore, a failover or a truncation can lose records that it has returned, and others then get
+ * their offsets. A member returns to its committed offsets whenever PostgreSQL has recovered. Any
+ * other consumer returns to the first lost offset, or with PGCURSUS_RESET_ERROR fails. */
 enum pgcursus_result pgcursus_consumer_open(
     struct pgcursus_session *session, const struct pgcursus_consumer_options *options,
     struct pgcursus_consumer **consumer) PGCURSUS_MUST_CHECK;
@@ -232,8 +235,8 @@ void pgcursus_consumer_store(struct pgcursus_consumer *consumer, const char *top
                              int32_t partition, uint64_t next_offset);
 
 /* Commits the offsets after the records that were polled, so call it after processing them.
- * PGCURSUS_ABORTED: a rebalance has taken some of those partitions, whose records are delivered
- * again; the others are committed.
+ * PGCURSUS_ABORTED: a rebalance has taken some of those partitions, or PostgreSQL has recovered.
+ * Their records are delivered again; the others are committed.
  *
  * Without a call, a member commits only where it begins in a partition, if that is not the earliest
  * offset. Otherwise the partition's next owner would begin later. */

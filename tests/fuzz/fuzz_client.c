@@ -1,7 +1,8 @@
 /* libpgcursus with a hostile broker. The first byte chooses what the application does, and each
  * further line is the payload of a response, which gets a valid frame. A line that begins with "!"
- * is an error, as "CODE NAME=VALUE", and one that begins with "#" a batch with a record for each
- * byte. */
+ * is an error, as "CODE NAME=VALUE ...", and one that begins with "#" a batch with a record for
+ * each byte. After "@" and a digit, either is the body of an entry for the position with that
+ * index. */
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -14,6 +15,7 @@
 #include "protocol/crs2/wire/error.h"
 #include "protocol/crs2/wire/frame.h"
 #include "protocol/crs2/wire/negotiate.h"
+#include "protocol/crs2/wire/position.h"
 
 /* The thread for heartbeats gets no responses. */
 static _Thread_local struct slice responses;
@@ -26,11 +28,11 @@ struct fake_broker {
 static void encode_payload(struct slice line, struct buffer *payload) {
   struct slice rest = slice_skip(line, line.length > 0);
   if (slice_starts_with(line, slice_text("!"))) {
-    struct error_field field = {0};
-    struct wire_error error = {.field_count = 1, .fields = &field};
+    struct error_field fields[3] = {0};
+    struct wire_error error = {.fields = fields};
     (void)text_take_item(&rest, ' ', &error.code);
-    (void)text_take_item(&rest, '=', &field.name);
-    field.value = rest;
+    while (error.field_count < 3 && text_take_item(&rest, '=', &fields[error.field_count].name))
+      (void)text_take_item(&rest, ' ', &fields[error.field_count++].value);
     error.error_class = error_class_of(error.code);
     (void)!error_encode(&error, payload);
   } else if (slice_starts_with(line, slice_text("#"))) {
@@ -41,6 +43,20 @@ static void encode_payload(struct slice line, struct buffer *payload) {
           rest.data[batch.record_count] % 16;
     }
     (void)!batch_encode(&batch, payload);
+  } else if (slice_starts_with(line, slice_text("@")) && rest.length > 1 && rest.data[1] != '@') {
+    struct buffer body = {0};
+    encode_payload(slice_skip(rest, 1), &body);
+    const struct position_entry entry = {
+        .index = rest.data[0] % 4u,
+        .kind = rest.data[1] == '!' ? POSITION_FAILED : POSITION_AT_END,
+        .next_offset = rest.data[rest.length - 1] % 16 + 1,
+        .history = {.log = 1},
+        .body = buffer_slice(&body)};
+    uint8_t header[POSITION_ENTRY_HEADER_SIZE];
+    position_entry_encode(&entry, header);
+    buffer_append(payload, header, sizeof header);
+    buffer_append_slice(payload, entry.body);
+    buffer_release(&body);
   } else {
     buffer_append_slice(payload, line);
   }

@@ -216,11 +216,12 @@ def block_seeds(vectors):
 
 def client_seeds(_):
     """The responses of whole conversations, after the choices that fuzz_client.c expects."""
-    offsets = [b"OK offset=0 found=false", b"OK offsets=P0:earliest=1:latest=5:leo=5:hwm=5"]
-    joined = [b"OK", b"OK member=m generation=1", b"OK assignments=[0]", *offsets, b"#123", b"#45"]
+    offsets = [b"OK offset=0 found=false history=1.0 log_epoch=0", b"OK offsets=P0:earliest=1:latest=5:leo=5:hwm=5"]
+    joined = [b"OK", b"OK member=m generation=1", b"OK assignments=[0]", *offsets, b"@0#123", b"@0#45"]
     acknowledgement = b'{"status":"OK","last_offset":2}'
     snapshot = b'{"status":"OK","has_more":false,"snapshot":{"version":1,"payload":"a\\n"}}'
-    fence = [b"!GEN_MISMATCH current=2", b"OK topic_assignments=t:P0", b"OK offset=2", b"OK"]
+    fence = [b"!GEN_MISMATCH current=2", b"OK topic_assignments=t:P0", b"OK offset=2 history=1.7 log_epoch=7", b"OK"]
+    lost = b"@0!OFFSET_OUT_OF_RANGE earliest=0 latest=1 lost=3"
     conversations = {
         "producer": (0, [*joined, b"OK partitions=1 partitioner=murmur2", acknowledgement, acknowledgement, *fence]),
         "transaction": (
@@ -228,17 +229,14 @@ def client_seeds(_):
             [
                 *joined,
                 b"OK producerId=p epoch=1",
-                b"OK",
+                b"OK log_epoch=0",
                 b"OK partitions=1",
                 *[b"OK"] * 4,
                 b"!transaction_commit_failed",
                 *fence,
             ],
         ),
-        "pattern": (
-            2 | 4,
-            [*joined[:2], *fence, b"#123", b"!OFFSET_OUT_OF_RANGE earliest=9", b"!NOT_LEADER leader=h:1"],
-        ),
+        "pattern": (2 | 4, [*joined[:2], *fence, b"@0#123", lost, b"@0!history_changed", b"!NOT_LEADER leader=h:1"]),
         "aggregate": (8 | 16, [snapshot, b"#23", b"OK", b"OK"]),
         "conflict": (8, [b'{"status":"OK"}', b"#12", b"!version_conflict current=3"]),
     }

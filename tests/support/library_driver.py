@@ -1,6 +1,7 @@
 """Calls libpgcursus in a process of library_driver.c, which always runs under AddressSanitizer."""
 
 import dataclasses
+import fcntl
 import functools
 import subprocess
 import typing
@@ -44,7 +45,9 @@ class Failure(Exception):
 
 @functools.cache
 def build():
-    make(PROGRAM, SANITIZE=1, COVERAGE=0)
+    with open(ROOT / "Makefile") as lock:  # test files run at the same time
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        make(PROGRAM, SANITIZE=1, COVERAGE=0)
 
 
 class Library:

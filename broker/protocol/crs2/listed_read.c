@@ -140,10 +140,10 @@ static bool fail_lost(struct listed_read *read, unsigned index, int64_t earliest
     return FAIL_POSITION(read, index, "history_changed",
                          FIELD_SLICE("topic", read->topics[position->topic].name));
   }
-  return FAIL_POSITION(read, index, "OFFSET_OUT_OF_RANGE",
-                       FIELD_NUMBER(call, "requested", position->offset),
-                       FIELD_NUMBER(call, "earliest", earliest),
-                       FIELD_NUMBER(call, "latest", first_lost), FIELD_TEXT("lost", "true"));
+  return FAIL_POSITION(
+      read, index, "OFFSET_OUT_OF_RANGE", FIELD_NUMBER(call, "requested", position->offset),
+      FIELD_NUMBER(call, "earliest", earliest), FIELD_NUMBER(call, "latest", first_lost),
+      FIELD_NUMBER(call, "lost", position->offset - first_lost));
 }
 
 static bool fail_denied(struct listed_read *read, unsigned index) {
