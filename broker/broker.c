@@ -366,6 +366,7 @@ static bool open_ports(struct broker_process *broker) {
       .budget = broker->parts.budget,
       .proxy_timeout_ms = config->handshake_timeout_ms,
       .on_accept = sniff_accept,
+      .on_reject = sniff_explain_rejection,
       .context = &broker->front_ends.sniff,
   };
   broker->listener = listener_open(broker->parts.loop, &listener_options);

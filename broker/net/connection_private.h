@@ -105,6 +105,7 @@ struct connection {
   struct connection *untrusted_prev, *untrusted_next;
   struct connection *sibling_prev, *sibling_next; /* untrusted connections of the same origin */
   bool is_untrusted;
+  const char *rejection; /* why it was not admitted, or NULL; it then has no origin */
   int64_t accepted_us;
   struct origin *origin; /* source address */
   struct endpoint *endpoint;

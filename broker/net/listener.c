@@ -1,6 +1,6 @@
 /* Accepts and counts connections, and enforces the connection limits by eviction or rejection.
  *
- * Owns the listening sockets, the list of open connections and the list of untrusted ones. */
+ * Owns the listening sockets, and the lists of open, untrusted and rejected connections. */
 #include "net/listener.h"
 
 #include <ev.h>
@@ -30,6 +30,9 @@ enum {
   KEEPALIVE_IDLE_SECONDS = 60,
   KEEPALIVE_INTERVAL_SECONDS = 10,
   KEEPALIVE_PROBES = 6,
+  /* Explaining a rejection takes one of the reserved descriptors, and perhaps a TLS handshake. */
+  MAX_REJECTED = 8,
+  MAX_EXPLANATIONS_PER_SECOND = 100,
 };
 
 /* A source of connections: an IPv4 address or an IPv6 /64 (one machine can use any address in its
@@ -57,6 +60,10 @@ struct listener {
   /* The origin of a proxy's connections that have no client address, or none yet. It is not in
    * `origins`, and max_connections_per_address does not apply to it. */
   struct origin proxies;
+
+  struct connection *rejected; /* oldest first; no limit counts them */
+  int64_t explanations_second;
+  unsigned explanations; /* in that second */
 
   bool was_full;                /* as last logged */
   unsigned rejected_while_full; /* rejected or evicted since then */
@@ -268,14 +275,45 @@ static void leave_origin(struct listener *listener, struct origin *origin) {
 
 /* Connections */
 
-static void on_connection_released(struct connection *connection, void *context) {
-  struct listener *listener = context;
+static void remove_admitted(struct listener *listener, struct connection *connection) {
   remove_untrusted(listener, connection);
   leave_origin(listener, connection->origin);
+  connection->origin = NULL;
   DL_DELETE2(listener->connections, connection, list_prev, list_next);
   listener->connection_count--;
   connection->endpoint->connection_count--;
   note_room(listener);
+}
+
+static void on_connection_released(struct connection *connection, void *context) {
+  struct listener *listener = context;
+  if (connection->rejection) {
+    DL_DELETE2(listener->rejected, connection, list_prev, list_next);
+  } else {
+    remove_admitted(listener, connection);
+  }
+}
+
+static bool may_explain_rejection(struct listener *listener) {
+  int64_t second = clock_monotonic_us() / 1000000;
+  if (second != listener->explanations_second) listener->explanations = 0;
+  listener->explanations_second = second;
+  return listener->options.on_reject && listener->explanations++ < MAX_EXPLANATIONS_PER_SECOND;
+}
+
+/* The oldest makes room, so that silent sockets do not keep a client from its explanation. */
+static void add_rejected(struct listener *listener, struct connection *connection,
+                         const char *reason) {
+  struct connection *each;
+  unsigned count;
+  DL_COUNT2(listener->rejected, each, count, list_next);
+  if (count == MAX_REJECTED) connection_close(listener->rejected, listener->rejected->rejection);
+  connection->rejection = reason;
+  DL_APPEND2(listener->rejected, connection, list_prev, list_next);
+}
+
+const char *listener_rejection(const struct connection *connection) {
+  return connection->rejection;
 }
 
 /* Starts TLS and passes the connection to the front end. */
@@ -292,7 +330,8 @@ static void start_connection(struct listener *listener, struct connection *conne
     connection->ops = ops;
     connection->transport_state = state;
   }
-  listener->options.on_accept(connection, listener->options.context);
+  const struct listener_options *options = &listener->options;
+  (connection->rejection ? options->on_reject : options->on_accept)(connection, options->context);
   if (connection->state == CONNECTION_NEW) connection_close(connection, "no front end attached");
 }
 
@@ -316,24 +355,29 @@ static const char *move_to_client(struct listener *listener, struct connection *
 static void on_proxy_header(struct connection *connection, const struct sockaddr_storage *source,
                             const char *problem) {
   struct listener *listener = connection->listener;
+  bool is_above_limit = false;
   if (problem) {
     count_rejection("proxy");
   } else if (listener->is_stopped) {
     problem = "the broker is shutting down";
-  } else if (source->ss_family != AF_UNSPEC) {
+  } else if (source->ss_family != AF_UNSPEC && !connection->rejection) {
     problem = move_to_client(listener, connection, source);
+    is_above_limit = problem != NULL;
   }
-  if (!problem) {
-    start_connection(listener, connection);
-    return;
+  if (problem) {
+    report_event(REPORT_INFO, "rejecting a connection", "peer", connection->peer, "listener",
+                 connection->endpoint->name, "reason", problem, NULL);
+    if (!is_above_limit || !may_explain_rejection(listener)) {
+      connection_close(connection, problem);
+      return;
+    }
+    remove_admitted(listener, connection);
+    add_rejected(listener, connection, problem);
   }
-  report_event(REPORT_INFO, "rejecting a connection", "peer", connection->peer, "listener",
-               connection->endpoint->name, "reason", problem, NULL);
-  connection_close(connection, problem);
+  start_connection(listener, connection);
 }
 
-static void add_connection(struct endpoint *endpoint, int fd, const char *peer,
-                           struct origin *origin) {
+static struct connection *create_connection(struct endpoint *endpoint, int fd, const char *peer) {
   struct listener *listener = endpoint->listener;
   const struct connection_options options = {.fd = fd,
                                              .ops = &transport_plain,
@@ -341,18 +385,19 @@ static void add_connection(struct endpoint *endpoint, int fd, const char *peer,
                                              .write_timeout_ms = listener->options.write_timeout_ms,
                                              .on_released = on_connection_released,
                                              .listener = listener};
+  set_socket_options(fd);
   struct connection *connection = connection_create(listener->context, &options);
-  connection->origin = origin;
   connection->endpoint = endpoint;
+  return connection;
+}
+
+static void add_admitted(struct listener *listener, struct connection *connection,
+                         struct origin *origin) {
+  connection->origin = origin;
   add_untrusted(listener, connection);
   DL_APPEND2(listener->connections, connection, list_prev, list_next);
   listener->connection_count++;
-  endpoint->connection_count++;
-  if (origin == &listener->proxies) {
-    proxy_reader_start(connection, listener->options.proxy_timeout_ms, on_proxy_header);
-  } else {
-    start_connection(listener, connection);
-  }
+  connection->endpoint->connection_count++;
 }
 
 static bool is_proxy(const struct endpoint *endpoint, const struct sockaddr_storage *address) {
@@ -374,25 +419,38 @@ static int renumber_socket(const struct listener *listener, int fd) {
   return lower;
 }
 
-/* Admits or rejects a new socket. Rejection closes it immediately, because a client left in the
- * listen queue could not try another broker. */
+/* Admits or rejects a new socket. A client that was left in the listen queue instead could not
+ * try another broker. */
 static void on_accept(void *owner, int fd, const struct sockaddr_storage *address,
                       socklen_t length) {
   struct endpoint *endpoint = owner;
   struct listener *listener = endpoint->listener;
   char peer[SOCKET_ADDRESS_SIZE];
   socket_format_address(address, length, peer);
-  struct origin *origin = enter_origin(listener, is_proxy(endpoint, address) ? NULL : address);
+  bool is_proxied = is_proxy(endpoint, address);
+  struct origin *origin = enter_origin(listener, is_proxied ? NULL : address);
   const char *problem = make_room(endpoint, fd, origin);
-  if (!problem) {
-    set_socket_options(fd);
-    add_connection(endpoint, renumber_socket(listener, fd), peer, origin);
-    return;
+  if (problem) {
+    report_event(REPORT_INFO, "rejecting a connection", "peer", peer, "listener", endpoint->name,
+                 "reason", problem, NULL);
+    leave_origin(listener, origin);
+    if (!may_explain_rejection(listener)) {
+      close(fd);
+      return;
+    }
   }
-  report_event(REPORT_INFO, "rejecting a connection", "peer", peer, "listener", endpoint->name,
-               "reason", problem, NULL);
-  leave_origin(listener, origin);
-  close(fd);
+  struct connection *connection =
+      create_connection(endpoint, problem ? fd : renumber_socket(listener, fd), peer);
+  if (problem) {
+    add_rejected(listener, connection, problem);
+  } else {
+    add_admitted(listener, connection, origin);
+  }
+  if (is_proxied) {
+    proxy_reader_start(connection, listener->options.proxy_timeout_ms, on_proxy_header);
+  } else {
+    start_connection(listener, connection);
+  }
 }
 
 struct listener *listener_open(struct ev_loop *loop, const struct listener_options *options) {
@@ -454,6 +512,7 @@ void listener_close(struct listener *listener) {
   listener_stop(listener);
   while (listener->connections)
     connection_close(listener->connections, "the broker is shutting down");
+  while (listener->rejected) connection_close(listener->rejected, "the broker is shutting down");
   ev_timer_stop(listener->loop, &listener->login_timer);
   net_context_free(listener->context);
   free(listener);

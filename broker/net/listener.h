@@ -2,8 +2,9 @@
  * passes them to a front end.
  *
  * A connection is untrusted until the front end calls listener_trust(). At the limit, a new
- * connection evicts an untrusted one. If there is none, it is accepted and closed, so that the
- * client can try another broker, possibly one on the same port. */
+ * connection evicts an untrusted one. If there is none, it is accepted and rejected, so that the
+ * client can try another broker, possibly one on the same port. A few rejected connections at a
+ * time stay open until the front end has told their clients why. The others are closed at once. */
 #ifndef PGCURSUS_NET_LISTENER_H
 #define PGCURSUS_NET_LISTENER_H
 
@@ -29,6 +30,8 @@ struct listener_options {
   struct memory_budget *budget;
   /* Called for each new connection; must attach a handler. */
   void (*on_accept)(struct connection *connection, void *context);
+  /* Likewise for a connection above a limit, which it must close soon. NULL: close it at once. */
+  void (*on_reject)(struct connection *connection, void *context);
   void *context;
 };
 
@@ -44,6 +47,9 @@ bool listener_bind(struct listener *listener, struct endpoint *endpoint, const c
 
 /* The bound "host:port" of the first endpoint. */
 const char *listener_address(const struct listener *listener);
+
+/* For on_reject: static text that names the limit. */
+const char *listener_rejection(const struct connection *connection);
 
 /* Exempts a connection from eviction. Call it once the client has authenticated or, if
  * authentication is disabled, has sent a request. */

@@ -32,6 +32,7 @@ void front_ends_open(struct front_ends *front_ends, const struct protocol *const
     struct sniff_protocol *signature = &front_ends->signatures[i];
     *signature = (struct sniff_protocol){.accept = client_accept,
                                          .context = front_end,
+                                         .explain_rejection = protocol->explain_rejection,
                                          .max_first_length = protocol->max_first_length};
     memcpy(signature->magic, protocol->magic, sizeof signature->magic);
   }

@@ -137,6 +137,8 @@ struct protocol {
   /* Consumes the request that peek() described, and starts it (server/request.h) or responds
    * directly (server/client.h). */
   void (*begin)(struct client *client);
+  /* For a connection above a limit. Without it, such a connection is just closed. */
+  sniff_explainer *explain_rejection;
   /* These free the members that the protocol has added. Only free_request is required. */
   void (*free_front_end)(struct front_end *front_end);
   void (*free_client)(struct client *client);

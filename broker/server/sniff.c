@@ -9,6 +9,7 @@
 #include "base/cursor.h"
 #include "base/report.h"
 #include "net/connection.h"
+#include "net/listener.h"
 
 #define CLOSE_GRACE_MS 2000
 
@@ -177,4 +178,40 @@ void sniff_accept(struct connection *connection, void *context) {
   connection_want_input(connection, SNIFF_LENGTH);
   connection_attach(connection, &handler, context);
   connection_set_deadline(connection, sniff->handshake_timeout_ms);
+}
+
+static void rejected_close(struct connection *connection, void *owner) {
+  (void)owner;
+  connection_close(connection, listener_rejection(connection));
+}
+
+static void rejected_on_input(struct connection *connection, void *owner) {
+  const struct sniff *sniff = owner;
+  const char *reason = listener_rejection(connection);
+  struct slice input = connection_input(connection);
+  for (const struct sniff_protocol *protocol = sniff->protocols; protocol->accept; protocol++) {
+    if (!protocol->explain_rejection || !sniff_matches(protocol, input.data)) continue;
+    struct buffer response = {0};
+    size_t needed = protocol->explain_rejection(input, reason, &response);
+    if (input.length < needed) {
+      connection_want_input(connection, needed);
+      return;
+    }
+    connection_write(connection, &response);
+    connection_close_after_output(connection, CLOSE_GRACE_MS, reason);
+    return;
+  }
+  rejected_close(connection, owner);
+}
+
+void sniff_explain_rejection(struct connection *connection, void *context) {
+  static const struct connection_handler handler = {
+      .on_input = rejected_on_input,
+      .on_end_of_input = rejected_close,
+      .on_deadline = rejected_close,
+      .on_closed = sniff_on_closed,
+  };
+  connection_want_input(connection, SNIFF_LENGTH);
+  connection_attach(connection, &handler, context);
+  connection_set_deadline(connection, CLOSE_GRACE_MS);
 }

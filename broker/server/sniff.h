@@ -9,9 +9,16 @@
 
 #include <stdint.h>
 
+#include "base/slice.h"
+
+struct buffer;
 struct connection;
 
 enum { SNIFF_LENGTH = 4 };
+
+/* Appends what tells a client that its connection is rejected. Returns how many bytes of input it
+ * needs for that, and appends nothing if there are fewer. */
+typedef size_t sniff_explainer(struct slice input, const char *reason, struct buffer *out);
 
 struct sniff_protocol {
   char magic[SNIFF_LENGTH + 1];
@@ -21,6 +28,7 @@ struct sniff_protocol {
    * another. */
   void (*accept)(struct connection *connection, void *context);
   void *context;
+  sniff_explainer *explain_rejection; /* NULL: just close */
 };
 
 struct sniff {
@@ -33,5 +41,8 @@ struct sniff {
 
 /* The listener's accept callback, with the struct sniff as context. */
 void sniff_accept(struct connection *connection, void *sniff);
+
+/* The listener's callback for a connection above a limit. */
+void sniff_explain_rejection(struct connection *connection, void *sniff);
 
 #endif

@@ -415,6 +415,9 @@ class Client:
         command = self.commands["NEGOTIATE"]
         self.send_raw(encode_frame(NEGOTIATION_REQUEST, command, 0, 0, negotiation_payload(compressions)))
         frame = self.recv()
+        if frame.status == ERROR:
+            self.close()
+            raise Closed(f"the broker rejected the connection: {frame.payload}")
         version, chosen = struct.unpack(">HB", frame.payload)
         if (frame.kind, frame.command, version) != (NEGOTIATION_RESPONSE, command, 2) or frame.status != OK:
             raise CodecError("invalid handshake response")

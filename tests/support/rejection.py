@@ -33,7 +33,7 @@ CLASSES = {
     ),
     "availability": (
         "insufficient_in_sync_replicas request_timeout request_cancelled replication_unavailable "
-        "transaction_commit_failed transaction_sync_failed"
+        "too_many_connections transaction_commit_failed transaction_sync_failed"
     ),
     "conflict": (
         "stream_version_conflict "

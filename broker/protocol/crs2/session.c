@@ -8,6 +8,7 @@
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/positions.h"
 #include "protocol/crs2/push.h"
+#include "protocol/crs2/wire/error.h"
 #include "protocol/crs2/wire/frame.h"
 #include "protocol/crs2/wire/negotiate.h"
 
@@ -95,6 +96,34 @@ static void session_take_handshake(struct session *session) {
     client_handshake_done(&session->base);
   }
   buffer_release(&response);
+}
+
+/* A negotiation response with an error. An invalid handshake gets no response, as usual. */
+static size_t session_explain_rejection(struct slice input, const char *reason,
+                                        struct buffer *out) {
+  struct frame_header request;
+  if (input.length < FRAME_HEADER_SIZE ||
+      frame_decode_header(input.data, COMPRESSION_NONE, NUMBERING_STANDARD, &request) ||
+      request.kind != FRAME_NEGOTIATION_REQUEST) {
+    return FRAME_HEADER_SIZE;
+  }
+  size_t needed = FRAME_HEADER_SIZE + request.encoded_length;
+  if (input.length < needed) return needed;
+  struct error_field field = {slice_text("reason"), slice_text(reason)};
+  struct wire_error error = {
+      .code = slice_text("too_many_connections"), .field_count = 1, .fields = &field};
+  error.error_class = error_class_of(error.code);
+  error.retryable = error_is_retryable(error.error_class);
+  const struct frame_header response = {.kind = FRAME_NEGOTIATION_RESPONSE,
+                                        .compression = COMPRESSION_NONE,
+                                        .command = request.command,
+                                        .status = FRAME_ERROR,
+                                        .request_id = request.request_id};
+  struct buffer body = {0};
+  if (error_encode(&error, &body) || frame_encode(out, &response, buffer_slice(&body)))
+    buffer_cut(out, 0);
+  buffer_release(&body);
+  return needed;
 }
 
 /* ------------------------------------------------------------------ requests */
@@ -226,6 +255,7 @@ const struct protocol crs2_protocol = {
     .notifications = crs2_notifications,
     .peek = session_peek,
     .begin = session_begin,
+    .explain_rejection = session_explain_rejection,
     .free_client = session_free,
     .free_request = call_free_request,
 };

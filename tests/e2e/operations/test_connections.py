@@ -5,6 +5,7 @@ import pathlib
 import resource
 import signal
 import socket
+import ssl
 import struct
 import subprocess
 import threading
@@ -12,6 +13,7 @@ import time
 
 import pytest
 
+import certificates
 import crs2client as crs2
 from crs2_timeouts import is_pending
 from crs2client import Client
@@ -216,12 +218,19 @@ def test_the_idle_timeout_closes_connections_with_and_without_a_handshake(start_
 # ---- limits --------------------------------------------------------------------------------------
 
 
-def test_connections_over_the_limit_are_closed_immediately(start_broker, database):
+def test_connections_over_the_limit_are_rejected(start_broker, database):
     broker = start_broker(database, max_client_connections=5)
     inside = [broker.client() for _ in range(5)]
     assert all(client.is_open() for client in inside), "each has made a request"
-    for _ in range(10):
+    for number in range(10):
         with Client(broker.listen, handshake=False) as outside:
+            if number % 2:
+                outside.send_raw(HELLO)
+                response = outside.recv()
+                assert (response.kind, response.status) == (crs2.NEGOTIATION_RESPONSE, crs2.ERROR)
+                assert b"too_many_connections" in response.payload and b"max_client_connections" in response.payload
+            else:
+                outside.send_raw(bytes([0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255]))  # Kafka's ApiVersions
             assert outside.is_closed()
     assert all(client.is_open() for client in inside), "existing connections are still served"
     assert broker.metric("pgcursus_connections") == broker.metric("pgcursus_connections_max") == 5
@@ -236,6 +245,27 @@ def test_connections_over_the_limit_are_closed_immediately(start_broker, databas
         if "limit reached" in event["message"] or "limit again" in event["message"]
     ]
     assert len(full) == 2, "reaching the limit and recovering are logged once each"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("limit", ["max_client_connections", "max_connections_per_address"])
+def test_rejected_connections_are_few_and_a_client_still_learns_the_limit(start_broker, database, tmp_path, limit):
+    authority = certificates.CertificateAuthority(tmp_path)
+    certificate, key = authority.issue("broker")
+    broker = start_broker(database, use_tls=True, tls_cert_path=certificate, tls_key_path=key, **{limit: 1})
+    with broker.client(tls=ssl.create_default_context(cafile=authority.certificate)) as inside:
+        assert inside.is_open()
+        before = broker.descriptors() - broker.metric("pgcursus_database_connections")
+        silent = [Client(broker.listen, handshake=False) for _ in range(50)]
+        done = subprocess.run(
+            [CLI, "-b", broker.listen, "--tls-ca", authority.certificate, "ping"], capture_output=True
+        )
+        assert done.returncode == 2 and f"rejected the connection: {limit} reached".encode() in done.stderr
+        assert broker.descriptors() - broker.metric("pgcursus_database_connections") <= before + 12
+        for one in silent:
+            assert one.is_closed()
+            one.close()
+        assert inside.is_open()
 
 
 @pytest.mark.slow

@@ -45,6 +45,7 @@ static const struct {
     {"replication_unavailable", ERROR_AVAILABILITY},
     {"request_cancelled", ERROR_AVAILABILITY},
     {"request_timeout", ERROR_AVAILABILITY},
+    {"too_many_connections", ERROR_AVAILABILITY},
     {"transaction_commit_failed", ERROR_AVAILABILITY},
     {"transaction_sync_failed", ERROR_AVAILABILITY},
     {"OFFSET_OUT_OF_RANGE", ERROR_CONFLICT},
