@@ -42,6 +42,11 @@ struct slice json_scan_next_token(struct json_scan *scan);
 bool json_scan_parse(struct slice text, unsigned max_depth, struct json_object **value,
                      size_t *position);
 
+/* The same, but an integer beyond 64 bits becomes a double. Every double has its text as userdata.
+ */
+bool json_scan_parse_exact(struct slice text, unsigned max_depth, struct json_object **value,
+                           size_t *position);
+
 /* Parses an object or array that this project or PostgreSQL has written, whose strings need not be
  * UTF-8. Returns NULL if the text is empty or invalid. */
 struct json_object *json_scan_parse_own(struct slice text) __attribute__((warn_unused_result));

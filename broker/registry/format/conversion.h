@@ -19,7 +19,8 @@ struct conversion {
   struct buffer path; /* of the current value, for messages */
   size_t steps_left;  /* a step takes some tens of nanoseconds */
   unsigned depth;
-  bool is_over_limit; /* final: alternatives such as union branches cannot succeed either */
+  size_t rounded_integers; /* in `out`, as floating-point numbers */
+  bool is_over_limit;      /* final: alternatives such as union branches cannot succeed either */
   char *problem;
 };
 

@@ -10,6 +10,7 @@
 
 #include "base/json_scan.h"
 #include "base/text.h"
+#include "registry/format/json_number.h"
 #include "registry/format/json_text.h"
 
 #define MAX_DEPTH 200
@@ -70,13 +71,14 @@ static bool is_name_with_nul(const uint8_t *at, const uint8_t *end) {
 }
 
 static bool check_content(struct schema *schema, const struct schema_source *source,
-                          struct slice text) {
+                          struct slice text, bool is_exact) {
   const uint8_t *at = text.data, *end = at + text.length;
   if (!text_is_utf8(text)) return schema_error(source, "the schema is not UTF-8");
   schema->json_bytes += text.length;
   while (at < end) {
     size_t length = number_length(at, end);
-    if (length && !is_number_kept(slice_of(at, length)))
+    if (is_exact ? length > JSON_NUMBER_MAX_LENGTH
+                 : length && !is_number_kept(slice_of(at, length)))
       return schema_error(source, "the number %.*s is too large",
                           (int)(length < 100 ? length : 100), (const char *)at);
     if (*at == '"' && is_name_with_nul(at, end))
@@ -115,13 +117,13 @@ static void error_at(const struct schema_source *source, struct slice text, size
   schema_error(source, "line %u, column %u: %s", line, column, reason);
 }
 
-struct json_object *json_parse(struct schema *schema, const struct schema_source *source,
-                               struct slice text) {
+static struct json_object *parse(struct schema *schema, const struct schema_source *source,
+                                 struct slice text, bool is_exact) {
   if (text.length == 0) text = slice_text("");
-  if (!check_content(schema, source, text)) return NULL;
+  if (!check_content(schema, source, text, is_exact)) return NULL;
   struct json_object *value;
   size_t offset;
-  bool is_valid = json_scan_parse(text, MAX_DEPTH, &value, &offset);
+  bool is_valid = json_scan_parse_exact(text, MAX_DEPTH, &value, &offset);
   if (value) {
     struct json_document *document = arena_allocate(&schema->arena, sizeof *document);
     *document = (struct json_document){schema->documents, value};
@@ -135,4 +137,14 @@ struct json_object *json_parse(struct schema *schema, const struct schema_source
     error_at(source, text, offset, is_too_deep ? "nesting too deep" : "unexpected character");
   }
   return value;
+}
+
+struct json_object *json_parse(struct schema *schema, const struct schema_source *source,
+                               struct slice text) {
+  return parse(schema, source, text, false);
+}
+
+struct json_object *json_parse_exact(struct schema *schema, const struct schema_source *source,
+                                     struct slice text) {
+  return parse(schema, source, text, true);
 }

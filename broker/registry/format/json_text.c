@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "base/text.h"
+#include "registry/format/json_number.h"
 
 struct json_object *json_member(struct json_object *object, const char *name) {
   struct json_object *value = NULL;
@@ -34,8 +35,10 @@ static bool is_among(struct slice name, const char *const *names) {
   return false;
 }
 
-void json_write_members(struct buffer *out, struct json_object *object,
-                        const char *const *without) {
+typedef void value_writer(struct buffer *out, struct json_object *value);
+
+static void write_members(struct buffer *out, struct json_object *object,
+                          const char *const *without, value_writer *write_value) {
   size_t count = 0;
   struct member *members =
       memory_allocate(((size_t)json_object_object_length(object) + 1) * sizeof *members);
@@ -48,25 +51,31 @@ void json_write_members(struct buffer *out, struct json_object *object,
     buffer_append_u8(out, ',');
     text_append_json_string(out, members[i].name);
     buffer_append_u8(out, ':');
-    json_write_sorted(out, members[i].value);
+    write_value(out, members[i].value);
   }
   free(members);
 }
 
-static void write_object(struct buffer *out, struct json_object *object) {
+void json_write_members(struct buffer *out, struct json_object *object,
+                        const char *const *without) {
+  write_members(out, object, without, json_write_sorted);
+}
+
+static void write_object(struct buffer *out, struct json_object *object,
+                         value_writer *write_value) {
   static const char *const none[] = {NULL};
   size_t start = out->length;
-  json_write_members(out, object, none);
+  write_members(out, object, none, write_value);
   if (out->length == start) buffer_append_u8(out, '{');
   if (out->length > start) out->data[start] = '{'; /* replaces the leading comma */
   buffer_append_u8(out, '}');
 }
 
-static void write_array(struct buffer *out, struct json_object *array) {
+static void write_array(struct buffer *out, struct json_object *array, value_writer *write_value) {
   buffer_append_u8(out, '[');
   for (size_t i = 0; i < json_object_array_length(array); i++) {
     if (i) buffer_append_u8(out, ',');
-    json_write_sorted(out, json_object_array_get_idx(array, i));
+    write_value(out, json_object_array_get_idx(array, i));
   }
   buffer_append_u8(out, ']');
 }
@@ -92,10 +101,44 @@ void json_write_sorted(struct buffer *out, struct json_object *value) {
       text_append_json_string(out, json_string_of(value));
       break;
     case json_type_array:
-      write_array(out, value);
+      write_array(out, value, json_write_sorted);
       break;
     case json_type_object:
-      write_object(out, value);
+      write_object(out, value, json_write_sorted);
       break;
   }
+}
+
+void json_write_comparable(struct buffer *out, struct json_object *value) {
+  if (json_is_number(value)) {
+    json_number_write(out, value);
+  } else if (json_object_is_type(value, json_type_array)) {
+    write_array(out, value, json_write_comparable);
+  } else if (json_object_is_type(value, json_type_object)) {
+    write_object(out, value, json_write_comparable);
+  } else {
+    json_write_sorted(out, value);
+  }
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): parsing has bounded the depth */
+bool json_values_are_equal(struct json_object *a, struct json_object *b) {
+  if (json_is_number(a) && json_is_number(b)) return json_number_compare(a, b) == 0;
+  if (json_object_get_type(a) != json_object_get_type(b)) return false;
+  if (json_object_is_type(a, json_type_array)) {
+    size_t count = json_object_array_length(a);
+    bool is_equal = count == json_object_array_length(b);
+    for (size_t i = 0; is_equal && i < count; i++)
+      is_equal =
+          json_values_are_equal(json_object_array_get_idx(a, i), json_object_array_get_idx(b, i));
+    return is_equal;
+  }
+  if (!json_object_is_type(a, json_type_object)) return json_object_equal(a, b);
+  if (json_object_object_length(a) != json_object_object_length(b)) return false;
+  json_object_object_foreach(a, name, value) {
+    struct json_object *other;
+    if (!json_object_object_get_ex(b, name, &other) || !json_values_are_equal(value, other))
+      return false;
+  }
+  return true;
 }

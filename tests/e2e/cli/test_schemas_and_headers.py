@@ -165,3 +165,58 @@ def test_a_compatibility_level_can_be_reset_without_versions_and_repeatedly(brok
     assert [set_level(level) for level in ("default", "full", "default")] == [None, False, True]
     assert run(broker, "schema", "register", topic, "-", data=b'"int"')[0] == 0
     assert [set_level(level) for level in ("full", "default", "default")] == [False, True, True]
+
+
+@pytest.mark.parametrize(
+    "schema, valid, invalid",
+    [
+        ('{"enum": [0.5, 1.0, 0, [100]]}', "1 10e-1 0.50 -0.0 [1e2]", "2 1.0000000000000000001 true"),
+        ('{"const": {"a": 9007199254740993}}', '{"a":9007199254740993.0}', '{"a":9007199254740992.0}'),
+        ('{"uniqueItems": true}', "[1,true,1.5,15] [1e400,1e401]", '[1,1.0] [{"a":0.01},{"a":1e-2}]'),
+        ('{"minLength": 2.0, "maxItems": 1e0}', '"ab" [1]', '"a" [1,2]'),
+        (
+            '{"type": "integer", "minimum": -9223372036854776000, "maximum": 18446744073709552000}',
+            "18446744073709551615 18446744073709552000 -9223372036854776000 1.0",
+            "18446744073709552001 -9223372036854776001 1.0000000000000000001",
+        ),
+        ('{"multipleOf": 2.0}', "18446744073709551618 1e400 -4 0", "18446744073709551617 2.5"),
+        ('{"multipleOf": 0.1, "exclusiveMinimum": -0.3}', "0.3 -0.2 7", "0.35 -0.30"),
+    ],
+)
+def test_json_schema_compares_numbers_by_value(cli, topic, schema, valid, invalid):
+    assert cli("schema", "register", topic, "-", "--type", "json", data=schema.encode())[0] == 0
+    assert cli("produce", topic, "--schema", topic, data=valid.replace(" ", "\n").encode())[0] == 0
+    assert cli("consume", topic, "-e", "-d")[1].decode().split() == valid.split()
+    for value in invalid.split():
+        assert cli("produce", topic, "--schema", topic, data=value.encode())[0] == 1, value
+
+
+def record_of(name, kind):
+    return {"type": "record", "name": name, "fields": [{"name": "n", "type": ["null", kind]}]}
+
+
+@pytest.mark.parametrize(
+    "schema, values",
+    [
+        (["float", "long"], [16777217, -16777217, 2**40, 3, 0.5]),
+        (["null", "double", "int", "long"], [2**53 + 1, -(2**63), 2**100 * 1.0]),
+        ([record_of("A", "float"), record_of("B", "double"), record_of("C", "long")], [{"n": 2**53 + 1}, {"n": 1.5}]),
+        (["float", "string"], [2 * 10**7]),
+    ],
+)
+def test_an_avro_union_keeps_the_value_of_an_integer(cli, topic, schema, values):
+    assert cli("schema", "register", topic, "-", data=json.dumps(schema).encode())[0] == 0
+    assert cli("produce", topic, "-p", 0, "--schema", topic, data="\n".join(map(json.dumps, values)).encode())[0] == 0
+    assert lines_of(cli("consume", topic, "-e", "-d")) == values
+
+
+def test_a_protobuf_name_may_continue_after_a_line_break(cli, topic):
+    text = """syntax = "proto3"; package a|.b; message M { message N {} .|a.|b|.M|.|N n = 1; map<string, M|.N> m = 2; }
+              service S { rpc R(stream .a|.b.M) returns (M.|N); }"""
+    broken, joined = (
+        lines_of(
+            cli("schema", "register", topic, "-", "--type", "protobuf", "--json", data=text.replace("|", gap).encode())
+        )
+        for gap in (" // comment\n  ", "")
+    )
+    assert broken == joined

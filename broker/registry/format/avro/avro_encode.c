@@ -1,6 +1,7 @@
 /* Converts JSON to Avro's binary encoding. It accepts what avro_decode.c writes, and also the
  * underlying number of a time and a union value wrapped as {"type": value}. */
 #include <ctype.h>
+#include <float.h>
 #include <stdlib.h>
 
 #include "base/json_scan.h"
@@ -244,22 +245,45 @@ static bool try_wrapped(struct conversion *conversion, const struct avro_type *t
   return branch && try_branch(conversion, type, (size_t)(branch - type->branch_names), input);
 }
 
-/* Takes the first branch that accepts the value, but not a float if a double can keep more digits.
- * If only one branch is possible, its error is reported. */
+/* Takes the first branch that accepts the value without rounding an integer, or else the first that
+ * accepts it. It takes no float if a double can keep more digits. If only one branch is possible,
+ * its error is reported. */
 static bool encode_union(struct conversion *conversion, const struct avro_type *type,
                          struct input input) {
   bool has_double = name_index_find(&type->branch_index, slice_text("double")) != NULL;
-  size_t tried = 0;
+  struct buffer *out = &conversion->out;
+  size_t tried = 0, start = out->length, rounded_before = conversion->rounded_integers;
+  size_t fallback = 0; /* the length of the first branch that has rounded, which stays in `out` */
   for (size_t i = 0; i < type->branch_count && conversion_step(conversion, 8); i++) {
     enum avro_kind kind = type->branches[i]->kind;
     if ((kind == AVRO_NULL) != json_scan_is_null(input.text) || (kind == AVRO_FLOAT && has_double))
       continue;
-    if (try_branch(conversion, type, i, input)) return true;
     tried++;
+    conversion->rounded_integers = rounded_before;
+    if (!try_branch(conversion, type, i, input)) continue;
+    if (conversion->rounded_integers == rounded_before) {
+      if (fallback)
+        memmove(out->data + start, out->data + start + fallback, out->length - start - fallback);
+      buffer_cut(out, out->length - fallback);
+      return true;
+    }
+    if (fallback == 0) fallback = out->length - start;
+    buffer_cut(out, start + fallback);
   }
+  conversion->rounded_integers = rounded_before + (fallback > 0);
+  if (fallback) return !conversion->is_over_limit;
   if (tried != 1)
     conversion_expected(conversion, "a value of one of the union's types", input.text);
   return try_wrapped(conversion, type, input);
+}
+
+/* Whether the text is an integer beyond the range in which a type of `size` bytes has them all. */
+static bool may_round_integer(struct slice text, size_t size) {
+  int64_t magnitude, max = INT64_C(1) << (size == 4 ? FLT_MANT_DIG : DBL_MANT_DIG);
+  if (text.data[0] == '-') text = slice_of(text.data + 1, text.length - 1);
+  for (size_t i = 0; i < text.length; i++)
+    if (!isdigit(text.data[i])) return false;
+  return !json_scan_natural(text, &magnitude) || magnitude > max;
 }
 
 static bool encode_value(struct conversion *conversion, const struct avro_type *type,
@@ -278,6 +302,7 @@ static bool encode_value(struct conversion *conversion, const struct avro_type *
       is_done = size == 1 ? scalar_read_bool(conversion, text, &bits)
                           : scalar_read_real(conversion, text, size, &bits);
       little_endian_put(&conversion->out, bits, size);
+      conversion->rounded_integers += size > 1 && may_round_integer(text, size);
       return is_done;
     case AVRO_INT:
     case AVRO_LONG:

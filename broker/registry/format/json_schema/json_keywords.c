@@ -1,5 +1,7 @@
 #include "registry/format/json_schema/json_keywords.h"
 
+#include "registry/format/json_text.h"
+
 const struct json_keyword json_keywords[] = {
     {"minimum", JSON_NUMBER, json_type_double, .since = JSON_DRAFT_4},
     {"maximum", JSON_NUMBER, json_type_double, .since = JSON_DRAFT_4},
@@ -91,7 +93,7 @@ bool json_keyword_is_unchanged(struct comparison *comparison, const struct json_
       json_object_object_get_ex(b, keyword->name, &right))
     return false;
   enum json_type type = json_object_get_type(left);
-  if (type != json_object_get_type(right)) return false;
+  if (type != json_object_get_type(right)) return json_values_are_equal(left, right);
   if (keyword->content == JSON_HOLDS_SCHEMAS) {
     return type == json_type_array ? lists_are_equal(comparison, left, right)
                                    : json_schema_is_unchanged(comparison, left, right);
@@ -103,7 +105,7 @@ bool json_keyword_is_unchanged(struct comparison *comparison, const struct json_
     return json_schema_is_unchanged(comparison, json_object_get_userdata(left),
                                     json_object_get_userdata(right));
   }
-  return json_object_equal(left, right);
+  return json_values_are_equal(left, right);
 }
 
 static bool keywords_are_equal(struct comparison *comparison, const void *a, const void *b) {
@@ -118,7 +120,7 @@ static bool keywords_are_equal(struct comparison *comparison, const void *a, con
 bool json_schema_is_unchanged(struct comparison *comparison, struct json_object *a,
                               struct json_object *b) {
   if (!json_object_is_type(a, json_type_object) || !json_object_is_type(b, json_type_object))
-    return json_object_equal(a, b);
+    return json_values_are_equal(a, b);
   size_t mark = comparison_enter(comparison, "", slice_of(NULL, 0));
   comparison->silent++;
   bool is_equal =

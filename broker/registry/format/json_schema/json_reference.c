@@ -143,7 +143,7 @@ static struct json_location add_text(struct json_library *library, struct json_o
 bool json_library_open(struct json_library *library, struct schema *schema,
                        const struct schema_source *source, struct json_location *top) {
   *library = (struct json_library){.schema = schema, .source = source};
-  struct json_object *value = json_parse(schema, source, source->text);
+  struct json_object *value = json_parse_exact(schema, source, source->text);
   if (value) *top = add_text(library, value, slice_of(NULL, 0), JSON_DRAFT_7);
   return value != NULL;
 }
@@ -173,7 +173,7 @@ static bool load_import(struct json_library *library, struct slice reference, st
         starts_with(import->name, "./") ? slice_skip(import->name, 2) : import->name;
     struct slice wanted = starts_with(reference, "./") ? slice_skip(reference, 2) : reference;
     if (!slice_equals(name, wanted) && !slice_equals(import->name, uri)) continue;
-    struct json_object *value = json_parse(library->schema, source, import->text);
+    struct json_object *value = json_parse_exact(library->schema, source, import->text);
     if (!value) return schema_import_error(source, import->name);
     *location = add_text(library, value, uri, default_draft);
     return true;

@@ -35,26 +35,11 @@ static enum json_kind kind_of_value(struct slice text) {
   }
 }
 
-/* Whether a value can equal one with another text, as 1.0 equals 1. */
-static bool has_other_spelling(struct slice text) {
-  enum json_kind kind = kind_of_value(text);
-  if (kind != JSON_NUMBER) return kind == JSON_ARRAY || kind == JSON_OBJECT;
-  return strpbrk((const char *)text.data, ".eE") != NULL;
-}
-
-static bool any_has_other_spelling(const struct name_index *values) {
-  for (size_t i = 0; i < values->count; i++)
-    if (has_other_spelling(*values->names[i])) return true;
-  return false;
-}
-
 static bool rejects_values(struct comparison *comparison, const struct json_schema *schema,
                            const struct name_index *values) {
   comparison->steps += (unsigned)(values->count + schema->values.count);
   bool has_other_types = !is_type(schema) || schema->allows_other_types;
-  if (has_other_types && (!has_values(schema) || any_has_other_spelling(values) ||
-                          any_has_other_spelling(&schema->values)))
-    return false;
+  if (has_other_types && !has_values(schema)) return false;
   for (size_t i = 0; i < values->count; i++) {
     struct slice value = *values->names[i];
     if (has_values(schema) ? name_index_find(&schema->values, value) != NULL

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <uthash.h>
 
+#include "registry/format/json_number.h"
 #include "registry/format/json_schema/json_keywords.h"
 #include "registry/format/json_schema/json_reference.h"
 #include "registry/format/json_schema/json_schema.h"
@@ -276,7 +277,8 @@ static bool add_types(struct parser *parser, struct json_location location,
 
 static bool has_type(struct json_object *value, enum json_type type) {
   return type == json_type_null || json_object_is_type(value, type) ||
-         (type == json_type_double && json_object_is_type(value, json_type_int));
+         (type == json_type_double && json_is_number(value)) ||
+         (type == json_type_int && json_is_integer(value));
 }
 
 static bool check_keywords(struct parser *parser, struct json_location location) {
@@ -306,14 +308,15 @@ static bool add_other_types(struct parser *parser, struct json_location location
   return true;
 }
 
-/* Indexes an array's values by their normalized JSON text. */
+/* Indexes an array's values by the text that `write_value` gives them. */
 static const struct slice *index_values(struct arena *arena, struct json_object *array,
+                                        void (*write_value)(struct buffer *, struct json_object *),
                                         struct name_index *index) {
   size_t count = json_object_array_length(array);
   struct slice *texts = arena_try_allocate(arena, (count + 1) * sizeof *texts);
   for (size_t i = 0; i < count; i++) {
     struct buffer text = {0};
-    json_write_sorted(&text, json_object_array_get_idx(array, i));
+    write_value(&text, json_object_array_get_idx(array, i));
     texts[i] = arena_copy(arena, buffer_slice(&text));
     buffer_release(&text);
   }
@@ -325,7 +328,7 @@ static const struct slice *index_values(struct arena *arena, struct json_object 
 static void drop_duplicates(struct json_object *array, struct json_parts *parts) {
   struct arena arena = {0};
   struct name_index index;
-  const struct slice *texts = index_values(&arena, array, &index);
+  const struct slice *texts = index_values(&arena, array, json_write_sorted, &index);
   size_t kept = 0;
   for (size_t i = 0; i < parts->count; i++)
     if (name_index_find(&index, texts[i]) == &texts[i]) parts->items[kept++] = parts->items[i];
@@ -357,14 +360,14 @@ static void add_values(struct parser *parser, struct json_location location,
   struct json_object *values = json_member(location.value, "enum"), *constant = NULL;
   if (values) {
     struct json_schema *node = new_node(parser, JSON_ENUM, location);
-    (void)index_values(parser->arena, values, &node->values);
+    (void)index_values(parser->arena, values, json_write_comparable, &node->values);
     (void)add(statements, node);
   }
   if (json_object_object_get_ex(location.value, "const", &constant)) {
     struct json_schema *node = new_node(parser, JSON_CONST, location);
     values = json_object_new_array();
     json_object_array_add(values, json_object_get(constant));
-    (void)index_values(parser->arena, values, &node->values);
+    (void)index_values(parser->arena, values, json_write_comparable, &node->values);
     json_object_put(values);
     (void)add(statements, node);
   }

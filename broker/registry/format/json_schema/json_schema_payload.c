@@ -1,9 +1,11 @@
 /* Payloads of a JSON Schema are JSON text. Decoding checks only the syntax. Encoding also validates
  * the value, except for `format`, and for `unevaluated...` beside keywords such as allOf. */
+#include <float.h>
 #include <math.h>
 
 #include "base/json_scan.h"
 #include "base/text.h"
+#include "registry/format/json_number.h"
 #include "registry/format/json_schema/json_schema.h"
 #include "registry/format/json_text.h"
 
@@ -15,7 +17,7 @@ static bool check(struct conversion *conversion, const struct json_schema *schem
 /* Returns the normalized text, which the arena owns. */
 static struct slice text_of(struct conversion *conversion, struct json_object *value) {
   struct buffer text = {0};
-  json_write_sorted(&text, value);
+  json_write_comparable(&text, value);
   struct slice kept = arena_copy(&conversion->arena, buffer_slice(&text));
   buffer_release(&text);
   return kept;
@@ -27,27 +29,42 @@ static bool violates(struct conversion *conversion, const char *keyword) {
 
 /* ------------------------------------------------------------------ scalars */
 
-static long double number_of(struct json_object *number) {
-  if (json_object_is_type(number, json_type_double)) return json_object_get_double(number);
-  if (json_object_get_int64(number) < 0) return (long double)json_object_get_int64(number);
-  return (long double)json_object_get_uint64(number);
+static bool step_over_number(struct conversion *conversion, struct json_object *number) {
+  bool has_text = json_object_is_type(number, json_type_double);
+  return conversion_step(conversion, has_text ? strlen(json_object_get_userdata(number)) / 4 : 0);
 }
 
 /* Checks a lower (`side` 1) or upper (-1) bound, if the schema has it. */
 static bool check_bound(struct conversion *conversion, const struct json_schema *schema,
-                        const char *keyword, long double value, int side, bool is_exclusive) {
+                        const char *keyword, struct json_object *value, int side,
+                        bool is_exclusive) {
   struct json_object *bound = json_member(schema->source, keyword);
-  if (!json_object_is_type(bound, json_type_int) && !json_object_is_type(bound, json_type_double))
-    return true;
-  long double margin = side * (value - number_of(bound));
+  if (!json_is_number(bound)) return true;
+  if (!step_over_number(conversion, bound) || !step_over_number(conversion, value)) return false;
+  int margin = side * json_number_compare(value, bound);
   return margin > 0 || (margin == 0 && !is_exclusive) ||
-         conversion_fail(conversion, "the value violates \"%s\": %Lg", keyword, number_of(bound));
+         conversion_fail(conversion, "the value violates \"%s\": %.*s", keyword,
+                         SLICE_PRINT(text_of(conversion, bound)));
 }
 
 static bool check_count(struct conversion *conversion, const struct json_schema *schema,
                         const char *minimum, const char *maximum, size_t count) {
-  return check_bound(conversion, schema, minimum, (long double)count, 1, false) &&
-         check_bound(conversion, schema, maximum, (long double)count, -1, false);
+  struct json_object *value = json_object_new_uint64(count);
+  bool is_valid = check_bound(conversion, schema, minimum, value, 1, false) &&
+                  check_bound(conversion, schema, maximum, value, -1, false);
+  json_object_put(value);
+  return is_valid;
+}
+
+/* A factor such as 0.1 has no exact binary form, so the quotient need only be nearly whole. */
+static bool is_multiple(struct json_object *value, struct json_object *factor) {
+  uint64_t whole = json_object_get_uint64(factor);
+  bool is_whole = json_object_is_type(factor, json_type_int) ||
+                  (json_is_integer(factor) && whole <= UINT64_C(1) << DBL_MANT_DIG);
+  if (is_whole) return json_number_is_multiple(value, whole);
+  long double quotient =
+      (long double)json_object_get_double(value) / json_object_get_double(factor);
+  return !(fabsl(quotient - roundl(quotient)) > fabsl(quotient) * 1e-15L);
 }
 
 static bool is_true(const struct json_schema *schema, const char *keyword) {
@@ -57,14 +74,14 @@ static bool is_true(const struct json_schema *schema, const char *keyword) {
 
 /* In draft 4, the exclusive keywords are booleans that modify the inclusive ones. */
 static bool check_number(struct conversion *conversion, const struct json_schema *schema,
-                         long double value) {
+                         struct json_object *value) {
   struct json_object *factor = json_member(schema->source, "multipleOf");
-  if (factor && number_of(factor) > 0) {
-    long double quotient = value / number_of(factor);
-    bool is_exact = json_object_is_type(factor, json_type_int); /* 0.1 has no exact binary form */
-    if (fabsl(quotient - roundl(quotient)) > (is_exact ? 0 : fabsl(quotient) * 1e-15L))
-      return violates(conversion, "multipleOf");
-  }
+  if (!step_over_number(conversion, value) || !step_over_number(conversion, factor)) return false;
+  if (schema->is_integer && !json_is_integer(value))
+    return conversion_fail(conversion, "expected an integer, but found %.*s",
+                           SLICE_PRINT(text_of(conversion, value)));
+  if (json_object_get_double(factor) > 0 && !is_multiple(value, factor))
+    return violates(conversion, "multipleOf");
   return check_bound(conversion, schema, "minimum", value, 1,
                      is_true(schema, "exclusiveMinimum")) &&
          check_bound(conversion, schema, "maximum", value, -1,
@@ -198,9 +215,7 @@ static bool check_type(struct conversion *conversion, const struct json_schema *
   if (kind != schema->kind)
     return schema->allows_other_types ||
            conversion_fail(conversion, "expected %s, but found %s", expected, names[kind]);
-  if (schema->is_integer && number_of(value) != roundl(number_of(value)))
-    return conversion_fail(conversion, "expected an integer, but found %Lg", number_of(value));
-  if (kind == JSON_NUMBER) return check_number(conversion, schema, number_of(value));
+  if (kind == JSON_NUMBER) return check_number(conversion, schema, value);
   if (kind == JSON_STRING) return check_string(conversion, schema, json_string_of(value));
   if (kind == JSON_ARRAY) return check_array(conversion, schema, value);
   return kind != JSON_OBJECT || check_object(conversion, schema, value);
@@ -278,12 +293,13 @@ bool json_schema_encode(struct conversion *conversion, struct slice message, str
                                        .problem_size = PAYLOAD_PROBLEM_SIZE};
   struct schema owner = {0}; /* of the parsed value */
   (void)message;
-  struct json_object *value = json_scan_is_null(json) ? NULL : json_parse(&owner, &source, json);
+  struct json_object *value =
+      json_scan_is_null(json) ? NULL : json_parse_exact(&owner, &source, json);
   bool is_valid =
       value || json_scan_is_null(json)
           ? check(conversion, container_of(conversion->schema, struct json_schema_text, base)->top,
                   value)
-          : conversion_fail(conversion, "the value is too large, or has an integer beyond 64 bits");
+          : conversion_fail(conversion, "the value or one of its numbers is too large");
   buffer_append_slice(&conversion->out, json);
   json_free(&owner);
   arena_release(&owner.arena);

@@ -4,6 +4,7 @@
 #include <math.h>
 #include <stdio.h>
 
+#include "registry/format/json_number.h"
 #include "registry/format/json_schema/json_keywords.h"
 #include "registry/format/json_schema/json_schema.h"
 #include "registry/format/json_text.h"
@@ -75,14 +76,7 @@ struct limit {
 /* Ignores the boolean exclusiveMinimum and exclusiveMaximum of draft 4. */
 static struct json_object *number_of(const struct json_schema *schema, const char *keyword) {
   struct json_object *value = json_member(schema->source, keyword);
-  return json_object_is_type(value, json_type_boolean) ? NULL : value;
-}
-
-/* Unlike a double, this holds every 64-bit integer exactly on common platforms. */
-static long double value_of(struct json_object *number) {
-  if (!json_object_is_type(number, json_type_int)) return json_object_get_double(number);
-  if (json_object_get_int64(number) < 0) return (long double)json_object_get_int64(number);
-  return (long double)json_object_get_uint64(number);
+  return json_is_number(value) ? value : NULL;
 }
 
 static bool limits_fit(struct comparison *comparison, const struct json_schema *reader,
@@ -91,8 +85,7 @@ static bool limits_fit(struct comparison *comparison, const struct json_schema *
   for (; limits->keyword; limits++) {
     struct json_object *read = number_of(reader, limits->keyword);
     struct json_object *written = number_of(writer, limits->keyword);
-    long double more = value_of(read) - value_of(written);
-    if (!read || (written && more * limits->direction >= 0)) continue;
+    if (!read || (written && json_number_compare(read, written) * limits->direction >= 0)) continue;
     fits = comparison_mismatch(comparison, "the reader's %s is stricter than the writer's",
                                limits->keyword);
   }
@@ -103,7 +96,7 @@ static bool limits_fit(struct comparison *comparison, const struct json_schema *
 static bool text_fits(struct comparison *comparison, const struct json_schema *reader,
                       const struct json_schema *writer, const char *keyword) {
   struct json_object *read = json_member(reader->source, keyword);
-  return !read || json_object_equal(read, json_member(writer->source, keyword)) ||
+  return !read || json_values_are_equal(read, json_member(writer->source, keyword)) ||
          comparison_mismatch(comparison, "the reader has a %s that the writer does not have",
                              keyword);
 }
@@ -126,8 +119,8 @@ static bool is_true(const struct json_schema *schema, const char *keyword) {
 static bool exclusion_fits(struct comparison *comparison, const struct json_schema *reader,
                            const struct json_schema *writer, const char *bound, const char *flag) {
   struct json_object *read = number_of(reader, bound), *written = number_of(writer, bound);
-  if (!read || !is_true(reader, flag) || is_true(writer, flag) ||
-      value_of(read) != value_of(written))
+  if (!read || !is_true(reader, flag) || is_true(writer, flag) || !written ||
+      json_number_compare(read, written) != 0)
     return true;
   return comparison_mismatch(comparison, "the reader's %s is stricter than the writer's", flag);
 }
@@ -344,7 +337,7 @@ static bool has_contains(const struct json_schema *array) {
 static long double contains_bound(const struct json_schema *array, const char *keyword,
                                   long double otherwise) {
   struct json_object *bound = array->draft >= JSON_DRAFT_2019 ? number_of(array, keyword) : NULL;
-  return bound ? value_of(bound) : otherwise;
+  return bound ? json_object_get_double(bound) : otherwise;
 }
 
 static bool contains_fits(struct comparison *comparison, const struct json_schema *reader,
@@ -395,8 +388,8 @@ static bool enums_fit(struct comparison *comparison, const struct json_schema *r
 
 static bool constants_fit(struct comparison *comparison, const struct json_schema *reader,
                           const struct json_schema *writer) {
-  return json_object_equal(json_member(reader->source, "const"),
-                           json_member(writer->source, "const")) ||
+  return json_values_are_equal(json_member(reader->source, "const"),
+                               json_member(writer->source, "const")) ||
          comparison_mismatch(comparison, "the reader's constant differs from the writer's");
 }
 
@@ -641,7 +634,7 @@ bool json_schema_reads(struct comparison *comparison) {
   const struct json_schema_text *reader = (const void *)comparison->reader,
                                 *writer = (const void *)comparison->writer;
   if ((reader->has_dynamic_scope || writer->has_dynamic_scope) &&
-      !json_object_equal(reader->value, writer->value))
+      !json_values_are_equal(reader->value, writer->value))
     return comparison_mismatch(
         comparison, "changes cannot be compared in a schema with several dynamic anchors");
   size_t mark = comparison_enter(comparison, "", slice_text("#"));

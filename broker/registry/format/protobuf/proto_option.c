@@ -83,7 +83,8 @@ static bool put_member(struct reader *reader, struct proto_scanner *scan,
                        const struct proto_message *message, struct buffer *out) {
   struct slice name;
   bool is_extension = proto_accept(scan, "[");
-  if (!proto_take_word(scan, "a name", &name) || (is_extension && !proto_expect(scan, "]")))
+  if (!proto_take_dotted(scan, reader->arena, "a name", &name) ||
+      (is_extension && !proto_expect(scan, "]")))
     return false;
   const struct proto_field *field = is_extension ? find_extension(reader, message, name)
                                                  : name_index_find(&message->field_index, name);

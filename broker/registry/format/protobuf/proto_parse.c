@@ -95,7 +95,7 @@ static int32_t find_kind(struct slice name) {
 }
 
 static bool parse_type_name(struct parser *parser, struct proto_field *field) {
-  if (!proto_take_word(&parser->scan, "a type", &field->type_name)) return false;
+  if (!proto_take_dotted(&parser->scan, parser->arena, "a type", &field->type_name)) return false;
   field->kind = find_kind(field->type_name);
   return true;
 }
@@ -222,7 +222,7 @@ static bool parse_extension_ranges(struct parser *parser, struct proto_message *
 static bool parse_extend(struct parser *parser, struct proto_list *extensions,
                          struct proto_list *messages) {
   struct slice extendee;
-  if (!proto_take_word(&parser->scan, "a message's name", &extendee) ||
+  if (!proto_take_dotted(&parser->scan, parser->arena, "a message's name", &extendee) ||
       !proto_expect(&parser->scan, "{"))
     return false;
   while (!proto_accept(&parser->scan, "}")) {
@@ -304,7 +304,7 @@ static bool parse_enum(struct parser *parser, struct proto_list *enums) {
 static bool parse_method_type(struct parser *parser, struct slice *type, bool *is_streaming) {
   if (!proto_expect(&parser->scan, "(")) return false;
   *is_streaming = proto_accept(&parser->scan, "stream");
-  return proto_take_word(&parser->scan, "a message's name", type) &&
+  return proto_take_dotted(&parser->scan, parser->arena, "a message's name", type) &&
          proto_expect(&parser->scan, ")");
 }
 
@@ -377,7 +377,8 @@ static bool parse_statement(struct parser *parser) {
   if (proto_accept(scan, "service")) return parse_service(parser);
   if (proto_accept(scan, "extend")) return parse_extend(parser, &file->extensions, &file->messages);
   if (proto_accept(scan, "package"))
-    return proto_take_word(scan, "a package's name", &file->package) && proto_expect(scan, ";");
+    return proto_take_dotted(scan, parser->arena, "a package's name", &file->package) &&
+           proto_expect(scan, ";");
   return proto_fail(scan, "message, enum, import, option, service, extend or package");
 }
 

@@ -138,6 +138,24 @@ bool proto_take_word(struct proto_scanner *scanner, const char *what, struct sli
   return true;
 }
 
+static bool continues_name(const struct proto_scanner *scanner, struct slice name) {
+  return scanner->token == PROTO_TOKEN_WORD &&
+         (name.data[name.length - 1] == '.') != (scanner->written.data[0] == '.');
+}
+
+bool proto_take_dotted(struct proto_scanner *scanner, struct arena *arena, const char *what,
+                       struct slice *name) {
+  if (!proto_take_word(scanner, what, name)) return false;
+  if (!continues_name(scanner, *name)) return true;
+  struct buffer joined = {0};
+  buffer_append_slice(&joined, *name);
+  for (; continues_name(scanner, buffer_slice(&joined)); proto_next(scanner))
+    buffer_append_slice(&joined, scanner->written);
+  *name = arena_copy(arena, buffer_slice(&joined));
+  buffer_release(&joined);
+  return true;
+}
+
 /* Reads up to `max` digits in a base of at most 16. */
 static uint32_t read_digits(struct slice *rest, unsigned base, unsigned max) {
   uint32_t value = 0;

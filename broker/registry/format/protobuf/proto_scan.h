@@ -38,6 +38,10 @@ bool proto_expect(struct proto_scanner *scanner, const char *written);
 
 bool proto_take_word(struct proto_scanner *scanner, const char *what, struct slice *word);
 
+/* Takes a name whose dots may have white space and comments around them. It is stored without. */
+bool proto_take_dotted(struct proto_scanner *scanner, struct arena *arena, const char *what,
+                       struct slice *name);
+
 /* Adjacent string literals are concatenated. */
 bool proto_take_text(struct proto_scanner *scanner, struct arena *arena, struct slice *text);
 
