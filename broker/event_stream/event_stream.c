@@ -24,12 +24,13 @@ int64_t event_stream_version(const struct control_result *result) {
 
 void event_stream_read_page(struct request *request, const struct event_stream *stream,
                             const struct event_page_limits *limits, request_callback on_done) {
-  request_query(request, &stream_page_statement,
-                DB_VALUES(db_number(stream->log_id), db_text(stream->key),
-                          db_number(limits->first_version), optional(limits->last_version),
-                          db_number(limits->from_snapshot), db_number(limits->max_events),
-                          db_number(limits->max_bytes), db_number(limits->event_overhead)),
-                on_done);
+  request_query(
+      request, &stream_page_statement,
+      DB_VALUES(db_number(stream->log_id), db_text(stream->key), db_number(limits->first_version),
+                optional(limits->last_version), db_number(limits->from_snapshot),
+                db_number(limits->max_events), db_number(limits->max_bytes),
+                db_number(limits->event_overhead), optional(limits->follows)),
+      on_done);
 }
 
 bool event_stream_page(struct request *request, const struct control_result *result,
@@ -40,15 +41,17 @@ bool event_stream_page(struct request *request, const struct control_result *res
 /* ------------------------------------------------------------------ snapshots */
 
 static CONTROL_STATEMENT(save_snapshot,
-                         .base.sql = "SELECT pgcursus_internal.save_snapshot($1,$2,$3,$4)",
-                         .base.types = {DB_INT8, DB_BYTEA, DB_INT8, DB_BYTEA});
+                         .base.sql = "SELECT pgcursus_internal.save_snapshot($1,$2,$3,$4,$5)",
+                         .base.types = {DB_INT8, DB_BYTEA, DB_INT8, DB_BYTEA, DB_INT8});
 
 void event_stream_save_snapshot(struct request *request, const struct event_stream *stream,
-                                struct event_snapshot snapshot, request_callback on_done) {
-  request_query(request, &save_snapshot,
-                DB_VALUES(db_number(stream->log_id), db_text(stream->key),
-                          db_number(snapshot.version), db_text(snapshot.payload)),
-                on_done);
+                                struct event_snapshot snapshot, int64_t follows,
+                                request_callback on_done) {
+  request_query(
+      request, &save_snapshot,
+      DB_VALUES(db_number(stream->log_id), db_text(stream->key), db_number(snapshot.version),
+                db_text(snapshot.payload), optional(follows)),
+      on_done);
 }
 
 int32_t event_stream_saved_partition(const struct event_stream *stream,

@@ -28,6 +28,7 @@ struct event_page_limits {
   int64_t first_version;
   int64_t last_version; /* optional */
   bool from_snapshot;   /* start at the snapshot, if there is one */
+  int64_t follows;      /* optional: the append ID of the event before `first_version`; 0: any */
   int64_t max_events, max_bytes;
   int32_t event_overhead; /* bytes counted per event in addition to its data */
 };
@@ -45,9 +46,11 @@ struct event_snapshot {
   struct slice payload;
 };
 
-/* The result is the partition that holds the stream. */
+/* The result is the partition that holds the stream. `follows` is optional, and is the append ID of
+ * the last event in the snapshot. */
 void event_stream_save_snapshot(struct request *request, const struct event_stream *stream,
-                                struct event_snapshot snapshot, request_callback on_done);
+                                struct event_snapshot snapshot, int64_t follows,
+                                request_callback on_done);
 int32_t event_stream_saved_partition(const struct event_stream *stream,
                                      const struct control_result *result);
 

@@ -49,6 +49,11 @@ static inline size_t log_record_bytes(const struct log_record *record) {
          (record->producer_id.length > 64 ? record->producer_id.length : 0);
 }
 
+/* The time that a reader sees, in Unix milliseconds. Kafka's producers send -1 for none. */
+static inline int64_t log_record_time(const struct log_record *record, int64_t appended_ms) {
+  return record->has_timestamp && record->timestamp != -1 ? record->timestamp : appended_ms;
+}
+
 /* What log/append/record_rules.h needs to know of a set of records. All zero: the empty set. */
 struct record_summary {
   /* The protocol's size of the whole batch, for max.message.bytes. 0: it limits each record. */

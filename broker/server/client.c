@@ -17,6 +17,8 @@
 
 /* The number of pipelined requests. connection_may_begin() limits their memory. */
 #define MAX_OVERLAPPING 64u
+/* The same for requests that share a row. Together they cost as much as one ordinary batch. */
+#define MAX_OVERLAPPING_RECORDS 1024u
 /* Additional requests that may be long polling. */
 #define MAX_WAITING 256u
 
@@ -175,8 +177,9 @@ static unsigned client_count_working(const struct client *client) {
 
 static bool client_may_overlap(const struct client *client, unsigned working) {
   const struct request *last = client->requests->prev;
-  return last->order != REQUEST_ALONE && last->is_enqueued && working < MAX_OVERLAPPING &&
-         client->request_count < MAX_OVERLAPPING + MAX_WAITING;
+  unsigned limit = last->is_one_record ? MAX_OVERLAPPING_RECORDS : MAX_OVERLAPPING;
+  return last->order != REQUEST_ALONE && last->is_enqueued && working < limit &&
+         client->request_count < limit + MAX_WAITING;
 }
 
 static bool client_exceeds_login_limit(const struct client *client,

@@ -54,6 +54,7 @@ struct request {
   int64_t waited_us;   /* time spent in long polling */
   int64_t deadline_us; /* monotonic */
   enum request_order order;
+  bool is_one_record;                       /* of a batch that the client can only pipeline */
   bool is_enqueued;                         /* private; see request_set_enqueued() */
   void (*on_turn)(struct request *request); /* private; see request_begin_append() */
   /* From the dispatch table. A handler whose request has several forms may replace it. */

@@ -29,7 +29,7 @@ static enum pgcursus_result fail(struct connector *connector, bool is_rejection,
     failure_set(failure, PGCURSUS_BROKEN, "%s%s:%s: %s", verb, options->host, options->port,
                 reason);
   }
-  failure->error.retryable = !is_rejection;
+  failure_revise(failure, failure->result, !is_rejection);
   return PGCURSUS_BROKEN;
 }
 

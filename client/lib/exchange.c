@@ -309,6 +309,7 @@ enum pgcursus_result client_decode_error(struct pgcursus *client, struct slice p
       .field_count = error.field_count,
       .fields = fields,
       .readable = text,
+      .action = client_action_of(PGCURSUS_REJECTED, error.retryable),
   };
   return PGCURSUS_REJECTED;
 }

@@ -32,6 +32,14 @@ void failure_clear(struct failure *failure) {
   failure->error = (struct pgcursus_error){.class_name = "client", .readable = ""};
 }
 
+enum pgcursus_result failure_revise(struct failure *failure, enum pgcursus_result result,
+                                    bool is_retryable) {
+  failure->result = result;
+  failure->error.retryable = is_retryable;
+  failure->error.action = client_action_of(result, is_retryable);
+  return result;
+}
+
 /* The arguments may point into the failure. */
 enum pgcursus_result failure_set(struct failure *failure, enum pgcursus_result result,
                                  const char *format, ...) {
@@ -42,12 +50,10 @@ enum pgcursus_result failure_set(struct failure *failure, enum pgcursus_result r
   va_end(arguments);
   failure_clear(failure);
   memcpy(failure->text, text, sizeof text);
-  failure->result = result;
   failure->error.code = pgcursus_text(code_of(result));
-  failure->error.retryable = result == PGCURSUS_BROKEN || result == PGCURSUS_TIMEOUT;
   failure->error.readable = failure->text;
   failure->error.message = pgcursus_text(failure->text);
-  return result;
+  return failure_revise(failure, result, result == PGCURSUS_BROKEN || result == PGCURSUS_TIMEOUT);
 }
 
 static enum pgcursus_result keep_error(struct failure *failure, enum pgcursus_result result,
@@ -83,6 +89,7 @@ enum pgcursus_result failure_copy(struct failure *failure, const struct failure 
   if (from->error.error_class != 0) return keep_error(failure, from->result, &from->error);
   failure_set(failure, from->result, "%s", from->error.readable);
   failure->error.retryable = from->error.retryable;
+  failure->error.action = from->error.action;
   return from->result;
 }
 

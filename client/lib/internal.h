@@ -139,6 +139,12 @@ bool client_read_word(struct pgcursus_bytes word, char *text, size_t size) PGCUR
 /* Replaces `*bytes` by a copy in the arena. Returns false if out of memory. */
 bool client_keep_bytes(struct arena *arena, struct pgcursus_bytes *bytes) PGCURSUS_MUST_CHECK;
 
+static inline enum pgcursus_action client_action_of(enum pgcursus_result result,
+                                                    bool is_retryable) {
+  if (result == PGCURSUS_ABORTED) return PGCURSUS_START_OVER;
+  return is_retryable ? PGCURSUS_RETRY : PGCURSUS_GIVE_UP;
+}
+
 static inline struct slice client_slice(struct pgcursus_bytes bytes) {
   return slice_of(bytes.data, bytes.length);
 }

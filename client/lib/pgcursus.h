@@ -9,8 +9,9 @@
  * handle that they belong to. Options must not be NULL. A zeroed struct has the defaults, and the
  * library copies all options.
  *
- * After a result other than PGCURSUS_OK, pgcursus_session_error() tells why. The handles stay
- * usable. The library never terminates the process, and raises no signals.
+ * After a result other than PGCURSUS_OK, pgcursus_session_error() tells why, and its `action` what
+ * to do next. The handles stay usable. The library never terminates the process, and raises no
+ * signals.
  *
  * Experimental: the ABI may change in a minor release, so rebuild programs for each one. */
 #ifndef PGCURSUS_H
@@ -142,7 +143,8 @@ enum pgcursus_result pgcursus_produce(struct pgcursus_producer *producer, const 
 enum pgcursus_result pgcursus_producer_poll(struct pgcursus_producer *producer, struct pollfd *own,
                                             size_t own_count, int timeout_ms) PGCURSUS_MUST_CHECK;
 
-/* Waits until every record has its outcome. Returns the first failure since the last flush. */
+/* Waits until every record has its outcome. Returns the first failure since the last flush.
+ * Outside a transaction its action is to give up, because only on_delivery knows what to repeat. */
 enum pgcursus_result pgcursus_producer_flush(struct pgcursus_producer *producer)
     PGCURSUS_MUST_CHECK;
 
@@ -252,8 +254,7 @@ void pgcursus_consumer_close(struct pgcursus_consumer *consumer);
 /* ---- transactions ---------------------------------------------------------------------------- */
 
 /* A producer with a transactional_id produces only in transactions. A transaction has at most
- * 10,000 records and, by default, 60 s. Its records have a key, a payload and headers, and no
- * timestamp of their own. If one of them fails, the commit does.
+ * 10,000 records and, by default, 60 s. If one of its records fails, the commit does.
  *
  * The producer's `consumer` is a member of a group in the same session, without stores_manually. A
  * transaction commits the offsets after all records that it has polled, and it commits in no other
@@ -291,6 +292,15 @@ struct pgcursus_aggregate {
   uint64_t version;           /* of the last event in the state; begin with 0 */
   uint64_t snapshot_version;  /* of the last snapshot that was restored or saved */
   bool is_in_doubt;           /* the last append may have stored its event */
+  /* Returns the state to that before the first event; may be NULL. After a restore or a failover,
+   * the state can contain events that the stream has lost. Loading then starts again with `reset`.
+   * Without it, calls fail with history_changed until you reset the state and `version`. */
+  void (*reset)(void *context);
+  struct {
+    uint64_t version, append_id; /* of the last event in the state */
+    uint64_t seed, seed_version; /* of the IDs of appends that are in doubt */
+    unsigned seed_process;
+  } internal; /* begin with zeros */
 };
 
 /* Brings the state up to date, from the snapshot if that is newer. */
@@ -298,12 +308,13 @@ enum pgcursus_result pgcursus_aggregate_load(
     struct pgcursus_session *session, struct pgcursus_aggregate *aggregate) PGCURSUS_MUST_CHECK;
 
 /* Appends an event as the next version, and applies it. It uses the record's payload, event_type,
- * schema_version and metadata, and in a topic with aggregate replay also event_id, producer_id,
- * sequence and epoch.
+ * schema_version, metadata and timestamp_ms, and in a topic with aggregate replay also event_id,
+ * producer_id, sequence and epoch.
  *
- * PGCURSUS_ABORTED: another writer was faster. Load the aggregate and decide again. After a
- * retryable error the event may be stored, so repeat the same call. If a response was lost, an
- * equal event at that version counts as this one. */
+ * PGCURSUS_ABORTED: the event is not stored, because another writer was faster or the state is
+ * outdated. Load the aggregate and decide again. After another error, `is_in_doubt` tells whether
+ * the event may be stored. Repeat the same call before you load, and it is stored once: the append
+ * has a random ID, or with aggregate replay its event_id. */
 enum pgcursus_result pgcursus_aggregate_append(
     struct pgcursus_session *session, struct pgcursus_aggregate *aggregate,
     const struct pgcursus_record *event) PGCURSUS_MUST_CHECK;

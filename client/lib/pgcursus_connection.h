@@ -136,7 +136,16 @@ struct pgcursus_field {
   struct pgcursus_bytes value; /* any bytes */
 };
 
-/* An error returned by the broker. */
+/* What to do after an error. */
+enum pgcursus_action {
+  PGCURSUS_GIVE_UP, /* trying again would fail too, or could store something twice */
+  PGCURSUS_RETRY,   /* repeat the call; in a delivery report, produce the record again */
+  /* The work since the last poll or load is void. Abort the transaction, if one is open, discard
+   * what you have derived from that work, and poll, load or begin again. */
+  PGCURSUS_START_OVER,
+};
+
+/* An error of the broker or the library. */
 struct pgcursus_error {
   struct pgcursus_bytes code;
   int error_class;        /* CRS2 error class, from 1 (validation) to 8 (internal) */
@@ -146,6 +155,7 @@ struct pgcursus_error {
   size_t field_count;
   const struct pgcursus_field *fields;
   const char *readable; /* the whole error on one line, beginning "ERROR: " */
+  enum pgcursus_action action;
 };
 
 struct pgcursus_reply {

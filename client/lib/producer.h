@@ -133,6 +133,9 @@ void destination_release(struct destination *destination);
 const char *transaction_check_consumer(const struct pgcursus_session *session,
                                        const struct pgcursus_producer_options *options);
 
+/* What to do after a failure that has ended a transaction, or will. */
+enum pgcursus_action transaction_action(const struct failure *failure);
+
 /* Adds the fields that name the producer's transaction. */
 void transaction_add_fields(const struct pgcursus_producer *producer, struct field_list *list);
 

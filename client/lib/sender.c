@@ -21,6 +21,9 @@
 /* The requests are a second copy of the records, so only this much is encoded before a write. */
 #define WRITE_BYTES (1u << 20)
 
+/* In a transaction each record is a request. The broker merges those that arrive together. */
+#define MAX_IN_FLIGHT_RECORDS 1024u
+
 /* ---- lists ----------------------------------------------------------------------------------- */
 
 void batch_list_append(struct batch_list *list, struct send_batch *batch) {
@@ -55,12 +58,26 @@ static bool is_numbered(const struct pgcursus_producer *producer, const struct s
   return producer->numbers_records && batch->destination->partition != PGCURSUS_ANY_PARTITION;
 }
 
+/* The action for a failure that has affected records. Only those that are certainly not stored can
+ * be produced again, and only while the producer continues. */
+static enum pgcursus_action action_after(const struct pgcursus_producer *producer,
+                                         const struct failure *failure, bool may_repeat) {
+  if (producer->options.transactional_id) return transaction_action(failure);
+  return may_repeat && !producer->options.stops_at_failure ? failure->error.action
+                                                           : PGCURSUS_GIVE_UP;
+}
+
 /* Reports the records and frees the batch. `last_offset` is -1 if it is not known. */
 static void report(struct pgcursus_producer *producer, struct send_batch *batch,
                    enum pgcursus_outcome outcome, const struct failure *failure,
                    int64_t last_offset) {
+  struct pgcursus_error error;
+  if (failure) {
+    error = failure->error;
+    error.action = action_after(producer, failure, outcome == PGCURSUS_FAILED);
+  }
   struct pgcursus_delivery delivery = {.outcome = outcome,
-                                       .error = failure ? &failure->error : NULL,
+                                       .error = failure ? &error : NULL,
                                        .topic = batch->destination->topic,
                                        .partition = batch->destination->partition};
   for (size_t i = 0; producer->options.on_delivery && i < batch->count; i++) {
@@ -77,8 +94,13 @@ static void report(struct pgcursus_producer *producer, struct send_batch *batch,
 }
 
 void sender_note_failure(struct pgcursus_producer *producer, const struct failure *failure) {
-  if (producer->first_failure.result == PGCURSUS_OK)
-    failure_copy(&producer->first_failure, failure);
+  struct failure *first = &producer->first_failure, *returned = &producer->session->failure;
+  if (first->result == PGCURSUS_OK) {
+    failure_copy(first, failure);
+    /* A repeated flush would succeed without the records. */
+    first->error.action = action_after(producer, first, false);
+  }
+  if (failure == returned) returned->error.action = action_after(producer, returned, true);
   if (producer->options.stops_at_failure) producer->is_stopped = true;
 }
 
@@ -190,8 +212,8 @@ static void lose_connection(struct pgcursus_producer *producer, const struct fai
 static void lose_connection_by(struct pgcursus_producer *producer, enum pgcursus_result result) {
   struct failure failure = {0};
   failure_take(&failure, producer->link.client, result);
-  failure.error.retryable =
-      true; /* also without memory, because the broker still has the batches */
+  /* It is retriable also without memory, because the broker still has the batches. */
+  failure_revise(&failure, failure.result, true);
   lose_connection(producer, &failure);
 }
 
@@ -246,6 +268,8 @@ static void receive_responses(struct pgcursus_producer *producer) {
 static enum pgcursus_result send_in_transaction(struct pgcursus_producer *producer,
                                                 const struct send_batch *batch) {
   const struct pgcursus_record *record = batch->records;
+  if (record->is_tombstone && record->payload.length)
+    return client_fail(producer->link.client, PGCURSUS_INVALID, "a tombstone has a payload");
   struct field_list list = {.count = 0};
   transaction_add_fields(producer, &list);
   field_list_add_text(&list, "topic", batch->destination->topic);
@@ -253,6 +277,13 @@ static enum pgcursus_result send_in_transaction(struct pgcursus_producer *produc
   field_list_add_unsigned(&list, "seqNum", ++producer->transaction.last_sequence);
   if (record->key.length) field_list_add_bytes(&list, "key", record->key);
   if (record->headers.length) field_list_add_bytes(&list, "header_block", record->headers);
+  if (record->timestamp_ms) field_list_add_signed(&list, "timestamp_ms", record->timestamp_ms);
+  if (record->event_type.length) field_list_add_bytes(&list, "event_type", record->event_type);
+  if (record->metadata.length) field_list_add_bytes(&list, "metadata", record->metadata);
+  if (record->schema_version)
+    field_list_add_unsigned(&list, "schema_version", record->schema_version);
+  if (record->aggregate_version)
+    field_list_add_unsigned(&list, "aggregate_version", record->aggregate_version);
   if (record->payload.length) {
     field_list_add_bytes(&list, "message", record->payload);
   } else {
@@ -360,12 +391,18 @@ static int64_t batch_due_us(const struct pgcursus_producer *producer,
 
 static bool may_send(const struct pgcursus_producer *producer) {
   const struct pgcursus *client = producer->link.client;
+  size_t max_in_flight = producer->options.transactional_id ? MAX_IN_FLIGHT_RECORDS : MAX_IN_FLIGHT;
   return producer->process == client_process() && !producer->is_draining && !producer->is_stopped &&
-         !(client && client->is_congested) && producer->in_flight.count < MAX_IN_FLIGHT;
+         !(client && client->is_congested) && producer->in_flight.count < max_in_flight;
 }
 
 static enum pgcursus_result send_due_batches(struct pgcursus_producer *producer,
                                              bool sends_partial_batches) {
+  /* The records of a transaction collect as they would in a batch. */
+  if (producer->options.transactional_id && !sends_partial_batches &&
+      producer->unsent.count < producer->options.batch_records) {
+    return PGCURSUS_OK;
+  }
   bool is_idle = sends_partial_batches && producer->in_flight.first == NULL;
   int64_t now = clock_monotonic_us();
   struct send_batch *before = NULL, *batch;

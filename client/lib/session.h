@@ -31,6 +31,10 @@ enum pgcursus_result failure_take(struct failure *failure, const struct pgcursus
                                   enum pgcursus_result result);
 enum pgcursus_result failure_copy(struct failure *failure, const struct failure *from);
 
+/* Changes a failure when its context is known, and with that its action. Returns `result`. */
+enum pgcursus_result failure_revise(struct failure *failure, enum pgcursus_result result,
+                                    bool is_retryable);
+
 void failure_clear(struct failure *failure);
 bool failure_has_code(const struct failure *failure, const char *code);
 

@@ -86,6 +86,7 @@ enum pgcursus_result pgcursus_transaction_begin(struct pgcursus_producer *produc
   producer->transaction.began_us = clock_monotonic_us();
   producer->transaction.last_sequence = 0;
   if (consumer && result != PGCURSUS_OK) member_rewind(consumer, false);
+  if (result != PGCURSUS_OK) failure->error.action = transaction_action(failure);
   return result;
 }
 
@@ -149,6 +150,12 @@ static bool is_routine(const struct failure *failure) {
     return false;
   return failure->error.error_class == ERROR_FENCING ||
          failure->error.error_class == ERROR_CONFLICT;
+}
+
+enum pgcursus_action transaction_action(const struct failure *failure) {
+  bool may_succeed =
+      failure->result == PGCURSUS_ABORTED || failure->error.retryable || is_routine(failure);
+  return may_succeed ? PGCURSUS_START_OVER : PGCURSUS_GIVE_UP;
 }
 
 /* Aborts because of the session's failure, and returns the result for the application. */
@@ -240,6 +247,11 @@ enum pgcursus_result pgcursus_transaction_commit(struct pgcursus_producer *produ
                 "unless an operator has aborted it",
                 producer->options.transactional_id, (double)open_us / 1e6);
   }
+  /* After a timeout, only a consumer's committed offsets tell whether to do the work again. */
+  bool may_start_over =
+      result == PGCURSUS_ABORTED || (result == PGCURSUS_TIMEOUT && producer->options.consumer);
+  if (result != PGCURSUS_OK)
+    failure->error.action = may_start_over ? PGCURSUS_START_OVER : PGCURSUS_GIVE_UP;
   bool fails_again = result != PGCURSUS_OK && producer->transaction.has_failed;
   producer->transaction.pause_us = fails_again ? next_pause_us(producer->transaction.pause_us) : 0;
   producer->transaction.has_failed = result != PGCURSUS_OK;

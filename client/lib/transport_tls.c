@@ -232,7 +232,7 @@ bool tls_context_load(struct tls_context *context, const struct pgcursus_tls *op
     *context = (struct tls_context){loaded, version};
   } else if (context->ssl == NULL) {
     failure_set(failure, PGCURSUS_BROKEN, "cannot use TLS: %s", problem);
-    failure->error.retryable = false;
+    failure_revise(failure, failure->result, false);
   }
   return context->ssl != NULL;
 }

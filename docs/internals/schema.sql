@@ -31,7 +31,8 @@ CREATE TYPE append_status AS ENUM (
   'original_removed',
   'too_many_delayed',
   'partition_locked',
-  'transaction_locked'
+  'transaction_locked',
+  'history_lost'
 );
 
 CREATE TYPE commit_status AS ENUM (
@@ -2112,8 +2113,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_72 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_72)
+  version_73 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_73)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2442,6 +2443,9 @@ CREATE TABLE stream_versions (
   stream_key bytea NOT NULL,
   -- The shortened event ID, in aggregate_replay topics.
   event_key bytea,
+  -- Tells the event from any other with its version, also in a history that was lost. The writer's random number,
+  -- or the time.
+  append_id bigint NOT NULL DEFAULT (date_part('epoch'::text, clock_timestamp()) * 1000000::double precision)::bigint,
   CONSTRAINT stream_versions_pkey PRIMARY KEY (log_id, stream_key, version)
 ) WITH (autovacuum_freeze_min_age=0);
 CREATE UNIQUE INDEX stream_versions_event_key ON stream_versions (log_id, partition, event_key) WHERE event_key IS NOT NULL;
@@ -3495,7 +3499,8 @@ CREATE TYPE stream_events AS (
   schema_versions bigint[],
   metadata text[],
   event_ids text[],
-  payload_digests text[]
+  payload_digests text[],
+  timestamps bigint[]
 );
 
 -- The result of aggregate_proof(), whose header describes the fields.

@@ -22,6 +22,11 @@ static void apply(void *context, const struct pgcursus_record *event) {
   account->balance += read_number(event->payload);
 }
 
+static void reset(void *context) {
+  struct account *account = context;
+  account->balance = 0;
+}
+
 static void restore(void *context, struct pgcursus_bytes snapshot) {
   struct account *account = context;
   account->balance = read_number(snapshot);
@@ -47,6 +52,7 @@ int main(int argc, char **argv) {
                                          .key = argv[2],
                                          .context = &account,
                                          .apply = apply,
+                                         .reset = reset,
                                          .restore = restore,
                                          .save = save,
                                          .snapshot_interval = 10};
@@ -59,7 +65,7 @@ int main(int argc, char **argv) {
     is_covered = account.balance + read_number(event.payload) >= 0;
     if (result == PGCURSUS_OK && is_covered)
       result = pgcursus_aggregate_append(session, &aggregate, &event);
-  } while (result == PGCURSUS_ABORTED);
+  } while (result != PGCURSUS_OK && pgcursus_session_error(session)->action == PGCURSUS_START_OVER);
 
   if (result == PGCURSUS_OK) {
     printf("%s: balance %ld at version %" PRIu64 "\n", is_covered ? "booked" : "declined",

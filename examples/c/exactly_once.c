@@ -30,8 +30,7 @@ static enum pgcursus_result process_batch(struct pgcursus_consumer *consumer,
     result = transform(producer, output, batch.partition, &batch.records[i]);
   }
   /* The commit also fails if a record has failed. The next poll then returns what is left to do. */
-  result = pgcursus_transaction_commit(producer);
-  return result == PGCURSUS_ABORTED || result == PGCURSUS_TIMEOUT ? PGCURSUS_OK : result;
+  return pgcursus_transaction_commit(producer);
 }
 
 int main(int argc, char **argv) {
@@ -51,7 +50,8 @@ int main(int argc, char **argv) {
   struct pgcursus_producer_options writing = {.transactional_id = argv[2], .consumer = consumer};
   struct pgcursus_producer *producer = NULL;
   if (result == PGCURSUS_OK) result = pgcursus_producer_open(session, &writing, &producer);
-  while (result == PGCURSUS_OK) result = process_batch(consumer, producer, argv[4]);
+  while (result == PGCURSUS_OK || pgcursus_session_error(session)->action == PGCURSUS_START_OVER)
+    result = process_batch(consumer, producer, argv[4]);
 
   fprintf(stderr, "%s\n", pgcursus_session_error(session)->readable);
   pgcursus_producer_close(producer);

@@ -19,7 +19,8 @@ SELECT v.log_id,
        b.aggregate_versions[i.i] AS aggregate_version,
        b.metadata[i.i] AS metadata,
        b.event_ids[i.i] AS event_id,
-       b.payload_digests[i.i] AS payload_digest
+       b.payload_digests[i.i] AS payload_digest,
+       pgcursus_internal.record_time(nullif(b.timestamps[i.i], -1), b.appended_at) AS unix_ms
   FROM pgcursus_internal.stream_versions v
  -- Not flattened. With statistics of a small log, a join could scan all of its batches for each event.
  CROSS JOIN LATERAL (

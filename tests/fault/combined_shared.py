@@ -442,8 +442,10 @@ class Crs2Events(Crs2):
         """The requests are pipelined, so that their events share a row."""
         events = [self.begin("EVENT", stream=key, version=version + 1) for key, version in versions.items()]
         frames = [dict(topic=EVENT_TOPIC, key=event.stream, version=event.version, message="m") for event in events]
+        frames[0]["append_id"] = self.random.randrange(2, 1 << 63)
         for event, request in [(e, self.connection.send("APPEND_STREAM", f)) for e, f in zip(events, frames)]:
             self.record(event, offset=int(self.connection.response(request).ok_fields["offset"]))
+        self.connection.call("APPEND_STREAM", **frames[0])  # a repetition must store nothing
         return events
 
     def read(self, key, version):

@@ -84,10 +84,10 @@ CREATE FUNCTION public.open_crs2_transaction(_id text, OUT producer text, OUT ep
 BEGIN
   SELECT p.producer_id, p.producer_epoch INTO producer, epoch FROM init_producer_id(_id, 100000, 200) p;
   PERFORM begin_transaction(_id, producer, epoch, 900000);
-  ASSERT (append_transactional(log('records'), NULL, 0, 1, _id, producer, epoch, 0, 1, '{v}', NULL, NULL, NULL, NULL,
+  ASSERT (append_transactional(log('records'), NULL, 0, 1, _id, producer, epoch, 0, '{1}', '{v}', NULL, NULL, NULL, NULL,
                                NULL)).status = 'appended';
-  ASSERT (append_transactional(log('events'), NULL, 0, 1, _id, producer, epoch, 0, 2, '{v}', '{reserved}', '{changed}',
-                               '{1}', ARRAY[stream_version(log('events'), 'reserved') + 1], '{""}')).status = 'appended';
+  ASSERT (append_transactional(log('events'), NULL, 0, 1, _id, producer, epoch, 0, '{2}', '{v}', '{reserved}', '{changed}',
+                               '{1}', ARRAY[stream_version(log('events'), 'reserved') + 1], '{""}', _is_event => true)).status = 'appended';
 END
 $$;
 

@@ -32,7 +32,7 @@ RETURNS text LANGUAGE sql AS $$
          END
     FROM pgcursus_internal.append_transactional(
            coalesce(_log_id, (SELECT log_id FROM pgcursus_internal.topic_definition(_topic))), NULL, _partition,
-           1, _id, pg_temp.producer(_id), _epoch, coalesce(_requested, _partition), _number,
+           1, _id, pg_temp.producer(_id), _epoch, coalesce(_requested, _partition), ARRAY[_number],
            ARRAY[convert_to(_payload, 'UTF8')],
            CASE WHEN _key IS NOT NULL THEN ARRAY[convert_to(_key, 'UTF8')] END,
            NULL, NULL, NULL, NULL) a

@@ -2,13 +2,15 @@
  * library_driver.py is its other half.
  *
  * A command is a line of a name and NAME=VALUE words. Each response ends with the line
- * "done RESULT HAS_FAILED_ALLOCATION IS_RETRYABLE CODE TEXT", and may have lines of callbacks and
- * records before it. Keys and payloads are hexadecimal. */
+ * "done RESULT HAS_FAILED_ALLOCATION IS_RETRYABLE ACTION CODE TEXT", and may have lines of
+ * callbacks and records before it. Keys and payloads are hexadecimal. */
 #include <inttypes.h>
 #include <pgcursus.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #define MAX_WORDS 20
 
@@ -139,7 +141,15 @@ static enum pgcursus_result open_producer(void) {
 static enum pgcursus_result produce(void) {
   const char *topic = text("topic");
   int32_t partition = (int32_t)number("partition");
-  const struct pgcursus_record record = {.key = bytes("key"), .payload = bytes("payload")};
+  const struct pgcursus_record record = {.key = bytes("key"),
+                                         .payload = bytes("payload"),
+                                         .timestamp_ms = number("timestamp_ms"),
+                                         .event_type = bytes("event_type"),
+                                         .schema_version = (uint32_t)number("schema_version"),
+                                         .aggregate_version = (uint64_t)number("aggregate_version"),
+                                         .metadata = bytes("metadata"),
+                                         .headers = bytes("headers"),
+                                         .is_tombstone = number("is_tombstone")};
   return pgcursus_produce(producer, topic, partition, &record, NULL);
 }
 
@@ -234,6 +244,11 @@ static void print_snapshot(void *context, struct pgcursus_bytes restored) {
   end_line_with(restored);
 }
 
+static void print_reset(void *context) {
+  (void)context;
+  puts("reset");
+}
+
 static struct pgcursus_bytes make_snapshot(void *context) {
   (void)context;
   snprintf(snapshot, sizeof snapshot, "\"snapshot\"\n%" PRIu64,
@@ -248,6 +263,7 @@ static enum pgcursus_result open_aggregate(void) {
                                   .key = "key",
                                   .apply = print_event,
                                   .snapshot_interval = (unsigned)number("snapshot_interval")};
+  if (number("resets")) aggregate.reset = print_reset;
   if (aggregate.snapshot_interval) {
     aggregate.restore = print_snapshot;
     aggregate.save = make_snapshot;
@@ -260,8 +276,24 @@ static enum pgcursus_result load(void) {
 }
 
 static enum pgcursus_result append(void) {
-  const struct pgcursus_record event = {.payload = bytes("payload")};
+  const struct pgcursus_record event = {.payload = bytes("payload"),
+                                        .event_id = bytes("event_id"),
+                                        .producer_id = bytes("producer_id"),
+                                        .sequence = (uint64_t)number("sequence")};
   return pgcursus_aggregate_append(session, &aggregate, &event);
+}
+
+static enum pgcursus_result save_snapshot(void) {
+  return pgcursus_aggregate_snapshot(session, &aggregate);
+}
+
+/* A child process appends with the aggregate as it is, and with a session of its own. */
+static enum pgcursus_result append_in_child(void) {
+  pid_t child = fork();
+  if (child == 0) _exit(open_session() == PGCURSUS_OK ? (int)append() : PGCURSUS_NO_MEMORY);
+  int status = 0;
+  if (child < 0 || waitpid(child, &status, 0) != child || !WIFEXITED(status)) abort();
+  return (enum pgcursus_result)WEXITSTATUS(status);
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */
@@ -292,6 +324,8 @@ static const struct {
     COMMAND(open_aggregate),
     COMMAND(load),
     COMMAND(append),
+    COMMAND(save_snapshot),
+    COMMAND(append_in_child),
 };
 
 static void run_command(char *line) {
@@ -307,10 +341,10 @@ static void run_command(char *line) {
   fails_in = 0;
   if (result != PGCURSUS_OK && session) {
     const struct pgcursus_error *error = pgcursus_session_error(session);
-    printf("%d %.*s %s\n", error->retryable, (int)error->code.length,
+    printf("%d %d %.*s %s\n", error->retryable, (int)error->action, (int)error->code.length,
            (const char *)error->code.data, error->readable);
   } else {
-    puts("0 - -");
+    puts("0 0 - -");
   }
   fflush(stdout);
 }

@@ -11,6 +11,7 @@ from harness import ROOT, die_with_parent, make
 PROGRAM = "build-asan/library-driver"
 # In the order of the library's enumerations.
 RESULTS = "OK REJECTED INVALID AGAIN TIMEOUT BROKEN NO_MEMORY ABORTED INTERRUPTED END".split()
+ACTIONS = "GIVE_UP", "RETRY", "START_OVER"
 OUTCOMES = "STORED", "FAILED", "UNKNOWN"
 RESET_EARLIEST, RESET_LATEST, RESET_ERROR = range(3)
 ANY_PARTITION = -1
@@ -38,6 +39,7 @@ class Failure(Exception):
     is_retryable: bool
     code: str
     text: str
+    action: str
 
     def __str__(self):
         return f"{self.result}: {self.text}"
@@ -70,7 +72,7 @@ class Library:
         for line in self.process.stdout:
             kind, _, rest = line.rstrip("\n").partition(" ")
             if kind == "done":
-                self._finish(*rest.split(" ", 4))
+                self._finish(*rest.split(" ", 5))
                 return records
             if kind == "record":
                 topic, partition, offset, payload = rest.split(" ")
@@ -79,10 +81,10 @@ class Library:
                 self._note_callback(kind, rest)
         raise AssertionError(f"the driver has exited with status {self.process.wait()} during {command}")
 
-    def _finish(self, result, has_failed_allocation, is_retryable, code, text):
+    def _finish(self, result, has_failed_allocation, is_retryable, action, code, text):
         self.has_failed_allocation |= has_failed_allocation == "1"
         if RESULTS[int(result)] != "OK":
-            raise Failure(RESULTS[int(result)], is_retryable == "1", code, text)
+            raise Failure(RESULTS[int(result)], is_retryable == "1", code, text, ACTIONS[int(action)])
 
     def _note_callback(self, kind, text):
         if kind == "delivery":
@@ -92,6 +94,8 @@ class Library:
             )
         elif kind == "assignment":
             self.assignment = {(topic, int(number)) for topic, number in (word.split(":") for word in text.split())}
+        elif kind == "reset":
+            self.state = []
         elif kind == "restored":
             self.state = [bytes.fromhex(text)]
         else:

@@ -219,8 +219,7 @@ static void append_headers(struct buffer *out, const struct log_record *record) 
 void record_json_append(struct buffer *out, const struct log_record *record, int32_t partition,
                         int64_t appended_at, enum record_format format) {
   buffer_append_format(out, "\"partition\":%d,\"offset\":%" PRId64 ",\"timestamp\":%" PRId64,
-                       partition, record->offset,
-                       record->has_timestamp ? record->timestamp : appended_at / 1000);
+                       partition, record->offset, log_record_time(record, appended_at / 1000));
   append_bytes(out, "key", "", record->key, format == RECORD_AS_JSON ? RECORD_AS_TEXT : format);
   append_bytes(out, "value", "_text", record->payload, format);
   append_headers(out, record);

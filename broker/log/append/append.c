@@ -59,6 +59,7 @@ static bool append_is_certain(enum append_status status) {
     case APPEND_VERSION_TAKEN:
     case APPEND_EVENT_ID_TAKEN:
     case APPEND_ORIGINAL_REMOVED:
+    case APPEND_HISTORY_LOST:
       return true;
     default:
       return false;
@@ -156,8 +157,7 @@ static void schedule_sweep(struct append *append, int64_t delay_us) {
 static bool take_items(struct append_connection *conn, struct order_queue *queue,
                        struct room *room) {
   struct append_batch *batch = &conn->batch;
-  const struct append_item *first = queue->head;
-  bool is_first = true;
+  const struct append_item *first = queue->head, *previous = NULL;
   for (struct append_item *item = queue->head; item != NULL; item = queue->head) {
     if (item->log_id != first->log_id || item->revision != first->revision) return false;
     if (batch->item_count > 0 && !may_join(batch->items[0], room, item)) return false;
@@ -169,11 +169,13 @@ static bool take_items(struct append_connection *conn, struct order_queue *queue
     append_batch_add(batch, order_take(queue));
     queue->batch_number = conn->batch_number;
     if (item->alone) return true;
-    unsigned locks = (is_first ? 1u : 0u) + (append_item_is_undecided(item) ? 1u : 0u);
+    bool locks_transaction =
+        append_item_is_undecided(item) && !(previous && append_items_may_share_row(previous, item));
+    unsigned locks = (previous ? 0u : 1u) + (locks_transaction ? 1u : 0u);
     room->bytes -= item->bytes < room->bytes ? item->bytes : room->bytes;
     room->locks -= locks < room->locks ? locks : room->locks;
     room->items--;
-    is_first = false;
+    previous = item;
   }
   return false;
 }

@@ -3,8 +3,8 @@
  * A partition has one queue for the appends that wait for standbys and one for those that do not.
  * They share neither a home connection nor a transaction, so a missing standby blocks only the
  * former. Items queue while a connection's transaction is in flight and are then sent together as
- * one batch in one transaction. Plain items of one partition are merged into one row. Success is
- * reported only after PostgreSQL has committed.
+ * one batch in one transaction. Plain items of one partition are merged into one row, and so are
+ * those of one CRS2 transaction. Success is reported only after PostgreSQL has committed.
  *
  * A queue has a home connection, but moves to another to share a commit, to bypass large items, or
  * to wait for a lock (docs/internals/architecture.md#append-connections). It has one holder at a
@@ -69,6 +69,7 @@ enum append_status {
   APPEND_VERSION_TAKEN,         /* identified event: another event has its version */
   APPEND_EVENT_ID_TAKEN,        /* identified event: another event has its id */
   APPEND_ORIGINAL_REMOVED,      /* identified event: the event at its version was removed */
+  APPEND_HISTORY_LOST,          /* event: the stream lacks the event that it `follows` */
   APPEND_TOO_MANY_DELAYED,      /* expected is max_delayed_records_per_topic */
   APPEND_READ_ONLY,             /* the topic rejects every append; `reason` says why */
   APPEND_STORAGE_LIMIT,         /* current bytes are in use; expected is max_storage_bytes */
@@ -111,6 +112,7 @@ struct append_transaction {
   struct slice transactional_id;
   int32_t requested_partition; /* -1: chosen by the broker */
   int64_t client_sequence;     /* deduplicates retries of the request */
+  bool is_event;               /* the record's aggregate version is the next one of its stream */
 };
 
 /* One append. The caller fills the public members and keeps the struct and the rows valid until
@@ -139,6 +141,9 @@ struct append_item {
   /* If not empty, the item is an event of the stream with this key: a single record with its
    * intended version and, if the topic identifies events, an event id (append_events()). */
   struct slice stream_key;
+  int64_t append_id; /* of an event; 0: PostgreSQL assigns one */
+  bool has_follows;
+  int64_t follows; /* the append ID that the stream's previous event must have; 0: any */
   void (*on_done)(struct append_item *item, const struct append_result *result);
   /* Called when the topic changed after validation. Revalidates the item, sets log_id, revision and
    * partition, and returns true. Returning false means that the callback has rejected the item, and

@@ -47,23 +47,37 @@ static bool compression_allows_merge(const struct columns *one, const struct col
          other->packed.length <= MAX_MERGED_PACKED_BYTES;
 }
 
-/* Whether `item` can join a row of `count` items. Plain records of one partition and topic revision
- * can be merged. */
+/* Whether two requests of CRS2 transactions differ only in their records and sequence numbers. */
+static bool is_same_transaction(const struct append_item *one, const struct append_item *other) {
+  return one->transaction && other->transaction && !one->transaction->is_event &&
+         !other->transaction->is_event &&
+         slice_equals(one->transaction->transactional_id, other->transaction->transactional_id) &&
+         one->transaction->requested_partition == other->transaction->requested_partition &&
+         one->rows->producer_epoch == other->rows->producer_epoch &&
+         slice_equals(buffer_slice(&one->rows->producer_id),
+                      buffer_slice(&other->rows->producer_id));
+}
+
+bool append_items_may_share_row(const struct append_item *one, const struct append_item *other) {
+  bool is_undecided = append_item_is_undecided(one) || append_item_is_undecided(other);
+  if (is_undecided && !is_same_transaction(one, other)) return false;
+  if (append_item_is_event(one) || append_item_is_event(other)) return false;
+  if (one->rows->deliver_times.length || other->rows->deliver_times.length) return false;
+  if (one->rows->is_packed || other->rows->is_packed) return false;
+  /* At the storage limit, a row is accepted only if it has nothing but tombstones. */
+  if (one->rows->has_payload != other->rows->has_payload) return false;
+  if (!compression_allows_merge(one->rows, other->rows)) return false;
+  return !one->rows->idempotent && !other->rows->idempotent && other->row_count == 1 &&
+         other->log_id == one->log_id && other->partition == one->partition &&
+         other->revision == one->revision;
+}
+
+/* Whether `item` can join a row of `count` items. */
 static bool may_merge(struct append_item *const *row, unsigned count,
                       const struct append_item *item, size_t bytes, unsigned records) {
-  const struct append_item *first = row[0];
-  if (append_item_is_undecided(first) || append_item_is_undecided(item)) return false;
-  if (append_item_is_event(first) || append_item_is_event(item)) {
-    return append_event_may_merge(row, count, item, bytes);
-  }
-  if (first->rows->deliver_times.length || item->rows->deliver_times.length) return false;
-  if (first->rows->is_packed || item->rows->is_packed) return false;
-  /* At the storage limit, a row is accepted only if it has nothing but tombstones. */
-  if (first->rows->has_payload != item->rows->has_payload) return false;
-  if (!compression_allows_merge(first->rows, item->rows)) return false;
-  return !first->rows->idempotent && !item->rows->idempotent && item->row_count == 1 &&
-         item->log_id == first->log_id && item->partition == first->partition &&
-         item->revision == first->revision && bytes + item->rows->byte_count <= COLUMNS_ROW_BYTES &&
+  if (append_item_is_event(item)) return append_event_may_merge(row, count, item, bytes);
+  return append_items_may_share_row(row[0], item) &&
+         bytes + item->rows->byte_count <= COLUMNS_ROW_BYTES &&
          records + item->rows->record_count <= COLUMNS_ROW_RECORDS;
 }
 
@@ -149,6 +163,7 @@ static const struct {
     {"version_taken", APPEND_VERSION_TAKEN},
     {"event_id_taken", APPEND_EVENT_ID_TAKEN},
     {"original_removed", APPEND_ORIGINAL_REMOVED},
+    {"history_lost", APPEND_HISTORY_LOST},
 };
 
 enum append_status append_status_of_label(struct slice label) {
@@ -202,6 +217,9 @@ void append_batch_reset(struct append_batch *batch) {
     free(batch->rows[i].event_results);
     free(batch->rows[i].reason);
     db_array_release(&batch->rows[i].requests);
+    db_array_release(&batch->rows[i].client_sequences);
+    db_array_release(&batch->rows[i].append_ids);
+    db_array_release(&batch->rows[i].follows);
   }
   batch->item_count = batch->row_count = batch->call_count = 0;
 }

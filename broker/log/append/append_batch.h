@@ -45,6 +45,7 @@ struct append_row {
   union db_scalar scalars[18];
   struct db_parameter parameters[APPEND_PARAMETERS];
   struct db_array requests; /* in the first row of a call that takes an array of rows */
+  struct db_array client_sequences, append_ids, follows; /* one element for each item */
   /* result of the call */
   bool has_result;
   enum append_status status;
@@ -103,6 +104,9 @@ static inline bool append_item_is_undecided(const struct append_item *item) {
   return item->transaction || item->transactional_id.length > 0;
 }
 
+/* Whether two items can be merged if their sizes allow it. For events, see the function below. */
+bool append_items_may_share_row(const struct append_item *one, const struct append_item *other);
+
 /* ---- calls (append_call.c) ---- */
 
 /* The size of a row as it is sent to PostgreSQL. */
@@ -131,7 +135,7 @@ static inline bool append_item_is_event(const struct append_item *item) {
 bool append_event_may_merge(struct append_item *const *row, unsigned count,
                             const struct append_item *item, size_t bytes);
 
-void append_event_encode(struct append_row *row, const struct append_item *item,
+void append_event_encode(struct append_row *row, struct append_item *const *items,
                          int min_insync_replicas);
 
 /* Decodes the per-event columns of append_events(). False if they are malformed. */

@@ -54,12 +54,12 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
          .sql = APPEND_RESULT
          "pgcursus_internal.append_transactional(_log_id => $1, _revision => $2, _partition => $3,"
          " _min_insync => $4, _transactional_id => $5, _producer_id => $6, _producer_epoch => $7,"
-         " _requested_partition => $8, _client_sequence => $9, _payloads => $10, _keys => $11,"
+         " _requested_partition => $8, _client_sequences => $9, _payloads => $10, _keys => $11,"
          " _event_types => $12, _schema_versions => $13, _aggregate_versions => $14,"
-         " _metadata => $15, _headers => $16)",
-         .types = {DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8, DB_INT4, DB_INT8,
-                   DB_BYTEA_ARRAY, DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY,
-                   DB_TEXT_ARRAY, DB_BYTEA_ARRAY}},
+         " _metadata => $15, _headers => $16, _timestamps => $17, _is_event => $18)",
+         .types = {DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8, DB_INT4,
+                   DB_INT8_ARRAY, DB_BYTEA_ARRAY, DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY,
+                   DB_INT8_ARRAY, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_INT8_ARRAY, DB_BOOL}},
     [STATEMENT_APPEND_EVENTS] =
         {.name = "append_events",
          .sql = RESULT(
@@ -70,10 +70,13 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
                                              " _event_types => $9, _schema_versions => $10, "
                                              "_metadata => $11, _event_ids => $12,"
                                              " _payload_digests => $13, _producer_id => $14, "
-                                             "_producer_epoch => $15, _sequence => $16)",
+                                             "_producer_epoch => $15, _sequence => $16,"
+                                             " _timestamps => $17, _append_ids => $18, _follows => "
+                                             "$19)",
          .types = {DB_INT8, DB_INT8, DB_INT4, DB_BOOL, DB_INT4, DB_BYTEA_ARRAY, DB_INT8_ARRAY,
                    DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
-                   DB_TEXT_ARRAY, DB_TEXT, DB_INT8, DB_INT8}},
+                   DB_TEXT_ARRAY, DB_TEXT, DB_INT8, DB_INT8, DB_INT8_ARRAY, DB_INT8_ARRAY,
+                   DB_INT8_ARRAY}},
     [STATEMENT_AWAIT_PARTITION] = {.name = "await_partition",
                                    .sql = "SELECT pgcursus_internal.await_partition($1,$2)",
                                    .types = {DB_INT8, DB_INT4}},
@@ -135,8 +138,13 @@ static void encode_row(struct append_row *row, const struct append_item *item,
   *p++ = db_null(); /* transaction_id */
 }
 
-static void encode_transactional_row(struct append_row *row, const struct append_item *item,
+static void encode_transactional_row(struct append_row *row, struct append_item *const *items,
                                      int min_insync_replicas) {
+  const struct append_item *item = items[0];
+  db_array_begin(&row->client_sequences, DB_INT8);
+  for (unsigned i = 0; i < row->item_count; i++) {
+    db_array_add_int8(&row->client_sequences, items[i]->transaction->client_sequence);
+  }
   struct columns *columns = row->columns;
   columns_finish(columns);
   struct db_parameter *p = row->parameters;
@@ -149,7 +157,7 @@ static void encode_transactional_row(struct append_row *row, const struct append
   *p++ = db_bytes(buffer_slice(&columns->producer_id));
   *p++ = db_int8(s++, columns->producer_epoch);
   *p++ = db_int4(s++, item->transaction->requested_partition);
-  *p++ = db_int8(s++, item->transaction->client_sequence);
+  *p++ = db_array_parameter(&row->client_sequences);
   *p++ = array_parameter(columns, COLUMN_PAYLOADS);
   *p++ = array_parameter(columns, COLUMN_KEYS);
   *p++ = array_parameter(columns, COLUMN_EVENT_TYPES);
@@ -157,6 +165,8 @@ static void encode_transactional_row(struct append_row *row, const struct append
   *p++ = array_parameter(columns, COLUMN_AGGREGATE_VERSIONS);
   *p++ = array_parameter(columns, COLUMN_METADATA);
   *p++ = array_parameter(columns, COLUMN_HEADERS);
+  *p++ = array_parameter(columns, COLUMN_TIMESTAMPS);
+  *p++ = db_bool(s++, item->transaction->is_event);
 }
 
 /* ------------------------------------------------------------------ calls */
@@ -213,10 +223,10 @@ static void add_row_call(struct append_batch *batch, struct append_row *row,
   const struct append_item *item = batch->items[row->first_item];
   row->call = batch->call_count;
   if (item->transaction) {
-    encode_transactional_row(row, item, min_insync_replicas);
+    encode_transactional_row(row, batch->items + row->first_item, min_insync_replicas);
     add_call(batch, STATEMENT_APPEND_TRANSACTIONAL, row->parameters);
   } else if (append_item_is_event(item)) {
-    append_event_encode(row, item, min_insync_replicas);
+    append_event_encode(row, batch->items + row->first_item, min_insync_replicas);
     add_call(batch, STATEMENT_APPEND_EVENTS, row->parameters);
   } else {
     encode_row(row, item, min_insync_replicas);

@@ -39,8 +39,22 @@ static struct db_parameter array_parameter(const struct columns *columns, enum c
   return array->length ? db_bytes(buffer_slice(array)) : db_null();
 }
 
-void append_event_encode(struct append_row *row, const struct append_item *item,
+/* Returns whether any item has an append ID, or names the one that it follows. */
+static bool list_append_ids(struct append_row *row, struct append_item *const *items) {
+  bool is_needed = false;
+  db_array_begin(&row->append_ids, DB_INT8);
+  db_array_begin(&row->follows, DB_INT8);
+  for (unsigned i = 0; i < row->item_count; i++) {
+    db_array_add_int8(&row->append_ids, items[i]->append_id);
+    db_array_add_int8(&row->follows, items[i]->has_follows ? items[i]->follows : -1);
+    is_needed = is_needed || items[i]->append_id || items[i]->has_follows;
+  }
+  return is_needed;
+}
+
+void append_event_encode(struct append_row *row, struct append_item *const *items,
                          int min_insync_replicas) {
+  const struct append_item *item = items[0];
   static const enum column arrays[] = {
       COLUMN_KEYS,        COLUMN_AGGREGATE_VERSIONS, COLUMN_PAYLOADS,
       COLUMN_EVENT_TYPES, COLUMN_SCHEMA_VERSIONS,    COLUMN_METADATA,
@@ -64,6 +78,10 @@ void append_event_encode(struct append_row *row, const struct append_item *item,
   } else {
     for (int i = 0; i < 3; i++) *p++ = db_null();
   }
+  *p++ = array_parameter(columns, COLUMN_TIMESTAMPS);
+  bool has_append_ids = list_append_ids(row, items);
+  *p++ = has_append_ids ? db_array_parameter(&row->append_ids) : db_null();
+  *p++ = has_append_ids ? db_array_parameter(&row->follows) : db_null();
 }
 
 /* ------------------------------------------------------------------ results */

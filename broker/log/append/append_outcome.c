@@ -169,6 +169,7 @@ static unsigned complete_items(struct append_connection *conn, const struct appe
     struct append_item *item = items[rows->first_item + i];
     struct append_result result = shared;
     if (rows->event_results) result = append_event_result(&rows->event_results[i]);
+    result.expected = shared.expected;
     if (conn->batch.standby_is_missing && needs_standby(result.status)) {
       result.status = APPEND_STANDBY_MISSING;
     }

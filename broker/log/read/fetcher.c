@@ -423,6 +423,7 @@ static void fetcher_read(struct fetcher *fetcher) {
       .max_bytes = (int64_t)room,
       .max_wire_bytes = (int64_t)wire_room,
       .committed = fetcher->below_stable,
+      .shows_outcomes = fetcher->shows_outcomes,
       .accepts_packed = fetcher->accepts_packed,
       .known_end = source->known_end,
       .needs_bounds = source->must_query || !source->is_resolved,

@@ -148,6 +148,7 @@ struct fetcher {
   unsigned source_count;
   bool below_stable;   /* read only up to the last stable offset */
   bool only_committed; /* skip markers and aborted records */
+  bool shows_outcomes; /* the `decision` of each batch must be current */
   bool accepts_packed; /* otherwise all batches have columns (log/batch.h) */
   bool from_earliest;  /* raise an offset below the log start offset to it */
   bool takes_turns;    /* a fetch begins with the source after the last one that was read */

@@ -317,7 +317,7 @@ static void read_from_cache(struct read_pool *pool, struct read_request *request
   while (wants_more(request) && request->next_offset <= stable) {
     struct log_batch *batch =
         tail_cache_find(cache, request->log_id, request->partition, request->next_offset);
-    if (batch == NULL) break;
+    if (batch == NULL || (request->shows_outcomes && log_batch_is_undecided(batch))) break;
     if (!take_batch(request, batch)) break;
     if (request->next_offset > stable) stable = request->next_offset;
   }

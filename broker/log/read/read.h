@@ -67,6 +67,7 @@ struct read_request {
   int64_t max_records;
   int64_t max_bytes;      /* approximate; the first batch is always returned */
   int64_t max_wire_bytes; /* likewise for log_batch_wire_bytes(); 0: unlimited */
+  bool shows_outcomes;    /* a cached batch of an open transaction is read again */
   bool committed;         /* read_committed: only batches below the last stable offset */
   bool accepts_packed;    /* otherwise all batches of the result have columns */
   /* A lower bound of the end offset, from an earlier result or a wake-up; 0: unknown. If the cache

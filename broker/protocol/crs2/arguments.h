@@ -34,6 +34,7 @@ struct arguments {
   int64_t from, to, since, max_records, max_bytes, wait_ms;
   int64_t idempotent, event_sourcing, aggregate_replay, if_exists; /* booleans, or ABSENT */
   int64_t include_found, include_epoch, validate_only, ownership_only, list, internal_txn_publish;
+  int64_t timestamp_ms, append_id, follows;
   /* Limits from the broker's settings, set before the fields are read. */
   int64_t browse_max_records, browse_max_bytes;
 };

@@ -20,14 +20,40 @@ static void respond_reserved(struct call *call, const struct control_result *res
             FIELD_SLICE("transactional_id", single_txn_found_id(result)));
 }
 
+static void respond_stored(struct publish *publish, const struct append_result *result) {
+  struct call *call = publish->call;
+  const struct append_item *item = &publish->produce.item;
+  const char *append_id = "";
+  if (item->append_id) {
+    /* With aggregate replay, the original of a duplicate can have another ID. */
+    bool is_replayed = result->status == APPEND_DUPLICATE && publish->is_idempotent;
+    append_id = arena_format(&call->request.arena, " append_id=%lld",
+                             (long long)(is_replayed ? result->expected : item->append_id));
+  }
+  call_reply_format(call, "OK version=%lld offset=%lld partition=%d%s",
+                    (long long)publish->record.aggregate_version, (long long)result->last_offset,
+                    item->partition, append_id);
+}
+
 static bool respond_append(struct publish *publish, const struct append_result *result) {
+  struct call *call = publish->call;
   if (result->status == APPEND_APPENDED || result->status == APPEND_DUPLICATE) {
-    call_reply_format(publish->call, "OK version=%lld offset=%lld partition=%d",
-                      (long long)publish->record.aggregate_version, (long long)result->last_offset,
-                      publish->produce.item.partition);
+    respond_stored(publish, result);
   } else if (result->status == APPEND_STREAM_RESERVED) {
-    single_txn_find_id(&publish->call->request, result->current,
-                       call_then(publish->call, respond_reserved));
+    single_txn_find_id(&call->request, result->current, call_then(call, respond_reserved));
+  } else if (result->status == APPEND_VERSION_TAKEN && !publish->is_idempotent) {
+    call->is_rejected = true;
+    call_fail(call, "version_conflict", FIELD_NUMBER(call, "current", result->current),
+              FIELD_NUMBER(call, "expected", publish->record.aggregate_version),
+              FIELD_TEXT("stored", "false"));
+  } else if (result->status == APPEND_HISTORY_LOST) {
+    call->is_rejected = true;
+    call_fail_plain(call, "history_changed");
+  } else if (result->status == APPEND_UNKNOWN && publish->produce.item.append_id) {
+    /* A retriable error, because a repeated request is recognized. */
+    call_fail(call, "replication_unavailable",
+              FIELD_TEXT("reason", arena_format(&call->request.arena, "outcome unknown: %s",
+                                                result->reason)));
   } else {
     return false;
   }
@@ -108,6 +134,9 @@ void handle_append_stream(struct call *call) {
   struct publish *publish = publish_create(call, given->topic, given->producer_id);
   struct append_item *item = &publish->produce.item;
   item->stream_key = publish_keep(call, given->key);
+  item->append_id = given->append_id;
+  item->has_follows = given->follows != ABSENT;
+  item->follows = given->follows;
   item->wait_for_replicas = true;
   publish->check = check_append;
   publish->build = build_event;
@@ -117,6 +146,7 @@ void handle_append_stream(struct call *call) {
 
 void handle_txn_append_stream(struct call *call) {
   struct publish *publish = txn_publish_create(call);
+  publish->transaction.is_event = true;
   publish->check = check_in_transaction;
   publish->respond = txn_publish_respond;
   publish_run(publish);

@@ -235,14 +235,6 @@ void publish_run(struct publish *publish) {
 
 /* ------------------------------------------------------------------ single record */
 
-/* For TXN_PUBLISH, where an aggregate version would make the record an event of a stream. */
-static bool take_header_block(struct slice block, struct log_record *record) {
-  if (block.length == 0) return true;
-  bool is_valid = publish_take_headers(block, record);
-  record->aggregate_version = 0;
-  return is_valid;
-}
-
 bool publish_take_record(struct publish *publish) {
   struct call *call = publish->call;
   const struct arguments *given = &call->arguments;
@@ -254,6 +246,8 @@ bool publish_take_record(struct publish *publish) {
   publish->key_murmur2 = hash_murmur2(given->key);
   publish->record = (struct log_record){.payload = given->message,
                                         .key = given->key,
+                                        .has_timestamp = given->timestamp_ms != 0,
+                                        .timestamp = given->timestamp_ms,
                                         .producer_id = publish->producer_id,
                                         .producer_epoch = given->epoch,
                                         .sequence = sequence,
@@ -263,7 +257,7 @@ bool publish_take_record(struct publish *publish) {
                                         .metadata = given->metadata,
                                         .event_id = given->event_id};
   delay_read_metadata(&publish->record);
-  if (!take_header_block(given->header_block, &publish->record)) {
+  if (given->header_block.length && !publish_take_headers(given->header_block, &publish->record)) {
     call->is_rejected = true;
     call_fail(call, "invalid_metadata", FIELD_TEXT("reason", "header_block is malformed"));
     return false;
@@ -280,7 +274,7 @@ const char *publish_build_row(struct publish *publish) {
   publish_add_record(item->rows, publish->record,
                      slice_equals_text(publish->call->arguments.message_is, "null"));
   item->rows->idempotent = publish->is_idempotent && publish->record.sequence >= 1;
-  item->may_repeat = item->rows->idempotent || item->transaction;
+  item->may_repeat = item->rows->idempotent || item->transaction || item->append_id;
   return NULL;
 }
 

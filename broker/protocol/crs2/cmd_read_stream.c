@@ -91,6 +91,9 @@ static void build_envelope(const struct read_stream *read, struct buffer *out) {
   } else {
     append_read_members(read, out);
   }
+  if (read->aggregate.call->arguments.follows != ABSENT) {
+    buffer_append_format(out, ",\"append_id\":%lld", (long long)read->page.append_id);
+  }
   buffer_append_u8(out, '}');
 }
 
@@ -210,6 +213,7 @@ static void submit_page(struct aggregate *aggregate) {
       .first_version = given->from,
       .last_version = is_all ? EVENT_STREAM_UNSET : given->to,
       .from_snapshot = is_all,
+      .follows = given->follows,
       .max_events = given->max_records,
       .max_bytes = given->max_bytes,
       .event_overhead = is_all ? READ_EVENT_OVERHEAD : HISTORY_EVENT_OVERHEAD};

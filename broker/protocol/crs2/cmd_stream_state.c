@@ -44,7 +44,8 @@ static void submit_save(struct aggregate *aggregate) {
     return;
   }
   struct event_snapshot snapshot = {call->arguments.version, call->arguments.message};
-  event_stream_save_snapshot(&call->request, &aggregate->stream, snapshot, aggregate_on_result);
+  event_stream_save_snapshot(&call->request, &aggregate->stream, snapshot, call->arguments.follows,
+                             aggregate_on_result);
 }
 
 void handle_save_snapshot(struct call *call) {

@@ -22,7 +22,7 @@ static void end_overdue(struct publish *publish) {
 
 static void respond_appended(struct publish *publish, const struct append_result *result) {
   struct call *call = publish->call;
-  const char *version = publish->record.aggregate_version
+  const char *version = publish->transaction.is_event
                             ? arena_format(&call->request.arena, " version=%lld",
                                            (long long)publish->record.aggregate_version)
                             : "";
@@ -88,6 +88,7 @@ void handle_txn_publish(struct call *call) {
   struct publish *publish = txn_publish_create(call);
   int64_t partition = call->arguments.partition;
   publish->transaction.requested_partition = partition > INT32_MAX ? INT32_MAX : (int32_t)partition;
+  call->request.is_one_record = true;
   publish->check = txn_publish_check_topic;
   publish->respond = txn_publish_respond;
   if (!publish_take_record(publish)) return;

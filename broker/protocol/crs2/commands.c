@@ -52,6 +52,10 @@
 #define SCHEMA_VERSION                                                                 \
   FIELD(schema_version), IS_UNSIGNED, "invalid_schema_version", .maximum = UINT32_MAX, \
                                                                 .otherwise = 1
+/* These two are extensions. */
+#define TIMESTAMP \
+  FIELD(timestamp_ms), IS_INTEGER, "invalid_timestamp {reason}", .minimum = INT64_MIN
+#define FOLLOWS FIELD(follows), IS_UNSIGNED, "invalid_append_id {reason}", .otherwise = ABSENT
 #define FROM_VERSION                                                                     \
   NAMED("from_version", from), IS_UNSIGNED, "invalid_from_version {json}", .minimum = 1, \
                                                                            .otherwise = 1
@@ -338,6 +342,12 @@ static const struct command commands[] = {
          {FIELD(key), IS_BYTES},
          {FIELD(message_is), IS_WORD, "invalid_message_is {value}", .words = "empty null"},
          {FIELD(header_block), IS_BYTES},
+         {TIMESTAMP},
+         {EVENT_TYPE},
+         {EVENT_METADATA},
+         {FIELD(schema_version), IS_UNSIGNED, "invalid_schema_version {reason}",
+          .maximum = UINT32_MAX},
+         {NAMED("aggregate_version", version), IS_UNSIGNED, "invalid_aggregate_version {reason}"},
          {TOPIC},
          {NOT_INTERNAL("internal_topic_write_forbidden {topic}")},
      },
@@ -452,6 +462,9 @@ static const struct command commands[] = {
          {EVENT_TYPE, .phase = AFTER_TOPIC},
          {EVENT_METADATA, .phase = AFTER_TOPIC},
          {EVENT_KEY, .phase = AFTER_TOPIC},
+         {TIMESTAMP},
+         {FIELD(append_id), IS_UNSIGNED, "invalid_append_id {reason}", .minimum = 1},
+         {FOLLOWS},
      },
      .append_failure = "append_stream_failed"},
     {COMMAND(READ_STREAM, handle_read_stream, OPERATION_FETCH),
@@ -466,6 +479,7 @@ static const struct command commands[] = {
           .maximum = 4096, .otherwise = ABSENT, .phase = AFTER_TOPIC},
          {FIELD(max_bytes), IS_UNSIGNED, "invalid_max_bytes", .minimum = 1024, .maximum = 33554432,
           .otherwise = ABSENT, .phase = AFTER_TOPIC},
+         {FOLLOWS},
      }},
     {COMMAND(SAVE_SNAPSHOT, handle_save_snapshot, OPERATION_PRODUCE),
      "Stores an aggregate's snapshot",
@@ -476,6 +490,7 @@ static const struct command commands[] = {
          {KNOWN_TOPIC},
          {FIELD(version), IS_UNSIGNED, "invalid_version", "missing_version", .phase = AFTER_TOPIC},
          {FIELD(message), IS_BYTES, .missing = "missing_message", .phase = AFTER_TOPIC},
+         {FOLLOWS},
      }},
     {COMMAND(READ_SNAPSHOT, handle_read_snapshot, OPERATION_FETCH),
      "Reads an aggregate's snapshot",
@@ -601,6 +616,7 @@ static const struct command commands[] = {
           .maximum = 1000, .otherwise = 100, .phase = AFTER_TOPIC},
          {FIELD(max_bytes), IS_UNSIGNED, "invalid_max_bytes {json}", .minimum = 1,
           .maximum = 4 << 20, .otherwise = 1 << 20, .phase = AFTER_TOPIC},
+         {FOLLOWS},
      }},
     {COMMAND(AUTH, handle_auth, OPERATION_PUBLIC),
      "Authenticates the connection",

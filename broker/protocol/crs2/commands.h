@@ -12,7 +12,7 @@
 
 struct call;
 
-#define COMMAND_MAX_FIELDS 20
+#define COMMAND_MAX_FIELDS 22
 
 struct command {
   uint16_t id; /* enum command_id */

@@ -11,13 +11,18 @@
 /* Larger headers are not converted to JSON, which can expand them sixfold. */
 #define HEADERS_SHOWN_MAX (1u << 20)
 
-/* Sets the transaction fields of a record or marker. A record's state is always `open`, because the
- * log is immutable and the marker has the outcome. `control` stores a marker's key and value. */
-static void add_transaction(const struct log_batch *batch, struct record *wire,
+static const char *const states[] = {[TRANSACTION_UNDECIDED] = "open",
+                                     [TRANSACTION_DECIDED_COMMIT] = "committed",
+                                     [TRANSACTION_DECIDED_ABORT] = "aborted"};
+
+/* Sets the transaction fields of a record or marker. In the published protocol a record stays
+ * `open`, and only the marker has the outcome. `control` stores a marker's key and value. */
+static void add_transaction(const struct log_batch *batch, bool is_extended, struct record *wire,
                             uint8_t control[10]) {
   wire->transactional_id = batch->transactional_id;
   if (batch->kind == BATCH_DATA) {
-    wire->transaction_state = slice_text("open");
+    wire->transaction_state =
+        slice_text(states[is_extended ? batch->decision : TRANSACTION_UNDECIDED]);
     return;
   }
   bool commits = batch->kind == BATCH_COMMIT_MARKER;
@@ -49,7 +54,7 @@ static struct slice metadata_of(const struct log_record *record, struct buffer *
 
 struct record consume_response_convert(const struct log_record *record,
                                        const struct log_batch *batch) {
-  int64_t timestamp = record->has_timestamp ? record->timestamp : batch->appended_at / 1000;
+  int64_t timestamp = log_record_time(record, batch->appended_at / 1000);
   return (struct record){.offset = (uint64_t)record->offset,
                          .payload = record->payload,
                          .timestamp = timestamp,
@@ -86,7 +91,8 @@ static int64_t add_source(struct batch_writer *writer, const struct fetcher *fet
       wire.metadata = metadata_of(&record, json);
     }
     uint8_t control[10];
-    if (batch->transaction_id || batch->kind != BATCH_DATA) add_transaction(batch, &wire, control);
+    if (batch->transaction_id || batch->kind != BATCH_DATA)
+      add_transaction(batch, is_extended, &wire, control);
     if (batch_writer_add(writer, &wire) != NULL) return record.offset;
     size_t size = writer->out->length - writer->start;
     if (writer->count > 1 && size > fetcher->max_bytes) {

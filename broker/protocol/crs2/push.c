@@ -413,6 +413,7 @@ static void push_begin(struct reading *reading) {
                                    .takes_turns = true,
                                    .below_stable = reading->fetcher.below_stable,
                                    .only_committed = reading->fetcher.only_committed,
+                                   .shows_outcomes = reading->fetcher.shows_outcomes,
                                    .max_records = reading->fetcher.max_records,
                                    .until_us = FETCHER_FOREVER,
                                    .on_ready = push_on_ready};

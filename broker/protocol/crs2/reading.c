@@ -31,6 +31,7 @@ void *reading_create(struct call *call, size_t size, void (*on_found)(struct rea
   reading->fetcher.deadline_us = call->request.deadline_us;
   reading->fetcher.below_stable = reading->fetcher.only_committed =
       !slice_equals_text(call->arguments.isolation, "read_uncommitted");
+  reading->fetcher.shows_outcomes = call->arguments.headers == true;
   reading->fetcher.max_records = call->arguments.max_records;
   call->request.state = reading;
   call->on_free = reading_release;

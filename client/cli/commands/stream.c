@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 
 #include "api_client.h"
 #include "base/json_scan.h"
@@ -46,8 +47,9 @@ static int look_up_next_version(struct cli *cli, const char *topic, const char *
   return EXIT_DONE;
 }
 
-static enum pgcursus_result call_append(struct pgcursus *client, const char *topic, const char *key,
-                                        const struct append_options *values,
+/* The session retries the request, which the broker recognizes by its append ID. */
+static enum pgcursus_result call_append(struct cli *cli, const char *topic, const char *key,
+                                        const struct append_options *values, const char *append_id,
                                         struct pgcursus_bytes message,
                                         struct pgcursus_reply *reply) {
   const struct cli_field texts[] = {
@@ -61,8 +63,9 @@ static enum pgcursus_result call_append(struct pgcursus *client, const char *top
       {"seqNum", values->sequence},
       {"epoch", values->epoch},
       {"metadata", values->metadata},
+      {"append_id", append_id},
   };
-  struct pgcursus_field fields[11];
+  struct pgcursus_field fields[12];
   size_t count = 0;
   for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
     if (!texts[i].value) continue;
@@ -70,7 +73,7 @@ static enum pgcursus_result call_append(struct pgcursus *client, const char *top
     fields[count++].value = pgcursus_text(texts[i].value);
   }
   fields[count++] = (struct pgcursus_field){pgcursus_text("message"), message};
-  return pgcursus_call(client, pgcursus_command_by_name("APPEND_STREAM"), fields, count, reply);
+  return pgcursus_session_call(cli->session, "APPEND_STREAM", fields, count, reply);
 }
 
 static int append_event(struct cli *cli, const char *topic, const char *key,
@@ -83,10 +86,23 @@ static int append_event(struct cli *cli, const char *topic, const char *key,
   }
   if (status == EXIT_DONE) status = cli_open(cli);
   if (status != EXIT_DONE) return status;
+  uint64_t random;
+  if (getrandom(&random, sizeof random, 0) != sizeof random)
+    return cli_error("could not generate a random append ID");
+  char append_id[24];
+  snprintf(append_id, sizeof append_id, "%" PRIu64, random % INT64_MAX + 1);
   struct pgcursus_reply reply;
-  struct pgcursus *client = cli_connection(cli);
-  status = cli_report(client, call_append(client, topic, key, &options, message, &reply));
-  return status == EXIT_DONE ? print_position(cli, reply.payload) : status;
+  enum pgcursus_result result = call_append(cli, topic, key, &options, append_id, message, &reply);
+  if (result == PGCURSUS_OK) return print_position(cli, reply.payload);
+  bool is_in_doubt =
+      result == PGCURSUS_INTERRUPTED || pgcursus_session_error(cli->session)->retryable;
+  status = cli_report_session(cli, result);
+  if (is_in_doubt) {
+    (void)cli_error(
+        "the event may have been stored as version %s: check with `pgcursus stream read`",
+        options.version);
+  }
+  return status;
 }
 
 int cmd_stream_append(struct cli *cli, int argc, char **argv) {

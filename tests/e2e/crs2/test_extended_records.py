@@ -1,11 +1,16 @@
-"""Record version 500, which carries headers and tombstones. The CLI's tests cover valid records."""
+"""The extensions for records: version 500 with headers and tombstones, transactions, and times."""
 
+import contextlib
+import json
 import struct
+import urllib.request
 
 import pytest
 
 from crs2_producer import Txn
 from crs2client import Batch, BrokerError, Record, encode_batch, sized
+from harness import sql
+from kafka_requests import Kafka
 
 HEADERS, DIGEST = 1 << 24, 1 << 16
 
@@ -41,3 +46,69 @@ def test_txn_publish_checks_headers_and_compares_them_in_a_retry(client, topic):
         with pytest.raises(BrokerError, match="conflicts with existing client sequence"):
             txn.publish(topic, "", number=1, **other)
     assert txn.end() == ("committed", 1, 0)
+
+
+def pipeline(txn, topic, messages):
+    """Sends {sequence number: message} at once, and returns "OK" or the reason for each."""
+    fields = txn.session | dict(topic=topic, partition=0)
+    requests = [txn.client.send("TXN_PUBLISH", fields | dict(seqNum=n, message=m)) for n, m in messages.items()]
+    outcomes = []
+    for request in requests:
+        try:
+            outcomes.append(txn.client.response(request, "TXN_PUBLISH").text[:2])
+        except BrokerError as error:
+            outcomes.append(error.fields["reason"])
+    return outcomes
+
+
+def test_pipelined_requests_of_a_transaction_are_deduplicated_one_by_one(client, topic):
+    txn = Txn(client, topic).begin()
+    assert pipeline(txn, topic, {n: f"m{n}" for n in range(1, 31)}) == ["OK"] * 30
+    outcomes = pipeline(txn, topic, {n: f"m{n}" for n in range(21, 41)} | {25: "other"})
+    assert "conflicts" in outcomes.pop(4) and outcomes == ["OK"] * 19
+    assert txn.end() == ("committed", 40, 0)
+    assert [record.payload for record in client.consume_all(topic)] == [b"m%d" % n for n in range(1, 41)]
+
+
+@pytest.mark.slow
+def test_pipelined_requests_fill_a_transaction_exactly(client, topic):
+    txn = Txn(client, topic).begin()
+    outcomes = []
+    for first in range(1, 10010, 455):
+        outcomes += pipeline(txn, topic, dict.fromkeys(range(first, first + 455), "m"))
+    assert outcomes == ["OK"] * 10000 + ["transaction capacity exceeded: 10000 records"] * 10
+    assert txn.end() == ("committed", 10000, 0)
+
+
+@pytest.mark.parametrize("result, state", [("commit", b"committed"), ("abort", b"aborted")])
+def test_only_an_extended_reader_sees_the_outcome_in_a_record(client, topic, result, state):
+    def states(**more):
+        return [client.consume(topic, isolation="read_uncommitted", **more).records[0].transaction_state]
+
+    txn = Txn(client, topic).begin()
+    txn.publish(topic, "x")
+    assert states() + states(headers="true") == [b"open", b"open"]
+    txn.end(result)
+    assert states() + states(headers="true") == [b"open", state]
+
+
+def test_every_interface_shows_the_same_time(broker, shared, client, make_topic):
+    topic = make_topic(event_sourcing=True)
+    client.call("APPEND_STREAM", topic=topic, key="k", version=1, message="x")
+    client.call("APPEND_STREAM", topic=topic, key="k", version=2, message="x", timestamp_ms=1234)
+    with contextlib.closing(Kafka(broker.listen)) as kafka:
+        kafka.produce(topic, "x", timestamp=-1)
+    client.call("APPEND_STREAM", topic=topic, key="k", version=3, message="x")
+    query = f"""SELECT floor(extract(epoch FROM "timestamp") * 1000) FROM pgcursus.records('{topic}')"""
+    times = [int(time) for [time] in sql(shared.dsn, query)]
+    assert times[1] == 1234 and times[0] <= times[2] <= times[3]
+
+    assert [record.timestamp for record in client.consume(topic).records] == times
+    with urllib.request.urlopen(
+        f"http://{broker.http}/api/v1/topics/{topic}/partitions/0/records?offset=0"
+    ) as response:
+        assert [record["timestamp"] for record in json.load(response)["records"]] == times
+    for count, expected in (2, times[:2]), (3, times[:2] + times[3:]):  # adjacent events are read differently
+        request = client.send("READ_STREAM", dict(topic=topic, key="k", max_events=count))
+        client.response(request)
+        assert [event.timestamp for event in client.response(request).batch.records] == expected

@@ -36,7 +36,7 @@ INTERFACES = [
         ("srwv_cross_topic", "SRWV", "transaction"),
         ("crs2_publish", "CRS2", f"{TEXTS} producer_id"),
         ("crs2_batch", "CRS2", f"batch headers timestamp {TEXTS} producer_id"),
-        ("crs2_txn_publish", "CRS2", "headers transaction"),
+        ("crs2_txn_publish", "CRS2", f"headers transaction {TEXTS}"),
         ("crs2_append_stream", "CRS2", f"event {TEXTS}"),
         ("crs2_append_identified_event", "CRS2", f"event identified {TEXTS} producer_id"),
         ("sql_publish", "SQL", f"headers timestamp {TEXTS}"),

@@ -24,7 +24,7 @@ def add_event():
 def add_transactional(epoch, sequence, partition):
     return (
         f"SELECT status FROM append_transactional({log_id}, NULL, {partition}, 1, 'tx', '{producer}', {epoch},"
-        f" {partition}, {sequence}, '{{x}}', NULL, NULL, NULL, NULL, NULL)"
+        f" {partition}, '{{{sequence}}}', '{{x}}', NULL, NULL, NULL, NULL, NULL)"
     )
 
 

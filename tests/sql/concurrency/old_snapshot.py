@@ -15,7 +15,7 @@ DECLARE
 BEGIN
   PERFORM begin_transaction(_id, _session.producer_id, _session.producer_epoch, _timeout_ms);
   PERFORM append_transactional((SELECT log_id FROM topic_definitions), NULL, 0, 1, _id, _session.producer_id,
-                               _session.producer_epoch, 0, 1, '{data}', NULL, NULL, NULL, NULL, NULL);
+                               _session.producer_epoch, 0, ARRAY[1], '{data}', NULL, NULL, NULL, NULL, NULL);
   RETURN _session;
 END
 $$"""

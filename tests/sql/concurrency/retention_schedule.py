@@ -80,7 +80,7 @@ with Session() as cleaner, Session() as client:
     )
     client.run(
         f"SELECT begin_transaction({producer}, 600000);"
-        f" SELECT append_transactional({log('transacted')}, NULL, 0, 1, {producer}, 0, 1, '{{x}}', NULL, NULL, NULL, NULL, NULL)"
+        f" SELECT append_transactional({log('transacted')}, NULL, 0, 1, {producer}, 0, '{{1}}', '{{x}}', NULL, NULL, NULL, NULL, NULL)"
     )
     equal(after_retention("measured_offset", "transacted"), "4", "a_transactional_record_reactivates_a_partition")
     advance_clock("2 minutes")

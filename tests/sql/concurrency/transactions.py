@@ -22,7 +22,7 @@ def end(name, epoch, commit=True):
 def add(name, epoch, number, partition=0, requested=None):
     return (
         f"SELECT status, base_offset FROM append_transactional({LOG}, NULL, {partition}, 1, '{name}', '{producer(name)}',"
-        f" {epoch}, {partition if requested is None else requested}, {number}, ARRAY['x'::bytea], NULL, NULL, NULL, NULL,"
+        f" {epoch}, {partition if requested is None else requested}, ARRAY[{number}], ARRAY['x'::bytea], NULL, NULL, NULL, NULL,"
         " NULL)"
     )
 

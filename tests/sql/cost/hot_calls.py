@@ -266,8 +266,8 @@ BROKER_CALLS = {
         f"SELECT FROM {CRS2_COMMIT}",
     ),
     "append_transactional": Call(
-        "* FROM append_transactional(:events, NULL, 0, 1, 'crs2', '$1', $2, 0, 1, '{v}', '{reserved}', '{changed}',"
-        " '{1}', '{$3}', '{\"\"}') WHERE status = 'appended'",
+        "* FROM append_transactional(:events, NULL, 0, 1, 'crs2', '$1', $2, 0, '{1}', '{v}', '{reserved}', '{changed}',"
+        " '{1}', '{$3}', '{\"\"}', _is_event => true) WHERE status = 'appended'",
         "SELECT p.producer_id, p.producer_epoch, stream_version(:events, 'reserved') + 1"
         " FROM init_producer_id('crs2', 100000, 200) p, begin_transaction('crs2', p.producer_id, p.producer_epoch, 900000)",
         f"SELECT FROM {CRS2_COMMIT}",

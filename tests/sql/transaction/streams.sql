@@ -16,8 +16,8 @@ RETURNS text LANGUAGE sql AS $$
                        ELSE pg_temp.outcome(a) END
     FROM append_transactional(
            (SELECT log_id FROM topic_definition('e')), NULL, _partition, 1, _id, pg_temp.producer(_id),
-           _epoch, -1, _number, ARRAY[convert_to(_key || _version, 'UTF8')], ARRAY[convert_to(_key, 'UTF8')],
-           '{kind}', '{1}', ARRAY[_version], NULL) a
+           _epoch, -1, ARRAY[_number], ARRAY[convert_to(_key || _version, 'UTF8')], ARRAY[convert_to(_key, 'UTF8')],
+           '{kind}', '{1}', ARRAY[_version], NULL, _is_event => true) a
 $$;
 -- APPEND_STREAM.
 CREATE FUNCTION pg_temp.plain(_key text, _version bigint) RETURNS text LANGUAGE sql AS $$

@@ -98,7 +98,9 @@ static void a_transactional_record_carries_its_transaction_and_request(void **st
   struct sent view = sent();
   assert_slices(db_fixture_bytes(&view, 1, 4), first_transaction.transactional_id);
   assert_int_equal(number(1, 7), -1);
-  assert_int_equal(number(1, 8), 9);
+  struct cursor sequences;
+  assert_int_equal(db_array_open(&sequences, db_fixture_bytes(&view, 1, 8)), 1);
+  assert_int_equal(db_array_next_int8(&sequences), 9);
   assert_int_equal(number(2, 7), 3);
 }
 
@@ -117,13 +119,19 @@ static void a_transactional_producer_may_begin_its_transaction_with_an_append(vo
   assert_int_equal(number(0, count + 1), 1);
 }
 
-static void transactional_records_are_not_merged(void **state) {
+static void only_records_of_one_transaction_are_merged(void **state) {
   (void)state;
   add(1, 0, plain_row("a"))->transaction = &first_transaction;
   add(1, 0, plain_row("b"))->transaction = &first_transaction;
+  struct append_transaction event = first_transaction;
+  event.is_event = true;
+  add(1, 0, plain_row("event"))->transaction = &event;
+  add(1, 0, plain_row("c"))->transaction = &first_transaction;
+  add(1, 0, plain_row("other"))->transaction = &second_transaction;
   add(1, 0, plain_row("plain"));
   append_batch_encode(&current_batch, NULL, false, 1);
-  assert_int_equal(current_batch.row_count, 3);
+  assert_int_equal(current_batch.row_count, 5);
+  assert_int_equal(current_batch.rows[0].item_count, 2);
 }
 
 static void result_indexes_skip_the_leading_call(void **state) {
@@ -380,7 +388,7 @@ static void events_of_different_streams_share_a_call(void **state) {
   for (unsigned i = EVENT_IDS; i < count_parameters(STATEMENT_APPEND_EVENTS); i++) {
     assert_true(db_fixture_is_null(&view, 0, i));
   }
-  assert_int_equal(count_parameters(STATEMENT_APPEND_EVENTS), 16);
+  assert_int_equal(count_parameters(STATEMENT_APPEND_EVENTS), 19);
 }
 
 static void a_call_has_no_stream_twice_and_events_keep_their_order(void **state) {
@@ -518,7 +526,7 @@ int main(void) {
       cmocka_unit_test_teardown(a_transactional_record_carries_its_transaction_and_request, reset),
       cmocka_unit_test_teardown(a_transactional_producer_may_begin_its_transaction_with_an_append,
                                 reset),
-      cmocka_unit_test_teardown(transactional_records_are_not_merged, reset),
+      cmocka_unit_test_teardown(only_records_of_one_transaction_are_merged, reset),
       cmocka_unit_test_teardown(result_indexes_skip_the_leading_call, reset),
       cmocka_unit_test_teardown(plain_items_of_a_partition_share_a_row, reset),
       cmocka_unit_test_teardown(incompatible_items_are_not_merged, reset),

@@ -154,7 +154,8 @@ static void assert_srwv_gets(const struct log_batch *stored, const struct sent_r
     struct buffer got = {0}, want = {0};
     srwv_record_append(&record, APPENDED_MS, &got);
     buffer_append_u64(&want, i);
-    buffer_append_u64(&want, (uint64_t)records[i].timestamp);
+    buffer_append_u64(&want,
+                      (uint64_t)(records[i].timestamp == -1 ? APPENDED_MS : records[i].timestamp));
     append_srwv_record(&want, &records[i], null_header_length);
     assert_slices(buffer_slice(&got), buffer_slice(&want));
     buffer_release(&got);

@@ -58,7 +58,7 @@ static uint8_t *put_bytes(uint8_t *at, struct slice bytes) {
 
 static uint8_t *put_start(uint8_t *at, const struct log_record *record, int64_t appended_ms) {
   at = put_long(at, record->offset);
-  at = put_long(at, record->has_timestamp ? record->timestamp : appended_ms);
+  at = put_long(at, log_record_time(record, appended_ms));
   return put_bytes(at, record->key);
 }
 

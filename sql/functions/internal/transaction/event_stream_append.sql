@@ -10,6 +10,10 @@
 --   with its stream's last version, appends the accepted events as one batch, and indexes them. On a topic with
 --   aggregate_replay, check_replay_event() also compares the event ID and digest, and so recognizes a retry.
 --
+--   Equal content does not make two events the same, and after a restore a version can name another event than before.
+--   Each event therefore has an append ID. A writer that chooses it can repeat its append, and one that names the ID of
+--   the previous event learns whether its state is from this history of the stream (check_append_ids()).
+--
 --   Brokers call append_events() directly. append_to_stream() implements append_stream(): it chooses the partition with
 --   stream_partition(), appends that partition's outbox records first, and turns a rejection into an error.
 --
@@ -29,18 +33,22 @@
 --            _versions  the new version of each stream; 0 or NULL is always a conflict;
 --            _payloads, _event_types, _schema_versions, _metadata  the events;
 --            _event_ids, _payload_digests, _producer_id, _producer_epoch, _sequence  only for a topic with
---              aggregate_replay, where a call takes one event; else NULL.
+--              aggregate_replay, where a call takes one event; else NULL;
+--            _timestamps  as append();
+--            _append_ids, _follows  both or neither; as check_append_ids().
 -- Returns:   status  appended: see event_statuses; original_unknown: the producer has used the sequence for another
 --              event; else as append();
 --            base_offset, last_offset, appended_count, appended_at  describe the appended events, whose offsets are
 --              consecutive;
---            current_value, expected_value, log_epoch, is_above_watermark, reason  as append();
+--            current_value, expected_value, log_epoch, is_above_watermark, reason  as append(). For a duplicate
+--              with _event_ids and _append_ids, expected_value is the append ID of the original;
 --            event_statuses  NULL if all were appended; else per event:
 --              appended;
 --              duplicate         event_values is its offset;
 --              version_conflict  event_values is the current version;
 --              other_partition   event_values is the stream's partition;
 --              version_taken     another event has this version;
+--              history_lost      the stream lacks the event that this one follows; event_values is its version;
 --              event_id_taken    another event has this event id;
 --              original_removed  the event with this version is no longer retained;
 --              stream_reserved   an open transaction (its ID is event_values) has appended to the stream.
@@ -54,7 +62,8 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_events(
   _log_id bigint, _revision bigint, _partition int, _require_isr boolean,
   _min_insync int, _keys bytea[], _versions bigint[], _payloads bytea[], _event_types text[],
   _schema_versions bigint[], _metadata text[], _event_ids text[], _payload_digests text[],
-  _producer_id text, _producer_epoch bigint, _sequence bigint)
+  _producer_id text, _producer_epoch bigint, _sequence bigint, _timestamps bigint[] DEFAULT NULL,
+  _append_ids bigint[] DEFAULT NULL, _follows bigint[] DEFAULT NULL)
 RETURNS pgcursus_internal.append_events_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -71,6 +80,7 @@ DECLARE
   _keep     boolean[];
   _result   pgcursus_internal.append_result;
   _inserted int;
+  _original bigint;
 BEGIN
   IF _count IS NULL OR _count < 1 OR cardinality(_payloads) IS DISTINCT FROM _count
      OR cardinality(_event_ids) <> 1 OR (_event_ids IS NOT NULL AND _count <> 1) THEN
@@ -117,6 +127,11 @@ BEGIN
       FROM check_replay_event(_log_id, _partition, _keys[1], _versions[1], _event_ids[1],
                               _payload_digests[1]) c;
   END IF;
+  IF _append_ids IS NOT NULL THEN
+    SELECT c.statuses, c.event_values, cardinality(array_positions(c.statuses, 'appended')), c.original_id
+      INTO _statuses, _values, _accepted, _original
+      FROM check_append_ids(_log_id, _keys, _versions, _append_ids, _follows, _statuses, _values, _event_ids IS NOT NULL) c;
+  END IF;
 
   IF _accepted = 0 THEN
     -- The per-event results are valid only if the topic still uses this log.
@@ -124,7 +139,8 @@ BEGIN
                     WHERE t.log_id = _log_id AND t.revision = coalesce(_revision, t.revision)) THEN
       RETURN append_events_result_of('stale_topic');
     END IF;
-    RETURN append_events_result_of('appended', _event_statuses => _statuses, _event_values => _values);
+    RETURN append_events_result_of('appended', _event_statuses => _statuses, _event_values => _values,
+                                   _expected_value => _original);
   ELSIF _accepted = _count THEN
     _statuses := NULL;
     _values := NULL;
@@ -136,6 +152,8 @@ BEGIN
     _event_types := keep_elements(_event_types, _keep);
     _schema_versions := keep_elements(_schema_versions, _keep);
     _metadata := keep_elements(_metadata, _keep);
+    _timestamps := keep_elements(_timestamps, _keep);
+    _append_ids := keep_elements(_append_ids, _keep);
   END IF;
 
   _result := append(
@@ -143,7 +161,7 @@ BEGIN
     _require_isr => _require_isr, _min_insync => _min_insync, _producer_id => _producer_id, _producer_epoch => _producer_epoch,
     _first_sequence => _sequence, _last_sequence => _sequence, _payloads => _payloads, _keys => _keys,
     _event_types => _event_types, _schema_versions => _schema_versions, _aggregate_versions => _versions,
-    _metadata => _metadata, _event_ids => _event_ids, _payload_digests => _payload_digests);
+    _metadata => _metadata, _event_ids => _event_ids, _payload_digests => _payload_digests, _timestamps => _timestamps);
   IF _result.status <> 'appended' THEN
     -- The event is new, so a duplicate sequence is an error.
     _result.status := CASE _result.status WHEN 'duplicate' THEN 'original_unknown' ELSE _result.status END;
@@ -152,12 +170,13 @@ BEGIN
   END IF;
 
   INSERT INTO stream_versions (
-    log_id, version, record_offset, base_offset, partition, byte_count, stream_key, event_key)
+    log_id, version, record_offset, base_offset, partition, byte_count, stream_key, event_key, append_id)
   SELECT _log_id, e.version, _result.base_offset + e.n - 1, _result.base_offset, _partition,
          record_size(e.key, e.payload, NULL, e.event_type, e.metadata, e.event_id),
-         short_key(e.key), short_key(convert_to(e.event_id, 'UTF8'))
-    FROM unnest(_keys, _versions, _payloads, _event_types, _metadata, _event_ids)
-         WITH ORDINALITY AS e (key, version, payload, event_type, metadata, event_id, n)
+         short_key(e.key), short_key(convert_to(e.event_id, 'UTF8')),
+         coalesce(nullif(e.append_id, 0), (date_part('epoch', _result.appended_at) * 1000000)::bigint)
+    FROM unnest(_keys, _versions, _payloads, _event_types, _metadata, _event_ids, _append_ids)
+         WITH ORDINALITY AS e (key, version, payload, event_type, metadata, event_id, append_id, n)
       ON CONFLICT DO NOTHING;
   GET DIAGNOSTICS _inserted = ROW_COUNT;
   IF _inserted <> _accepted THEN
@@ -348,6 +367,56 @@ BEGIN
 
   value := _current;
   status := CASE WHEN _version = _current + 1 THEN 'appended' ELSE 'version_conflict' END::append_status;
+END
+$$;
+
+-- check_append_ids (private): revises the results of the version checks for writers that know append IDs.
+--
+-- Arguments: _log_id, _keys, _versions; _statuses, _values  as event_statuses and event_values of append_events();
+--            _append_ids  per event, its append ID; 0: the writer has chosen none;
+--            _follows     per event, the append ID of the previous one; 0: any, if that version exists; -1: no check;
+--            _is_replay   the event ID identifies an event, and not the append ID.
+-- Returns:   statuses, event_values; original_id  the append ID of the stored event with the version of the first.
+-- Tables:    stream_versions (read).
+--
+-- version_taken proves that the writer's event is not stored. If retention has removed the event with that version,
+-- the status remains version_conflict, which proves nothing.
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_append_ids(
+  _log_id bigint, _keys bytea[], _versions bigint[], _append_ids bigint[], _follows bigint[],
+  _statuses pgcursus_internal.append_status[], _values bigint[], _is_replay boolean,
+  OUT statuses pgcursus_internal.append_status[], OUT event_values bigint[], OUT original_id bigint)
+LANGUAGE plpgsql STABLE
+AS $$
+#print_strict_params off
+DECLARE
+  _previous bigint;
+  _current  bigint;
+  _stored   record;
+BEGIN
+  statuses := _statuses;
+  event_values := _values;
+  FOR _i IN 1 .. cardinality(_keys) LOOP
+    CONTINUE WHEN _statuses[_i] = 'other_partition';
+    _previous := CASE WHEN _follows[_i] >= 0 THEN stream_append_id(_log_id, _keys[_i], _versions[_i] - 1) END;
+    CONTINUE WHEN _statuses[_i] = 'appended' AND (_follows[_i] <= 0 OR _follows[_i] = _previous);
+    _current := stream_version(_log_id, _keys[_i]);
+    SELECT v.append_id, v.record_offset INTO _stored
+      FROM stream_versions v
+     WHERE v.log_id = _log_id AND v.stream_key = short_key(_keys[_i]) AND v.version = _versions[_i];
+    original_id := coalesce(original_id, _stored.append_id);
+    IF _follows[_i] >= 0 AND (_versions[_i] - 1 > _current OR _follows[_i] NOT IN (0, _previous)) THEN
+      statuses[_i] := 'history_lost';
+      event_values[_i] := _current;
+    ELSIF _is_replay OR _append_ids[_i] = 0 OR _stored.append_id IS NULL THEN
+      CONTINUE;
+    ELSIF _stored.append_id = _append_ids[_i] THEN
+      statuses[_i] := 'duplicate';
+      event_values[_i] := _stored.record_offset;
+    ELSE
+      statuses[_i] := 'version_taken';
+      event_values[_i] := _current;
+    END IF;
+  END LOOP;
 END
 $$;
 

@@ -22,7 +22,8 @@
 -- Arguments: _log_id, _key; _from_version  at least 1; _to_version  NULL: the current version;
 --            _use_snapshot  start with the snapshot if its version is at least _from_version;
 --            _max_events, _max_bytes  the page size. An event counts as its payload, key, type and metadata plus
---              _event_overhead.
+--              _event_overhead;
+--            _follows  as check_stream_history(), for the event before _from_version. A snapshot makes it irrelevant.
 -- Returns:   one row per 512 events, at least one. Every row has:
 --            head_version, partition  0 and NULL for an unknown key;
 --            snapshot_version, snapshot_payload  NULL if no snapshot is used; the payload is in the first row only;
@@ -31,22 +32,23 @@
 --            next_bytes, next_offset  the size and offset of that oversized event;
 --            event_count  the number of retained events in this row;
 --            versions, offsets  per event, or only the first if they are consecutive;
---            payloads, ...  one element per event; NULL if no event has a value.
--- Errors:    PC001 stale_log.
+--            payloads, ...  one element per event; NULL if no event has a value;
+--            append_id  with _follows, that of the event last_version.
+-- Errors:    PC001 stale_log; as check_stream_history().
 -- Tables:    stream_versions, stream_snapshots, record_batches, partition_states (read).
 --
 -- STABLE, so it uses one database snapshot. Events of open transactions are not in stream_versions yet. Rows are kept
 -- small because one with 10,000 events takes nearly twice as long, mostly for allocating memory.
 CREATE OR REPLACE FUNCTION pgcursus_internal.read_stream_page(
   _log_id bigint, _key bytea, _from_version bigint, _to_version bigint, _use_snapshot boolean,
-  _max_events bigint, _max_bytes bigint, _event_overhead int)
+  _max_events bigint, _max_bytes bigint, _event_overhead int, _follows bigint DEFAULT NULL)
 RETURNS TABLE (
   head_version bigint, partition int, snapshot_version bigint, snapshot_payload bytea,
   first_version bigint, last_version bigint, next_bytes bigint, next_offset bigint,
   event_count int, versions bigint[],
   offsets bigint[], payloads bytea[], producer_ids text[], producer_epochs bigint[],
   sequences bigint[], event_types text[], schema_versions bigint[], metadata text[],
-  event_ids text[], payload_digests text[])
+  event_ids text[], payload_digests text[], timestamps bigint[], append_id bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -80,6 +82,9 @@ BEGIN
      WHERE s.log_id = _log_id AND s.stream_key = _short AND s.version >= _from_version;
     first_version := coalesce(first_version, _from_version);
   END IF;
+  IF _follows IS NOT NULL AND snapshot_version IS NULL THEN
+    PERFORM check_stream_history(_log_id, _key, _from_version - 1, _follows, head_version);
+  END IF;
   -- Clamp before adding: the requested version may be the maximum bigint.
   _first := least(first_version, head_version);
   _to_version := least(coalesce(_to_version, head_version), head_version, _first + _max_events - 1,
@@ -109,6 +114,9 @@ BEGIN
     END IF;
   END IF;
 
+  IF _follows IS NOT NULL THEN
+    append_id := stream_append_id(_log_id, _key, last_version);
+  END IF;
   _first := first_version;
   LOOP
     _last := least(last_version - 511, _first) + 511;
@@ -117,7 +125,7 @@ BEGIN
     END IF;
     _events.event_count := coalesce(_events.event_count, 0);
     RETURN QUERY SELECT head_version, partition, snapshot_version, snapshot_payload, first_version,
-                        last_version, next_bytes, next_offset, _events.*;
+                        last_version, next_bytes, next_offset, _events.*, append_id;
     snapshot_payload := NULL;
     _first := _last + 1;
     EXIT WHEN _first > last_version;
@@ -146,7 +154,7 @@ BEGIN
   SELECT count(*)::int, array_agg(e.version), array_agg(e.record_offset), array_agg(e.payload),
          array_agg(e.producer_id), array_agg(e.producer_epoch), array_agg(e.sequence),
          array_agg(e.event_type), array_agg(e.schema_version), array_agg(e.metadata),
-         array_agg(e.event_id), array_agg(e.payload_digest)
+         array_agg(e.event_id), array_agg(e.payload_digest), array_agg(e.unix_ms)
     INTO _events
     FROM (SELECT *
             FROM stream_event_rows r
@@ -234,17 +242,32 @@ BEGIN
 END
 $$;
 
+-- stream_append_id: the append ID of an event; NULL if the stream does not have that version, or no longer.
+--
+-- Tables:    stream_versions (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.stream_append_id(_log_id bigint, _key bytea, _version bigint)
+RETURNS bigint
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN (SELECT v.append_id
+            FROM stream_versions v
+           WHERE v.log_id = _log_id AND v.stream_key = short_key(_key) AND v.version = _version);
+END
+$$;
+
 -- save_snapshot: saves a stream's snapshot, replacing the previous one.
 --
--- Arguments: _log_id, _key, _payload; _version  the last event that the snapshot covers.
+-- Arguments: _log_id, _key, _payload; _version  the last event that the snapshot covers;
+--            _follows  as check_stream_history(), for that event.
 -- Returns:   the stream's partition; NULL for an unknown key (_version is then 0).
 -- Errors:    PC001 stale_log; snapshot_version_exceeds_stream {version, current};
---            snapshot_outdated {reason} when a later snapshot is stored.
+--            snapshot_outdated {reason} when a later snapshot is stored; as check_stream_history().
 -- Tables:    stream_versions (read), stream_snapshots (written).
 --
 -- One statement compares and replaces the row, so the later version wins between concurrent callers.
 CREATE OR REPLACE FUNCTION pgcursus_internal.save_snapshot(
-  _log_id bigint, _key bytea, _version bigint, _payload bytea)
+  _log_id bigint, _key bytea, _version bigint, _payload bytea, _follows bigint DEFAULT NULL)
 RETURNS int
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -264,6 +287,7 @@ BEGIN
    ORDER BY v.version DESC
    LIMIT 1;
   _current := coalesce(_current, 0);
+  PERFORM check_stream_history(_log_id, _key, _version, _follows, _current);
   IF _version > _current THEN
     PERFORM raise_error('snapshot_version_exceeds_stream',
                    jsonb_build_object('version', _version, 'current', _current));
@@ -327,6 +351,25 @@ BEGIN
 END
 $$;
 
+-- check_stream_history (private): raises an error unless the stream has the last event of a client's state.
+--
+-- Arguments: _log_id, _key, _version  the event; _follows  its append ID; 0: any; NULL: no check;
+--            _current  the stream's version.
+-- Errors:    history_changed {version}, also if retention has removed the event, which then cannot be compared.
+-- Tables:    stream_versions (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_stream_history(
+  _log_id bigint, _key bytea, _version bigint, _follows bigint, _current bigint)
+RETURNS void
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  IF (_follows = 0 AND _version > _current)
+     OR (_follows > 0 AND _follows IS DISTINCT FROM stream_append_id(_log_id, _key, _version)) THEN
+    PERFORM raise_error('history_changed', jsonb_build_object('version', _version));
+  END IF;
+END
+$$;
+
 -- find_stream_events (private): reads a range of a stream's events, choosing the access path by their density in the log.
 --
 -- Arguments: as stream_events(). The index may lack versions that have been removed.
@@ -365,10 +408,11 @@ BEGIN
            array_agg(e.first_sequence) FILTER (WHERE e.producer_id IS NOT NULL),
            array_agg(e.event_types[1]), array_agg(e.schema_versions[1]), array_agg(e.metadata[1]),
            array_agg(e.event_ids[1]) FILTER (WHERE e.producer_id IS NOT NULL),
-           array_agg(e.payload_digests[1]) FILTER (WHERE e.producer_id IS NOT NULL)
+           array_agg(e.payload_digests[1]) FILTER (WHERE e.producer_id IS NOT NULL),
+           array_agg(record_time(nullif(e.timestamps[1], -1), e.appended_at))
       INTO _events
       FROM (SELECT b.producer_id, b.producer_epoch, b.first_sequence, b.payloads, b.event_types,
-                   b.schema_versions, b.metadata, b.event_ids, b.payload_digests
+                   b.schema_versions, b.metadata, b.event_ids, b.payload_digests, b.timestamps, b.appended_at
               FROM record_batches b
              WHERE b.log_id = _log_id AND b.partition = _partition
                AND b.base_offset BETWEEN _first.record_offset AND _last.record_offset
@@ -416,7 +460,7 @@ BEGIN
   SELECT count(*)::int, array_agg(e.version), array_agg(e.record_offset), array_agg(e.payload),
          array_agg(e.producer_id), array_agg(e.producer_epoch), array_agg(e.sequence),
          array_agg(e.event_type), array_agg(e.schema_version), array_agg(e.metadata),
-         array_agg(e.event_id), array_agg(e.payload_digest)
+         array_agg(e.event_id), array_agg(e.payload_digest), array_agg(e.unix_ms)
     INTO _events
     FROM (SELECT *
             FROM stream_event_rows r

@@ -11,8 +11,9 @@
 --
 --   append_in_transactions() serves Kafka and SRWV. join_transaction() validates each producer once per call, and takes
 --   the lock exclusively if the batch begins a transaction (KIP-890). The log deduplicates these batches by sequence
---   number. append_transactional() serves CRS2, one record at a time, and deduplicates requests in
---   transaction_requests. For an event, it also reserves the stream's next version in stream_reservations.
+--   number. append_transactional() serves CRS2, whose requests have one record each. It stores a run of them as one
+--   row, and deduplicates each in transaction_requests. For an event, it also reserves the stream's next version in
+--   stream_reservations.
 --
 -- Invariants
 --   * Records are appended only to an open transaction that is not overdue, and its state is read after its lock has
@@ -122,14 +123,14 @@ BEGIN
 END
 $$;
 
--- append_transactional: idempotently appends one record in an open CRS2 transaction.
+-- append_transactional: idempotently appends the records of one or more requests in an open CRS2 transaction.
 --
 -- Arguments: _log_id, _revision, _partition, _min_insync  as append();
 --            _transactional_id, _producer_id, _producer_epoch  the transaction;
 --            _requested_partition  the partition in the request; -1: chosen by the broker;
---            _client_sequence      the request's sequence number;
---            _payloads ... _headers  the record, as arrays of one element or NULL. With _aggregate_versions it is an
---              event with that version.
+--            _client_sequences     the sequence number of each request;
+--            _payloads ... _timestamps  the record of each request, as in append();
+--            _is_event             the only record is an event of the stream _keys[1].
 -- Returns:   as append(), and status
 --              duplicate              a repeated request: current_value is the partition of the original;
 --              no_transaction         unknown or expired transactional id;
@@ -143,8 +144,8 @@ $$;
 --              other_partition        the event's stream is in partition current_value;
 --              version_conflict       current_value is the stream's version;
 --              transaction_locked     this session does not wait for the lock (lock_partition()).
--- Errors:    as append(); serialization_failure if the same request is concurrently appended to another partition:
---            retry.
+-- Errors:    as append(); serialization_failure if the same request is concurrently appended to another partition, or
+--            if the requests would have different results: retry them one at a time.
 -- Tables:    producers, transaction_states, stream_versions (read), transaction_requests, transaction_partitions,
 --            stream_reservations (read, written), and as append().
 --
@@ -152,9 +153,10 @@ $$;
 -- counts the transaction's records in the partition, under the partition lock.
 CREATE OR REPLACE FUNCTION pgcursus_internal.append_transactional(
   _log_id bigint, _revision bigint, _partition int, _min_insync int, _transactional_id text,
-  _producer_id text, _producer_epoch bigint, _requested_partition int, _client_sequence bigint,
+  _producer_id text, _producer_epoch bigint, _requested_partition int, _client_sequences bigint[],
   _payloads bytea[], _keys bytea[], _event_types text[], _schema_versions bigint[],
-  _aggregate_versions bigint[], _metadata text[], _headers bytea[] DEFAULT NULL)
+  _aggregate_versions bigint[], _metadata text[], _headers bytea[] DEFAULT NULL, _timestamps bigint[] DEFAULT NULL,
+  _is_event boolean DEFAULT false)
 RETURNS pgcursus_internal.append_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -167,9 +169,13 @@ DECLARE
   _status        pgcursus_internal.append_status;
   _current       bigint;
   _sequence      bigint;
+  _last_sequence bigint;
   _result        pgcursus_internal.append_result;
-  _bytes         bigint := record_size(_keys[1], _payloads[1], _headers[1], _event_types[1], _metadata[1])::bigint;
+  _count         CONSTANT int := cardinality(_client_sequences);
+  _bytes         bigint;
+  _inserted      int;
   _total         bigint;
+  _exceeded      bigint;
   _other_records bigint := 0::bigint;
   _other_bytes   bigint := 0::bigint;
 BEGIN
@@ -200,9 +206,13 @@ BEGIN
     FROM current_producer(_transactional_id) p
     LEFT JOIN transaction_states t
       ON t.transactional_id = p.transactional_id AND t.producer_epoch = p.producer_epoch
-    LEFT JOIN transaction_requests r
-      ON r.transaction_id = t.transaction_id AND r.log_id = _log_id
-     AND r.requested_partition = _requested_partition AND r.client_sequence = _client_sequence
+    LEFT JOIN LATERAL (
+           SELECT q.partition, q.record_offset
+             FROM transaction_requests q
+            WHERE q.transaction_id = t.transaction_id AND q.log_id = _log_id
+              AND q.requested_partition = _requested_partition AND q.client_sequence = ANY (_client_sequences)
+            ORDER BY q.client_sequence
+            LIMIT 1) r ON true
     LEFT JOIN LATERAL (
            SELECT q.sequence, q.byte_total
              FROM transaction_requests q
@@ -220,26 +230,33 @@ BEGIN
       ARRAY['prepare_commit', 'prepare_abort', 'committed', 'aborted'], _known.state), 0));
   ELSIF is_overdue(_known.begun_at, _known.deadline) THEN
     RETURN not_appended('transaction_timed_out');
+  ELSIF _known.request_offset IS NOT NULL AND _count > 1 THEN
+    RAISE EXCEPTION USING ERRCODE = 'serialization_failure', MESSAGE = 'one of the merged requests is a repetition';
   ELSIF _known.request_offset IS NOT NULL THEN
     IF is_same_record(_log_id, _known.request_partition, _known.request_offset, _payloads[1], _keys[1], _event_types[1],
-                      _schema_versions[1], _aggregate_versions[1], _metadata[1], _headers[1]) THEN
+                      _schema_versions[1], _aggregate_versions[1], _metadata[1], _headers[1], _timestamps[1]) THEN
       RETURN not_appended('duplicate', _known.request_partition, _last_offset => _known.request_offset);
     END IF;
     RETURN not_appended('content_differs', _known.request_partition);
   END IF;
 
-  IF _aggregate_versions IS NOT NULL THEN
+  IF _is_event THEN
     SELECT e.status, e.value INTO _status, _current
       FROM check_reservation(_log_id, _partition, _keys[1], _aggregate_versions[1]) e;
     IF _status <> 'appended' THEN
       RETURN not_appended(_status, _current);
     END IF;
   END IF;
+  SELECT sum(record_size(r.key, r.payload, r.headers, r.event_type, r.metadata))
+    INTO _bytes
+    FROM (SELECT unnest(_keys), unnest(_payloads), unnest(_headers), unnest(_event_types), unnest(_metadata))
+         AS r (key, payload, headers, event_type, metadata);
   _sequence := coalesce(_known.sequence, 0) + 1;
+  _last_sequence := _sequence + _count - 1;
   _total := coalesce(_known.byte_total, 0) + _bytes;
   -- This partition's totals are checked for every record. Other partitions cost a lookup each, so their totals are
-  -- added only at every 16th record.
-  IF _sequence % 16 = 1 THEN
+  -- added only at every 16th record, and for several records at once.
+  IF _sequence % 16 = 1 OR _count > 1 THEN
     SELECT coalesce(sum(r.sequence), 0)::bigint, coalesce(sum(r.byte_total), 0)::bigint
       INTO _other_records, _other_bytes
       FROM transaction_partitions p
@@ -254,32 +271,35 @@ BEGIN
        AND (p.log_id, p.partition) <> (_log_id, _partition);
   END IF;
 
-  IF _sequence + _other_records > 10000 THEN
-    RETURN not_appended('over_capacity', _expected_value => 10000);
-  ELSIF _total + _other_bytes > 67108864 THEN
-    RETURN not_appended('over_capacity', _expected_value => 67108864);
+  _exceeded := CASE WHEN _last_sequence + _other_records > 10000 THEN 10000
+                    WHEN _total + _other_bytes > 67108864 THEN 67108864 END;
+  IF _exceeded IS NOT NULL AND _count > 1 THEN
+    RAISE EXCEPTION USING ERRCODE = 'serialization_failure', MESSAGE = 'one of the merged requests exceeds a limit';
+  ELSIF _exceeded IS NOT NULL THEN
+    RETURN not_appended('over_capacity', _expected_value => _exceeded);
   END IF;
   _result := append(
-    _log_id, _revision, _partition, 1, _bytes::int, _transaction_id => _known.transaction_id, _require_isr => true,
+    _log_id, _revision, _partition, _count, _bytes::int, _transaction_id => _known.transaction_id, _require_isr => true,
     _min_insync => _min_insync, _producer_id => _producer_id, _producer_epoch => _producer_epoch,
-    _first_sequence => _sequence, _last_sequence => _sequence, _payloads => _payloads, _keys => _keys,
+    _first_sequence => _sequence, _last_sequence => _last_sequence, _payloads => _payloads, _keys => _keys,
     _event_types => _event_types, _schema_versions => _schema_versions, _aggregate_versions => _aggregate_versions,
-    _metadata => _metadata, _headers => _headers);
+    _metadata => _metadata, _headers => _headers, _timestamps => _timestamps);
   IF _result.status <> 'appended' THEN
     RETURN _result;
   END IF;
   INSERT INTO transaction_requests (
     transaction_id, log_id, partition, sequence, requested_partition, client_sequence,
     record_offset, byte_total)
-  VALUES (
-    _known.transaction_id, _log_id, _partition, _sequence, _requested_partition, _client_sequence,
-    _result.base_offset, _total)
-  ON CONFLICT (transaction_id, log_id, requested_partition, client_sequence) DO NOTHING;
-  IF NOT FOUND THEN
+  SELECT _known.transaction_id, _log_id, _partition, _sequence + r.n - 1, _requested_partition, r.client_sequence,
+         _result.base_offset + r.n - 1, _total  -- only the total of a partition's last request is read
+    FROM unnest(_client_sequences) WITH ORDINALITY AS r (client_sequence, n)
+      ON CONFLICT (transaction_id, log_id, requested_partition, client_sequence) DO NOTHING;
+  GET DIAGNOSTICS _inserted = ROW_COUNT;
+  IF _inserted < _count THEN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
       MESSAGE = 'the same request was concurrently appended to another partition';
   END IF;
-  IF _aggregate_versions IS NOT NULL THEN
+  IF _is_event THEN
     INSERT INTO stream_reservations (
       log_id, stream_key, version, transaction_id, partition, record_offset, byte_count)
     VALUES (
@@ -380,26 +400,28 @@ $$;
 -- is_same_record (private): whether a stored record has the given content.
 --
 -- Arguments: _log_id, _partition, _record_offset  the stored record;
---            _payload ... _headers  the content to compare; NULL for an absent field.
+--            _payload ... _timestamp  the content to compare; NULL for an absent field.
 -- Returns:   false when it differs; true also when the record is no longer stored.
 -- Errors:    none.
 -- Tables:    record_batches (read).
 --
--- Each record of a CRS2 transaction is a row of its own.
+-- The transaction is open, so compaction has left no gaps in the row.
 CREATE OR REPLACE FUNCTION pgcursus_internal.is_same_record(
   _log_id bigint, _partition int, _record_offset bigint, _payload bytea, _key bytea,
-  _event_type text, _schema_version bigint, _aggregate_version bigint, _metadata text, _headers bytea)
+  _event_type text, _schema_version bigint, _aggregate_version bigint, _metadata text, _headers bytea, _timestamp bigint)
 RETURNS boolean
 LANGUAGE sql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT coalesce((
-    SELECT (b.payloads[1], b.keys[1], b.event_types[1], b.schema_versions[1],
-            b.aggregate_versions[1], b.metadata[1], b.headers[1])
+    SELECT (b.payloads[i], b.keys[i], b.event_types[i], b.schema_versions[i],
+            b.aggregate_versions[i], b.metadata[i], b.headers[i], b.timestamps[i])
            IS NOT DISTINCT FROM
-           (_payload, _key, _event_type, _schema_version, _aggregate_version, _metadata, _headers)
+           (_payload, _key, _event_type, _schema_version, _aggregate_version, _metadata, _headers, _timestamp)
       FROM record_batches b
-     WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _record_offset), true)
+     CROSS JOIN LATERAL (SELECT (_record_offset - b.base_offset)::int + 1) AS e (i)
+     WHERE b.log_id = _log_id AND b.partition = _partition AND b.last_offset >= _record_offset
+       AND b.base_offset = (SELECT batch_start(_log_id, _partition, _record_offset))), true)
 $$;
 
 -- check_reservation (private): whether an event may be appended to its stream in a transaction.
