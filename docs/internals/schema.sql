@@ -2786,6 +2786,11 @@ CREATE TABLE transaction_requests (
   record_offset bigint NOT NULL,
   -- Running total of bytes in this partition.
   byte_total bigint NOT NULL,
+  -- The number of requests that the row stands for. Their records are adjacent, and the other columns describe the
+  -- last.
+  request_count integer NOT NULL DEFAULT 1,
+  -- The ascending sequence numbers of those requests; NULL if there is only one.
+  client_sequences bigint[],
   CONSTRAINT transaction_requests_pkey PRIMARY KEY (transaction_id, log_id, partition, sequence),
   CONSTRAINT transaction_requests_transaction_id_log_id_requested_partit_key UNIQUE (transaction_id, log_id, requested_partition, client_sequence)
 );

@@ -7,6 +7,14 @@ ALTER TABLE pgcursus_internal.stream_versions
 COMMENT ON COLUMN pgcursus_internal.stream_versions.append_id IS
   'Tells the event from any other with its version, also in a history that was lost. The writer''s random number, or the time.';
 
+ALTER TABLE pgcursus_internal.transaction_requests
+  ADD COLUMN request_count int NOT NULL DEFAULT 1,
+  ADD COLUMN client_sequences bigint[];
+COMMENT ON COLUMN pgcursus_internal.transaction_requests.request_count IS
+  'The number of requests that the row stands for. Their records are adjacent, and the other columns describe the last.';
+COMMENT ON COLUMN pgcursus_internal.transaction_requests.client_sequences IS
+  'The ascending sequence numbers of those requests; NULL if there is only one.';
+
 ALTER TYPE pgcursus_internal.append_status ADD VALUE 'history_lost';
 ALTER TYPE pgcursus_internal.stream_events ADD ATTRIBUTE timestamps bigint[];
 

@@ -21,7 +21,7 @@ SELECT t.transactional_id,
        t.session_epoch
   FROM pgcursus_internal.transaction_states t
   LEFT JOIN LATERAL (
-    SELECT (SELECT count(*) FROM pgcursus_internal.transaction_requests r
+    SELECT (SELECT coalesce(sum(r.request_count), 0) FROM pgcursus_internal.transaction_requests r
              WHERE r.transaction_id = t.transaction_id) AS messages,
            (SELECT count(*) FROM pgcursus_internal.transaction_offsets o
              WHERE o.transaction_id = t.transaction_id) AS offsets) counts ON t.state = 'open'

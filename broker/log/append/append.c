@@ -169,12 +169,13 @@ static bool take_items(struct append_connection *conn, struct order_queue *queue
     append_batch_add(batch, order_take(queue));
     queue->batch_number = conn->batch_number;
     if (item->alone) return true;
-    bool locks_transaction =
-        append_item_is_undecided(item) && !(previous && append_items_may_share_row(previous, item));
-    unsigned locks = (previous ? 0u : 1u) + (locks_transaction ? 1u : 0u);
+    /* The merged requests of a transaction count as the one batch that the client cannot send. */
+    bool is_merged = previous && item->transaction && append_items_may_share_row(previous, item);
+    unsigned locks =
+        (previous ? 0u : 1u) + (append_item_is_undecided(item) && !is_merged ? 1u : 0u);
     room->bytes -= item->bytes < room->bytes ? item->bytes : room->bytes;
     room->locks -= locks < room->locks ? locks : room->locks;
-    room->items--;
+    if (!is_merged) room->items--;
     previous = item;
   }
   return false;

@@ -47,10 +47,12 @@ static bool compression_allows_merge(const struct columns *one, const struct col
          other->packed.length <= MAX_MERGED_PACKED_BYTES;
 }
 
-/* Whether two requests of CRS2 transactions differ only in their records and sequence numbers. */
+/* Whether two requests of CRS2 transactions differ only in their records and their rising sequence
+ * numbers. */
 static bool is_same_transaction(const struct append_item *one, const struct append_item *other) {
-  return one->transaction && other->transaction && !one->transaction->is_event &&
-         !other->transaction->is_event &&
+  return one->transaction && other->transaction &&
+         one->transaction->client_sequence < other->transaction->client_sequence &&
+         !one->transaction->is_event && !other->transaction->is_event &&
          slice_equals(one->transaction->transactional_id, other->transaction->transactional_id) &&
          one->transaction->requested_partition == other->transaction->requested_partition &&
          one->rows->producer_epoch == other->rows->producer_epoch &&
@@ -76,7 +78,7 @@ bool append_items_may_share_row(const struct append_item *one, const struct appe
 static bool may_merge(struct append_item *const *row, unsigned count,
                       const struct append_item *item, size_t bytes, unsigned records) {
   if (append_item_is_event(item)) return append_event_may_merge(row, count, item, bytes);
-  return append_items_may_share_row(row[0], item) &&
+  return append_items_may_share_row(row[count - 1], item) &&
          bytes + item->rows->byte_count <= COLUMNS_ROW_BYTES &&
          records + item->rows->record_count <= COLUMNS_ROW_RECORDS;
 }

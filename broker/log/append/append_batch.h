@@ -104,7 +104,8 @@ static inline bool append_item_is_undecided(const struct append_item *item) {
   return item->transaction || item->transactional_id.length > 0;
 }
 
-/* Whether two items can be merged if their sizes allow it. For events, see the function below. */
+/* Whether `other` can follow `one` in a row, if their sizes allow it. For events, see the function
+ * below. */
 bool append_items_may_share_row(const struct append_item *one, const struct append_item *other);
 
 /* ---- calls (append_call.c) ---- */

@@ -48,9 +48,9 @@ def test_txn_publish_checks_headers_and_compares_them_in_a_retry(client, topic):
     assert txn.end() == ("committed", 1, 0)
 
 
-def pipeline(txn, topic, messages):
+def pipeline(txn, topic, messages, partition=0):
     """Sends {sequence number: message} at once, and returns "OK" or the reason for each."""
-    fields = txn.session | dict(topic=topic, partition=0)
+    fields = txn.session | dict(topic=topic, partition=partition)
     requests = [txn.client.send("TXN_PUBLISH", fields | dict(seqNum=n, message=m)) for n, m in messages.items()]
     outcomes = []
     for request in requests:
@@ -61,13 +61,23 @@ def pipeline(txn, topic, messages):
     return outcomes
 
 
-def test_pipelined_requests_of_a_transaction_are_deduplicated_one_by_one(client, topic):
+@pytest.mark.parametrize("partition", [0, -1])
+def test_pipelined_requests_of_a_transaction_are_deduplicated_one_by_one(client, topic, partition):
     txn = Txn(client, topic).begin()
-    assert pipeline(txn, topic, {n: f"m{n}" for n in range(1, 31)}) == ["OK"] * 30
-    outcomes = pipeline(txn, topic, {n: f"m{n}" for n in range(21, 41)} | {25: "other"})
+    assert pipeline(txn, topic, {n: f"m{n}" for n in range(1, 31)}, partition) == ["OK"] * 30
+    outcomes = pipeline(txn, topic, {n: f"m{n}" for n in range(21, 41)} | {25: "other"}, partition)
     assert "conflicts" in outcomes.pop(4) and outcomes == ["OK"] * 19
-    assert txn.end() == ("committed", 40, 0)
+    assert txn.status()[1] == 40 and txn.end() == ("committed", 40, 0)
     assert [record.payload for record in client.consume_all(topic)] == [b"m%d" % n for n in range(1, 41)]
+
+
+def test_pipelined_requests_may_have_any_sequence_numbers(client, topic):
+    txn = Txn(client, topic).begin()
+    numbers = [10, 20, 30, 5000, 2**63 - 2, 2**63 - 1, 15, 25, 3, 2]
+    for _ in range(2):
+        assert pipeline(txn, topic, {n: f"m{n}" for n in numbers}) == ["OK"] * len(numbers)
+    assert txn.end() == ("committed", len(numbers), 0)
+    assert [record.payload for record in client.consume_all(topic)] == [b"m%d" % n for n in numbers]
 
 
 @pytest.mark.slow

@@ -220,6 +220,8 @@ def test_the_records_of_a_transaction_share_rows_that_every_reader_can_read(star
     in_transaction(start(broker.listen), topic, [dict(payload=payload, event_type=b"task") for payload in payloads])
     rows = f"pgcursus_internal.record_batches JOIN pgcursus.topics USING (log_id) WHERE topic = '{topic}'"
     assert int(sql(shared.dsn, f"SELECT count(*) FROM {rows}")[0][0]) <= 100
+    requests = rows.replace("record_batches", "transaction_requests")
+    assert int(sql(shared.dsn, f"SELECT count(*) FROM {requests}")[0][0]) <= 100
 
     records = client.consume_all(topic)
     assert [(r.offset, r.seq_num, r.payload) for r in records] == [(n, n + 1, payloads[n]) for n in range(1000)]

@@ -122,15 +122,18 @@ static void a_transactional_producer_may_begin_its_transaction_with_an_append(vo
 static void only_records_of_one_transaction_are_merged(void **state) {
   (void)state;
   add(1, 0, plain_row("a"))->transaction = &first_transaction;
-  add(1, 0, plain_row("b"))->transaction = &first_transaction;
-  struct append_transaction event = first_transaction;
+  struct append_transaction next = first_transaction, event = first_transaction;
+  next.client_sequence += 1;
+  event.client_sequence += 2;
   event.is_event = true;
+  add(1, 0, plain_row("b"))->transaction = &next;
+  add(1, 0, plain_row("repeated"))->transaction = &next;
   add(1, 0, plain_row("event"))->transaction = &event;
   add(1, 0, plain_row("c"))->transaction = &first_transaction;
   add(1, 0, plain_row("other"))->transaction = &second_transaction;
   add(1, 0, plain_row("plain"));
   append_batch_encode(&current_batch, NULL, false, 1);
-  assert_int_equal(current_batch.row_count, 5);
+  assert_int_equal(current_batch.row_count, 6);
   assert_int_equal(current_batch.rows[0].item_count, 2);
 }
 

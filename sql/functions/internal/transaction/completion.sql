@@ -115,7 +115,7 @@ BEGIN
      SET state = _result.state, changed_at = clock_timestamp(),
          timed_out = t.timed_out OR _result.state = 'prepare_abort',
          message_count = CASE WHEN t.state <> 'open' THEN t.message_count
-                              ELSE (SELECT count(*) FROM transaction_requests r
+                              ELSE (SELECT coalesce(sum(r.request_count), 0) FROM transaction_requests r
                                      WHERE r.transaction_id = _transaction.transaction_id) END,
          participant_count = CASE WHEN t.state <> 'open' THEN t.participant_count
                                   ELSE (SELECT count(*) FROM transaction_partitions p

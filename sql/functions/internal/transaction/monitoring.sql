@@ -208,7 +208,7 @@ BEGIN
     RETURN _result;
   END IF;
   IF _transaction.state = 'open' THEN
-    SELECT (SELECT count(*) FROM transaction_requests r
+    SELECT (SELECT coalesce(sum(r.request_count), 0) FROM transaction_requests r
              WHERE r.transaction_id = _transaction.transaction_id),
            (SELECT count(*) FROM transaction_partitions p
              WHERE p.transaction_id = _transaction.transaction_id),

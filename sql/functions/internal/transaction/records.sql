@@ -128,7 +128,7 @@ $$;
 -- Arguments: _log_id, _revision, _partition, _min_insync  as append();
 --            _transactional_id, _producer_id, _producer_epoch  the transaction;
 --            _requested_partition  the partition in the request; -1: chosen by the broker;
---            _client_sequences     the sequence number of each request;
+--            _client_sequences     the sequence number of each request, ascending;
 --            _payloads ... _timestamps  the record of each request, as in append();
 --            _is_event             the only record is an event of the stream _keys[1].
 -- Returns:   as append(), and status
@@ -151,6 +151,10 @@ $$;
 --
 -- It takes the transaction's advisory lock shared, and ending the transaction takes it exclusively. The stored sequence
 -- counts the transaction's records in the partition, under the partition lock.
+--
+-- A row of transaction_requests for each request would cost three times as much as its record, so the requests share
+-- one. That is safe only if they name their partition, whose lock then excludes a concurrent repetition. Otherwise
+-- the unique index has to.
 CREATE OR REPLACE FUNCTION pgcursus_internal.append_transactional(
   _log_id bigint, _revision bigint, _partition int, _min_insync int, _transactional_id text,
   _producer_id text, _producer_epoch bigint, _requested_partition int, _client_sequences bigint[],
@@ -172,6 +176,10 @@ DECLARE
   _last_sequence bigint;
   _result        pgcursus_internal.append_result;
   _count         CONSTANT int := cardinality(_client_sequences);
+  -- The sequence numbers in a shared row differ by at most this, which bounds the search for a repeated request.
+  _max_span      CONSTANT bigint := 2048;
+  _shares_row    CONSTANT boolean :=
+    _count > 1 AND _requested_partition >= 0 AND _client_sequences[_count] - _client_sequences[1] <= _max_span;
   _bytes         bigint;
   _inserted      int;
   _total         bigint;
@@ -207,10 +215,15 @@ BEGIN
     LEFT JOIN transaction_states t
       ON t.transactional_id = p.transactional_id AND t.producer_epoch = p.producer_epoch
     LEFT JOIN LATERAL (
-           SELECT q.partition, q.record_offset
+           SELECT q.partition,
+                  q.record_offset - coalesce(q.request_count - array_position(q.client_sequences, _client_sequences[1]), 0)
+                    AS record_offset
              FROM transaction_requests q
             WHERE q.transaction_id = t.transaction_id AND q.log_id = _log_id
-              AND q.requested_partition = _requested_partition AND q.client_sequence = ANY (_client_sequences)
+              AND q.requested_partition = _requested_partition
+              AND q.client_sequence >= _client_sequences[1]
+              AND q.client_sequence <= least(_client_sequences[_count], 9223372036854775807 - _max_span) + _max_span
+              AND coalesce(q.client_sequences, ARRAY[q.client_sequence]) && _client_sequences
             ORDER BY q.client_sequence
             LIMIT 1) r ON true
     LEFT JOIN LATERAL (
@@ -289,13 +302,14 @@ BEGIN
   END IF;
   INSERT INTO transaction_requests (
     transaction_id, log_id, partition, sequence, requested_partition, client_sequence,
-    record_offset, byte_total)
-  SELECT _known.transaction_id, _log_id, _partition, _sequence + r.n - 1, _requested_partition, r.client_sequence,
-         _result.base_offset + r.n - 1, _total  -- only the total of a partition's last request is read
-    FROM unnest(_client_sequences) WITH ORDINALITY AS r (client_sequence, n)
+    record_offset, byte_total, request_count, client_sequences)
+  SELECT _known.transaction_id, _log_id, _partition, _sequence + r.n - 1, _requested_partition, _client_sequences[r.n],
+         _result.base_offset + r.n - 1, _total,  -- only the total of a partition's last request is read
+         CASE WHEN _shares_row THEN _count ELSE 1 END, CASE WHEN _shares_row THEN _client_sequences END
+    FROM generate_series(CASE WHEN _shares_row THEN _count ELSE 1 END, _count) AS r (n)
       ON CONFLICT (transaction_id, log_id, requested_partition, client_sequence) DO NOTHING;
   GET DIAGNOSTICS _inserted = ROW_COUNT;
-  IF _inserted < _count THEN
+  IF _inserted < (CASE WHEN _shares_row THEN 1 ELSE _count END) THEN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
       MESSAGE = 'the same request was concurrently appended to another partition';
   END IF;
