@@ -269,7 +269,8 @@ $(BUILD)/pgcursus-bench: $(call object,$(wildcard bench/load/*.c)) $(filter-out 
 	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -lev -lpq -ljson-c -lpcre2-8 -o $@
 
 # libpgcursus, controlled through standard input.
-$(BUILD)/library-driver: private OWN_LDFLAGS += -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc
+$(BUILD)/library-driver: private OWN_LDFLAGS += -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc \
+                                                -Wl,--wrap=clock_gettime,--wrap=getaddrinfo,--wrap=SSL_CTX_new
 $(BUILD)/library-driver: $(call object,tests/support/library_driver.c) $(BUILD)/libpgcursus.a
 	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -o $@
 

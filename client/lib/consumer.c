@@ -14,9 +14,6 @@
   250000 /* a waiting member looks this often for news from the heartbeats \
           */
 
-/* A lane that takes this long has waited for a connection, and the others would wait as long. */
-#define STALL_US 1000000
-
 /* ---- opening and closing --------------------------------------------------------------------- */
 
 static const char *find_problem(const struct pgcursus_consumer_options *options) {
@@ -37,6 +34,7 @@ enum pgcursus_result pgcursus_consumer_open(struct pgcursus_session *session,
   struct pgcursus_consumer *consumer = memory_allocate(sizeof *consumer);
   if (consumer == NULL) return session_fail_without_memory(session);
   *consumer = (struct pgcursus_consumer){.session = session,
+                                         .process = client_process(),
                                          .options = *options,
                                          .commit_link.session = session,
                                          .state = options->group ? MEMBER_OUTSIDE : MEMBER_STABLE};
@@ -69,10 +67,11 @@ void pgcursus_consumer_close(struct pgcursus_consumer *consumer) {
     consumer->producer->options.consumer = NULL;
     consumer->producer->transaction.has_lost_consumer = true;
   }
-  int retry_ms = session->config.retry_ms;
-  pgcursus_session_set_retry(session, retry_ms < LAST_RETRY_MS ? retry_ms : LAST_RETRY_MS);
-  (void)!member_leave(consumer); /* otherwise the session timeout removes the member */
-  pgcursus_session_set_retry(session, retry_ms);
+  if (consumer->process == client_process()) {
+    session_begin_exit(session);
+    (void)!member_leave(consumer); /* otherwise the session timeout removes the member */
+    session_end_exit(session);
+  }
   heartbeat_stop(consumer->heartbeat);
   for (struct reader *reader = consumer->readers, *next; reader; reader = next) {
     next = reader->next;
@@ -90,6 +89,7 @@ void pgcursus_consumer_close(struct pgcursus_consumer *consumer) {
 enum pgcursus_result pgcursus_consumer_assign(struct pgcursus_consumer *consumer,
                                               const struct pgcursus_partition *partition) {
   struct failure *failure = &consumer->session->failure;
+  if (consumer_enter(consumer) != PGCURSUS_OK) return PGCURSUS_INVALID;
   if (partition->topic == NULL || partition->partition < 0) {
     return failure_set(failure, PGCURSUS_INVALID, "an assignment needs a topic and a partition");
   }
@@ -140,14 +140,13 @@ static void name_partition(const struct reader *reader, struct pgcursus_batch *b
   batch->partition = reader->partition;
 }
 
-/* A failure names the lane's first partition. After that, or after a wait for a connection, the
- * other lanes go first in the next poll. */
+/* A failure names the lane's first partition. After that, the other lanes go first in the next
+ * poll. */
 static enum pgcursus_result work_lanes(struct pgcursus_consumer *consumer,
                                        struct pgcursus_batch *batch) {
   for (size_t i = 0; i < LANE_COUNT; i++) lane_follow_changes(consumer, &consumer->lanes[i]);
   for (size_t i = 0; i < LANE_COUNT && consumer->state == MEMBER_STABLE; i++) {
     struct lane *lane = &consumer->lanes[consumer->next_lane++ % LANE_COUNT];
-    int64_t began_us = clock_monotonic_us();
     enum pgcursus_result result = lane_work(consumer, lane);
     if (result != PGCURSUS_OK) {
       const struct reader *reader = consumer->readers;
@@ -155,7 +154,6 @@ static enum pgcursus_result work_lanes(struct pgcursus_consumer *consumer,
       name_partition(reader, batch);
       return result;
     }
-    if (clock_monotonic_us() - began_us > STALL_US) break;
   }
   return PGCURSUS_OK;
 }
@@ -210,6 +208,7 @@ static enum pgcursus_result wait_until(struct pgcursus_consumer *consumer, struc
 
 enum pgcursus_result pgcursus_consumer_wait(struct pgcursus_consumer *consumer, struct pollfd *own,
                                             size_t own_count, int timeout_ms) {
+  if (consumer_enter(consumer) != PGCURSUS_OK) return PGCURSUS_INVALID;
   enum pgcursus_result result = wait_until(
       consumer, own, own_count, timeout_ms < 0 ? INT64_MAX : client_deadline(timeout_ms));
   return result == PGCURSUS_INTERRUPTED ? PGCURSUS_OK : result;
@@ -219,6 +218,7 @@ enum pgcursus_result pgcursus_consumer_poll(struct pgcursus_consumer *consumer, 
                                             int timeout_ms, struct pgcursus_batch *batch) {
   int64_t until_us = timeout_ms < 0 ? INT64_MAX : client_deadline(timeout_ms);
   *batch = (struct pgcursus_batch){.topic = pgcursus_text(""), .partition = PGCURSUS_ANY_PARTITION};
+  if (consumer_enter(consumer) != PGCURSUS_OK) return PGCURSUS_INVALID;
   if (max_records == 0)
     return failure_set(&consumer->session->failure, PGCURSUS_INVALID,
                        "max_records must be positive");

@@ -68,6 +68,7 @@ struct heartbeat;
 
 struct pgcursus_consumer {
   struct pgcursus_session *session;
+  unsigned process;
   struct pgcursus_consumer_options options; /* with the defaults filled in */
   struct arena arena;                       /* for their strings */
   struct pgcursus_producer *producer;       /* whose transactions commit the offsets, or NULL */
@@ -90,6 +91,11 @@ struct pgcursus_consumer {
   bool wants_commit;
   int64_t commit_sent_us;
 };
+
+/* Every call that may use a connection or the heartbeats begins with this. */
+static inline enum pgcursus_result consumer_enter(const struct pgcursus_consumer *consumer) {
+  return session_check_process(consumer->session, consumer->process, "a consumer");
+}
 
 /* ---- reader.c -------------------------------------------------------------------------------- */
 

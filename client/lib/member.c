@@ -393,6 +393,7 @@ void member_note_commit(struct pgcursus_consumer *consumer) {
 enum pgcursus_result pgcursus_consumer_commit(struct pgcursus_consumer *consumer) {
   struct failure *failure = &consumer->session->failure;
   const struct field_list none = {.count = 0};
+  if (consumer_enter(consumer) != PGCURSUS_OK) return PGCURSUS_INVALID;
   if (consumer->options.group == NULL)
     return failure_set(failure, PGCURSUS_INVALID, "a consumer without a group cannot commit");
   if (consumer->producer)
@@ -471,7 +472,8 @@ void member_continue_commit(struct pgcursus_consumer *consumer) {
 }
 
 void pgcursus_consumer_commit_async(struct pgcursus_consumer *consumer) {
-  if (consumer->options.group == NULL || consumer->producer) return;
+  if (consumer_enter(consumer) != PGCURSUS_OK || !consumer->options.group || consumer->producer)
+    return;
   mark_offsets(consumer);
   consumer->wants_commit = true;
   member_continue_commit(consumer);

@@ -5,13 +5,22 @@
  * them, the types of records and errors, and the results.
  *
  * A session and the handles made from it belong to one thread at a time. All work happens during
- * calls, apart from a group's heartbeats. Callbacks run during calls too, and must not call the
- * handle that they belong to. Options must not be NULL. A zeroed struct has the defaults, and the
- * library copies all options.
+ * calls, apart from a group's heartbeats and resolving host names. Callbacks run during calls too,
+ * and must not call the handle that they belong to. Options must not be NULL. A zeroed struct has
+ * the defaults, and the library copies all options.
  *
  * After a result other than PGCURSUS_OK, pgcursus_session_error() tells why, and its `action` what
  * to do next. The handles stay usable. The library never terminates the process, and raises no
  * signals.
+ *
+ * A call that needs a response waits for it as timeout_ms and retry_ms allow. A call that has a
+ * timeout of its own, or is said not to wait, can take 0.1 s longer for each connection that it is
+ * opening. Closing a producer or a consumer waits at most 2 s, and a session not at all.
+ *
+ * After fork(2), a child sends and receives nothing for its parent, not even when it closes a
+ * handle. A session and a producer continue there with new connections and a new ID, and without
+ * the parent's records. A consumer, and a producer with a transactional_id or a producer_id, fail
+ * with PGCURSUS_INVALID, and can only be closed.
  *
  * Experimental: the ABI may change in a minor release, so rebuild programs for each one. */
 #ifndef PGCURSUS_H
@@ -30,19 +39,24 @@ extern "C" {
 struct pgcursus_session;
 
 struct pgcursus_config {
-  const char *brokers;            /* "host:port,[::1]:port", tried in turn; NULL = 127.0.0.1:9000 */
-  const char *user, *password;    /* NULL = no login */
-  const struct pgcursus_tls *tls; /* NULL = plaintext */
+  /* "host:port,[::1]:port"; NULL = 127.0.0.1:9000. All their addresses are tried in turn, each for
+   * up to 5 s per step of connecting. */
+  const char *brokers;
+  const char *user, *password;               /* NULL = no login */
+  const struct pgcursus_tls *tls;            /* NULL = plaintext; changed files are loaded again */
   enum pgcursus_compression compressions[4]; /* in order of preference */
   size_t compression_count;                  /* 0 = no compression */
-  int timeout_ms;                            /* for each response; 0 = 40,000 */
-  /* How long a failing operation is retried, with a backoff of 0.1 to 2 s. Its last failure is then
-   * the result. 0 = 120,000; negative = no retries. */
+  int timeout_ms;                            /* for each response and host name; 0 = 40,000 */
+  /* How long after its first failure an operation may be attempted again, with a backoff of 0.1 to
+   * 2 s. Its last failure is then the result. 0 = 120,000; negative = no retries. */
   int retry_ms;
   int socket_buffer_bytes; /* in each direction; 0 = as the kernel tunes it */
   void *context;           /* for the two callbacks, which may be NULL */
   void (*on_retry)(void *context, const struct pgcursus_error *error); /* once for each outage */
-  bool (*should_stop)(void *context); /* asked before each retry; true = PGCURSUS_INTERRUPTED */
+  /* Asked before each retry, and every 0.1 s of a wait for a connection, a response or a flush. If
+   * it is true, nothing is retried, and the wait ends within 2 s, or 0.5 s after one that has ended
+   * so. The result is PGCURSUS_INTERRUPTED. A last commit thus still reaches a healthy broker. */
+  bool (*should_stop)(void *context);
 };
 
 /* Does not connect yet. Returns NULL if out of memory. */
@@ -101,8 +115,8 @@ struct pgcursus_delivery {
 
 struct pgcursus_producer_options {
   /* "all" (the default), "1" or "0". With "all", records are numbered, so that a retry stores no
-   * duplicate. A record without a number is never sent twice. Records also have none if the client
-   * may not describe the topic, and names no partition. */
+   * duplicate. A record without a number is never sent again if it may be stored. Records also have
+   * none if the client may not describe the topic, and names no partition. */
   const char *acks;
   int linger_ms;                      /* how long a batch that is not full waits for more records */
   size_t batch_records;               /* at most 100,000; 0 = 1,000. A batch also ends at 1 MiB */
@@ -126,9 +140,15 @@ enum pgcursus_result pgcursus_producer_open(
     struct pgcursus_session *session, const struct pgcursus_producer_options *options,
     struct pgcursus_producer **producer) PGCURSUS_MUST_CHECK;
 
-/* Copies a record into its partition's batch, and waits only while the buffer is full. The
- * partition is given, or follows from the key as the topic's partitioner says, or is the next one
- * in turn. After OK, on_delivery is called exactly once for the record, and otherwise never.
+/* Copies a record into its partition's batch. The partition is given, or follows from the key as
+ * the topic's partitioner says, or is the next one in turn. After OK, on_delivery is called exactly
+ * once for the record, and otherwise never. An invalid record, such as one above max.message.bytes,
+ * fails alone; only with acks "0" is its batch lost with it.
+ *
+ * It waits while the buffer is full, and if it has to choose the partition without a description of
+ * the topic. That is so for the first record, after the broker has not found the topic or
+ * partition, and after about 10,000 other topics. A description is renewed after five minutes,
+ * without waiting.
  *
  * It sends only full batches. Call pgcursus_producer_poll() or pgcursus_producer_flush() when you
  * have no more records for now. */
@@ -217,8 +237,8 @@ enum pgcursus_result pgcursus_consumer_assign(struct pgcursus_consumer *consumer
     PGCURSUS_MUST_CHECK;
 
 /* Returns up to `max_records` of one partition, in order. They are valid until the next poll,
- * and the topic's name ends with NUL. The batch is empty after `timeout_ms` or a signal. Joining,
- * following a rebalance and connecting to a broker that does not respond can take longer.
+ * and the topic's name ends with NUL. The batch is empty after `timeout_ms` or a signal. Joining
+ * and following a rebalance need responses, and so can take longer.
  *
  * With stops_at_end, the result is PGCURSUS_END after the last record. If reading a partition has
  * failed, `batch` names it. */
@@ -266,7 +286,7 @@ enum pgcursus_result pgcursus_transaction_begin(struct pgcursus_producer *produc
 /* The transaction has ended after any result:
  *
  *   PGCURSUS_ABORTED  Nothing is committed, because of a rebalance, a timeout, a fence or an
- * outage. The next transaction can succeed. After several in a row, beginning it pauses.
+ * outage. The next transaction can succeed. After several in a row, beginning it pauses up to 2 s.
  *   PGCURSUS_TIMEOUT  It may have committed. The consumer rejoins its group, and finds that out.
  *   any other error   Nothing is committed, and the same transaction would fail again. */
 enum pgcursus_result pgcursus_transaction_commit(struct pgcursus_producer *producer)

@@ -3,7 +3,9 @@
  *
  * A `struct pgcursus` is one connection. The broker responds in request order, so parallel work
  * needs several connections. A handle may be passed between threads but must not be used by two at
- * once. A connection starts no threads and raises no signals.
+ * once. A connection raises no signals, and starts a thread only to resolve a host name. In a child
+ * of fork(2) it is broken, and closing it there sends nothing; a custom transport must see to that
+ * itself.
  *
  * The blocking and non-blocking interfaces can be mixed. The blocking calls are pgcursus_call(),
  * pgcursus_publish(), pgcursus_publish_batch() and pgcursus_consume(). For non-blocking use, queue
@@ -48,7 +50,7 @@ enum pgcursus_result {
   PGCURSUS_NO_MEMORY, /* out of memory; queued requests and responses are kept */
   /* Only from the functions of pgcursus.h: */
   PGCURSUS_ABORTED, /* a rebalance or another writer was faster; continue as the function says */
-  PGCURSUS_INTERRUPTED, /* should_stop() has ended the retries */
+  PGCURSUS_INTERRUPTED, /* should_stop() has ended a wait or the retries */
   PGCURSUS_END,         /* a consumer with stops_at_end has read everything */
 };
 
@@ -102,9 +104,10 @@ struct pgcursus_options {
   struct pgcursus_transport *transport; /* connected; owned by the library, even on failure */
 };
 
-/* Connects and negotiates. On failure, returns NULL with a message of at most `size` bytes in
- * `problem`. errno is then EKEYREJECTED if the TLS options are unusable or either side has rejected
- * a certificate, so that a retry would fail too. */
+/* Connects and negotiates with the first of the host's addresses that works. They share the timeout
+ * equally. On failure, returns NULL with a message of at most `size` bytes in `problem`. errno is
+ * then EKEYREJECTED if the TLS options are unusable or either side has rejected a certificate, so
+ * that a retry would fail too. */
 struct pgcursus *pgcursus_connect(const struct pgcursus_options *options, char *problem,
                                   size_t size) PGCURSUS_MUST_CHECK;
 
@@ -189,11 +192,12 @@ enum pgcursus_result pgcursus_send(struct pgcursus *client, uint16_t command,
                                    const struct pgcursus_field *fields, size_t field_count,
                                    uint64_t *request_id) PGCURSUS_MUST_CHECK;
 
-/* Writes all queued requests, buffering responses meanwhile to avoid a deadlock. */
+/* Writes all queued requests within the timeout, buffering responses meanwhile to avoid a deadlock.
+ */
 enum pgcursus_result pgcursus_flush(struct pgcursus *client) PGCURSUS_MUST_CHECK;
 
-/* Flushes and waits for the next response. Returns BROKEN if a response arrives out of request
- * order. `reply` is also filled in for REJECTED. */
+/* Flushes and waits for the next response, both within the timeout. Returns BROKEN if a response
+ * arrives out of request order. `reply` is also filled in for REJECTED. */
 enum pgcursus_result pgcursus_receive(struct pgcursus *client,
                                       struct pgcursus_reply *reply) PGCURSUS_MUST_CHECK;
 

@@ -108,11 +108,7 @@ enum pgcursus_result producer_enter(struct pgcursus_producer *producer) {
 
 void pgcursus_producer_close(struct pgcursus_producer *producer) {
   if (producer == NULL) return;
-  if (producer->transaction.is_open && producer->process == client_process()) {
-    session_begin_exit(producer->session);
-    pgcursus_transaction_abort(producer);
-    session_end_exit(producer->session);
-  }
+  if (producer->transaction.is_open) transaction_abort(producer, true);
   if (producer->options.consumer) producer->options.consumer->producer = NULL;
   abandon_records(producer);
   partitioner_release(producer);

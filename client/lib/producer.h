@@ -136,6 +136,9 @@ const char *transaction_check_consumer(const struct pgcursus_session *session,
 /* What to do after a failure that has ended a transaction, or will. */
 enum pgcursus_action transaction_action(const struct failure *failure);
 
+/* As pgcursus_transaction_abort(). With `is_brief`, it has only the time of an exit. */
+void transaction_abort(struct pgcursus_producer *producer, bool is_brief);
+
 /* Adds the fields that name the producer's transaction. */
 void transaction_add_fields(const struct pgcursus_producer *producer, struct field_list *list);
 

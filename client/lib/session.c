@@ -21,6 +21,7 @@
 #define STOP_GRACE_US 2000000
 #define REPEATED_STOP_GRACE_US 500000
 #define EXIT_US 2000000
+#define EXIT_RETRY_MS 500
 #define EXIT_RESPONSE_MS 1000 /* so that a second broker gets a chance */
 
 /* ---- sessions -------------------------------------------------------------------------------- */
@@ -203,7 +204,7 @@ enum pgcursus_result link_retry(struct link *link) {
   if (link->failure.result != PGCURSUS_INVALID) leave_broker(link);
   if (!link->failure.error.retryable) return give_up(link);
   bool is_first = link->give_up_at_us == 0;
-  int64_t retry_ms = earlier_of(config->retry_ms, session->exit_at_us ? LAST_RETRY_MS : INT_MAX);
+  int64_t retry_ms = earlier_of(config->retry_ms, session->exit_at_us ? EXIT_RETRY_MS : INT_MAX);
   if (is_first) link->give_up_at_us = now + retry_ms * 1000;
   if (now >= link->give_up_at_us) return give_up(link);
   if (should_stop(session)) {

@@ -11,8 +11,6 @@
 #include "protocol/crs2/wire/error.h"
 
 #define ADDRESS_SIZE 300
-#define LAST_RETRY_MS \
-  500 /* for a request on the way out, which a timeout at the broker can replace */
 
 #define STOP_CHECK_US 100000 /* the interval at which a wait calls session_must_stop() */
 

@@ -66,6 +66,7 @@ static void close_transaction(struct pgcursus_producer *producer) {
 enum pgcursus_result pgcursus_transaction_begin(struct pgcursus_producer *producer) {
   struct failure *failure = &producer->session->failure;
   struct pgcursus_consumer *consumer = producer->options.consumer;
+  if (producer_enter(producer) != PGCURSUS_OK) return failure->result;
   const char *problem = find_problem(producer);
   if (problem) return failure_set(failure, PGCURSUS_INVALID, "%s", problem);
   if (producer->transaction.pause_us)
@@ -106,20 +107,23 @@ static enum pgcursus_result send_end(struct pgcursus_producer *producer, const c
                       &reply);
 }
 
-void pgcursus_transaction_abort(struct pgcursus_producer *producer) {
+void transaction_abort(struct pgcursus_producer *producer, bool is_brief) {
   struct pgcursus_session *session = producer->session;
+  if (producer->process != client_process()) return;
   if (producer->options.consumer) member_rewind(producer->options.consumer, false);
   if (!producer->transaction.is_open) return;
   struct failure aborted = {0};
   failure_set(&aborted, PGCURSUS_ABORTED, "the transaction was aborted");
   sender_abandon(producer, &aborted);
-  /* If it has just given up retrying, a second wait would double the time. */
-  int retry_ms = session->config.retry_ms;
-  if (session->is_failing && retry_ms > LAST_RETRY_MS)
-    pgcursus_session_set_retry(session, LAST_RETRY_MS);
+  if (is_brief) session_begin_exit(session);
   (void)!send_end(producer, "abort");
-  pgcursus_session_set_retry(session, retry_ms);
+  session_end_exit(session);
   close_transaction(producer);
+}
+
+/* If it has just given up retrying, a second wait would double the time. */
+void pgcursus_transaction_abort(struct pgcursus_producer *producer) {
+  transaction_abort(producer, producer->session->is_failing);
 }
 
 /* Requests in such a transaction fail with several codes, of which some have other causes too. */
@@ -234,6 +238,7 @@ static enum pgcursus_result commit(struct pgcursus_producer *producer) {
 }
 
 enum pgcursus_result pgcursus_transaction_commit(struct pgcursus_producer *producer) {
+  if (producer_enter(producer) != PGCURSUS_OK) return producer->session->failure.result;
   if (!producer->transaction.is_open) {
     return failure_set(&producer->session->failure, PGCURSUS_INVALID, "no transaction is open");
   }

@@ -5,11 +5,14 @@
  * "done RESULT HAS_FAILED_ALLOCATION IS_RETRYABLE ACTION CODE TEXT", and may have lines of
  * callbacks and records before it. Keys and payloads are hexadecimal. */
 #include <inttypes.h>
+#include <netdb.h>
+#include <openssl/types.h>
 #include <pgcursus.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
 #define MAX_WORDS 20
@@ -45,6 +48,41 @@ void *__wrap_calloc(size_t count, size_t size) {
 
 void *__wrap_realloc(void *block, size_t size) {
   return fails_now() ? NULL : __real_realloc(block, size);
+}
+
+/* ---- the clock, names and TLS ---------------------------------------------------------------- */
+
+static _Atomic int64_t skipped_seconds, tls_contexts;
+
+int __real_clock_gettime(clockid_t clock, struct timespec *now);
+int __wrap_clock_gettime(clockid_t clock, struct timespec *now);
+int __real_getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
+                       struct addrinfo **found);
+int __wrap_getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
+                       struct addrinfo **found);
+SSL_CTX *__real_SSL_CTX_new(const void *method);
+SSL_CTX *__wrap_SSL_CTX_new(const void *method);
+size_t __sanitizer_get_current_allocated_bytes(void);
+
+int __wrap_clock_gettime(clockid_t clock, struct timespec *now) {
+  int result = __real_clock_gettime(clock, now);
+  now->tv_sec += skipped_seconds;
+  return result;
+}
+
+/* unknown.test has no address, silent.test gets no answer, and two.test has two addresses. */
+int __wrap_getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
+                       struct addrinfo **found) {
+  if (strcmp(host, "unknown.test") == 0) return EAI_NONAME;
+  while (strcmp(host, "silent.test") == 0) pause();
+  if (strcmp(host, "two.test") != 0) return __real_getaddrinfo(host, port, hints, found);
+  int result = __real_getaddrinfo("127.0.0.2", port, hints, found);
+  return result ? result : __real_getaddrinfo("127.0.0.1", port, hints, &(*found)->ai_next);
+}
+
+SSL_CTX *__wrap_SSL_CTX_new(const void *method) {
+  tls_contexts++;
+  return __real_SSL_CTX_new(method);
 }
 
 /* ---- arguments and output -------------------------------------------------------------------- */
@@ -103,8 +141,16 @@ static enum pgcursus_result close_all(void) {
   return PGCURSUS_OK;
 }
 
+static bool is_stopping;
+
+static bool should_stop(void *context) {
+  (void)context;
+  return is_stopping;
+}
+
 static enum pgcursus_result open_session(void) {
-  const struct pgcursus_tls tls = {.ca_file = text("ca_file")};
+  const struct pgcursus_tls tls = {
+      .ca_file = text("ca_file"), .cert_file = text("cert_file"), .key_file = text("key_file")};
   const struct pgcursus_config config = {
       .brokers = text("brokers"),
       .user = text("user"),
@@ -114,6 +160,7 @@ static enum pgcursus_result open_session(void) {
       .compression_count = 1,
       .timeout_ms = (int)number("timeout_ms"),
       .retry_ms = (int)number("retry_ms"),
+      .should_stop = should_stop,
       .socket_buffer_bytes = (int)number("socket_buffer_bytes")};
   session = pgcursus_session_open(&config);
   return session ? PGCURSUS_OK : PGCURSUS_NO_MEMORY;
@@ -134,7 +181,8 @@ static enum pgcursus_result open_producer(void) {
       .buffer_bytes = (size_t)number("buffer_bytes"),
       .transactional_id = text("transactional_id"),
       .consumer = text("transactional_id") ? consumer : NULL,
-      .on_delivery = print_delivery};
+      .producer_id = text("producer_id"),
+      .on_delivery = number("is_silent") ? NULL : print_delivery};
   return pgcursus_producer_open(session, &options, &producer);
 }
 
@@ -151,6 +199,24 @@ static enum pgcursus_result produce(void) {
                                          .headers = bytes("headers"),
                                          .is_tombstone = number("is_tombstone")};
   return pgcursus_produce(producer, topic, partition, &record, NULL);
+}
+
+/* Reports the most memory that was allocated after a call. */
+static enum pgcursus_result produce_many(void) {
+  static char zeros[10 << 20];
+  const struct pgcursus_record record = {.payload = {zeros, (size_t)number("size")}};
+  enum pgcursus_result result = PGCURSUS_OK;
+  size_t peak = 0;
+  for (int64_t i = 0; i < number("count") && result == PGCURSUS_OK; i++) {
+    char topic[300];
+    snprintf(topic, sizeof topic, "%s%.0" PRId64, text("topic"),
+             number("numbers_topics") * (i + 1));
+    result = pgcursus_produce(producer, topic, 0, &record, NULL);
+    size_t allocated = __sanitizer_get_current_allocated_bytes();
+    if (allocated > peak) peak = allocated;
+  }
+  printf("measured %zu\n", peak);
+  return result;
 }
 
 static enum pgcursus_result poll_producer(void) {
@@ -296,6 +362,37 @@ static enum pgcursus_result append_in_child(void) {
   return (enum pgcursus_result)WEXITSTATUS(status);
 }
 
+/* ---- the process ----------------------------------------------------------------------------- */
+
+/* The child answers this command, and the parent answers end_child. */
+static enum pgcursus_result start_child(void) {
+  pid_t child = fork();
+  int status = 0;
+  if (child < 0 || (child > 0 && waitpid(child, &status, 0) != child) || status != 0) abort();
+  return PGCURSUS_OK;
+}
+
+static enum pgcursus_result end_child(void) {
+  close_all();
+  fflush(stdout);
+  _exit(0);
+}
+
+static enum pgcursus_result request_stop(void) {
+  is_stopping = true;
+  return PGCURSUS_OK;
+}
+
+static enum pgcursus_result advance_clock(void) {
+  skipped_seconds += number("seconds");
+  return PGCURSUS_OK;
+}
+
+static enum pgcursus_result count_tls_contexts(void) {
+  printf("measured %" PRId64 "\n", (int64_t)tls_contexts);
+  return PGCURSUS_OK;
+}
+
 /* ---- commands -------------------------------------------------------------------------------- */
 
 #define COMMAND(function) \
@@ -311,6 +408,7 @@ static const struct {
     COMMAND(close_consumer),
     COMMAND(open_producer),
     COMMAND(produce),
+    COMMAND(produce_many),
     COMMAND(poll_producer),
     COMMAND(flush),
     COMMAND(open_consumer),
@@ -326,6 +424,11 @@ static const struct {
     COMMAND(append),
     COMMAND(save_snapshot),
     COMMAND(append_in_child),
+    COMMAND(start_child),
+    COMMAND(end_child),
+    COMMAND(request_stop),
+    COMMAND(advance_clock),
+    COMMAND(count_tls_contexts),
 };
 
 static void run_command(char *line) {

@@ -61,6 +61,7 @@ class Library:
         self.assignment = None  # {(topic, partition)}
         self.state = []  # of the aggregate: the restored snapshot, if any, and the payloads of the later events
         self.has_failed_allocation = False
+        self.measured = None  # by the last command that measures something
         pipes = dict(stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, errors="replace")
         self.process = subprocess.Popen([ROOT / PROGRAM], preexec_fn=die_with_parent, **pipes)
 
@@ -96,6 +97,8 @@ class Library:
             self.assignment = {(topic, int(number)) for topic, number in (word.split(":") for word in text.split())}
         elif kind == "reset":
             self.state = []
+        elif kind == "measured":
+            self.measured = int(text)
         elif kind == "restored":
             self.state = [bytes.fromhex(text)]
         else:

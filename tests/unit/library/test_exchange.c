@@ -1,4 +1,7 @@
 /* Client requests and responses: ordering, pipelining, errors and protocol violations. */
+#include <sys/wait.h>
+#include <unistd.h>
+
 #include "client_fixture.h"
 #include "protocol/crs2/wire/error.h"
 #include "unit.h"
@@ -253,6 +256,31 @@ static void a_prepared_frame_gets_the_next_id(void **state) {
   buffer_release(&frame);
 }
 
+static bool is_unusable(struct session *session) {
+  struct pgcursus *client = session->client;
+  struct pgcursus_reply reply;
+  uint8_t frame[FRAME_HEADER_SIZE] = {0};
+  size_t read_position = session->fixture.read_position;
+  return pgcursus_try_receive(client, &reply) == PGCURSUS_BROKEN &&
+         pgcursus_flush(client) == PGCURSUS_BROKEN &&
+         pgcursus_send_frame(client, frame, sizeof frame, true) == PGCURSUS_BROKEN &&
+         strstr(pgcursus_problem(client), "fork()") && session->fixture.to_broker.length == 0 &&
+         session->fixture.read_position == read_position;
+}
+
+static void a_child_process_neither_writes_nor_reads(void **state) {
+  struct session *session = *state;
+  assert_int_equal(pgcursus_send(session->client, COMMAND_HELP, NULL, 0, NULL), PGCURSUS_OK);
+  client_fixture_respond(&session->fixture, COMMAND_HELP, 1, "OK");
+  pid_t child = fork();
+  if (child == 0) _exit(is_unusable(session) ? 0 : 1);
+  int status;
+  assert_int_equal(waitpid(child, &status, 0), child);
+  assert_int_equal(status, 0);
+  struct pgcursus_reply reply;
+  assert_int_equal(pgcursus_receive(session->client, &reply), PGCURSUS_OK);
+}
+
 #define SESSION_TEST(name) cmocka_unit_test_setup_teardown(name, open_session, close_session)
 
 int main(void) {
@@ -274,6 +302,7 @@ int main(void) {
       SESSION_TEST(a_read_stream_response_has_two_frames),
       SESSION_TEST(a_stream_runs_to_its_end),
       SESSION_TEST(a_prepared_frame_gets_the_next_id),
+      SESSION_TEST(a_child_process_neither_writes_nor_reads),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
