@@ -273,7 +273,7 @@ static const struct {
      "server is running and accepts this broker's connections."},
     {"disk_full", disk_is_full, SEVERITY_ERROR, "Storage: {}.",
      "Writes fail, including those of applications. Enlarge the volume, or delete topics or "
-     "records."},
+     "records unless PostgreSQL is read-only."},
     {"storage_over_limit", storage_is_over_limit, SEVERITY_ERROR, "Storage: {}.",
      "Delete topics, records, buckets or objects, shorten retention, or raise max_storage_bytes. "
      "Publishing resumes automatically."},

@@ -123,7 +123,8 @@ BEGIN
                format('Housekeeping would have to borrow %s of disk space, but may take only %s. It therefore deletes rows in place,'
                       ' which writes more WAL, and tables may keep their size.',
                       pg_size_pretty(b.lacked_bytes), pg_size_pretty(spare_disk_bytes())),
-               format('If pgcursus may use %s of the disk, set max_storage_bytes to %s.', pg_size_pretty(l.bytes * 3 / 2), l.bytes)
+               format('If pgcursus may use %s of the disk, set max_storage_bytes to %s on every broker.',
+                      pg_size_pretty(l.bytes * 3 / 2), l.bytes)
           FROM disk_budget b,  -- the allowance is half of the limit, and the alert fires at 80 % of it
                LATERAL (SELECT (greatest(2 * (b.lacked_bytes + b.borrowed_bytes), sum(f.bytes) * 3 / 2)::bigint >> 26) + 1 << 26 AS bytes
                           FROM table_file_sizes() f) l

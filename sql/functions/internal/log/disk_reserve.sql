@@ -179,6 +179,6 @@ BEGIN
   RAISE EXCEPTION USING ERRCODE = 'disk_full',
     MESSAGE = 'could not append records: No space left on device',
     DETAIL = 'Housekeeping is using the disk reserve to free the space of deleted records.',
-    HINT = 'Retry later. A broker must be running.';
+    HINT = 'Retry later. That takes up to five minutes, also if the disk has been enlarged, and needs a running broker.';
 END
 $$;

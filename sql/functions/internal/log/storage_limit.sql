@@ -146,7 +146,10 @@ BEGIN
                 WHEN pg_sequence_last_value('storage_over_limit') > 0 THEN 'over_limit'
                 WHEN limit_bytes > 0 AND used_bytes > 0.8 * limit_bytes THEN 'near_limit'
                 ELSE 'ok' END;
-  summary := CASE WHEN _is_read_only THEN 'PostgreSQL is read-only, as a managed service makes it when its disk is nearly full: '
+  summary := CASE WHEN _is_read_only THEN 'PostgreSQL is read-only, as a managed service makes it when its disk is nearly full'
+                                          ' (default_transaction_read_only is on): '
+                  WHEN is_reserve_released() THEN 'the disk of PostgreSQL is full, or was so, and appends are rejected for up to'
+                                                  ' five minutes while housekeeping frees space: '
                   WHEN state = 'disk_full' THEN 'the disk of PostgreSQL is full: '
                   WHEN state = 'over_limit' THEN 'publishes are rejected: '
                   WHEN state = 'near_limit' THEN 'close to the limit: '
