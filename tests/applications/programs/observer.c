@@ -40,5 +40,5 @@ enum pgcursus_result __wrap_pgcursus_transaction_commit(struct pgcursus_producer
   if (++commits % 3 != 0) return __real_pgcursus_transaction_commit(producer);
   (void)!pgcursus_producer_flush(producer); /* so that the broker has records to discard */
   pgcursus_transaction_abort(producer);
-  return PGCURSUS_ABORTED;
+  return PGCURSUS_OK; /* so that the example polls again */
 }
