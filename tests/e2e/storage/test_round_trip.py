@@ -97,6 +97,11 @@ class Sent:
         return self.appended_ms if self.timestamp is None else self.timestamp
 
     @property
+    def shown_time(self):
+        """Only Kafka's protocol shows -1, its value for no timestamp."""
+        return self.appended_ms if self.time == -1 else self.time
+
+    @property
     def all_headers(self):
         """The headers that Kafka and SRWV return: the record's own, then one for each field that they do not cover."""
         own = fields_of(self.headers)
@@ -365,7 +370,7 @@ def check_kafka_and_srwv(broker, topic, records):
         assert {
             r["offset"]: (r["key"], r["value"], r["timestamp"], r["headers"])
             for r in srwv.fetch(topic, min(records))["records"]
-        } == for_kafka(records)
+        } == {offset: (r.key, r.value, r.shown_time, r.all_headers) for offset, r in records.items()}
 
         times = [(offset, records[offset].time) for offset in sorted(records)]
         assert list_offset(kafka, topic, -3) == max(times, key=lambda pair: pair[1]), "MAX_TIMESTAMP"
@@ -382,7 +387,7 @@ def check_crs2(broker, topic, records):
     assert [r.offset for r in found] == sorted(records)
     for got in found:
         want = records[got.offset]
-        assert (got.key, got.payload, got.timestamp) == (want.key or b"", want.value or b"", want.time)
+        assert (got.key, got.payload, got.timestamp) == (want.key or b"", want.value or b"", want.shown_time)
         fields = {
             name: value.decode() if isinstance(value, bytes) else value
             for name in FIELDS

@@ -47,7 +47,7 @@ KEPT_VALUES = """
     SELECT FROM append(:log_id, NULL, 0, 1, NULL, _producer_id => 'signup', _producer_epoch => 0, _payloads => '{a}', _keys => '{ann}');
     SELECT producer_id, producer_epoch FROM init_producer_id('eraser', 100000, 200) \\gset
     SELECT FROM begin_transaction('eraser', :'producer_id', :producer_epoch, 60000);
-    SELECT FROM append_transactional(:log_id, NULL, 0, 1, 'eraser', :'producer_id', :producer_epoch, 0, '{1}', '{b}', '{bob}', NULL, NULL, NULL, NULL);
+    SELECT FROM append_transactional(:log_id, NULL, 0, 1, 'eraser', :'producer_id', :producer_epoch, 0, 1, '{b}', '{bob}', NULL, NULL, NULL, NULL);
     SELECT FROM end_transaction('eraser', :'producer_id', :producer_epoch, true, NULL, 200);
     SELECT FROM publish_batch_now('people', '{eve,ann,bob,eve}'::text[], '{1,NULL,NULL,2}'::text[]);
     DO $$ BEGIN WHILE (compact_logs(0, 1, 0)).more LOOP END LOOP; END $$

@@ -177,7 +177,7 @@ DECLARE
   _result        pgcursus_internal.append_result;
   _count         CONSTANT int := cardinality(_client_sequences);
   -- The sequence numbers in a shared row differ by at most this, which bounds the search for a repeated request.
-  _max_span      CONSTANT bigint := 2048;
+  _max_span      CONSTANT bigint := 2048::bigint;
   _shares_row    CONSTANT boolean :=
     _count > 1 AND _requested_partition >= 0 AND _client_sequences[_count] - _client_sequences[1] <= _max_span;
   _bytes         bigint;
@@ -284,7 +284,7 @@ BEGIN
        AND (p.log_id, p.partition) <> (_log_id, _partition);
   END IF;
 
-  _exceeded := CASE WHEN _last_sequence + _other_records > 10000 THEN 10000
+  _exceeded := CASE WHEN _last_sequence + _other_records > 10000 THEN 10000::bigint
                     WHEN _total + _other_bytes > 67108864 THEN 67108864 END;
   IF _exceeded IS NOT NULL AND _count > 1 THEN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure', MESSAGE = 'one of the merged requests exceeds a limit';
