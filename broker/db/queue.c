@@ -279,7 +279,7 @@ void db_queue_dispatch(struct db_queue *queue) {
   queue->now_us = clock_monotonic_us();
   while (db_queue_send_next(queue)) continue;
   if (db_queue_is_down(queue)) {
-    db_queue_end_items(queue, INT64_MAX, DB_QUEUE_UNAVAILABLE, "PostgreSQL is not available");
+    db_queue_end_items(queue, INT64_MAX, DB_QUEUE_UNAVAILABLE, DB_QUEUE_OUTAGE);
   }
   if (queue->lanes && queue->options.on_backlog) queue->options.on_backlog(queue->options.owner);
   if (queue->lanes) db_queue_arm_timer(queue, SWEEP_US);

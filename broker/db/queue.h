@@ -18,6 +18,9 @@
 #include "base/container_of.h"
 #include "db/connection.h"
 
+/* The reason with which the queued items fail during an outage. */
+#define DB_QUEUE_OUTAGE "PostgreSQL is not available"
+
 struct database;
 struct db_queue;
 struct db_queue_lane;

@@ -39,6 +39,7 @@ static const struct {
     {"insufficient_in_sync_replicas",
      "not enough in-sync replicas: {current} in sync, {required} required; nothing was stored. "
      "{reason}"},
+    {"fsm_not_available", "PostgreSQL is not available"},
     {"request_timeout", "the request timed out on the broker and was not executed"},
     {"transaction_aborted", "transaction {transactional_id} was aborted"},
     {"producer_fenced",

@@ -44,8 +44,7 @@ const char *format_check(const char *format) {
   return NULL;
 }
 
-/* RFC 3339 in UTC. */
-static void put_time(struct buffer *out, int64_t timestamp_ms) {
+void format_time(struct buffer *out, int64_t timestamp_ms) {
   time_t seconds = timestamp_ms / 1000;
   struct tm parts;
   char text[40];
@@ -102,7 +101,7 @@ static void put_directive(struct buffer *out, char directive, struct pgcursus_by
       buffer_append_format(out, "%" PRId64, record->timestamp_ms);
       break;
     case 'D':
-      put_time(out, record->timestamp_ms);
+      format_time(out, record->timestamp_ms);
       break;
     case 'S':
       buffer_append_format(out, "%zd", record->is_tombstone ? -1 : (ssize_t)record->payload.length);
@@ -265,7 +264,7 @@ void format_record_json(struct buffer *out, struct pgcursus_bytes topic, int32_t
   put_json_string(out, topic);
   buffer_append_format(out, ",\"partition\":%" PRId32 ",\"offset\":%" PRIu64, partition,
                        record->offset);
-  if (record->timestamp_ms)
+  if (record->timestamp_ms || decoded) /* a consumer's records all have a time, which can be 0 */
     buffer_append_format(out, ",\"timestamp\":%" PRId64, record->timestamp_ms);
   if (record->key.length) put_json_value(out, "key", record->key, decoded ? &decoded->key : NULL);
   if (record->is_tombstone) {
@@ -284,6 +283,7 @@ void format_record_json(struct buffer *out, struct pgcursus_bytes topic, int32_t
   if (record->aggregate_version) {
     buffer_append_format(out, ",\"aggregate_version\":%" PRIu64, record->aggregate_version);
   }
+  if (decoded && decoded->is_event) buffer_append_text(out, ",\"is_event\":true");
   put_member_if_any(out, "metadata", record->metadata);
   put_member_if_any(out, "transactional_id", record->transactional_id);
   put_member_if_any(out, "transaction_state", record->transaction_state);

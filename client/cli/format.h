@@ -15,10 +15,14 @@ struct decoded_value {
 
 struct decoded_record {
   struct decoded_value key, payload;
+  bool is_event; /* of a stream; also set without --decode */
 };
 
 /* Returns NULL if the format is valid, otherwise the error. */
 const char *format_check(const char *format);
+
+/* Writes RFC 3339 in UTC, or "-" for a time that is not positive. */
+void format_time(struct buffer *out, int64_t timestamp_ms);
 
 /* Writes one record. The format must be valid. `decoded` may be NULL, also below. With
  * `is_for_terminal`, control characters are escaped, except those of the format itself. */

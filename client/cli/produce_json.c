@@ -7,6 +7,7 @@
 #include "base/base64.h"
 #include "base/json_scan.h"
 #include "base/text.h"
+#include "log/headers.h"
 #include "log/record_headers.h"
 
 struct parser {
@@ -65,6 +66,22 @@ static int64_t take_integer(struct parser *parser, struct json_object *object, c
   return number;
 }
 
+static int64_t take_natural(struct parser *parser, struct json_object *object, const char *name,
+                            int64_t max) {
+  int64_t number = take_integer(parser, object, name, 0);
+  if (number < 0 || number > max) reject(parser, name, "is out of range");
+  return number;
+}
+
+static bool take_flag(struct parser *parser, struct json_object *object, const char *name) {
+  struct json_object *value = json_object_object_get(object, name);
+  if (value && !json_object_is_type(value, json_type_boolean))
+    reject(parser, name, "must be true or false");
+  bool is_set = json_object_get_boolean(value);
+  json_object_object_del(object, name);
+  return is_set;
+}
+
 static void reject_remaining(struct parser *parser, struct json_object *object) {
   json_object_object_foreach(object, name, value) {
     (void)value;
@@ -72,7 +89,6 @@ static void reject_remaining(struct parser *parser, struct json_object *object) 
   }
 }
 
-/* `headers` repeats part of `header_list`, and is ignored. */
 static void take_headers(struct parser *parser, struct json_object *object, struct buffer *block) {
   struct json_object *list = json_object_object_get(object, "header_list");
   bool is_array = json_object_is_type(list, json_type_array);
@@ -90,32 +106,61 @@ static void take_headers(struct parser *parser, struct json_object *object, stru
     reject_remaining(parser, header);
   }
   json_object_object_del(object, "header_list");
+}
+
+static void take_fields(struct parser *parser, struct json_object *object,
+                        struct input_record *record) {
+  record->event_type = take_bytes(parser, object, "event_type", false);
+  record->metadata = take_bytes(parser, object, "metadata", false);
+  record->schema_version = take_natural(parser, object, "schema_version", UINT32_MAX);
+  record->aggregate_version = take_natural(parser, object, "aggregate_version", INT64_MAX);
+  record->is_event = take_flag(parser, object, "is_event");
+  record->event_id = take_bytes(parser, object, "event_id", false);
+  record->payload_digest = take_bytes(parser, object, "payload_digest", false);
+  record->producer_id = take_bytes(parser, object, "producer_id", false);
+  record->sequence = take_integer(parser, object, "sequence", 0);
+  record->epoch = take_integer(parser, object, "epoch", 0);
+}
+
+/* `headers` is derived from `header_list`, so an edit of only one of them is a contradiction. */
+static void take_header_summary(struct parser *parser, struct json_object *object,
+                                const struct log_record *fields) {
+  struct json_object *given, *derived;
+  if (parser->problem || !json_object_object_get_ex(object, "headers", &given)) return;
+  struct buffer text = {0};
+  if (fields->headers.length) headers_to_json(fields, &text);
+  if (text.length == 0) buffer_append_text(&text, "{}");
+  json_scan_parse(buffer_slice(&text), JSON_SCAN_MAX_DEPTH, &derived, NULL);
+  if (!json_object_equal(given, derived))
+    reject(parser, "headers",
+           "differs from \"header_list\": edit \"header_list\", and delete \"headers\"");
+  json_object_put(derived);
+  buffer_release(&text);
   json_object_object_del(object, "headers");
 }
 
-/* Adds the event fields as the headers that a Kafka consumer of the original record receives. */
-static void take_fields(struct parser *parser, struct json_object *object, struct buffer *block) {
-  struct log_record fields = {.headers = buffer_slice(block)};
-  fields.event_type = take_bytes(parser, object, "event_type", false);
-  fields.metadata = take_bytes(parser, object, "metadata", false);
-  fields.event_id = take_bytes(parser, object, "event_id", false);
-  fields.payload_digest = take_bytes(parser, object, "payload_digest", false);
-  fields.schema_version = take_integer(parser, object, "schema_version", 0);
-  fields.aggregate_version = take_integer(parser, object, "aggregate_version", 0);
+/* A cursus-* header sets its field in the broker. If one has another value than the field, this
+ * adds the later header that a Kafka consumer of the original record receives. */
+static void keep_fields(const struct log_record *fields, struct buffer *block) {
   struct record_own_headers own;
-  record_headers_of_fields(&fields, &own);
+  record_headers_of_fields(fields, &own);
   for (unsigned i = 0; i < own.count; i++) {
-    record_header_add(block, slice_text(own.items[i].key), own.items[i].value);
+    if (record_header_find(buffer_slice(block), own.items[i].key).data)
+      record_header_add(block, slice_text(own.items[i].key), own.items[i].value);
   }
 }
 
 static void take_record(struct parser *parser, struct json_object *object, struct buffer *headers,
                         struct input_record *record) {
   /* These describe where and how the original was stored. */
-  static const char *const ignored[] = {"topic",       "partition",          "offset",
-                                        "producer_id", "producer_id_base64", "sequence",
-                                        "epoch",       "transactional_id",   "transaction_state",
-                                        "key_error",   "payload_error"};
+  static const char *const ignored[] = {"topic",
+                                        "partition",
+                                        "offset",
+                                        "transactional_id",
+                                        "transactional_id_base64",
+                                        "transaction_state",
+                                        "key_error",
+                                        "payload_error"};
   if (has_member(object, "key_schema_id") || has_member(object, "payload_schema_id")) {
     parser->problem = "a decoded record cannot be copied: run consume without --decode";
     return;
@@ -126,8 +171,18 @@ static void take_record(struct parser *parser, struct json_object *object, struc
   record->key = take_bytes(parser, object, "key", false);
   record->payload = take_bytes(parser, object, "payload", true);
   record->timestamp_ms = take_integer(parser, object, "timestamp", record->timestamp_ms);
+  if (record->timestamp_ms == 0)
+    reject(parser, "timestamp",
+           "is 0, which CRS2 cannot publish: delete it to use the current time");
   take_headers(parser, object, headers);
-  take_fields(parser, object, headers);
+  take_fields(parser, object, record);
+  const struct log_record fields = {.headers = buffer_slice(headers),
+                                    .event_type = record->event_type,
+                                    .metadata = record->metadata,
+                                    .schema_version = record->schema_version,
+                                    .aggregate_version = record->aggregate_version};
+  take_header_summary(parser, object, &fields);
+  keep_fields(&fields, headers);
   reject_remaining(parser, object);
 }
 

@@ -16,6 +16,13 @@ struct input_record {
   struct slice key, payload; /* a tombstone's payload has NULL data */
   struct slice headers;      /* as in struct pgcursus_record */
   int64_t timestamp_ms;
+  /* The rest is set only by JSON input. */
+  struct slice event_type, metadata;
+  int64_t schema_version, aggregate_version;
+  bool is_event; /* consume has found it in a stream */
+  /* Of an event with aggregate replay: */
+  struct slice event_id, payload_digest, producer_id;
+  int64_t sequence, epoch;
 };
 
 /* The caller sets the options in a zeroed struct. */

@@ -207,6 +207,11 @@ static void reject_db_error(struct api_call *call, const struct control_result *
   buffer_release(&text);
 }
 
+const char *api_describe_outage(struct api_call *call, const char *reason) {
+  if (strcmp(reason, DB_QUEUE_OUTAGE) == 0) return "PostgreSQL is unavailable.";
+  return arena_format(&call->request.arena, "PostgreSQL is unavailable: %s.", reason);
+}
+
 void api_reject_result(struct api_call *call, const struct control_result *result) {
   switch (result->status) {
     case CONTROL_REJECTED:
@@ -224,8 +229,8 @@ void api_reject_result(struct api_call *call, const struct control_result *resul
       api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "timed_out", "The query timed out.");
       break;
     default:
-      api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable",
-                 "PostgreSQL is unavailable: %s.", result->code);
+      api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable", "%s",
+                 api_describe_outage(call, result->code));
   }
 }
 

@@ -155,6 +155,8 @@ void api_respond(struct api_call *call);
 /* Sends an error with a machine-readable code and a message. */
 void api_reject(struct api_call *call, unsigned status, const char *error, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+/* The message of the error postgresql_unavailable, with the reason unless that only repeats it. */
+const char *api_describe_outage(struct api_call *call, const char *reason);
 /* Sends the error for any result other than CONTROL_OK. */
 void api_reject_result(struct api_call *call, const struct control_result *result);
 /* Sends that error and returns true if the status is not CONTROL_OK. */

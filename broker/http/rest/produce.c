@@ -107,7 +107,7 @@ static struct failure describe_missing_topic(const struct batch *batch, enum con
   struct arena *arena = &batch->call->request.arena;
   if (status != CONTROL_OK) {
     return (struct failure){MHD_HTTP_SERVICE_UNAVAILABLE, "postgresql_unavailable",
-                            arena_format(arena, "PostgreSQL is unavailable: %s.", reason)};
+                            api_describe_outage(batch->call, reason)};
   }
   return (struct failure){MHD_HTTP_NOT_FOUND, "topic_not_found",
                           arena_format(arena, "Topic \"%.*s\" does not exist.",

@@ -38,7 +38,8 @@ struct run {
   struct schema_cache schemas;
   struct decoded_record decoded; /* the current record, with --decode */
   int64_t left;                  /* records remaining; -1: unlimited */
-  bool is_at_end, has_joined;
+  const char *described_topic;   /* the last one for which `has_streams` was looked up */
+  bool has_streams, is_at_end, has_joined;
   int callback_status; /* of a failure in follow_assignment(), which has been reported */
 };
 
@@ -177,6 +178,24 @@ static int decode_record(struct run *run, const char *topic, int32_t partition,
   return status;
 }
 
+/* Marks an event in JSON output, so that `produce` does not copy it as an ordinary record. Those
+ * can have a version too, but an event has no headers. */
+static int note_event(struct run *run, const char *topic, const struct pgcursus_record *record) {
+  bool may_be_event = record->aggregate_version > 0 && record->headers.length == 0 &&
+                      strcmp(run->options.format, "json") == 0;
+  if (may_be_event && run->described_topic != topic) {
+    const struct cli_field fields[] = {{"topic", topic}};
+    struct pgcursus_reply reply;
+    int status = cli_request(run->cli, "METADATA", fields, 1, &reply);
+    if (status != EXIT_DONE) return status;
+    struct pgcursus_bytes flag = pgcursus_ok_field(reply.payload, "event_sourcing");
+    run->has_streams = slice_equals_text(slice_of(flag.data, flag.length), "true");
+    run->described_topic = topic;
+  }
+  run->decoded.is_event = may_be_event && run->has_streams;
+  return EXIT_DONE;
+}
+
 /* The name in the options, which outlives the batch. */
 static const char *lasting_name(const struct consume_options *options, const char *topic) {
   size_t index = 0;
@@ -199,7 +218,8 @@ static int deliver_batch(struct run *run) {
   const char *topic = lasting_name(&run->options, batch.topic.data);
   int status = EXIT_DONE;
   for (size_t i = 0; i < batch.record_count && status == EXIT_DONE; i++) {
-    if (run->options.decodes)
+    status = note_event(run, topic, &batch.records[i]);
+    if (status == EXIT_DONE && run->options.decodes)
       status = decode_record(run, topic, batch.partition, &batch.records[i]);
     if (status == EXIT_DONE)
       status =

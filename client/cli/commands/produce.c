@@ -2,11 +2,14 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/clock.h"
 #include "cli.h"
 #include "explain.h"
 #include "lines.h"
+#include "log/record_headers.h"
+#include "produce_event.h"
 #include "produce_record.h"
 #include "table.h"
 
@@ -29,6 +32,7 @@ struct run {
   struct produce_options options;
   struct line_reader input;
   struct pgcursus_producer *producer;
+  struct event_target events;
   int64_t started_at, progress_at;
 
   /* From the delivery reports. The tag of a record is the number of its line. */
@@ -53,6 +57,10 @@ static void leave_line(struct run *run, uint64_t line) {
 }
 
 static void report_batch(struct run *run, uint64_t last_line, const struct pgcursus_error *error) {
+  if (slice_equals_text(slice_of(error->code.data, error->code.length), "interrupted")) {
+    run->status = EXIT_UNUSABLE; /* the final message says so */
+    return;
+  }
   const char *unit = run->options.records.unit;
   char *reason = explain_error(error);
   if (run->first_left == last_line) {
@@ -79,13 +87,16 @@ static void note_delivery(void *context, const struct pgcursus_delivery *deliver
 
 /* Reports a failed call, unless a delivery report has given its reason. */
 static void note_result(struct run *run, enum pgcursus_result result) {
-  if (run->status == EXIT_DONE) run->status = cli_report_session(run->cli, result);
+  if (run->status != EXIT_DONE) return;
+  run->status =
+      result == PGCURSUS_INTERRUPTED ? EXIT_UNUSABLE : cli_report_session(run->cli, result);
 }
 
 /* Reports how far publishing got, so that the user can resume. */
 static void report_stop(const struct run *run) {
+  const char *cause = cli_is_stopping() ? "interrupted, and " : "";
   if (is_unacked(run)) {
-    (void)cli_error("stopped: %" PRIu64 " records were sent; the number stored is unknown",
+    (void)cli_error("%sstopped: %" PRIu64 " records were sent; the number stored is unknown", cause,
                     run->stored);
     return;
   }
@@ -98,10 +109,11 @@ static void report_stop(const struct run *run) {
   }
   if (run->unknown > 0) {
     snprintf(unknown, sizeof unknown,
-             "; %" PRIu64 " were not acknowledged and may or may not be stored", run->unknown);
+             "; of the rest, %" PRIu64 " were not acknowledged and may or may not be stored",
+             run->unknown);
   }
-  (void)cli_error("stopped before %s %" PRIu64 ": %" PRIu64 " %ss before it are stored%s%s", unit,
-                  before + 1, before, unit, later, unknown);
+  (void)cli_error("%sstopped before %s %" PRIu64 ": %" PRIu64 " %ss before it are stored%s%s",
+                  cause, unit, before + 1, before, unit, later, unknown);
 }
 
 /* ---- the loop -------------------------------------------------------------------------------- */
@@ -118,26 +130,72 @@ static int report_input(const struct run *run, const char *problem) {
                    may_be_binary ? ", or keep every byte with -f binary or -f file" : "");
 }
 
+/* The records before the event are stored first, so that they keep their order. */
+static int append_event(struct run *run, const struct input_record *input,
+                        struct pgcursus_record *event) {
+  note_result(run, pgcursus_producer_flush(run->producer));
+  if (run->status != EXIT_DONE) return run->status;
+  event->event_id = bytes_of(input->event_id);
+  event->producer_id = bytes_of(input->producer_id);
+  event->sequence = (uint64_t)input->sequence;
+  event->epoch = input->epoch;
+  bool is_in_doubt;
+  int status = event_target_append(&run->events, run->input.line, event, &is_in_doubt);
+  run->stored += status == EXIT_DONE;
+  run->unknown += is_in_doubt;
+  return status;
+}
+
+/* An ordinary record has no event ID, so it gets the headers that Kafka shows for one. */
+static struct slice headers_of(struct run *run, const struct input_record *input) {
+  struct buffer *block = &run->options.records.headers;
+  struct record_own_headers own;
+  record_headers_of_fields(
+      &(struct log_record){.event_id = input->event_id, .payload_digest = input->payload_digest},
+      &own);
+  for (unsigned i = 0; i < own.count; i++)
+    record_header_add(block, slice_text(own.items[i].key), own.items[i].value);
+  return buffer_slice(block);
+}
+
+static int produce_record(struct run *run, const struct input_record *input) {
+  struct pgcursus_record record = {.key = bytes_of(input->key),
+                                   .payload = bytes_of(input->payload),
+                                   .is_tombstone = input->payload.data == NULL,
+                                   .headers = bytes_of(input->headers),
+                                   .timestamp_ms = input->timestamp_ms,
+                                   .event_type = bytes_of(input->event_type),
+                                   .metadata = bytes_of(input->metadata),
+                                   .schema_version = (uint32_t)input->schema_version,
+                                   .aggregate_version = (uint64_t)input->aggregate_version};
+  bool is_event;
+  int status = event_target_classify(&run->events, input, &is_event);
+  if (status != EXIT_DONE) return status;
+  if (is_event) return append_event(run, input, &record);
+  record.headers = bytes_of(headers_of(run, input));
+  void *tag = (void *)(uintptr_t)run->input.line;
+  enum pgcursus_result result = pgcursus_produce(run->producer, run->options.topic,
+                                                 (int32_t)run->options.partition, &record, tag);
+  note_result(run, result);
+  return result == PGCURSUS_OK ? EXIT_DONE : run->status;
+}
+
 /* Produces the buffered lines. Returns the exit status of an invalid line. */
 static int produce_lines(struct run *run) {
   struct slice line;
   struct input_record input;
   const char *problem = NULL;
-  while (run->status == EXIT_DONE && lines_next(&run->input, &line, &problem)) {
+  while (run->status == EXIT_DONE && !cli_is_stopping() &&
+         lines_next(&run->input, &line, &problem)) {
     if (!record_maker_make(&run->options.records, run->input.line, line, &input)) {
       run->input.line--;
       return EXIT_REJECTED;
     }
-    const struct pgcursus_record record = {.key = bytes_of(input.key),
-                                           .payload = bytes_of(input.payload),
-                                           .is_tombstone = input.payload.data == NULL,
-                                           .headers = bytes_of(input.headers),
-                                           .timestamp_ms = input.timestamp_ms};
-    void *tag = (void *)(uintptr_t)run->input.line;
-    enum pgcursus_result result = pgcursus_produce(run->producer, run->options.topic,
-                                                   (int32_t)run->options.partition, &record, tag);
-    note_result(run, result);
-    if (result != PGCURSUS_OK) leave_line(run, run->input.line);
+    int status = produce_record(run, &input);
+    if (status != EXIT_DONE) {
+      leave_line(run, run->input.line);
+      return status;
+    }
   }
   return report_input(run, problem);
 }
@@ -182,7 +240,8 @@ static int publish_in_transaction(struct run *run) {
   status = publish_input(run);
   if (status != EXIT_DONE || cli_is_stopping()) {
     pgcursus_transaction_abort(run->producer);
-    (void)cli_error("nothing was published: the transaction was aborted");
+    (void)cli_error("%snothing was published: the transaction was aborted",
+                    cli_is_stopping() ? "interrupted, and " : "");
     return status == EXIT_DONE ? EXIT_REJECTED : status;
   }
   enum pgcursus_result result = pgcursus_transaction_commit(run->producer);
@@ -255,9 +314,25 @@ static int print_summary(const struct run *run) {
   return table_print(&table, run->cli);
 }
 
+/* An append chooses the partition, has no headers, and is not part of a transaction. */
+static const char *option_against_events(const struct produce_options *options) {
+  if (options->transactional_id) return "--transactional-id";
+  if (options->partition >= 0) return "-p";
+  return options->records.header_options.count > 0 ? "-H" : NULL;
+}
+
+/* An interrupt is the normal end of a pipe or a terminal, unless it leaves input unpublished. */
+static bool has_input_left(const struct line_reader *input) {
+  struct stat file;
+  if (input->used < input->bytes.length || input->file_count > 0) return true;
+  return input->fd >= 0 && fstat(input->fd, &file) == 0 && S_ISREG(file.st_mode);
+}
+
 static int produce(struct cli *cli, const struct produce_options *options, char **files,
                    int count) {
   struct run run = {.cli = cli, .options = *options};
+  run.events = (struct event_target){
+      .cli = cli, .topic = options->topic, .conflicting_option = option_against_events(options)};
   lines_open(&run.input, files, count,
              options->records.reads_json ? JSON_LINE_LIMIT : LINES_RECORD_LIMIT);
   run.input.mode = options->records.mode;
@@ -267,6 +342,7 @@ static int produce(struct cli *cli, const struct produce_options *options, char 
     status = publish_in_transaction(&run);
   } else if (status == EXIT_DONE) {
     status = publish_input(&run);
+    if (status == EXIT_DONE && has_input_left(&run.input)) status = EXIT_UNUSABLE;
     if (status != EXIT_DONE) report_stop(&run);
   }
   if (status == EXIT_DONE) status = print_summary(&run);

@@ -159,10 +159,18 @@ static void add_payload(struct table *table, struct slice payload) {
   buffer_release(&text);
 }
 
+static void add_time(struct table *table, int64_t timestamp_ms) {
+  struct buffer text = {0};
+  format_time(&text, timestamp_ms);
+  table_add_bytes(table, (struct pgcursus_bytes){text.data, text.length});
+  buffer_release(&text);
+}
+
 /* Prints one row for the snapshot, if there is one, and one for each event. */
 static int print_events(const struct cli *cli, struct json_object *envelope,
                         const struct pgcursus_batch *batch) {
   static const struct table_column columns[] = {{"VERSION", TABLE_NUMBER},
+                                                {"TIME", TABLE_TEXT},
                                                 {"TYPE", TABLE_TEXT},
                                                 {"METADATA", TABLE_TEXT},
                                                 {"PAYLOAD", TABLE_TEXT}};
@@ -170,6 +178,7 @@ static int print_events(const struct cli *cli, struct json_object *envelope,
   struct json_object *snapshot = api_member(envelope, "snapshot");
   if (snapshot) {
     table_add_number(&table, api_integer(snapshot, "version"));
+    table_add(&table, NULL);
     table_add(&table, "(snapshot)");
     table_add(&table, NULL);
     struct json_object *payload = api_member(snapshot, "payload");
@@ -179,6 +188,7 @@ static int print_events(const struct cli *cli, struct json_object *envelope,
   for (size_t i = 0; i < batch->record_count; i++) {
     const struct pgcursus_record *event = &batch->records[i];
     table_add_number(&table, (int64_t)event->aggregate_version);
+    add_time(&table, event->timestamp_ms);
     table_add_bytes(&table, event->event_type);
     table_add_bytes(&table, event->metadata);
     add_payload(&table, slice_of(event->payload.data, event->payload.length));

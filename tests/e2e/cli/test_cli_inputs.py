@@ -335,10 +335,11 @@ def test_stream_read_lists_the_snapshot_and_the_events(broker, topic):
     for payload in "one", "two\nlines":
         succeed(broker, "stream", "append", topic, "k", payload, "--event-type", "Noted")
     succeed(broker, "stream", "snapshot", topic, "k", "state", "--version", 1)
+    time = succeed(broker, "consume", topic, "-e", "-f", "%D ").split()[1]
     assert [line.split() for line in succeed(broker, "stream", "read", topic, "k").splitlines()] == [
-        ["VERSION", "TYPE", "METADATA", "PAYLOAD"],
-        ["1", "(snapshot)", "-", "state"],
-        ["2", "Noted", "-", r"two\nlines"],
+        ["VERSION", "TIME", "TYPE", "METADATA", "PAYLOAD"],
+        ["1", "-", "(snapshot)", "-", "state"],
+        ["2", time, "Noted", "-", r"two\nlines"],
     ]
 
 

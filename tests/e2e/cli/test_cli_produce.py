@@ -105,3 +105,36 @@ def test_a_repeated_input_without_keys_is_stored_once(broker, make_topic):
         lines = "".join(f"{number}\n" for number in range(count))
         assert run(broker, "produce", topic, "--idempotent", "--producer-id", "p", data=lines.encode())[0] == 0
     assert sorted(run(broker, "consume", topic, "-e")[1].split()) == list("01234567")
+
+
+def test_an_interrupt_reports_once_how_far_the_input_is_stored(start_broker, database, producer):
+    broker = start_broker(database)
+    run(broker, "topic", "create", "t", "-p", 1)
+    running = producer(broker, "t")
+    feed(running, range(2))
+    wait_until(lambda: len(stored(database, "t")) == 2, every=0.2, what="the first records")
+    broker.kill()
+    feed(running, range(2, 4))
+    wait_until(lambda: "retrying" in running.errors.read_text(), what="the outage")
+    status, errors = running.end()
+    [report] = [line for line in errors.splitlines() if "retrying" not in line]
+    assert status == 2 and report.startswith("pgcursus: interrupted, and stopped before line ")
+
+
+def test_an_interrupt_that_leaves_input_unpublished_is_no_success(broker, topic, producer):
+    running = producer(broker, topic, "-p", 0)
+    running.process.stdin.write(b"1\n2")
+    running.process.stdin.flush()
+    wait_until(lambda: stored(broker.dsn, topic), every=0.2, what="the first record")
+    assert running.end() == (2, "pgcursus: interrupted, and stopped before line 2: 1 lines before it are stored\n")
+
+
+def test_commands_name_an_outage_of_postgresql_once(make_cluster, start_broker):
+    primary = make_cluster()
+    broker = start_broker(primary.dsn)
+    primary.crash()
+    wait_until(lambda: "PostgreSQL is not available" in broker.log_text(), what="the outage")
+    for words in ["cluster"], ["group", "list"], ["topic", "list"]:
+        status, _, errors = run(broker, "--retry-ms", 0, *words)
+        assert status == 1 and errors.splitlines()[-1].count("PostgreSQL") == 1, errors
+    broker.kill()

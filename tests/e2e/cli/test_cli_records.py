@@ -111,7 +111,7 @@ def test_records_are_copied_exactly(output, broker, make_topic, in_transaction):
     original, copied = (kcat(topic, "-C", "-e", "-f", "%K %k %S %s %h|") for topic in (source, copy))
     assert copied == original
     assert b"4 gone -1  a=1,a=,null=NULL,\xff=\xfe" in original and b"cursus-event-type=paid" in original
-    assert in_transaction or output("consume", copy, "-o", 5, "-e", "-f", "%T") == b"1600000000123"
+    assert output("consume", copy, "-o", 5, "-e", "-f", "%T") == b"1600000000123"
 
 
 @pytest.mark.slow
@@ -127,6 +127,8 @@ def test_records_are_copied_exactly(output, broker, make_topic, in_transaction):
         ('{"payload": "a", "payload_base64": "YQ=="}', 'member "payload" is also given in Base64'),
         ('{"payload": "a", "timestamp": "now"}', 'member "timestamp" must be an integer'),
         ('{"payload": "a", "headers": {"a": "b"}}', 'member "headers" requires "header_list"'),
+        ('{"payload": "a", "timestamp": 0}', 'member "timestamp" is 0'),
+        ('{"payload": "a", "schema_version": -1}', 'member "schema_version" is out of range'),
         ('{"payload": "a", "header_list": {}}', 'member "header_list" must be an array'),
         ('{"payload": "a", "header_list": [1]}', 'member "header_list" must contain objects'),
         ('{"payload": "a", "header_list": [{"key": null, "value": ""}]}', 'member "key" of a header must not be null'),
