@@ -9,6 +9,7 @@ from library_driver import Failure, Library, build
 
 # Shorter than some faults, so that the library also gives up, and has to continue afterwards.
 RETRY_MS = 4000
+MALFORMED_HEADERS = bytes([0, 0, 0, 1])  # a count, and no header
 OWN_OUTPUT = TOPICS[OUTPUT].partitions - 1  # see KafkaTransformer
 
 
@@ -40,7 +41,7 @@ class LibraryClient(Workload):
 
 
 class LibraryProducer(LibraryClient):
-    """Has several batches of each partition in flight."""
+    """Has several batches of each partition in flight. Some records are invalid, and some children close its handles."""
 
     pause = 0.3
 
@@ -52,10 +53,17 @@ class LibraryProducer(LibraryClient):
         try:
             for _ in range(self.random.randint(1, 12)):
                 write, payload = self.new_write(self.random.choice(partitions_of(INPUT)), self.random.randbytes(100))
-                self.library.produce(INPUT, payload, write.partition[1])
+                headers = MALFORMED_HEADERS if self.random.random() < 0.02 else b""
+                self.library.produce(INPUT, payload, write.partition[1], headers=headers)
                 writes[payload] = write
+            if self.random.random() < 0.05:
+                self.library.call("start_child")
+                self.library.call("end_child")
         finally:
             self.flush(writes)
+
+    def is_expected(self, error):
+        return super().is_expected(error) or isinstance(error, Failure) and "headers" in error.text
 
     def flush(self, writes):
         try:
