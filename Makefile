@@ -234,7 +234,8 @@ $(BUILD)/libpgcursus.a: $(BUILD)/obj/libpgcursus.o
 
 # Raise the number on every incompatible ABI change.
 SHARED_LIBRARY := libpgcursus.so.0
-$(BUILD)/$(SHARED_LIBRARY): OWN_LDFLAGS := -shared
+# A thread that resolves a name may outlive its session, so dlclose() must not unload the code.
+$(BUILD)/$(SHARED_LIBRARY): OWN_LDFLAGS := -shared -Wl,-z,nodelete
 $(BUILD)/$(SHARED_LIBRARY): $(BUILD)/obj/libpgcursus.o
 	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) -Wl,-soname,$(@F) $< $(CLIENT_LIBS) -o $@
 

@@ -49,6 +49,7 @@ static void probe(const struct pgcursus_options *options, const void *request, s
   const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
   struct addrinfo *address = NULL;
   *response = '\0';
+  if (cli_is_stopping()) return;
   if (getaddrinfo(options->host, options->port ? options->port : "9000", &hints, &address) != 0)
     return;
   int fd = socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
