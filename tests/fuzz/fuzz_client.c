@@ -9,7 +9,7 @@
 
 #include "base/text.h"
 #include "fuzz.h"
-#include "lib/pgcursus.h"
+#include "lib/connector.h"
 #include "protocol/crs2/wire/batch.h"
 #include "protocol/crs2/wire/command_id.h"
 #include "protocol/crs2/wire/error.h"
@@ -128,13 +128,10 @@ static void close_broker(struct pgcursus_transport *transport) {
   free(broker);
 }
 
-struct pgcursus *__real_pgcursus_connect(const struct pgcursus_options *options, char *problem,
-                                         size_t size);
-struct pgcursus *__wrap_pgcursus_connect(const struct pgcursus_options *options, char *problem,
-                                         size_t size);
+enum pgcursus_result __real_connector_start(struct connector *connector, size_t first_address);
+enum pgcursus_result __wrap_connector_start(struct connector *connector, size_t first_address);
 
-struct pgcursus *__wrap_pgcursus_connect(const struct pgcursus_options *options, char *problem,
-                                         size_t size) {
+enum pgcursus_result __wrap_connector_start(struct connector *connector, size_t first_address) {
   struct fake_broker *broker = calloc(1, sizeof *broker);
   broker->transport = (struct pgcursus_transport){.fd = open("/dev/null", O_RDWR),
                                                   .read_wants = POLLIN,
@@ -142,9 +139,8 @@ struct pgcursus *__wrap_pgcursus_connect(const struct pgcursus_options *options,
                                                   .read = give_responses,
                                                   .write = take_requests,
                                                   .close = close_broker};
-  struct pgcursus_options faked = *options;
-  faked.transport = &broker->transport;
-  return __real_pgcursus_connect(&faked, problem, size);
+  connector->options.transport = &broker->transport;
+  return __real_connector_start(connector, first_address);
 }
 
 /* ---- the application ------------------------------------------------------------------------- */

@@ -47,8 +47,8 @@ $(OUT)/libcodecs.a: $(SOURCES:%.c=$(OUT)/obj/%.o)
 	ar rcs $@ $^
 
 # The client library has an allocator of its own, so its objects come before the archive.
-$(OUT)/bin/fuzz_client: $(patsubst %.c,$(OUT)/obj/%.o,$(wildcard client/lib/*.c) broker/net/tls_socket.c)
-$(OUT)/bin/fuzz_client: LIBRARIES += -lssl -Wl,--wrap=pgcursus_connect
+$(OUT)/bin/fuzz_client: $(patsubst %.c,$(OUT)/obj/%.o,$(wildcard client/lib/*.c) broker/net/tls_identity.c broker/net/tls_socket.c)
+$(OUT)/bin/fuzz_client: LIBRARIES += -lssl -Wl,--wrap=connector_start
 
 $(OUT)/bin/%: $(OUT)/obj/tests/fuzz/%.o $(OUT)/obj/tests/fuzz/memory_ceiling.o $(OUT)/libcodecs.a
 	@mkdir -p $(@D)
