@@ -7,8 +7,9 @@
 #define ASSIGNMENT_COLUMNS "group_id, generation, member_id, is_subscription, topic, partition"
 
 static CONTROL_STATEMENT(register_group,
-                         .base.sql = "SELECT pgcursus_internal.register_group($1,$2,$3,$4)",
-                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY},
+                         .base.sql = "SELECT pgcursus_internal.register_group($1,$2,$3,$4,$5,$6)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
+                                        DB_TEXT},
                          .is_exclusive = true);
 static CONTROL_STATEMENT(join_group,
                          .base.sql = "SELECT " ASSIGNMENT_COLUMNS
@@ -56,12 +57,16 @@ static void query_member(struct request *request, const struct control_statement
                 on_done);
 }
 
-void assigned_group_register(struct request *request, struct slice group, const char *selector,
-                             struct slice text, const struct name_list *allowed,
+void assigned_group_register(struct request *request, const struct assigned_subscription *wanted,
                              request_callback on_done) {
+  static const char *const modes[] = {[SUBSCRIPTION_REGISTER] = "register",
+                                      [SUBSCRIPTION_REPLACE] = "replace",
+                                      [SUBSCRIPTION_REPEAT] = "repeat"};
   request_query(request, &register_group,
-                DB_VALUES(db_text(group), db_text(slice_text(selector)), db_text(text),
-                          rows_text_array(request, allowed, NULL)),
+                DB_VALUES(db_text(wanted->group), db_text(slice_text(wanted->selector)),
+                          db_text(wanted->text), rows_text_array(request, wanted->allowed, NULL),
+                          rows_text_array(request, wanted->forbidden, NULL),
+                          db_text(slice_text(modes[wanted->mode]))),
                 on_done);
 }
 
@@ -213,7 +218,7 @@ struct name_list assigned_group_listed(struct request *request,
 static CONTROL_STATEMENT(
     fetch_offset,
     .base.sql =
-        "SELECT next_offset, registration_epoch, salted_log_id, leader_epoch, log_epoch"
+        "SELECT next_offset, registration_epoch, salted_log_id, leader_epoch, log_epoch, is_added"
         " FROM pgcursus_internal.fetch_offset($1,$2,$3)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT4}, .is_read_only = true);
 enum fetch_offset_column {
@@ -221,7 +226,8 @@ enum fetch_offset_column {
   FETCH_REGISTRATION_EPOCH,
   FETCH_SALTED_LOG_ID,
   FETCH_LEADER_EPOCH,
-  FETCH_LOG_EPOCH
+  FETCH_LOG_EPOCH,
+  FETCH_IS_ADDED
 };
 
 static CONTROL_STATEMENT(
@@ -242,7 +248,8 @@ struct assigned_offset assigned_group_fetched_offset(const struct control_result
       .registration_epoch = db_get_int8(result->rows, 0, FETCH_REGISTRATION_EPOCH),
       .salted_log_id = db_get_int8(result->rows, 0, FETCH_SALTED_LOG_ID),
       .leader_epoch = db_get_int4(result->rows, 0, FETCH_LEADER_EPOCH),
-      .log_epoch = db_get_int4(result->rows, 0, FETCH_LOG_EPOCH)};
+      .log_epoch = db_get_int4(result->rows, 0, FETCH_LOG_EPOCH),
+      .is_added = db_get_bool(result->rows, 0, FETCH_IS_ADDED)};
 }
 
 void assigned_group_validate_commit(struct request *request, struct assigned_member member,

@@ -23,11 +23,22 @@ struct assigned_partition {
 
 /* ---- membership ---- */
 
-/* Registers a group. `selector` is the kind of subscription in `text`: "topic", "topics"
- * (comma-separated) or "pattern". A pattern matches only topics in `allowed`, which is otherwise
- * NULL. The result is the group's topics, comma-separated. */
-void assigned_group_register(struct request *request, struct slice group, const char *selector,
-                             struct slice text, const struct name_list *allowed,
+struct assigned_subscription {
+  struct slice group;
+  const char *selector; /* the kind of `text`: "topic", "topics" (comma-separated) or "pattern" */
+  struct slice text;
+  /* The matches of a pattern that the client may and may not read; otherwise NULL. */
+  const struct name_list *allowed, *forbidden;
+  enum {
+    SUBSCRIPTION_REGISTER, /* a group with another subscription rejects it */
+    SUBSCRIPTION_REPLACE,  /* only if that group has members */
+    SUBSCRIPTION_REPEAT,   /* it has no effect unless the group has this pattern */
+  } mode;
+};
+
+/* Registers a group. The result is the group's topics, comma-separated. It is empty if
+ * SUBSCRIPTION_REPEAT had no effect. */
+void assigned_group_register(struct request *request, const struct assigned_subscription *wanted,
                              request_callback on_done);
 struct slice assigned_group_registered_topics(const struct control_result *result);
 
@@ -102,6 +113,7 @@ struct assigned_offset {
   /* The history to which the offset belongs. */
   int64_t salted_log_id; /* 0 if the partition does not exist */
   int32_t leader_epoch, log_epoch;
+  bool is_added; /* the group gained the partition after it had subscribed */
 };
 
 void assigned_group_fetch_offset(struct request *request, struct slice group, struct slice topic,

@@ -107,6 +107,8 @@ struct reader *reader_find(const struct pgcursus_consumer *consumer, const char 
 struct committed {
   int64_t offset; /* PGCURSUS_NO_OFFSET: none */
   struct history history;
+  bool is_added;       /* the group gained the partition after it had subscribed */
+  int64_t added_start; /* where every member begins there without a commit, or PGCURSUS_NO_OFFSET */
 };
 
 /* Adds a reader, or moves the one that exists. `committed` is NULL outside a rebalance. */

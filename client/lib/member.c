@@ -62,24 +62,23 @@ enum pgcursus_result member_leave(struct pgcursus_consumer *consumer) {
   return PGCURSUS_OK;
 }
 
-static enum pgcursus_result register_as(const struct pgcursus_consumer *consumer,
-                                        const char *field) {
+/* Fails if the group has members with other topics, whose partitions this member would hold without
+ * reading them. */
+static enum pgcursus_result register_group(const struct pgcursus_consumer *consumer) {
+  const char *topics = consumer->options.topics;
+  const char *field = consumer->only_topic ? "topic" : strpbrk(topics, "*?") ? "pattern" : "topics";
   struct field_list list = {.count = 0};
   field_list_add_text(&list, "group", consumer->options.group);
-  field_list_add_text(&list, field, consumer->options.topics);
+  field_list_add_text(&list, field, topics);
+  field_list_add_text(&list, "resubscribe", "true");
   struct pgcursus_reply reply;
   return session_call(consumer->session, COMMAND_REGISTER_GROUP, &list, NULL, &reply);
 }
 
-/* Fails if the group has other topics, whose partitions this member would hold without reading
- * them. A group of one topic may have been registered with either field. */
-static enum pgcursus_result register_group(const struct pgcursus_consumer *consumer) {
-  if (strpbrk(consumer->options.topics, "*?")) return register_as(consumer, "pattern");
-  if (consumer->only_topic) {
-    enum pgcursus_result result = register_as(consumer, "topic");
-    if (result != PGCURSUS_REJECTED || consumer->session->failure.error.retryable) return result;
-  }
-  return register_as(consumer, "topics");
+static bool is_subscription_rejected(const struct pgcursus_consumer *consumer,
+                                     enum pgcursus_result result) {
+  return result == PGCURSUS_REJECTED &&
+         failure_has_code(&consumer->session->failure, "register_group_failed");
 }
 
 static void revoke_reader(struct pgcursus_consumer *consumer, struct reader *reader) {
@@ -106,6 +105,11 @@ static enum pgcursus_result join(struct pgcursus_consumer *consumer) {
                         sizeof consumer->member)) {
     return session_fail_malformed(consumer->session, &reply, "member");
   }
+  /* Another client may have changed the subscription of the empty group before this join. The next
+   * attempt then leaves the group, and reports that. */
+  result = register_group(consumer);
+  if (result != PGCURSUS_OK)
+    return is_subscription_rejected(consumer, result) ? PGCURSUS_OK : result;
   consumer->state = MEMBER_STALE;
   consumer->is_new_member = true;
   heartbeat_set_member(consumer->heartbeat, consumer->member, consumer->generation);
@@ -146,6 +150,7 @@ static enum pgcursus_result fetch_committed(const struct pgcursus_consumer *cons
   field_list_add_signed(&list, "partition", partition->partition);
   field_list_add_text(&list, "include_found", "true");
   field_list_add_text(&list, "include_history", "true");
+  field_list_add_text(&list, "include_added", "true");
   struct pgcursus_reply reply;
   enum pgcursus_result result =
       session_call(consumer->session, COMMAND_FETCH_OFFSET, &list, NULL, &reply);
@@ -157,12 +162,26 @@ static enum pgcursus_result fetch_committed(const struct pgcursus_consumer *cons
     return session_fail_malformed(consumer->session, &reply, "history");
   }
   *log_epoch = earlier_of(*log_epoch, epoch);
-  committed->offset = PGCURSUS_NO_OFFSET;
+  committed->offset = committed->added_start = PGCURSUS_NO_OFFSET;
+  committed->is_added =
+      slice_equals_text(client_slice(pgcursus_ok_field(reply.payload, "added")), "true");
   if (slice_equals_text(client_slice(pgcursus_ok_field(reply.payload, "found")), "false") ||
       client_read_natural(pgcursus_ok_field(reply.payload, "offset"), &committed->offset)) {
     return PGCURSUS_OK;
   }
   return session_fail_malformed(consumer->session, &reply, "offset");
+}
+
+/* Every record of a partition that the group gained later is new to the group, so "latest" would
+ * skip those that were appended before this assignment. */
+static enum pgcursus_result choose_start(const struct pgcursus_consumer *consumer,
+                                         struct pgcursus_partition *partition,
+                                         struct committed *committed) {
+  partition->offset = committed->offset;
+  if (committed->offset >= 0 || !committed->is_added) return PGCURSUS_OK;
+  enum pgcursus_result result = reader_look_up(consumer, partition, "earliest");
+  committed->added_start = partition->offset;
+  return result;
 }
 
 /* Without a committed offset, it returns to the earliest one, so that it skips nothing. */
@@ -218,8 +237,9 @@ static enum pgcursus_result apply_assignment(struct pgcursus_consumer *consumer,
   int64_t log_epoch = NO_LOG_EPOCH;
   for (size_t i = 0; i < assignment->count; i++) {
     result = fetch_committed(consumer, &assignment->partitions[i], &committed[i], &log_epoch);
+    if (result == PGCURSUS_OK)
+      result = choose_start(consumer, &assignment->partitions[i], &committed[i]);
     if (result != PGCURSUS_OK) return result;
-    assignment->partitions[i].offset = committed[i].offset;
   }
   bool is_known = !consumer->is_new_member && consumer->assigned_generation == consumer->generation;
   if (consumer->options.on_assignment && !is_known) {

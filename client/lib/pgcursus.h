@@ -192,7 +192,8 @@ struct pgcursus_assignment {
   size_t count;
 };
 
-/* Where to read without a committed offset, and after retention has passed the position. */
+/* Where to read without a committed offset, and after retention has passed the position. A group
+ * reads a partition or a topic that it has gained later from its start. */
 enum pgcursus_offset_reset {
   PGCURSUS_RESET_EARLIEST,
   PGCURSUS_RESET_LATEST,
@@ -200,8 +201,11 @@ enum pgcursus_offset_reset {
 };
 
 struct pgcursus_consumer_options {
-  const char *group;  /* NULL = read the partitions of pgcursus_consumer_assign() */
-  const char *topics; /* of the group: "orders", "orders,refunds", or a pattern such as "shop.*" */
+  const char *group; /* NULL = read the partitions of pgcursus_consumer_assign() */
+  /* Of the group: "orders", "orders,refunds", or a pattern such as "shop.*", which gains new topics
+   * whenever a member joins. A group without members accepts other topics, and keeps its offsets.
+   */
+  const char *topics;
   const char *client_id; /* the beginning of the member's ID; NULL = "pgcursus" */
   enum pgcursus_offset_reset auto_offset_reset;
   bool reads_uncommitted; /* also the records of open and aborted transactions, and markers */

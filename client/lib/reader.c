@@ -85,7 +85,8 @@ enum pgcursus_result reader_assign(struct pgcursus_consumer *consumer,
   if (committed) {
     reader->committed = committed->offset;
     reader->history = committed->history;
-    reader->must_commit = committed->offset < 0 && (partition->offset >= 0 || is_latest);
+    reader->must_commit = committed->offset < 0 && start.offset != committed->added_start &&
+                          (partition->offset >= 0 || is_latest);
   } else if (consumer->options.group == NULL) {
     reader->history = (struct history){0};
   }

@@ -766,6 +766,9 @@ CREATE TABLE group_definitions (
   -- Queues: the topics to which a client with the right to write has subscribed a queue of this name; see
   -- is_reader_queue().
   kept_topics text[] COLLATE "C" NOT NULL DEFAULT '{}'::text[],
+  -- Broker-side assignment: by log ID, the first partition that the group gained because a topic grew or matched
+  -- its pattern later.
+  added_partitions jsonb NOT NULL DEFAULT '{}'::jsonb,
   CONSTRAINT group_definitions_pkey PRIMARY KEY (name),
   CONSTRAINT group_definitions_check CHECK (cardinality(partition_counts) = cardinality(topics)),
   CONSTRAINT group_definitions_generation_check CHECK (generation >= 0),
@@ -838,6 +841,8 @@ CREATE TABLE group_members (
   -- Streams groups: topology_epoch, and optionally endpoint [host, port], client_tags {key: value}, and
   -- task_offsets and task_end_offsets [[subtopology ID, partition, offset], ...].
   streams_metadata jsonb,
+  -- Broker-side assignment: current_client() of the join; see members_may_read(). NULL: a client without a login.
+  joined_as jsonb,
   CONSTRAINT group_members_pkey PRIMARY KEY (group_id, member_id),
   CONSTRAINT group_members_first_position_check CHECK (first_position >= 0),
   CONSTRAINT group_members_position_count_check CHECK (position_count >= 0)
@@ -2113,8 +2118,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_73 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_73)
+  version_74 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_74)
 );
 
 -- Applied migrations. The greatest version is the schema version.

@@ -30,7 +30,7 @@ struct arguments {
   int64_t partition, offset, generation, epoch, sequence, version, schema_version;
   int64_t partitions, replication_factor, min_in_sync_replicas, retention_hours, retention_bytes;
   int64_t expected_revision, registration_epoch, log_epoch;
-  int64_t exact_history, include_history;
+  int64_t exact_history, include_history, include_added, resubscribe;
   int64_t from, to, since, max_records, max_bytes, wait_ms;
   int64_t idempotent, event_sourcing, aggregate_replay, if_exists; /* booleans, or ABSENT */
   int64_t include_found, include_epoch, validate_only, ownership_only, list, internal_txn_publish;

@@ -9,6 +9,7 @@
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
+#include "protocol/crs2/fields.h"
 #include "protocol/crs2/handlers.h"
 #include "server/access.h"
 
@@ -39,6 +40,10 @@ void group_reject_after_topic(struct call *call, const struct field_error *failu
 
 static void respond_register(struct call *call, const struct control_result *result) {
   const struct arguments *given = &call->arguments;
+  if (assigned_group_registered_topics(result).length == 0) {
+    auth_fail_topic(call, given->pattern, slice_of(NULL, 0));
+    return;
+  }
   struct buffer out = {0};
   buffer_append_text(&out, "OK group=");
   buffer_append_slice(&out, given->group);
@@ -57,32 +62,46 @@ static void respond_register(struct call *call, const struct control_result *res
   buffer_release(&out);
 }
 
+static struct assigned_subscription subscription_of(const struct arguments *given,
+                                                    const char *selector, struct slice text) {
+  return (struct assigned_subscription){
+      .group = given->group,
+      .selector = selector,
+      .text = text,
+      .mode = given->resubscribe == true ? SUBSCRIPTION_REPLACE : SUBSCRIPTION_REGISTER};
+}
+
+/* A topic's policy rejects a new pattern, but does not lock out a group that has the pattern
+ * already. A topic that ACLs hide does neither. */
 static void register_pattern(struct call *call, const struct control_result *result) {
-  const struct arguments *given = &call->arguments;
-  struct arena *arena = &call->request.arena;
-  struct listed_topics topics = auth_match_topics(call, result, given->pattern);
-  struct name_list names = name_list_create(arena, (int32_t)topics.count);
-  bool is_denied = false;
-  for (unsigned i = 0; i < topics.count && !is_denied; i++) {
-    is_denied =
-        !access_is_open(&call->request) && !access_allows_topic(&call->request, topics.items[i]);
-    name_list_add(&names, arena_copy(arena, slice_text(topics.items[i]->name)));
+  struct request *request = &call->request;
+  struct assigned_subscription wanted =
+      subscription_of(&call->arguments, "pattern", call->arguments.pattern);
+  struct listed_topics topics =
+      topic_definitions_listed(request, result, field_matches_pattern, wanted.text);
+  struct name_list allowed = name_list_create(&request->arena, (int32_t)topics.count);
+  struct name_list forbidden = name_list_create(&request->arena, (int32_t)topics.count);
+  for (unsigned i = 0; i < topics.count; i++) {
+    struct slice name = arena_copy(&request->arena, slice_text(topics.items[i]->name));
+    bool is_visible = access_allows(request, ON_TOPIC, name);
+    bool is_denied =
+        is_visible && !access_is_open(request) && !access_allows_topic(request, topics.items[i]);
+    if (is_denied) wanted.mode = SUBSCRIPTION_REPEAT;
+    name_list_add(is_visible && !is_denied ? &allowed : &forbidden, name);
   }
   listed_topics_release(topics);
-  if (is_denied) {
-    auth_fail_topic(call, given->pattern, slice_of(NULL, 0));
-    return;
-  }
-  assigned_group_register(&call->request, given->group, "pattern", given->pattern, &names,
-                          call_then(call, respond_register));
+  wanted.allowed = &allowed;
+  wanted.forbidden = &forbidden;
+  assigned_group_register(request, &wanted, call_then(call, respond_register));
 }
 
 void handle_register_group(struct call *call) {
   const struct arguments *given = &call->arguments;
   if (given->topic.length || given->topics.length) {
-    assigned_group_register(&call->request, given->group, given->topic.length ? "topic" : "topics",
-                            given->topic.length ? given->topic : given->topics, NULL,
-                            call_then(call, respond_register));
+    struct assigned_subscription wanted = given->topic.length
+                                              ? subscription_of(given, "topic", given->topic)
+                                              : subscription_of(given, "topics", given->topics);
+    assigned_group_register(&call->request, &wanted, call_then(call, respond_register));
   } else {
     topic_admin_list(&call->request, call_then(call, register_pattern));
   }

@@ -29,6 +29,8 @@ static void respond_fetch(struct call *call, const struct control_result *result
     history_format((struct history){(uint64_t)offset.salted_log_id, offset.leader_epoch}, &out);
     buffer_append_format(&out, " log_epoch=%d", offset.log_epoch);
   }
+  if (call->arguments.include_added == true)
+    buffer_append_text(&out, offset.is_added ? " added=true" : " added=false");
   call_reply_bytes(call, buffer_slice(&out));
   buffer_release(&out);
 }

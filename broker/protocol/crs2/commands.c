@@ -292,7 +292,8 @@ static const struct command commands[] = {
      }},
     {COMMAND(FETCH_OFFSET, handle_fetch_offset, OPERATION_FETCH_OFFSETS),
      "Reads a committed offset",
-     "OK offset=8 [found=true] [registration_epoch=1] [history=4294967297.0 log_epoch=0]",
+     "OK offset=8 [found=true] [registration_epoch=1] [history=4294967297.0 log_epoch=0] "
+     "[added=false]",
      {
          {MISSING("topic", "missing_topic {command}")},
          {FIELD(partition), IS_INTEGER, "invalid_partition", "missing_partition {command}"},
@@ -301,6 +302,7 @@ static const struct command commands[] = {
          {FIELD(include_found), IS_BOOLEAN},
          {FIELD(include_epoch), IS_BOOLEAN},
          {FIELD(include_history), IS_BOOLEAN},
+         {FIELD(include_added), IS_BOOLEAN},
      }},
     {COMMAND(LIST_OFFSETS, handle_list_offsets, OPERATION_INSPECT_TOPIC),
      "Returns partition start and end offsets, and the first offset `since` a Unix ms time",
@@ -422,6 +424,7 @@ static const struct command commands[] = {
          {FIELD(pattern), IS_PATTERN, "invalid_subscription {reason}"},
          {FIELD(topics), IS_TEXT, "topic_not_found {topics}"},
          {TOPIC_TEXT},
+         {FIELD(resubscribe), IS_BOOLEAN},
      },
      .selects_topics = true},
     {COMMAND(GROUP_STATUS, handle_group_status, OPERATION_DESCRIBE_GROUP),

@@ -434,7 +434,7 @@ int cmd_consume(struct cli *cli, int argc, char **argv) {
       {'o', "offset", "OFFSET", OPTION_TEXT, &values.offset, 0, 0,
        "Start position: earliest (or beginning), latest (or end), an offset, -N for the last N "
        "records of each partition, or a time, for the records appended at or after it: " WHEN_FORMS
-       ". Default: earliest."},
+       ". A group reads a partition that was added later from its start. Default: earliest."},
       {0, "until", "OFFSET", OPTION_TEXT, &values.until, 0, 0,
        "Stop before this position in each partition, in the forms of -o. Implies -e. latest, and a "
        "time in the future, mean the partition's end when reading begins."},

@@ -225,7 +225,8 @@ def test_a_member_commits_the_offsets_of_each_of_its_topics(output, fails, fille
     assert committed == {(a, 0, 3, None), (a, 1, 1, None), (b, 0, 2, None)}
     output("produce", b, data=b"new\n")
     assert output("consume", b, a, "-g", group, "-e") == b"new\n"
-    fails(1, "already registered", "consume", a, filled(0), "-g", group)
+    assert output("consume", a, filled(1), "-g", group, "-e") == b"0\n"
+    assert output("consume", b, "-g", group, "-e") == b""
     fails(2, "cannot be used with -g", "consume", "a*", "-g", group)
 
 
@@ -233,6 +234,7 @@ def test_a_member_commits_the_offsets_of_each_of_its_topics(output, fails, fille
 def test_a_member_must_read_all_topics_of_its_group(output, fails, client, filled, new_name):
     a, b, both, one = filled(1), filled(1), new_name(), new_name()
     client.call("REGISTER_GROUP", group=both, topics=f"{a},{b}")
+    client.call("JOIN_GROUP", group=both, member="m")
     fails(1, "already registered with topics", "consume", a, "-g", both, "-e")
     client.call("REGISTER_GROUP", group=one, topics=a)
     assert words(output("consume", a, "-g", one, "-e")) == ["0"]

@@ -420,3 +420,28 @@ def test_a_password_guessing_flood_delays_no_other_user(start_broker, database):
     assert [(line["address"], line["principal"]) for line in lines] == [
         ("127.0.0.1", "victim")
     ], "the failure is logged once"
+
+
+def test_a_pattern_gains_only_topics_that_all_members_may_read(as_user, new_name):
+    boss, ledger, spy = map(as_user, USERS)
+    stem, group = new_name(), new_name()
+    pattern = dict(group=group, pattern=f"{stem}.*", resubscribe="true")
+
+    def topics(client):
+        return [
+            name.removeprefix(stem) for name in client.call("REGISTER_GROUP", **pattern).ok_fields["topics"].split(",")
+        ]
+
+    boss.call("CREATE", topic=f"{stem}.a", partitions=1)
+    assert topics(spy) == [".a"]
+    member = spy.call("JOIN_GROUP", group=group, member="m").ok_fields["member"]
+    boss.call("CREATE", topic=f"{stem}.b", partitions=1)
+    boss.call("CREATE", topic=f"{stem}.secret", partitions=1, **POLICY)
+    assert topics(ledger) == topics(spy) == [".a", ".b"]
+    spy.call("LEAVE_GROUP", group=group, member=member)
+    assert topics(spy) == [".a", ".b"]
+    ledger.call("JOIN_GROUP", group=group, member="m")
+    assert topics(ledger) == [".a", ".b", ".secret"]
+    with pytest.raises(BrokerError) as caught:
+        topics(spy)
+    assert "secret" not in str(caught.value) and topics(ledger) == [".a", ".b", ".secret"]

@@ -275,3 +275,15 @@ def test_the_internal_topics_of_a_streams_group_are_created_with_the_rights_of_t
     assert root.describe(f"{app.name}-changelog") == UNKNOWN_TOPIC
     root.grant(app.name, "create", "topic", app.name, is_prefix=True)
     assert missing_internal_topics not in member.heartbeat().heartbeat().statuses
+
+
+def test_a_pattern_keeps_a_topic_that_acls_hide_from_another_client(root, worker, new_name):
+    stem = new_name()
+    pattern = dict(group=stem, pattern=f"{stem}.*", resubscribe="true")
+    assert root.create(f"{stem}.a") == root.create(f"{stem}.hidden") == 0
+    root.grant("worker", "read", "topic", f"{stem}.hidden", allows=False)
+    root.crs2.call("REGISTER_GROUP", **pattern)
+    with pytest.raises(BrokerError) as caught:
+        worker.crs2.call("REGISTER_GROUP", **pattern)
+    assert "hidden" not in str(caught.value)
+    assert root.crs2.call("GROUP_STATUS", group=stem).json["topics"] == [f"{stem}.a", f"{stem}.hidden"]

@@ -39,12 +39,20 @@ SELECT is(pg_temp.error_of(format('SELECT register_group(%L, %L, %L)', n.name, n
 SELECT is((SELECT string_agg(l.name, ' ') FROM list_groups() l), 'all both glob one under',
           'groups_are_listed_in_order');
 
--- A topic created later is not added to a pattern subscription; the pattern then resolves to a different registration.
+-- A topic created later is added to a pattern subscription by its next registration.
 SELECT pg_temp.create_topic(t, n) FROM (VALUES ('orderly', 1)) AS v (t, n) \g /dev/null
 SELECT is((SELECT g.topics FROM groups g WHERE g."group" = 'glob'), '{order_s,orders}',
           'a_pattern_is_fixed_at_registration');
-SELECT is(pg_temp.error_of($$SELECT register_group('glob', 'pattern', 'o?der*')$$) ->> 'code',
-          'group_differs', 'a_pattern_with_new_matches_is_another_subscription');
+SELECT is(pg_temp.join_group('glob', 'm'), '1 m: order_s:P0 orders:P0 orders:P1 orders:P2 orders:P3', 'a_member_joins');
+SELECT is(register_group('glob', 'pattern', 'o?der*'), 'order_s,orderly,orders', 'the_same_pattern_gains_new_matches')
+  FROM generate_series(1, 2);
+SELECT is((SELECT (g.generation, g.partitions)::text FROM groups g WHERE g."group" = 'glob'), '(2,6)', 'that_rebalances_once');
+SELECT is(ARRAY[(fetch_offset('glob', 'orderly', 0)).is_added, (fetch_offset('glob', 'orders', 0)).is_added IS TRUE], '{t,f}',
+          'only_the_gained_topic_counts_as_added');
+SELECT matches(pg_temp.error_of($$SELECT register_group('glob', 'topic', 'orders', _mode => 'replace')$$) ->> 'reason',
+               'stop its members', 'a_group_with_members_keeps_its_subscription');
+SELECT leave_group('glob', pg_temp.member('glob', 'm'), NULL, NULL) \g /dev/null
+SELECT is(register_group('glob', 'topic', 'orders', _mode => 'replace'), 'orders', 'an_empty_group_accepts_another_one');
 
 -- Deleting a topic deletes its groups.
 SELECT is(group_in_use('audit'), NULL, 'a_group_without_members_is_not_in_use');

@@ -5,7 +5,8 @@
 --   group subscribes to one topic, a list of topics or a pattern, which all its members share.
 --
 -- Design
---   register_group() resolves the subscription to topic names with resolve_subscription(), and stores them.
+--   register_group() resolves the subscription to topic names with resolve_subscription(), and stores them. A pattern is
+--   resolved again at each registration, and extend_pattern() adds the topics that have appeared.
 --   adopt_group() converts an empty group of a Kafka protocol, which keeps its offsets. join_group() and leave_group()
 --   change the members under lock_group(), and call rebalance_group() (group/membership.sql), which completes the
 --   rebalance in the same transaction. sync_group() returns a member's current assignment.
@@ -19,6 +20,7 @@
 --     followed by rebalance_group() in its transaction.
 --   * resolve_subscription() share-locks the topics before the group is locked, so that none is deleted or gains
 --     partitions during a registration.
+--   * A pattern never loses a topic because of a client's rights, and gains none that a member may not read.
 --   * A member that joins again with its current ID causes no rebalance (join_group()). Two members would otherwise
 --     fence each other for ever.
 
@@ -66,24 +68,29 @@ BEGIN
   END IF;
   PERFORM check_group_size(_current);
   _member_id := new_member_id(_current.group_id, _current.generation, _member);
-  INSERT INTO group_members (group_id, member_id, client_host) VALUES (_current.group_id, _member_id, _client_host);
+  INSERT INTO group_members (group_id, member_id, client_host, joined_as)
+  VALUES (_current.group_id, _member_id, _client_host, current_client());
   PERFORM rebalance_group(_group);
   RETURN QUERY SELECT a.* FROM assignment_of(_group, _member_id, _topic) a;
 END
 $$;
 
--- register_group: idempotently registers a consumer group.
+-- register_group: registers a consumer group, or updates its subscription.
 --
--- Arguments: _selector  'topic', 'topics' or 'pattern'; _selector_text  its value; _allowed  as in resolve_subscription().
+-- Arguments: _selector  'topic', 'topics' or 'pattern'; _selector_text  its value; _allowed  as in resolve_subscription();
+--            _forbidden  the topics that match the pattern, but that the client may not read;
+--            _mode  register: another subscription is rejected. replace: a group without members accepts it.
+--                   repeat: only the group's own pattern is accepted, and the result is otherwise NULL.
 -- Returns:   the group's topics, comma-separated in bytewise order.
 -- Errors:    PC001 as resolve_subscription() and adopt_group(); group_differs {reason} when the group is
---            registered differently; serialization_failure.
--- Tables:    group_definitions (written), topic_definitions (locked).
+--            registered differently, or has a forbidden topic; serialization_failure.
+-- Tables:    group_definitions, group_members (written), topic_definitions (locked).
 --
--- After one of its topics was deleted, a group accepts any subscription once, as if it had been deleted too. It keeps its
--- offsets.
+-- After one of its topics was deleted, a group accepts any subscription once, as if it had been deleted too. A group keeps
+-- its offsets whenever its subscription changes.
 CREATE OR REPLACE FUNCTION pgcursus_internal.register_group(
-  _group text, _selector text, _selector_text text, _allowed text[] DEFAULT NULL)
+  _group text, _selector text, _selector_text text, _allowed text[] DEFAULT NULL, _forbidden text[] DEFAULT NULL,
+  _mode text DEFAULT 'register')
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -94,24 +101,31 @@ DECLARE
   _current pgcursus_internal.group_definitions;
   _topics  pg_catalog.text[];
 BEGIN
+  IF _mode = 'repeat' AND NOT EXISTS (SELECT FROM group_definitions g
+                                       WHERE g.name = _group AND g.registered
+                                         AND (g.selector, g.selector_text) = ('pattern', _selector_text)) THEN
+    RETURN NULL;
+  END IF;
   _topics := resolve_subscription(_group, _selector, _selector_text, _allowed);
   _current := lock_group(_group);
   IF _current.registered IS NOT TRUE THEN
     _current := store_group(_current, _group, _selector, _selector_text, _topics);
   ELSIF _current.selector IN ('members', 'queue') THEN
     PERFORM adopt_group(_current, _selector, _selector_text, _topics);
+  ELSIF _selector = 'pattern' AND (_current.selector, _current.selector_text) = (_selector, _selector_text) THEN
+    _topics := extend_pattern(_current, _topics, _forbidden);
   ELSIF _current.has_lost_topic THEN
-    UPDATE group_definitions g
-       SET (selector, selector_text, topics, has_lost_topic) = (_selector, _selector_text, _topics, false),
-           partition_counts = ARRAY(SELECT t.partition_count FROM topic_definitions t WHERE t.name = ANY (_topics) ORDER BY t.name)
-     WHERE g.name = _group;
-    IF EXISTS (SELECT FROM group_members m WHERE m.group_id = _current.group_id) THEN
-      PERFORM rebalance_group(_group);
+    PERFORM store_subscription(_current, _selector, _selector_text, _topics);
+  ELSIF _current.topics <> _topics OR 'pattern' IN (_current.selector, _selector)
+        OR (_current.selector <> _selector AND _mode <> 'replace') THEN
+    IF (CASE _mode WHEN 'replace' THEN is_group_occupied(_current) ELSE true END) THEN
+      PERFORM raise_error('group_differs', jsonb_build_object('reason', format(
+        'group %s is already registered with %s %s: %s, or choose another group name', _group, _current.selector,
+        _current.selector_text,
+        CASE _mode WHEN 'replace' THEN 'stop its members and wait until `pgcursus group describe` shows none'
+                   ELSE 'stop its members and send REGISTER_GROUP with resubscribe=true' END)));
     END IF;
-  ELSIF _current.selector <> _selector OR _current.topics <> _topics
-        OR (_selector = 'pattern' AND _current.selector_text <> _selector_text) THEN
-    PERFORM raise_error('group_differs', jsonb_build_object('reason', format(
-      'group %s is already registered with %s %s', _group, _current.selector, _current.selector_text)));
+    PERFORM store_subscription(_current, _selector, _selector_text, _topics);
   END IF;
   RETURN array_to_string(_topics, ',');
 END
@@ -352,6 +366,84 @@ RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
   SELECT _name LIKE translate(regexp_replace(_pattern, E'([\\\\%_])', E'\\\\\\1', 'g'), '*?', '%_')
+$$;
+
+-- extend_pattern (private): adds the new matches of its pattern to a locked group.
+--
+-- Arguments: _matches  the locked topics that the client may read; _forbidden  as in register_group().
+-- Returns:   the group's topics.
+-- Errors:    PC001 group_differs {reason} if the group has a forbidden topic, whose partitions the client would hold
+--            without reading them.
+-- Tables:    group_definitions (written), and as store_subscription().
+CREATE OR REPLACE FUNCTION pgcursus_internal.extend_pattern(
+  _group pgcursus_internal.group_definitions, _matches text[], _forbidden text[])
+RETURNS text[]
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _gained text[] := ARRAY(SELECT unnest(_matches) EXCEPT SELECT unnest(_group.topics));
+  _topics text[];
+BEGIN
+  IF _group.topics && _forbidden THEN
+    PERFORM raise_error('group_differs', jsonb_build_object('reason', format(
+      'group %s consumes a topic that the client may not read: grant it read access, or choose another group name', _group.name)));
+  END IF;
+  _gained := ARRAY(SELECT n.name FROM unnest(_gained) AS n (name) WHERE members_may_read(_group.group_id, n.name));
+  IF _gained = '{}' AND NOT _group.has_lost_topic THEN
+    RETURN _group.topics;
+  END IF;
+  _topics := ARRAY(SELECT n.name FROM unnest(_group.topics || _gained) AS n (name) ORDER BY n.name COLLATE "C");
+  UPDATE group_definitions g
+     SET added_partitions = (SELECT coalesce(jsonb_object_agg(t.log_id, coalesce(g.added_partitions -> t.log_id::text, '0')), '{}')
+                               FROM topic_definitions t
+                              WHERE t.name = ANY (_topics) AND (t.name = ANY (_gained) OR g.added_partitions ? t.log_id::text))
+   WHERE g.name = _group.name;
+  PERFORM store_subscription(_group, 'pattern', _group.selector_text, _topics);
+  RETURN _topics;
+END
+$$;
+
+-- members_may_read (private): tests whether every member of a group may read a topic, and the source of its dead letters.
+--
+-- Tables:    group_members (read), and as user_is_allowed().
+CREATE OR REPLACE FUNCTION pgcursus_internal.members_may_read(_group_id bigint, _topic text)
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  RETURN NOT EXISTS (
+    SELECT
+      FROM (SELECT DISTINCT m.joined_as, m.client_host FROM group_members m WHERE m.group_id = _group_id) c,
+           (SELECT _topic UNION SELECT s.name FROM dead_letter_source(_topic) s) AS t (name)
+     WHERE user_is_allowed(c.joined_as ->> 'user', string_to_array(c.joined_as ->> 'permissions', ','),
+                           acl_host_range(ltrim(c.client_host, '/')), 'topic', t.name, 'read') IS NOT TRUE);
+END
+$$;
+
+-- store_subscription (private): replaces the subscription of a locked group, and assigns its partitions anew.
+--
+-- Tables:    group_definitions (written), topic_definitions (read), and as rebalance_group().
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_subscription(
+  _group pgcursus_internal.group_definitions, _selector text, _selector_text text, _topics text[])
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  UPDATE group_definitions g
+     SET (selector, selector_text, topics, has_lost_topic) = (_selector, _selector_text, _topics, false),
+         partition_counts = ARRAY(SELECT t.partition_count FROM topic_definitions t WHERE t.name = ANY (_topics) ORDER BY t.name)
+   WHERE g.name = _group.name;
+  IF _topics = _group.topics THEN
+    RETURN;
+  ELSIF EXISTS (SELECT FROM group_members m WHERE m.group_id = _group.group_id) THEN
+    PERFORM rebalance_group(_group.name);
+  ELSE
+    PERFORM notify_brokers('control', 'group ' || _group.name);  -- they cache its topics for authorization
+  END IF;
+END
 $$;
 
 -- adopt_group (private): converts a locked, empty classic group to one with broker-side assignment.

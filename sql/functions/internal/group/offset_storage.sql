@@ -204,11 +204,12 @@ $$;
 --
 -- Returns:   next_offset is NULL if there is none or the partition does not exist. For a queue, queue_start().
 --            salted_log_id, leader_epoch, log_epoch  the history to which that offset belongs.
+--            is_added  the group gained the partition because the topic grew, or matched its pattern later.
 -- Errors:    PC001 group_not_found {group}, topic_not_assigned_to_group.
 -- Tables:    group_definitions, topic_definitions, partition_states, offset_commits, log_epochs (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_offset(
   _group text, _topic text, _partition int, OUT next_offset bigint, OUT registration_epoch bigint,
-  OUT salted_log_id bigint, OUT leader_epoch int, OUT log_epoch int)
+  OUT salted_log_id bigint, OUT leader_epoch int, OUT log_epoch int, OUT is_added boolean)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -229,8 +230,9 @@ BEGIN
   log_epoch := log_epoch();
   SELECT CASE _current.selector WHEN 'queue' THEN queue_start(_current.group_id, t.log_id, _partition)
                                 ELSE committed_offset(_current.group_id, t.log_id, _partition) END,
-         CASE WHEN p.log_id IS NOT NULL THEN salted_log_id(t.log_id) END, fetch_offset.log_epoch + p.leader_epoch
-    INTO next_offset, salted_log_id, leader_epoch
+         CASE WHEN p.log_id IS NOT NULL THEN salted_log_id(t.log_id) END, (fetch_offset.log_epoch + p.leader_epoch)::int,
+         _partition >= (_current.added_partitions ->> t.log_id::text)::int
+    INTO next_offset, salted_log_id, leader_epoch, is_added
     FROM topic_definitions t
     LEFT JOIN partition_states p ON p.log_id = t.log_id AND p.partition = _partition
    WHERE t.name = _name;

@@ -85,9 +85,10 @@ BEGIN
   ELSE
     UPDATE group_definitions g
        SET (group_id, registration_epoch, registered, selector, selector_text, topics,
-            partition_counts, generation, last_rebalance, registered_at, created_by, group_type, registered_in_sql) =
+            partition_counts, generation, last_rebalance, registered_at, created_by, group_type, registered_in_sql,
+            added_partitions) =
            (nextval('group_ids'), g.registration_epoch + 1, true, _selector, _selector_text, _topics,
-            _counts, 0, NULL, clock_timestamp(), _owner, NULL, _in_sql)
+            _counts, 0, NULL, clock_timestamp(), _owner, NULL, _in_sql, '{}')
      WHERE g.name = _group
     RETURNING g.* INTO STRICT _stored;
   END IF;

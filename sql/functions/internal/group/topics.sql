@@ -172,7 +172,9 @@ BEGIN
          FROM generate_series(_first, _partition_count - 1) n;
     END IF;
     UPDATE group_definitions g
-       SET partition_counts[array_position(g.topics, _topic)] = _partition_count
+       SET partition_counts[array_position(g.topics, _topic)] = _partition_count,
+           added_partitions = CASE WHEN g.selector IN ('members', 'queue') THEN g.added_partitions
+                                   ELSE jsonb_build_object(_log_id, _first) || g.added_partitions END
      WHERE g.name = _name;
     PERFORM FROM group_members m WHERE m.group_id = _current.group_id AND _current.selector <> 'members';
     IF FOUND THEN
