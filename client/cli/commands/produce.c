@@ -409,7 +409,7 @@ int cmd_produce(struct cli *cli, int argc, char **argv) {
        "0: no acknowledgement, so failures go unnoticed; 1: stored on the primary; all (-1): also "
        "stored on the synchronous standbys. Default: all."},
       {0, "batch", "N", OPTION_INTEGER, &values.batch, 1, 100000,
-       "Maximum records per batch. A batch is stored atomically. Default: 1000."},
+       "Maximum records per batch. Default: 1000."},
       {0, "linger-ms", "N", OPTION_INTEGER, &values.linger_ms, 0, 60000,
        "Minimum time that a partial batch waits for more lines. It also waits until earlier "
        "batches are acknowledged. Default: 0."},
