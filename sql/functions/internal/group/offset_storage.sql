@@ -227,7 +227,7 @@ BEGIN
   _name := group_topic(_current.topics, _topic);
   PERFORM require_group_topic(_current, _name);
   registration_epoch := _current.registration_epoch;
-  log_epoch := log_epoch();
+  log_epoch := log_epoch()::int;
   SELECT CASE _current.selector WHEN 'queue' THEN queue_start(_current.group_id, t.log_id, _partition)
                                 ELSE committed_offset(_current.group_id, t.log_id, _partition) END,
          CASE WHEN p.log_id IS NOT NULL THEN salted_log_id(t.log_id) END, (fetch_offset.log_epoch + p.leader_epoch)::int,
