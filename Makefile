@@ -120,6 +120,7 @@ BROKER_SOURCES := $(filter-out broker/main.c,$(shell find broker -name '*.c' | L
 LIBRARY_SOURCES := $(addprefix broker/base/,arena.c buffer.c clock.c crc32c.c file.c hash.c json_scan.c text.c) $(wildcard broker/base/compress*.c broker/protocol/crs2/wire/*.c) \
                    broker/net/tls_identity.c broker/net/tls_socket.c $(wildcard client/lib/*.c)
 LIBRARY_HEADERS := client/lib/pgcursus.h client/lib/pgcursus_connection.h
+LIBRARY_EXAMPLES := $(wildcard examples/c/*.c)
 CLI_SOURCES    := $(shell find client/cli -name '*.c' | LC_ALL=C sort)
 UNIT_SOURCES   := $(shell find tests/unit -name 'test_*.c' 2>/dev/null | LC_ALL=C sort)
 UNIT_SUPPORT   := $(filter-out %/append_fixture.c,$(wildcard tests/unit/support/*.c))
@@ -583,6 +584,7 @@ installable: build $(BUILD)/$(SHARED_LIBRARY) $(MANUAL)
 install: installable ## programs, library, schema, manual and completion, below PREFIX (/usr/local) in DESTDIR
 	$(Q)install -D -m 755 -t $(DESTDIR)$(BINDIR) $(BUILD)/pgcursusd $(BUILD)/pgcursus
 	$(Q)install -D -m 644 -t $(DESTDIR)$(INCLUDEDIR) $(LIBRARY_HEADERS)
+	$(Q)install -D -m 644 -t $(DESTDIR)$(DATADIR)/pgcursus/examples $(LIBRARY_EXAMPLES)
 	$(Q)install -D -m 644 -t $(DESTDIR)$(LIBDIR) $(BUILD)/libpgcursus.a $(BUILD)/$(SHARED_LIBRARY)
 	$(Q)install -D -m 644 -t $(DESTDIR)$(DATADIR)/pgcursus $(BUILD)/pgcursus.sql
 	$(Q)ln -sf $(SHARED_LIBRARY) $(DESTDIR)$(LIBDIR)/libpgcursus.so
@@ -598,7 +600,7 @@ uninstall: ## remove the files of `make install`
 	$(Q)rm -f $(addprefix $(DESTDIR)$(BINDIR)/,pgcursusd pgcursus) $(addprefix $(DESTDIR)$(INCLUDEDIR)/,$(notdir $(LIBRARY_HEADERS))) \
 	  $(addprefix $(DESTDIR)$(LIBDIR)/,libpgcursus.a libpgcursus.so $(SHARED_LIBRARY) pkgconfig/libpgcursus.pc) \
 	  $(foreach page,$(MANUAL),$(DESTDIR)$(MANDIR)/man$(subst .,,$(suffix $(page)))/$(notdir $(page))) \
-	  $(addprefix $(DESTDIR)$(DATADIR)/,$(COMPLETION) pgcursus/pgcursus.sql)
+	  $(addprefix $(DESTDIR)$(DATADIR)/,$(COMPLETION) pgcursus/pgcursus.sql $(subst examples/c/,pgcursus/examples/,$(LIBRARY_EXAMPLES)))
 
 .PHONY: dist
 dist: deps-build deps-dist ## source archive, Debian and Python packages, schema, SBOM and checksums in build/dist

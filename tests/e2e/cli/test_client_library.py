@@ -34,5 +34,9 @@ def test_uninstall_removes_every_installed_file(tmp_path):
         tmp_path
     )
     assert "usr/local/share/pgcursus/pgcursus.sql" in files(tmp_path)
+    examples = {
+        f"usr/local/share/pgcursus/examples/{name}.c" for name in ("produce", "consume", "exactly_once", "aggregate")
+    }
+    assert examples <= files(tmp_path)
     make("uninstall", DESTDIR=tmp_path)
     assert files(tmp_path) == set()
