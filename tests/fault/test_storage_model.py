@@ -18,6 +18,7 @@ import random
 import re
 import sys
 import time
+import traceback
 
 import hypothesis
 import psycopg
@@ -214,7 +215,9 @@ class Storage(stateful.RuleBasedStateMachine):
             self.append_everywhere_and_rotate(batch)
 
     def teardown(self):
-        Storage.has_failed |= isinstance(sys.exc_info()[1], (AssertionError, psycopg.Error))
+        if isinstance(sys.exc_info()[1], (AssertionError, psycopg.Error)):
+            Storage.has_failed = True
+            traceback.print_exc()  # Hypothesis omits a failure that its replay does not repeat
         self.connection.rollback()
 
     # -- appends

@@ -18,7 +18,9 @@ SELECT to_jsonb(b) - '{log_id, appended_at}'::text[] FROM record_batches b JOIN 
 OF_TRANSACTIONS = (
     "no_transaction fenced not_open transaction_timed_out content_differs over_capacity transaction_locked"
 )
-OF_EVENT_STREAMS = "stream_reserved other_partition version_conflict version_taken event_id_taken original_removed"
+OF_EVENT_STREAMS = (
+    "stream_reserved other_partition version_conflict version_taken event_id_taken original_removed history_lost"
+)
 # The statements that begin and end a condition, which lasts for some rounds.
 CONDITIONS = [
     ("UPDATE topic_definitions SET is_importing = true", "UPDATE topic_definitions SET is_importing = false"),
