@@ -426,7 +426,7 @@ class Storage(stateful.RuleBasedStateMachine):
         if not tables:
             return
         number, state = tables[choice % len(tables)]
-        if moves and state == "closed":
+        if moves and state == "closed" and not any(table.state == "moving" for table in tables):
             self.run_to_end("retain_logs(168, -1, %s, %s)", segment_bytes, HUGE)  # only measured rows are merged
             self.begin_storage_step(number, "moving", None)
         for _ in range(steps):
