@@ -141,6 +141,9 @@ int cli_print_response(const struct cli *cli, struct pgcursus_reply *reply);
 /* Parses a leading decimal number. Returns 0 if there is none. */
 uint64_t cli_read_number(struct pgcursus_bytes digits);
 
+/* Returns a random `append_id`, by which the broker recognizes a retry of APPEND_STREAM. */
+uint64_t cli_new_append_id(void);
+
 /* Copies a field of an "OK name=value ..." response into `text`, truncating it to fit. */
 void cli_copy_field(const struct pgcursus_reply *reply, const char *name, char *text, size_t size);
 

@@ -4,7 +4,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "base/password_hash.h"
 #include "base/text.h"
 #include "explain.h"
 
@@ -65,15 +64,13 @@ static struct pgcursus_bytes number_text(char text[static 24], uint64_t number) 
  * pgcursus_aggregate_append(), it needs no loaded state, and keeps a schema version of 0. */
 static enum pgcursus_result send_event(const struct event_target *target,
                                        const struct pgcursus_record *event) {
-  uint64_t random;
-  random_bytes((uint8_t *)&random, sizeof random);
   char numbers[5][24], timestamp[24];
   snprintf(timestamp, sizeof timestamp, "%" PRId64, event->timestamp_ms);
   const struct pgcursus_field all[] = {
       {pgcursus_text("topic"), pgcursus_text(target->topic)},
       {pgcursus_text("key"), event->key},
       {pgcursus_text("version"), number_text(numbers[0], event->aggregate_version)},
-      {pgcursus_text("append_id"), number_text(numbers[1], random % INT64_MAX + 1)},
+      {pgcursus_text("append_id"), number_text(numbers[1], cli_new_append_id())},
       {pgcursus_text("timestamp_ms"), pgcursus_text(timestamp)},
       {pgcursus_text("event_type"), event->event_type},
       {pgcursus_text("schema_version"), number_text(numbers[2], event->schema_version)},

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/password_hash.h"
 #include "base/text.h"
 #include "cli.h"
 #include "explain.h"
@@ -150,6 +151,12 @@ uint64_t cli_read_number(struct pgcursus_bytes digits) {
   snprintf(text, sizeof text, "%.*s", (int)digits.length,
            digits.length ? (const char *)digits.data : "");
   return strtoull(text, NULL, 10);
+}
+
+uint64_t cli_new_append_id(void) {
+  uint64_t random;
+  random_bytes((uint8_t *)&random, sizeof random);
+  return random % INT64_MAX + 1;
 }
 
 /* Parses `P0:earliest=1:latest=5:leo=5:hwm=5`, with an optional `:since=3`. */

@@ -2,7 +2,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "api_client.h"
 #include "base/json_scan.h"
@@ -86,11 +85,8 @@ static int append_event(struct cli *cli, const char *topic, const char *key,
   }
   if (status == EXIT_DONE) status = cli_open(cli);
   if (status != EXIT_DONE) return status;
-  uint64_t random;
-  if (getrandom(&random, sizeof random, 0) != sizeof random)
-    return cli_error("could not generate a random append ID");
   char append_id[24];
-  snprintf(append_id, sizeof append_id, "%" PRIu64, random % INT64_MAX + 1);
+  snprintf(append_id, sizeof append_id, "%" PRIu64, cli_new_append_id());
   struct pgcursus_reply reply;
   enum pgcursus_result result = call_append(cli, topic, key, &options, append_id, message, &reply);
   if (result == PGCURSUS_OK) return print_position(cli, reply.payload);
