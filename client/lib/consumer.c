@@ -37,6 +37,7 @@ enum pgcursus_result pgcursus_consumer_open(struct pgcursus_session *session,
                                          .process = client_process(),
                                          .options = *options,
                                          .commit_link.session = session,
+                                         .log_epoch = NO_LOG_EPOCH,
                                          .state = options->group ? MEMBER_OUTSIDE : MEMBER_STABLE};
   for (size_t i = 0; i < LANE_COUNT; i++) consumer->lanes[i].link.session = session;
   struct pgcursus_consumer_options *own = &consumer->options;

@@ -107,6 +107,7 @@ struct reader *reader_find(const struct pgcursus_consumer *consumer, const char 
 struct committed {
   int64_t offset; /* PGCURSUS_NO_OFFSET: none */
   struct history history;
+  int64_t log_epoch;
   bool is_added;       /* the group gained the partition after it had subscribed */
   int64_t added_start; /* where every member begins there without a commit, or PGCURSUS_NO_OFFSET */
 };

@@ -140,10 +140,9 @@ static enum pgcursus_result read_assignment(const struct pgcursus_consumer *cons
   return PGCURSUS_OK;
 }
 
-/* Lowers `*log_epoch` to that of the offset. */
 static enum pgcursus_result fetch_committed(const struct pgcursus_consumer *consumer,
                                             const struct pgcursus_partition *partition,
-                                            struct committed *committed, int64_t *log_epoch) {
+                                            struct committed *committed) {
   struct field_list list = {.count = 0};
   field_list_add_text(&list, "group", consumer->options.group);
   field_list_add_text(&list, "topic", partition->topic);
@@ -155,13 +154,11 @@ static enum pgcursus_result fetch_committed(const struct pgcursus_consumer *cons
   enum pgcursus_result result =
       session_call(consumer->session, COMMAND_FETCH_OFFSET, &list, NULL, &reply);
   if (result != PGCURSUS_OK) return result;
-  int64_t epoch;
   if (!history_parse(client_slice(pgcursus_ok_field(reply.payload, "history")),
                      &committed->history) ||
-      !client_read_natural(pgcursus_ok_field(reply.payload, "log_epoch"), &epoch)) {
+      !client_read_natural(pgcursus_ok_field(reply.payload, "log_epoch"), &committed->log_epoch)) {
     return session_fail_malformed(consumer->session, &reply, "history");
   }
-  *log_epoch = earlier_of(*log_epoch, epoch);
   committed->offset = committed->added_start = PGCURSUS_NO_OFFSET;
   committed->is_added =
       slice_equals_text(client_slice(pgcursus_ok_field(reply.payload, "added")), "true");
@@ -172,15 +169,31 @@ static enum pgcursus_result fetch_committed(const struct pgcursus_consumer *cons
   return session_fail_malformed(consumer->session, &reply, "offset");
 }
 
-/* Every record of a partition that the group gained later is new to the group, so "latest" would
- * skip those that were appended before this assignment. */
+/* Whether a recovery or a new log may have taken the group's offset while this consumer ran. */
+static bool may_have_lost_offset(const struct pgcursus_consumer *consumer,
+                                 const struct pgcursus_partition *partition,
+                                 const struct committed *committed) {
+  for (const struct reader *reader = consumer->readers; reader; reader = reader->next) {
+    if (reader->partition == partition->partition && strcmp(reader->topic, partition->topic) == 0 &&
+        !history_equals(reader->history, committed->history)) {
+      return true;
+    }
+  }
+  return consumer->log_epoch != NO_LOG_EPOCH && consumer->log_epoch != committed->log_epoch;
+}
+
+/* "latest" is for a group that begins. It would skip records in a partition that the group has
+ * gained later, and in one whose offset it has lost. */
 static enum pgcursus_result choose_start(const struct pgcursus_consumer *consumer,
                                          struct pgcursus_partition *partition,
                                          struct committed *committed) {
   partition->offset = committed->offset;
-  if (committed->offset >= 0 || !committed->is_added) return PGCURSUS_OK;
+  if (committed->offset >= 0 ||
+      !(committed->is_added || may_have_lost_offset(consumer, partition, committed))) {
+    return PGCURSUS_OK;
+  }
   enum pgcursus_result result = reader_look_up(consumer, partition, "earliest");
-  committed->added_start = partition->offset;
+  if (committed->is_added) committed->added_start = partition->offset;
   return result;
 }
 
@@ -236,10 +249,11 @@ static enum pgcursus_result apply_assignment(struct pgcursus_consumer *consumer,
   enum pgcursus_result result = PGCURSUS_OK;
   int64_t log_epoch = NO_LOG_EPOCH;
   for (size_t i = 0; i < assignment->count; i++) {
-    result = fetch_committed(consumer, &assignment->partitions[i], &committed[i], &log_epoch);
+    result = fetch_committed(consumer, &assignment->partitions[i], &committed[i]);
     if (result == PGCURSUS_OK)
       result = choose_start(consumer, &assignment->partitions[i], &committed[i]);
     if (result != PGCURSUS_OK) return result;
+    log_epoch = earlier_of(log_epoch, committed[i].log_epoch);
   }
   bool is_known = !consumer->is_new_member && consumer->assigned_generation == consumer->generation;
   if (consumer->options.on_assignment && !is_known) {

@@ -179,6 +179,18 @@ def test_a_member_cannot_commit_the_offsets_of_lost_records(event, closing):
     assert member.read_until(NEW[-1]) == NEW
 
 
+def test_a_member_whose_group_was_lost_does_not_begin_at_the_latest_offset_again(event, closing):
+    create(event.dsn, "t")
+    event.mark()
+    member = closing(Reader(event.broker, "t", "g", auto_offset_reset=RESET_LATEST))
+    wait_until(lambda: member.step() == [] and member.assignment, what="the assignment")
+    publish(event.dsn, "t", LOST)
+    assert member.read_until(LOST[-1]) == LOST
+    with event.recovery():
+        publish(event.dsn, "t", NEW)
+    assert member.read_until(NEW[-1]) == NEW
+
+
 @pytest.mark.parametrize("streams", [0, 1], ids=["polling", "streaming"])
 @pytest.mark.parametrize(
     "change",
@@ -191,8 +203,10 @@ def test_a_member_cannot_commit_the_offsets_of_lost_records(event, closing):
 def test_a_topic_that_begins_again_is_read_from_its_start(broker, client, topic, new_name, closing, change, streams):
     """Only the topic of an empty group can, so the member has been removed, as after a long pause."""
     group = new_name()
+    options = dict(streams=streams, auto_offset_reset=RESET_LATEST)
+    readers = [closing(Reader(broker, topic, group, **options)) for group in (None, group)]
+    wait_until(lambda: readers[1].step() == [] and readers[1].assignment, what="the assignment")
     publish(broker.dsn, topic, OLD)
-    readers = [closing(Reader(broker, topic, group, streams=streams)) for group in (None, group)]
     strict = closing(Reader(broker, topic, streams=streams, auto_offset_reset=RESET_ERROR))
     assert all(reader.read_until(OLD[-1]) == OLD for reader in [*readers, strict])
     [[member]] = sql(broker.dsn, f"SELECT member FROM pgcursus.members m WHERE m.group = '{group}'")
