@@ -165,6 +165,11 @@ static void take_record(struct parser *parser, struct json_object *object, struc
     parser->problem = "a decoded record cannot be copied: run consume without --decode";
     return;
   }
+  const char *state = json_object_get_string(json_object_object_get(object, "transaction_state"));
+  if (has_member(object, "transaction_marker") || (state && strcmp(state, "committed") != 0)) {
+    parser->problem = "only committed records can be copied: run consume without --isolation";
+    return;
+  }
   for (size_t i = 0; i < sizeof ignored / sizeof *ignored; i++) {
     json_object_object_del(object, ignored[i]);
   }

@@ -134,3 +134,9 @@ def test_an_edit_of_headers_that_contradicts_header_list_is_refused(cli, topic, 
 def test_a_field_is_kept_although_a_header_names_another_value(cli, topic):
     record = {"payload": "x", "event_type": "paid", "header_list": [{"key": "cursus-event-type", "value": "other"}]}
     assert load(cli, topic, [record])[0] == 0 and dump(cli, topic)[0]["event_type"] == "paid"
+
+
+@pytest.mark.parametrize("member", [{"transaction_state": "aborted"}, {"transaction_state": "open"}])
+def test_an_uncommitted_record_is_refused(cli, topic, member):
+    status, errors = load(cli, topic, [{"payload": "x"} | member])
+    assert status == 1 and "only committed records can be copied" in errors and dump(cli, topic) == []
