@@ -15,7 +15,7 @@
  *
  * A call that needs a response waits for it as timeout_ms and retry_ms allow. A call that has a
  * timeout of its own, or is said not to wait, can take 0.1 s longer for each connection that it is
- * opening. Closing a producer or a consumer waits at most 2 s, and a session not at all.
+ * opening. Closing a producer or a consumer waits about 2 s at most, and a session not at all.
  *
  * After fork(2), a child sends and receives nothing for its parent, not even when it closes a
  * handle. A session and a producer continue there with new connections and a new ID, and without
@@ -55,7 +55,8 @@ struct pgcursus_config {
   void (*on_retry)(void *context, const struct pgcursus_error *error); /* once for each outage */
   /* Asked before each retry, and every 0.1 s of a wait for a connection, a response or a flush. If
    * it is true, nothing is retried, and the wait ends within 2 s, or 0.5 s after one that has ended
-   * so. The result is PGCURSUS_INTERRUPTED. A last commit thus still reaches a healthy broker. */
+   * so, such as an abort after a commit. The result is PGCURSUS_INTERRUPTED, unless a transaction
+   * may have committed. A last commit thus still reaches a healthy broker. */
   bool (*should_stop)(void *context);
 };
 
@@ -292,7 +293,8 @@ enum pgcursus_result pgcursus_transaction_begin(struct pgcursus_producer *produc
  *   PGCURSUS_ABORTED  Nothing is committed, because of a rebalance, a timeout, a fence or an
  * outage. The next transaction can succeed. After several in a row, beginning it pauses up to 2 s.
  *   PGCURSUS_TIMEOUT  It may have committed. The consumer rejoins its group, and finds that out.
- *   any other error   Nothing is committed, and the same transaction would fail again. */
+ *   any other error   Nothing is committed. Unless it is PGCURSUS_INTERRUPTED, the same transaction
+ * would fail again. */
 enum pgcursus_result pgcursus_transaction_commit(struct pgcursus_producer *producer)
     PGCURSUS_MUST_CHECK;
 

@@ -12,6 +12,11 @@ static void stop(int number) {
   is_stopping = number;
 }
 
+static bool should_stop(void *context) {
+  (void)context;
+  return is_stopping;
+}
+
 static enum pgcursus_result print_batch(struct pgcursus_consumer *consumer) {
   struct pgcursus_batch batch;
   enum pgcursus_result result = pgcursus_consumer_poll(consumer, 500, 1000, &batch);
@@ -33,7 +38,8 @@ int main(int argc, char **argv) {
   }
   signal(SIGINT, stop);
   signal(SIGTERM, stop);
-  struct pgcursus_config config = {.brokers = getenv("PGCURSUS_BROKER")};
+  struct pgcursus_config config = {.brokers = getenv("PGCURSUS_BROKER"),
+                                   .should_stop = should_stop};
   struct pgcursus_session *session = pgcursus_session_open(&config);
   if (session == NULL) return 1;
 

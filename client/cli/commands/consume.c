@@ -151,6 +151,10 @@ static int skip_deleted_records(struct run *run, const struct pgcursus_batch *ba
   struct position start = run->options.start;
   bool is_given =
       !run->options.group && start.kind == POSITION_OFFSET && requested == (uint64_t)start.value;
+  if (result == PGCURSUS_REJECTED && pgcursus_error_field(error, "lost").length) {
+    (void)cli_error("topic %s has lost records in partition %" PRId32 ", and possibly in others",
+                    (const char *)batch->topic.data, batch->partition);
+  }
   if (result != PGCURSUS_REJECTED || earliest <= requested || is_given) return report(run, result);
   const struct pgcursus_partition partition = {batch->topic.data, batch->partition,
                                                (int64_t)earliest, PGCURSUS_NO_OFFSET};

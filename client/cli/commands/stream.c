@@ -124,8 +124,8 @@ int cmd_stream_append(struct cli *cli, int argc, char **argv) {
       .synopsis = "TOPIC KEY [PAYLOAD] [options]",
       .description =
           "Appends one event to the stream of aggregate KEY and prints its version, offset and "
-          "partition. Without PAYLOAD, the payload is read from standard input, which may have 64 "
-          "MiB.",
+          "partition. Without PAYLOAD, the payload is every byte of standard input, which may have "
+          "64 MiB.",
       .examples =
           "  pgcursus stream append orders order-123 '{\"customer\":\"alice\"}' \\\n"
           "      --version 1 --event-type OrderCreated\n",
