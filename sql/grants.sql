@@ -244,7 +244,8 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.show_buckets, pgcursus_internal.show_keys, pgcursus_internal.show_key_history,
   pgcursus_internal.show_stores, pgcursus_internal.show_objects, pgcursus_internal.show_object_part,
-  pgcursus_internal.show_value_part, pgcursus_internal.show_bucket_changes, pgcursus_internal.save_object_part
+  pgcursus_internal.show_value_part, pgcursus_internal.show_bucket_changes, pgcursus_internal.save_object_part,
+  pgcursus_internal.change_key_at_revision, pgcursus_internal.bucket_deletion_effects
 '),
 
 -- The console. The broker authorizes the client.
@@ -267,7 +268,8 @@ WITH administrative (names) AS (VALUES ('
 
 -- Users and the audit log in the console and the CLI. The broker admits only administrators.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.show_users, pgcursus_internal.save_user, pgcursus_internal.delete_user, pgcursus_internal.show_audit_events
+  pgcursus_internal.show_users, pgcursus_internal.save_user, pgcursus_internal.amend_user, pgcursus_internal.delete_user,
+  pgcursus_internal.show_audit_events
 '),
 
 -- Housekeeping.

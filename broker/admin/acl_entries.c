@@ -281,6 +281,7 @@ static void change_on_stored(struct request *request, const struct control_resul
     change->on_done(request, result);
     return;
   }
+  if (!change->removes) change->added_count = db_get_int8(result->rows, 0, 0);
   change->wait.on_done = change_on_known;
   acls_wait_until_read(request->front_end->services.acls, &change->wait);
 }
@@ -293,6 +294,7 @@ void acl_change_store(struct acl_change *change, bool removes,
   for (int part = 0; part < ACL_PARTS; part++) {
     values[part] = db_text(db_array_keep(&change->parts[part], &request->arena));
   }
+  change->removes = removes;
   change->on_done = on_done;
   request->state = change;
   if (is_empty) {

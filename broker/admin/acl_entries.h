@@ -75,6 +75,8 @@ struct acl_change {
   struct table_wait wait;
   struct request *request;
   struct db_array parts[ACL_PARTS];
+  bool removes;
+  int64_t added_count; /* once stored: the entries that did not exist */
   void (*on_done)(struct request *request, const struct control_result *result);
 };
 

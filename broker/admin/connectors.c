@@ -1,11 +1,13 @@
 #include "admin/connectors.h"
 
+#include "db/array.h"
 #include "server/access.h"
 #include "server/rows.h"
 
 static const char *const action_names[CONNECTOR_ACTIONS] = {
     [CONNECTOR_CREATE] = "create", [CONNECTOR_ALTER] = "alter",   [CONNECTOR_DELETE] = "delete",
     [CONNECTOR_PAUSE] = "pause",   [CONNECTOR_RESUME] = "resume", [CONNECTOR_RESTART] = "restart",
+    [CONNECTOR_AMEND] = "amend",
 };
 
 static CONTROL_STATEMENT(
@@ -34,14 +36,32 @@ enum column {
   COLUMN_LAST_STEP_AT
 };
 
+/* With a null for each config to remove. */
+static struct db_value amended_values(struct request *request,
+                                      const struct connector_config *config) {
+  struct db_array array = {0};
+  db_array_begin(&array, DB_TEXT);
+  for (size_t i = 0; i < config->values.count; i++) {
+    if (config->values.items[i].data) {
+      db_array_add_bytes(&array, config->values.items[i]);
+    } else {
+      db_array_add_null(&array);
+    }
+  }
+  return db_text(db_array_keep(&array, &request->arena));
+}
+
 void connectors_change(struct request *request, enum connector_action action, struct slice name,
                        const struct connector_config *config, request_callback on_done) {
-  bool has_config = action == CONNECTOR_CREATE || action == CONNECTOR_ALTER;
-  request_query(request, &change_connector,
-                DB_VALUES(db_text(slice_text(action_names[action])), db_text(name),
-                          rows_text_array(request, has_config ? &config->names : NULL, NULL),
-                          rows_text_array(request, has_config ? &config->values : NULL, NULL)),
-                on_done);
+  bool has_config = connector_action_has_config(action);
+  request_query(
+      request, &change_connector,
+      DB_VALUES(db_text(slice_text(action_names[action])), db_text(name),
+                rows_text_array(request, has_config ? &config->names : NULL, NULL),
+                action == CONNECTOR_AMEND
+                    ? amended_values(request, config)
+                    : rows_text_array(request, has_config ? &config->values : NULL, NULL)),
+      on_done);
 }
 
 void connectors_list(struct request *request, struct slice name, request_callback on_done) {

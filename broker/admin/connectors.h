@@ -31,6 +31,7 @@ struct connectors {
 enum connector_action {
   CONNECTOR_CREATE,
   CONNECTOR_ALTER, /* replaces all configs */
+  CONNECTOR_AMEND, /* changes only the given configs; a null value removes one */
   CONNECTOR_DELETE,
   CONNECTOR_PAUSE,
   CONNECTOR_RESUME,
@@ -38,7 +39,11 @@ enum connector_action {
   CONNECTOR_ACTIONS
 };
 
-/* `config` is required to create or alter, and otherwise ignored. All strings must be UTF-8 without
+static inline bool connector_action_has_config(enum connector_action action) {
+  return action == CONNECTOR_CREATE || action == CONNECTOR_ALTER || action == CONNECTOR_AMEND;
+}
+
+/* `config` is required for those actions, and otherwise ignored. All strings must be UTF-8 without
  * NUL. Rejections: connector_not_found, connector_exists, connector_rejected. */
 void connectors_change(struct request *request, enum connector_action action, struct slice name,
                        const struct connector_config *config, request_callback on_done);

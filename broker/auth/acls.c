@@ -254,7 +254,13 @@ enum acl_verdict acls_evaluate(const struct acls *acls, enum acl_resource resour
   return allows && !denies ? ACL_ALLOWS : ACL_DENIES;
 }
 
-bool acls_allow_some(const struct acls *acls, enum acl_resource resource,
+/* Whether a name that begins with `start` can match the name or the prefix of an entry. */
+static bool can_begin_with(const char *name, bool is_prefix, const char *start) {
+  if (strncmp(name, start, strlen(start)) == 0) return true;
+  return is_prefix ? strncmp(name, start, strlen(name)) == 0 : strcmp(name, "*") == 0;
+}
+
+bool acls_allow_some(const struct acls *acls, enum acl_resource resource, const char *start,
                      enum acl_operation operation, const struct acl_client *client) {
   if (acls == NULL) return false;
   struct acl_subject *sets[] = {acls->names[resource], acls->prefixes[resource]}, *subject, *next;
@@ -262,9 +268,9 @@ bool acls_allow_some(const struct acls *acls, enum acl_resource resource,
     HASH_ITER(hh, sets[i], subject, next) {
       bool allows = false, denies = false;
       evaluate_subject(subject, operation, client, &allows, &denies);
-      if (!allows || denies) continue;
-      /* The NUL makes a longer name, to which a DENY of the same literal name does not apply. */
       bool is_prefix = sets[i] == acls->prefixes[resource];
+      if (!allows || denies || !can_begin_with(subject->name, is_prefix, start)) continue;
+      /* The NUL makes a longer name, to which a DENY of the same literal name does not apply. */
       struct slice name = slice_of(subject->name, strlen(subject->name) + is_prefix);
       if (acls_evaluate(acls, resource, name, operation, client) == ACL_ALLOWS) {
         return true;

@@ -88,8 +88,9 @@ enum acl_verdict acls_evaluate(const struct acls *acls, enum acl_resource resour
 
 bool acls_are_empty(const struct acls *acls);
 
-/* Whether the client is allowed the operation on at least one name (KIP-679). */
-bool acls_allow_some(const struct acls *acls, enum acl_resource resource,
+/* Whether the client is allowed the operation on at least one name (KIP-679) that begins with
+ * `start`. */
+bool acls_allow_some(const struct acls *acls, enum acl_resource resource, const char *start,
                      enum acl_operation operation, const struct acl_client *client);
 
 /* Whether any entry other than the wildcard "*" applies to the name. */

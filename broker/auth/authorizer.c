@@ -107,17 +107,20 @@ static bool cluster_allows(const struct actor *actor, enum acl_operation operati
   return evaluate(actor, ACL_CLUSTER, slice_text(ACL_CLUSTER_NAME), operation) == ACL_ALLOWS;
 }
 
-static bool allows_some(const struct actor *actor, enum acl_resource resource,
+/* A subject can follow the entries of any topic. */
+static bool allows_some(const struct actor *actor, enum resource resource,
                         enum acl_operation operation) {
+  const struct resource_naming *naming = &resource_namings[resource];
   struct acl_client client = acl_client_of(actor);
-  return acls_allow_some(actor->acls, resource, operation, &client);
+  return acls_allow_some(actor->acls, naming->acl_resource,
+                         resource == ON_SUBJECT ? "" : naming->prefix, operation, &client);
 }
 
 static enum acl_verdict evaluate_right(const struct actor *actor, const struct right *right,
                                        enum acl_resource resource, struct slice name) {
   if (right->acl == ACL_NONE) return ACL_NO_ENTRY;
   if (right->or_cluster && cluster_allows(actor, right->acl)) return ACL_ALLOWS;
-  if (right->or_any_topic && allows_some(actor, ACL_TOPIC, ACL_WRITE)) return ACL_ALLOWS;
+  if (right->or_any_topic && allows_some(actor, ON_TOPIC, ACL_WRITE)) return ACL_ALLOWS;
   return evaluate(actor, resource, name, right->acl);
 }
 
@@ -221,15 +224,24 @@ enum verdict authorizer_decide(const struct actor *actor, enum operation operati
   return decide(actor, right, ON_TOPIC, slice_text(topic->source->name), topic->source);
 }
 
-static bool may_hold(const struct actor *actor, const struct right *right, enum resource resource) {
+bool authorizer_allows_some(const struct actor *actor, enum operation operation,
+                            enum resource resource) {
+  const struct right *right = &operations[operation].on[resource];
   if (resource == ON_CLUSTER) {
     return decide(actor, right, resource, slice_of(NULL, 0), NULL) == VERDICT_ALLOW;
   }
   if (actor->permissions & right->permissions) return true;
-  if (!is_administrative(right)) return actor->kind == ACTOR_RESTRICTED;
-  return right->acl != ACL_NONE &&
-         (allows_some(actor, resource_namings[resource].acl_resource, right->acl) ||
-          (right->or_cluster && cluster_allows(actor, right->acl)));
+  return right->acl != ACL_NONE && (allows_some(actor, resource, right->acl) ||
+                                    (right->or_cluster && cluster_allows(actor, right->acl)));
+}
+
+/* A restricted principal is denied by the entries of a resource, and not for a permission. */
+static bool may_hold(const struct actor *actor, enum operation operation, enum resource resource) {
+  const struct right *right = &operations[operation].on[resource];
+  if (resource == ON_CLUSTER || is_administrative(right)) {
+    return authorizer_allows_some(actor, operation, resource);
+  }
+  return (actor->permissions & right->permissions) || actor->kind == ACTOR_RESTRICTED;
 }
 
 unsigned authorizer_missing_permissions(const struct actor *actor, enum operation operation) {
@@ -241,7 +253,7 @@ unsigned authorizer_missing_permissions(const struct actor *actor, enum operatio
   unsigned missing = 0;
   for (enum resource resource = 0; resource < RESOURCE_KINDS; resource++) {
     const struct right *right = &operations[operation].on[resource];
-    if (right->permissions == 0 || may_hold(actor, right, resource)) continue;
+    if (right->permissions == 0 || may_hold(actor, operation, resource)) continue;
     /* `admin` is reported only if no lesser permission would do. */
     missing |= is_administrative(right) ? right->permissions
                                         : right->permissions & ~(unsigned)CONFIG_PERMISSION_ADMIN;

@@ -48,6 +48,10 @@ bool authorizer_bypasses_acls(const struct actor *actor);
  * operation, or 0 if it may perform it on some resource. Rights on the cluster are decided here. */
 unsigned authorizer_missing_permissions(const struct actor *actor, enum operation operation);
 
+/* Whether the actor may perform the operation on at least one resource of this kind. */
+bool authorizer_allows_some(const struct actor *actor, enum operation operation,
+                            enum resource resource);
+
 enum verdict {
   VERDICT_DENY,
   VERDICT_ALLOW,

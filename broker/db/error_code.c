@@ -71,6 +71,7 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_BUCKET_EXISTS] = "bucket_exists",
     [DB_ERROR_BUCKET_REJECTED] = "bucket_rejected",
     [DB_ERROR_VALUE_TOO_LONG] = "value_too_long",
+    [DB_ERROR_KEY_REVISION_CONFLICT] = "key_revision_conflict",
     [DB_ERROR_STORE_NOT_FOUND] = "store_not_found",
     [DB_ERROR_OBJECT_NOT_FOUND] = "object_not_found",
     [DB_ERROR_OBJECT_REJECTED] = "object_rejected",

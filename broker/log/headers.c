@@ -100,3 +100,17 @@ void headers_to_json(const struct log_record *record, struct buffer *out) {
   if (count > 0) buffer_append_u8(out, '}');
   free(members);
 }
+
+void headers_to_json_list(const struct log_record *record, struct buffer *out) {
+  struct cursor cursor = cursor_over(record->headers);
+  struct header header;
+  uint32_t count = cursor_u32(&cursor), written = 0;
+  for (; written < count && record_header_next(&cursor, &header.key, &header.value); written++) {
+    buffer_append_text(out, written ? ",[" : "[[");
+    append_bytes(out, header.key, "{\"base64\":\"", "\"}");
+    buffer_append_u8(out, ',');
+    append_bytes(out, header.value, "{\"base64\":\"", "\"}");
+    buffer_append_u8(out, ']');
+  }
+  if (written > 0) buffer_append_u8(out, ']');
+}

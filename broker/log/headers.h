@@ -12,4 +12,7 @@
  * Headers that repeat a record field are omitted, and nothing is appended if none remains. */
 void headers_to_json(const struct log_record *record, struct buffer *out);
 
+/* Appends all headers in order, as a JSON array of [key, value], or nothing if there are none. */
+void headers_to_json_list(const struct log_record *record, struct buffer *out);
+
 #endif

@@ -305,6 +305,11 @@ bool access_allows(const struct request *request, enum resource resource, struct
   return access_may_on(request, request->operation, resource, name);
 }
 
+bool access_allows_some(const struct request *request, enum resource resource) {
+  const struct actor actor = access_actor(request);
+  return authorizer_allows_some(&actor, request->operation, resource);
+}
+
 bool access_allows_topic(const struct request *request, const struct topic *topic) {
   return access_may_on_topic(request, request->operation, topic);
 }

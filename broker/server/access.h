@@ -104,7 +104,10 @@ void access_list_permissions(unsigned permissions, char list[ACCESS_PERMISSIONS_
  * exist, and a group without its topics. A subject needs an earlier access_check(). */
 bool access_allows(const struct request *request, enum resource resource, struct slice name);
 
-/* Likewise for an existing topic, including its policy. */
+/* Whether it may do so on at least one resource of this kind. */
+bool access_allows_some(const struct request *request, enum resource resource);
+
+/* Like access_allows() for an existing topic, including its policy. */
 bool access_allows_topic(const struct request *request, const struct topic *topic);
 
 /* The same for an operation that a request performs besides its main one. */

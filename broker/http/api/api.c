@@ -134,6 +134,8 @@ static const struct {
     {DB_ERROR_TOPIC_NOT_ASSIGNED_TO_GROUP, 404,
      "Group \"{group}\" does not consume topic \"{topic}\"."},
     {DB_ERROR_OFFSETS_REJECTED, 400, "{reason}."},
+    {DB_ERROR_HISTORY_CHANGED, 409,
+     "Topic \"{topic}\" has lost the records at this cursor, or was created again."},
     {DB_ERROR_NOT_A_QUEUE, 409, "Group \"{group}\" is a consumer group, not a work queue."},
     {DB_ERROR_POSITION_LOST, 409, "{reason}. Reset its offsets to continue."},
     {DB_ERROR_NEEDS_FORCE, 409, "{reason} Nothing was deleted."},
@@ -147,6 +149,8 @@ static const struct {
     {DB_ERROR_USER_NOT_FOUND, 404, "User \"{user}\" does not exist."},
     {DB_ERROR_USER_EXISTS, 409, "User \"{user}\" already exists."},
     {DB_ERROR_USER_REJECTED, 400, "{reason}."},
+    {DB_ERROR_KEY_REVISION_CONFLICT, 409,
+     "The revision of the key is {revision}, and not {expected}. Nothing was changed."},
     {DB_ERROR_LIMIT_EXCEEDED, 403, "{reason}."},
     {DB_ERROR_BUCKET_NOT_FOUND, 404, "Bucket \"{bucket}\" does not exist."},
     {DB_ERROR_BUCKET_EXISTS, 409, "Bucket \"{bucket}\" already exists."},
@@ -476,6 +480,8 @@ static const char *read_value(const struct api_parameter *parameter, Oid type, c
     return parameter->is_required ? "is missing" : NULL;
   }
   if (!text_is_utf8(value->bytes)) return "must be UTF-8 without NUL";
+  if (parameter->is_new_name && text_trim(value->bytes).length != value->bytes.length)
+    return "must not begin or end with white space";
   if (type == DB_BOOL) {
     value->number = strcasecmp(text, "true") == 0;
     return value->number || strcasecmp(text, "false") == 0 ? NULL : "must be true or false";
@@ -485,7 +491,7 @@ static const char *read_value(const struct api_parameter *parameter, Oid type, c
   char *end;
   errno = 0;
   value->number = strtoll(text, &end, 10);
-  if (errno || end == text || *end) return "must be a number";
+  if (errno || end == text || *end) return "must be a 64-bit integer";
   if (!parameter->maximum ||
       (value->number >= parameter->minimum && value->number <= parameter->maximum)) {
     return NULL;
@@ -528,6 +534,8 @@ static bool matches(const struct api_route *route, const char *path, struct aren
       unsigned i = 0;
       while (strncmp(route->parameters[i].name, wanted + 2, wanted_length - 3) != 0) i++;
       values[i] = arena_copy_text(arena, slice_of(path + 1, length - 1));
+      /* Browsers and proxies resolve these two names in a path, even if they are escaped. */
+      if (strcmp(values[i], ";.") == 0 || strcmp(values[i], ";..") == 0) values[i]++;
       MHD_http_unescape(values[i]);
     } else if (length != wanted_length || memcmp(wanted, path, length) != 0) {
       return false;

@@ -27,6 +27,7 @@ struct api_parameter {
   const char *name;
   const char *help; /* for the reference page */
   bool is_required;
+  bool is_new_name;                    /* white space at either end is an error */
   Oid type;                            /* for routes without a statement; 0: text */
   int64_t minimum, maximum, otherwise; /* for numbers; maximum 0: unbounded */
   bool has_default;                    /* use `otherwise` when omitted */

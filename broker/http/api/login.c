@@ -252,9 +252,12 @@ static void on_authenticated(struct api_call *call) {
 
 void login_begin(struct api_call *call) {
   call->proceed = on_authenticated;
-  exchange_claim_user(call->exchange, api_text(call, "principal"));
-  access_login(&call->request, text_trim(api_text(call, "principal")), api_text(call, "password"),
-               on_login);
+  struct slice principal = api_text(call, "principal");
+  unsigned permissions;
+  if (!users_find(call->request.front_end->services.users, principal, &permissions))
+    principal = text_trim(principal);
+  exchange_claim_user(call->exchange, principal);
+  access_login(&call->request, principal, api_text(call, "password"), on_login);
 }
 
 void login_end(struct api_call *call) {

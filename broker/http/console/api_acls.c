@@ -86,6 +86,14 @@ static void add_keeping_entries(struct api_call *call, struct acl_change *change
   }
 }
 
+static void create_on_stored(struct request *request, const struct control_result *result) {
+  struct api_call *call = api_call_of(request);
+  const struct acl_change *change = request->state;
+  if (api_query_failed(call, result)) return;
+  buffer_append_format(&call->reply.body, ",\"created\":%lld}", (long long)change->added_count);
+  api_respond(call);
+}
+
 static void create_on_losses(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   struct buffer *body = &call->reply.body;
@@ -100,15 +108,15 @@ static void create_on_losses(struct request *request, const struct control_resul
     buffer_append_u8(body, ',');
     json_append_rows(body, "losses", result->rows);
   }
-  buffer_append_u8(body, '}');
   if (problem) {
     acl_change_discard(change);
     reject_entry(call, problem);
   } else if (api_number(call, "preview")) {
     acl_change_discard(change);
+    buffer_append_u8(body, '}');
     api_respond(call);
   } else {
-    acl_change_store(change, false, api_respond_empty);
+    acl_change_store(change, false, create_on_stored);
   }
 }
 
@@ -213,9 +221,11 @@ const struct api_route acl_routes[] = {
      {OPERATION_ALTER_CLUSTER},
      "Creates an ACL entry for each operation, unless it exists.",
      {REQUIRED("resource_type", RESOURCE_TYPES),
-      REQUIRED("resource_name", "Name, prefix or `*`; `kafka-cluster` for the cluster"),
+      REQUIRED("resource_name", "Name, prefix or `*`; `kafka-cluster` for the cluster",
+               .is_new_name = true),
       OPTIONAL("pattern_type", "`literal` (default) or `prefixed`"),
-      REQUIRED("principal", PRINCIPAL), OPTIONAL("host", "`*` (default), an address or a range"),
+      REQUIRED("principal", PRINCIPAL, .is_new_name = true),
+      OPTIONAL("host", "`*` (default), an address or a range"),
       REQUIRED("operation", "Comma-separated operations, such as `read,describe_configs`"),
       OPTIONAL("permission", "`allow` (default) or `deny`"),
       OPTIONAL("keep_access", "Also create the entries that prevent the `losses`", .type = DB_BOOL,
@@ -225,7 +235,8 @@ const struct api_route acl_routes[] = {
      .is_sensitive = true,
      .handle = create_acls,
      .response =
-         "`acls`, the entries. Without `keep_access`, also `losses`: the `principal` and "
+         "`acls`, the entries, and `created`, the number that did not exist. Without "
+         "`keep_access`, also `losses`: the `principal` and "
          "`operation` that lose access because a resource gets its first entry, with the first "
          "`resource_name` and the `resource_count`."},
     {"DELETE",

@@ -17,9 +17,13 @@ static CONTROL_STATEMENT(show_buckets, .base.sql = "SELECT * FROM pgcursus_inter
 static CONTROL_STATEMENT(show_stores, .base.sql = "SELECT * FROM pgcursus_internal.show_stores()",
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(show_keys,
-                         .base.sql = "SELECT * FROM pgcursus_internal.show_keys($1,$2,$3,$4)",
-                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4},
+                         .base.sql = "SELECT * FROM pgcursus_internal.show_keys($1,$2,$3,$4,$5)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4, DB_BOOL},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true, .is_exclusive = true);
+static CONTROL_STATEMENT(bucket_deletion_effects,
+                         .base.sql = "SELECT * FROM pgcursus_internal.bucket_deletion_effects($1)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true, .is_exclusive = true);
 static CONTROL_STATEMENT(show_key_history,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_key_history($1,$2)",
                          .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
@@ -32,6 +36,11 @@ static CONTROL_STATEMENT(
     show_bucket_changes,
     .base.sql = "SELECT * FROM pgcursus_internal.show_bucket_changes($1,$2,$3)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT8}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    change_key_at_revision,
+    .base.sql = "SELECT * FROM pgcursus_internal.change_key_at_revision($1,$2,$3,$4,$5)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_BYTEA, DB_INT4, DB_INT8},
+    .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
 static CONTROL_STATEMENT(show_objects,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_objects($1,$2,$3,$4)",
                          .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4},
@@ -180,6 +189,13 @@ static void change_key(struct api_call *call, enum bucket_operation operation, s
                INT16_MAX);
     return;
   }
+  if (api_text(call, "expected_revision").data) {
+    request_query(&call->request, &change_key_at_revision,
+                  DB_VALUES(db_text(api_text(call, "bucket")), db_text(key), db_text(value),
+                            db_number(operation), db_number(api_number(call, "expected_revision"))),
+                  api_respond_row);
+    return;
+  }
   struct key_change *change = arena_allocate_zeroed(&call->request.arena, sizeof *change);
   change->call = call;
   change->change = (struct bucket_change){.bucket = api_text(call, "bucket"),
@@ -204,6 +220,10 @@ static void delete_key(struct api_call *call) {
 
 #define BUCKET REQUIRED("bucket", "Bucket name")
 #define KEY REQUIRED("key", "The key")
+#define EXPECTED_REVISION                                                                       \
+  OPTIONAL("expected_revision",                                                                 \
+           "Fail unless the key has this revision; 0: unless it has no value", .type = DB_INT8, \
+           .maximum = INT64_MAX)
 #define STORE REQUIRED("store", "Store name")
 #define OBJECT REQUIRED("name", "Object name")
 #define PREFIX OPTIONAL("prefix", "Only names that start with this text")
@@ -226,7 +246,7 @@ const struct api_route bucket_routes[] = {
      "/buckets",
      {OPERATION_CREATE_BUCKET},
      "Creates a key-value bucket.",
-     {BUCKET,
+     {REQUIRED("bucket", "Bucket name", .is_new_name = true),
       OPTIONAL("max_history", "Entries retained per key", .type = DB_INT4, .minimum = 1,
                .maximum = INT32_MAX, .otherwise = 1, .has_default = true),
       OPTIONAL("max_value_bytes", "Maximum size of a value", .type = DB_INT4, .maximum = INT32_MAX,
@@ -241,10 +261,21 @@ const struct api_route bucket_routes[] = {
      {BUCKET},
      .handle = delete_bucket},
     {"GET",
+     "/buckets/{bucket}/effects/delete",
+     {OPERATION_DELETE_BUCKET},
+     "Tells how many keys deleting a bucket would remove.",
+     {BUCKET},
+     .statement = &bucket_deletion_effects,
+     .handle = run_statement,
+     .list = "effects",
+     .response = EFFECTS},
+    {"GET",
      "/buckets/{bucket}/keys",
      {OPERATION_READ_BUCKET},
      "Lists the keys of a bucket that have a value, in bytewise order.",
-     {BUCKET, PREFIX, PAGE},
+     {BUCKET, PREFIX, PAGE,
+      OPTIONAL("deleted", "List the deleted keys that have a history instead",
+               .has_default = true)},
      .is_metered = true,
      .statement = &show_keys,
      .handle = run_statement,
@@ -256,7 +287,7 @@ const struct api_route bucket_routes[] = {
      {OPERATION_WRITE_BUCKET},
      "Sets the value of a key. The body may have 12 MiB.",
      {BUCKET, KEY, OPTIONAL("value", "The value as text; empty by default"),
-      OPTIONAL("base64", "The value in Base64, if `value` is omitted")},
+      OPTIONAL("base64", "The value in Base64, if `value` is omitted"), EXPECTED_REVISION},
      .is_metered = true,
      .max_body_bytes = MAX_PUT_BODY_BYTES,
      .handle = put_key,
@@ -266,7 +297,8 @@ const struct api_route bucket_routes[] = {
      {OPERATION_WRITE_BUCKET},
      "Deletes a key.",
      {BUCKET, KEY,
-      OPTIONAL("purge", "Also remove its history", .type = DB_BOOL, .has_default = true)},
+      OPTIONAL("purge", "Also remove its history", .type = DB_BOOL, .has_default = true),
+      EXPECTED_REVISION},
      .handle = delete_key,
      .response = "The new `revision`."},
     {"GET",
@@ -317,7 +349,7 @@ const struct api_route bucket_routes[] = {
      "/stores",
      {OPERATION_CREATE_STORE},
      "Creates an object store if it does not exist.",
-     {STORE},
+     {REQUIRED("store", "Store name", .is_new_name = true)},
      .handle = create_store},
     {"GET",
      "/stores/{store}/objects",

@@ -61,14 +61,16 @@ static void list_connectors(struct api_call *call) {
 }
 
 /* Fills the lists, which have room for CONNECTOR_MAX_CONFIGS. False if the object is invalid. */
-static bool read_config(struct json_object *object, struct connector_config *config) {
+static bool read_config(struct json_object *object, bool allows_null,
+                        struct connector_config *config) {
   if (!json_object_is_type(object, json_type_object) ||
       json_object_object_length(object) > CONNECTOR_MAX_CONFIGS) {
     return false;
   }
   json_object_object_foreach(object, name, value) {
     struct slice text = slice_text(json_object_get_string(value));
-    if (!text.data || !text_is_utf8(text) || !text_is_utf8(slice_text(name))) return false;
+    if (!(text.data ? text_is_utf8(text) : allows_null) || !text_is_utf8(slice_text(name)))
+      return false;
     name_list_add(&config->names, slice_text(name));
     name_list_add(&config->values, text);
   }
@@ -78,8 +80,9 @@ static bool read_config(struct json_object *object, struct connector_config *con
 static void change(struct api_call *call, enum connector_action action) {
   struct slice names[CONNECTOR_MAX_CONFIGS], values[CONNECTOR_MAX_CONFIGS];
   struct connector_config config = {.names.items = names, .values.items = values};
-  bool needs_config = action == CONNECTOR_CREATE || action == CONNECTOR_ALTER;
-  if (needs_config && !read_config(json_object_object_get(call->body, "config"), &config)) {
+  if (connector_action_has_config(action) &&
+      !read_config(json_object_object_get(call->body, "config"), action == CONNECTOR_AMEND,
+                   &config)) {
     api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter",
                "config must be an object with at most %d strings.", CONNECTOR_MAX_CONFIGS);
     return;
@@ -94,6 +97,10 @@ static void create_connector(struct api_call *call) {
 
 static void alter_connector(struct api_call *call) {
   change(call, CONNECTOR_ALTER);
+}
+
+static void amend_connector(struct api_call *call) {
+  change(call, CONNECTOR_AMEND);
 }
 
 static void delete_connector(struct api_call *call) {
@@ -135,6 +142,12 @@ const struct api_route connector_routes[] = {
      "Replaces the configs of a connector, and restarts it if it has failed.",
      {CONNECTOR, CONFIG},
      .handle = alter_connector},
+    {"PATCH",
+     "/connectors/{connector}",
+     {OPERATION_ALTER_CONNECTORS},
+     "Changes some configs of a connector, and restarts it if it has failed.",
+     {CONNECTOR, REQUIRED("config", "An object with the configs to change; `null` removes one")},
+     .handle = amend_connector},
     {"DELETE",
      "/connectors/{connector}",
      {OPERATION_ALTER_CONNECTORS},

@@ -18,8 +18,6 @@ static CONTROL_STATEMENT(group_deletion_effects,
                          .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 
-#define EFFECTS "`effects`, each with a `kind`, a `name`, a `count`, a `message` and `needs_force`."
-
 const struct api_route effect_routes[] = {
     {"GET",
      "/topics/{topic}/effects/delete",

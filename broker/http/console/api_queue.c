@@ -372,7 +372,8 @@ const struct api_route queue_routes[] = {
      .is_audited = true,
      .is_metered = true,
      .handle = describe_job,
-     .response = "The same members as in the list, `metadata`, `headers`, and 65,536 characters of "
+     .response = "The same members as in the list, `metadata`, `headers`, `failed_at`, "
+                 "`is_discarded`, and 65,536 characters of "
                  "the `key` and `payload`. If the topic no longer has the record, `timestamp` and "
                  "the record's other members are `null`, "
                  "unless the job has a dead letter that the client may read."},

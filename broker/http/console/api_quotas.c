@@ -112,6 +112,8 @@ static void store_quota(struct api_call *call, bool removes_all) {
   const char *problem = removes_all ? NULL : read_values(call, &quota);
   if (quota.user.length == 0 && quota.client_id.length == 0) {
     problem = "A principal or a client ID is required; * is the default for all";
+  } else if (!removes_all && strncmp((const char *)quota.user.data, "User:", 5) == 0) {
+    problem = "The principal of a quota is a name without \"User:\"";
   } else if (quota.user.length > MAX_NAME_LENGTH || quota.client_id.length > MAX_NAME_LENGTH) {
     problem = "A principal or a client ID must have at most 1000 bytes";
   }
@@ -149,9 +151,9 @@ static void delete_quota(struct api_call *call) {
 
 /* ------------------------------------------------------------------ routes */
 
-#define ENTITY                                                     \
-  OPTIONAL("principal", "User name, or `*` for the default user"), \
-      OPTIONAL("client_id", "Client ID, or `*` for the default client ID")
+#define ENTITY(...)                                                             \
+  OPTIONAL("principal", "User name, or `*` for the default user", __VA_ARGS__), \
+      OPTIONAL("client_id", "Client ID, or `*` for the default client ID", __VA_ARGS__)
 
 const struct api_route quota_routes[] = {
     {"GET",
@@ -166,14 +168,14 @@ const struct api_route quota_routes[] = {
      "/quotas",
      {OPERATION_ALTER_CLUSTER_CONFIGS},
      "Sets values of the quota of a user, a client ID, or a combination of both.",
-     {ENTITY,
+     {ENTITY(.is_new_name = true),
       REQUIRED("values", "An object with any of " QUOTA_KEY_LIST "; `null` removes a value")},
      .handle = change_quota},
     {"DELETE",
      "/quotas",
      {OPERATION_ALTER_CLUSTER_CONFIGS},
      "Removes all values of a quota.",
-     {ENTITY},
+     {ENTITY()},
      .handle = delete_quota},
     {0},
 };

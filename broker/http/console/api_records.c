@@ -26,7 +26,8 @@ static CONTROL_STATEMENT(
     .base.types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_BOOL, DB_INT4},
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true, .returns_values = true);
 enum shown_column {
-  SHOWN_STARTS, /* this and the next two are in the first row, and the records in the others */
+  SHOWN_HISTORY, /* this and the next three are in the first row, and the records in the others */
+  SHOWN_STARTS,
   SHOWN_ENDS,
   SHOWN_IS_COMPLETE,
   SHOWN_PARTITION,
@@ -51,7 +52,8 @@ enum shown_column {
 static CONTROL_STATEMENT(
     choose_page_rows,
     .base.sql = "SELECT " FETCH_COLUMNS
-                ", page_starts, is_complete, page_partition, page_log_id, page_offset, page_block "
+                ", page_history, page_starts, is_complete, page_partition, page_log_id, "
+                "page_offset, page_block "
                 "FROM pgcursus_internal.choose_page_rows($1,$2,$3,$4,$5,$6) WITH ORDINALITY p "
                 "LEFT JOIN LATERAL (SELECT * FROM pgcursus_internal.fetch_batches(page_log_id, "
                 "page_partition, page_offset, 1, 1) WHERE page_offset IS NOT NULL AND page_block "
@@ -91,6 +93,7 @@ static int64_t *read_offsets(struct record_page *page, struct slice array) {
 /* ------------------------------------------------------------------ single records */
 
 static void add_records(struct record_page *page, const PGresult *rows) {
+  page->history = db_get_bytes(rows, 0, SHOWN_HISTORY);
   page->starts = read_offsets(page, db_get_bytes(rows, 0, SHOWN_STARTS));
   page->ends = read_offsets(page, db_get_bytes(rows, 0, SHOWN_ENDS));
   page->is_complete = db_get_bool(rows, 0, SHOWN_IS_COMPLETE);
@@ -202,6 +205,7 @@ static bool add_block(struct search *search, int row, const struct page_block *b
 static void add_rows(struct search *search) {
   struct record_page *page = &search->page;
   const PGresult *rows = search->rows;
+  page->history = db_get_bytes(rows, 0, PQfnumber(rows, "page_history"));
   page->starts = read_offsets(page, db_get_bytes(rows, 0, PQfnumber(rows, "page_starts")));
   page->ends = read_offsets(page, db_get_bytes(rows, 0, PQfnumber(rows, "page_starts")));
   const struct page_block *block = (void *)search->blocks.data;
@@ -238,7 +242,7 @@ static void on_schemas(struct request *request, const struct control_result *res
   const struct services *services = &request->front_end->services;
   const struct record_page *page = &((struct search *)request->state)->page;
   if (api_query_failed(api_call_of(request), result)) return;
-  bool is_slow = page->schemas.count > 0 || page->filter.field.data;
+  bool is_slow = page->schemas.count > 0 || page->filter.field.count > 0;
   request->job = (struct worker_job){.run = write_page, .done = on_written};
   worker_pool_submit(is_slow ? services->schema_workers : services->workers, &request->job);
 }
@@ -331,6 +335,21 @@ static void free_search(struct api_call *call) {
   record_page_release(&search->page);
 }
 
+/* Responds and returns false if it is invalid. */
+static bool read_filter(struct api_call *call, struct record_filter *filter) {
+  struct slice field = api_text(call, "field");
+  filter->key = api_text(call, "key");
+  filter->contains = api_text(call, "contains");
+  filter->header = api_text(call, "header");
+  filter->since = api_number(call, "since");
+  const char *problem =
+      field.length ? field_filter_parse(field, &call->request.arena, &filter->field) : NULL;
+  if (problem)
+    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "Invalid field filter: %s.",
+               problem);
+  return problem == NULL;
+}
+
 static void on_topic(struct api_call *call, struct topic *topic) {
   struct search *search = arena_try_allocate_zeroed(&call->request.arena, sizeof *search);
   if (search == NULL) {
@@ -338,13 +357,12 @@ static void on_topic(struct api_call *call, struct topic *topic) {
     return;
   }
   struct record_page *page = &search->page;
-  const struct record_filter filter = {api_text(call, "key"), api_text(call, "contains"),
-                                       api_text(call, "header"), api_text(call, "field")};
-  bool has_filter =
-      filter.key.data || filter.contains.data || filter.header.data || filter.field.data;
+  struct record_filter *filter = &page->filter;
+  if (!read_filter(call, filter)) return;
+  bool has_filter = filter->key.data || filter->contains.data || filter->header.data ||
+                    filter->field.count > 0 || filter->since != INT64_MIN;
   int64_t limit = api_number(call, "limit"), characters = api_number(call, "characters");
   int64_t share = PAGE_BYTES / limit;
-  page->filter = filter;
   page->is_back = api_number(call, "backwards");
   page->is_packed = topic->is_packed;
   page->limit = limit;

@@ -11,6 +11,10 @@ static CONTROL_STATEMENT(save_user,
                          .base.sql = "SELECT pgcursus_internal.save_user($1,$2,$3,$4,$5)",
                          .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL},
                          .audit = {"alter_user", "user", 1});
+static CONTROL_STATEMENT(amend_user,
+                         .base.sql = "SELECT pgcursus_internal.amend_user($1,$2,$3,$4,$5)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT},
+                         .isolation = CONTROL_READ_COMMITTED, .audit = {"alter_user", "user", 1});
 static CONTROL_STATEMENT(delete_user, .base.sql = "SELECT pgcursus_internal.delete_user($1)",
                          .base.types = {DB_TEXT}, .audit = {"delete_user", "user", 1});
 static CONTROL_STATEMENT(
@@ -85,6 +89,10 @@ static void change_user(struct api_call *call) {
 
 /* ------------------------------------------------------------------ routes */
 
+#define CREDENTIALS                                                               \
+  OPTIONAL("scram_sha256", "SCRAM-SHA-256 credential in the format of RFC 5803"), \
+      OPTIONAL("scram_sha512", "SCRAM-SHA-512 credential in the same format")
+
 const struct api_route user_routes[] = {
     {"GET",
      "/users",
@@ -103,13 +111,21 @@ const struct api_route user_routes[] = {
      "keeps its password.",
      {REQUIRED("principal", "User name"),
       OPTIONAL("permissions", "Comma-separated; if omitted, the user keeps its permissions"),
-      OPTIONAL("scram_sha256", "SCRAM-SHA-256 credential in the format of RFC 5803"),
-      OPTIONAL("scram_sha512", "SCRAM-SHA-512 credential in the same format"),
+      CREDENTIALS,
       OPTIONAL("replace", "Whether an existing user may be changed", .has_default = true)},
      .is_sensitive = true,
      .statement = &save_user,
      .handle = change_user,
      .response = "`is_new`."},
+    {"PATCH",
+     "/users/{principal}",
+     {OPERATION_ADMINISTER},
+     "Changes some permissions or the password of an existing user.",
+     {REQUIRED("principal", "User name"), OPTIONAL("grant", "Comma-separated permissions to add"),
+      OPTIONAL("revoke", "Comma-separated permissions to remove"), CREDENTIALS},
+     .is_sensitive = true,
+     .statement = &amend_user,
+     .handle = change_user},
     {"DELETE",
      "/users/{principal}",
      {OPERATION_ADMINISTER},
@@ -126,7 +142,9 @@ const struct api_route user_routes[] = {
      {OPTIONAL("before", "`older` from a previous response"),
       OPTIONAL("principal", "Only events of this principal"),
       OPTIONAL("outcome", "Only `ok`, `unauthenticated`, `denied`, `rejected` or `failed`"),
-      OPTIONAL("search", "Case-insensitive substring of the operation, the object or the address"),
+      OPTIONAL(
+          "search",
+          "Case-insensitive substring of the operation, the object, the address or the details"),
       OPTIONAL("limit", "Maximum number of results", .minimum = 1, .maximum = 1000,
                .otherwise = 100, .has_default = true)},
      .is_sensitive = true,

@@ -12,6 +12,7 @@
 #include "base/metrics.h"
 #include "base/text.h"
 #include "cluster/stats.h"
+#include "db/health.h"
 #include "http/console/console.h"
 #include "http/console/topic_history.h"
 #include "http/json.h"
@@ -45,6 +46,8 @@ struct track {
 
 struct history {
   const struct services *parts;
+  const struct db_health *health;
+  bool ends_with_gap;
   ev_timer timer;
   int64_t watched_us;
   double out_of_space_count; /* appends rejected for lack of space, at the last point */
@@ -138,11 +141,25 @@ static void add_point(struct history *history, const struct stats_results *resul
   add_lags(history, results);
   topic_history_add(history->topics, results);
   history->taken_us = results->taken_us;
+  history->ends_with_gap = false;
+  history->count++;
+}
+
+/* A point without values, so that no chart draws a line through an outage. */
+static void add_gap(struct history *history) {
+  uint64_t slot = history->count % HISTORY_POINTS;
+  for (unsigned series = 0; series < SERIES_COUNT; series++) history->values[series][slot] = NAN;
+  history->times_ms[slot] = clock_wall_us() / 1000;
+  add_lags(history, &(struct stats_results){0});
+  topic_history_add_gap(history->topics);
+  history->ends_with_gap = true;
   history->count++;
 }
 
 /* Requests fresh stats if they are stale, and adds a point if they have changed. */
 static void sample(struct history *history) {
+  if (history->count > 0 && !history->ends_with_gap && db_health_is_down(history->health))
+    add_gap(history);
   /* The storage warnings must be current by the time that a rejected user opens the console. */
   double out_of_space_count = metrics_sum("pgcursus_appends_out_of_space_total");
   bool is_wanted = is_watched(history) || out_of_space_count > history->out_of_space_count;
@@ -225,6 +242,7 @@ void history_append_topic(struct history *history, struct buffer *out, struct sl
 struct history *history_open(const struct console_options *options) {
   struct history *history = memory_allocate_zeroed(1, sizeof *history);
   history->parts = options->parts;
+  history->health = options->health;
   history->watched_us = -WATCH_US;
   history->topics = topic_history_open();
   ev_timer_init(&history->timer, on_tick, TICK_SECONDS, TICK_SECONDS);

@@ -8,13 +8,14 @@
 #include "base/json_scan.h"
 #include "base/memory.h"
 #include "base/text.h"
-#include "http/console/field_filter.h"
 #include "http/json.h"
 #include "log/headers.h"
 #include "log/record_headers.h"
 
 /* Decoding stops after this time, and the client continues with the cursor. */
 #define MAX_WORK_US 2000000
+
+enum { MATCH_BEFORE = 30, MATCH_BYTES = 300 };
 
 /* The years 1 to 9999 in Unix milliseconds, as in the view record_rows. */
 #define MIN_TIMESTAMP (-62135596800000)
@@ -91,9 +92,9 @@ static bool json_equals(struct slice json, struct slice wanted) {
   return is_equal;
 }
 
-static bool has_field(struct slice text, struct slice condition) {
+static bool has_fields(struct slice text, const struct field_filter *filter) {
   size_t position;
-  return json_scan_is_valid(text, &position) && field_filter_matches(condition, text_trim(text));
+  return json_scan_is_valid(text, &position) && field_filter_matches(filter, text_trim(text));
 }
 
 static bool has_header(const struct log_record *record, struct slice condition) {
@@ -112,16 +113,30 @@ static bool has_key(const struct part *key, struct slice wanted) {
          (key->json.length && json_equals(buffer_slice(&key->json), wanted));
 }
 
-static bool passes_filter(const struct writer *writer, const struct log_record *record) {
+/* In Unix microseconds. */
+static int64_t timestamp_of(const struct candidate *candidate) {
+  const struct log_record *record = &candidate->record;
+  bool has_time = record->has_timestamp && record->timestamp != -1 &&
+                  record->timestamp >= MIN_TIMESTAMP && record->timestamp <= MAX_TIMESTAMP;
+  return has_time ? record->timestamp * 1000 : candidate->appended_at;
+}
+
+static struct slice searched_text(const struct part *payload) {
+  return payload->json.length ? buffer_slice(&payload->json) : payload->bytes;
+}
+
+static const uint8_t *find_match(struct slice text, struct slice wanted) {
+  return text.data ? memmem(text.data, text.length, wanted.data, wanted.length) : NULL;
+}
+
+static bool passes_filter(const struct writer *writer, const struct candidate *candidate) {
   const struct record_filter *filter = &writer->page->filter;
-  const struct part *payload = &writer->payload;
-  struct slice text = payload->json.length ? buffer_slice(&payload->json) : payload->bytes;
-  return (!filter->key.data || has_key(&writer->key, filter->key)) &&
-         (!filter->header.data || has_header(record, filter->header)) &&
-         (!filter->field.data || has_field(text, filter->field)) &&
-         (!filter->contains.data ||
-          (text.data &&
-           memmem(text.data, text.length, filter->contains.data, filter->contains.length)));
+  struct slice text = searched_text(&writer->payload);
+  return timestamp_of(candidate) / 1000 >= filter->since &&
+         (!filter->key.data || has_key(&writer->key, filter->key)) &&
+         (!filter->header.data || has_header(&candidate->record, filter->header)) &&
+         (!filter->contains.data || find_match(text, filter->contains)) &&
+         (!filter->field.count || has_fields(text, &filter->field));
 }
 
 /* ------------------------------------------------------------------ JSON */
@@ -198,31 +213,50 @@ static void append_positive(struct buffer *out, const char *name, int64_t value)
   if (value) buffer_append_format(out, "%" PRId64, value);
 }
 
-static void append_headers(struct writer *writer, const struct log_record *record) {
+/* Appends nothing and returns false if the headers do not fit into the page. */
+static bool append_headers_with(struct writer *writer, const struct log_record *record,
+                                void (*append)(const struct log_record *, struct buffer *)) {
   struct buffer *out = writer->out;
-  buffer_append_text(out, ",\"headers\":");
   size_t start = out->length, limit = writer->page->max_field_bytes;
-  if (record->headers.length <= limit) headers_to_json(record, out);
+  if (record->headers.length <= limit) append(record, out);
   if (record->headers.length > limit || out->length - start > limit) {
     buffer_cut(out, start);
     writer->is_truncated = true;
   }
-  if (out->length == start) buffer_append_text(out, "null");
+  return out->length > start;
+}
+
+static void append_headers(struct writer *writer, const struct log_record *record) {
+  struct buffer *out = writer->out;
+  buffer_append_text(out, ",\"headers\":");
+  if (!append_headers_with(writer, record, headers_to_json)) buffer_append_text(out, "null");
+  buffer_append_text(out, ",\"header_list\":");
+  if (!append_headers_with(writer, record, headers_to_json_list)) buffer_append_text(out, "null");
+}
+
+/* The text around the match of the filter `contains`, which a truncated payload may lack. */
+static void append_match(struct writer *writer) {
+  struct slice text = searched_text(&writer->payload), wanted = writer->page->filter.contains;
+  const uint8_t *match = wanted.data && writer->is_truncated ? find_match(text, wanted) : NULL;
+  if (match == NULL) return;
+  size_t position = (size_t)(match - text.data);
+  size_t start = text_truncate(text, position > MATCH_BEFORE ? position - MATCH_BEFORE : 0).length;
+  text = text_truncate(slice_of(text.data + start, text.length - start), MATCH_BYTES);
+  if (text_is_storable(text)) append_text(writer, "match", text);
 }
 
 static void append_record(struct writer *writer, const struct candidate *candidate) {
   const struct log_record *record = &candidate->record;
   struct buffer *out = writer->out;
-  bool has_time = record->has_timestamp && record->timestamp != -1 &&
-                  record->timestamp >= MIN_TIMESTAMP && record->timestamp <= MAX_TIMESTAMP;
   writer->is_truncated = false;
   buffer_append_format(out, "{\"partition\":%d,\"offset\":%" PRId64 ",\"timestamp\":",
                        candidate->partition, record->offset);
-  json_append_time(out, has_time ? record->timestamp * 1000 : candidate->appended_at);
+  json_append_time(out, timestamp_of(candidate));
   buffer_append_text(out, ",\"appended_at\":");
   json_append_time(out, candidate->appended_at);
   append_part(writer, "key", &writer->key);
   append_part(writer, "payload", &writer->payload);
+  append_match(writer);
   append_headers(writer, record);
   append_text(writer, "event_type", record->event_type);
   append_positive(out, "schema_version", record->schema_version);
@@ -237,10 +271,10 @@ static void append_record(struct writer *writer, const struct candidate *candida
                        writer->is_truncated ? "true" : "false");
 }
 
-static void append_cursor(struct buffer *out, const char *name, const int64_t *offsets,
-                          uint32_t count) {
-  buffer_append_format(out, "\"%s\":\"", name);
-  for (uint32_t i = 0; i < count; i++)
+static void append_cursor(const struct record_page *page, const char *name, const int64_t *offsets,
+                          struct buffer *out) {
+  buffer_append_format(out, "\"%s\":\"%.*s:", name, SLICE_PRINT(page->history));
+  for (uint32_t i = 0; i < page->partition_count; i++)
     buffer_append_format(out, "%s%" PRId64, i ? "," : "", offsets[i]);
   buffer_append_text(out, "\",");
 }
@@ -267,7 +301,7 @@ static size_t append_matches(struct writer *writer) {
     if (!decode_part(page, &writer->key) || !decode_part(page, &writer->payload)) break;
     searched++;
     page->starts[candidate->partition] = candidate->record.offset + !page->is_back;
-    if (passes_filter(writer, &candidate->record)) {
+    if (passes_filter(writer, candidate)) {
       if (shown++) buffer_append_u8(writer->out, ',');
       append_record(writer, candidate);
     }
@@ -279,13 +313,17 @@ static size_t append_matches(struct writer *writer) {
 void record_page_write(struct record_page *page, struct buffer *out) {
   struct writer writer = {.page = page, .out = out};
   buffer_append_text(out, page->is_packed ? "{\"is_packed\":true," : "{");
-  append_cursor(out, page->is_back ? "newer" : "older", page->starts, page->partition_count);
+  if (page->filter.field.count) {
+    buffer_append_text(out, "\"conditions\":");
+    field_filter_write(&page->filter.field, out);
+    buffer_append_u8(out, ',');
+  }
+  append_cursor(page, page->is_back ? "newer" : "older", page->starts, out);
   buffer_append_text(out, "\"records\":[");
   size_t searched = append_matches(&writer);
   buffer_append_text(out, "],");
   bool is_cut = searched < page->count;
-  append_cursor(out, page->is_back ? "older" : "newer", is_cut ? page->starts : page->ends,
-                page->partition_count);
+  append_cursor(page, page->is_back ? "older" : "newer", is_cut ? page->starts : page->ends, out);
   buffer_append_format(out, "\"searched\":%zu,\"is_end\":%s}", searched,
                        page->is_complete && !is_cut ? "true" : "false");
   buffer_release(&writer.key.json);

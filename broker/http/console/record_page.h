@@ -2,6 +2,7 @@
 #ifndef PGCURSUS_HTTP_CONSOLE_RECORD_PAGE_H
 #define PGCURSUS_HTTP_CONSOLE_RECORD_PAGE_H
 
+#include "http/console/field_filter.h"
 #include "log/record.h"
 #include "registry/payload_schemas.h"
 
@@ -14,9 +15,11 @@ struct candidate {
   bool is_in_transaction;
 };
 
-/* The parameters of the same names. NULL data: no filter. */
+/* The parameters of the same names. NULL data, no conditions and INT64_MIN: no filter. */
 struct record_filter {
-  struct slice key, contains, header, field;
+  struct slice key, contains, header;
+  struct field_filter field;
+  int64_t since;
 };
 
 struct record_page {
@@ -29,6 +32,7 @@ struct record_page {
   size_t count, capacity;
   /* Per partition: the offset at which this page starts, and the one after all candidates. */
   int64_t *starts, *ends;
+  struct slice history; /* to which the offsets belong, as page_starts() names it */
   uint32_t partition_count;
   bool is_complete; /* no record follows the candidates */
   struct payload_schemas schemas;

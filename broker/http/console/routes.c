@@ -128,7 +128,9 @@ static const struct api_route api_routes[] = {
      "Returns a page of records from one partition, or from all partitions ordered by append time.",
      {REQUIRED("topic", "Topic name"),
       OPTIONAL("partition", "Restrict to this partition", .type = DB_INT4, .maximum = INT32_MAX),
-      OPTIONAL("at", "Start position: `latest`, `earliest`, an offset or a timestamp"),
+      OPTIONAL("at",
+               "Start position: `latest`, `earliest`, an offset, an append time, or `@` and a "
+               "record timestamp in Unix milliseconds"),
       OPTIONAL("cursor", "`older` or `newer` from a previous response; replaces `at`"),
       OPTIONAL(
           "backwards",
@@ -141,9 +143,11 @@ static const struct api_route api_routes[] = {
       OPTIONAL("contains", "Only records whose payload, decoded if possible, contains this text"),
       OPTIONAL("header", "Only records with this header: `NAME` or `NAME=VALUE`"),
       OPTIONAL("field",
-               "Only records whose JSON or decoded payload has this field: `a.b`, or `a.b=VALUE` "
-               "with `=`, `!=`, `<`, `<=`, `>` or `>=`. "
-               "Any element of an array may match"),
+               "Only records whose JSON or decoded payload meets these "
+               "[conditions](../operations/console.md#browse-and-search-records), such as `a.b=x "
+               "and c>5`"),
+      OPTIONAL("since", "Only records with at least this timestamp, in Unix milliseconds",
+               .type = DB_INT8, .otherwise = INT64_MIN, .has_default = true),
       OPTIONAL("characters", "Truncate keys and payloads to this length, at most 16777216 / limit",
                .type = DB_INT4, .minimum = 1, .maximum = 1 << 24, .otherwise = 4096,
                .has_default = true)},
@@ -154,11 +158,14 @@ static const struct api_route api_routes[] = {
      .response =
          "`records`, the cursors `older` and `newer`, the number of records `searched`, and "
          "`is_end`. With a filter, a page may be empty before the end: continue with the "
-         "cursor. Binary values are returned as `{\"base64\": \"...\"}`. "
+         "cursor. A cursor fails with `history_changed` once the topic has lost its position. "
+         "`headers` has the last value of each name, and `header_list` all pairs. Binary values "
+         "are returned as `{\"base64\": \"...\"}`. "
          "A key or payload in the schema registry's format also has `key_decoded` or "
          "`payload_decoded`, with the text `json` or an `error`, and the `schema_id`, `type`, "
          "`subject` and `version` if the client may read the schema. A record with `is_truncated` "
-         "is complete with `limit=1` and more `characters`. "
+         "is complete with `limit=1` and more `characters`, and has the text that `contains` found "
+         "as `match`. `conditions` is the parsed `field`. "
          "`is_packed` is true for a packed topic, and otherwise absent."},
     {"POST",
      "/topics/{topic}/records",
@@ -182,10 +189,9 @@ static const struct api_route api_routes[] = {
 
 static const struct api_route *const tables[] = {
     api_routes, /* sessions, the overview and topics */
-    topic_detail_routes, remote_routes, group_routes,  queue_routes,
-    schedule_routes,     check_routes,  schema_routes, bucket_routes,
-    connector_routes,    user_routes,   acl_routes,    quota_routes,
-    effect_routes,       NULL,
+    topic_detail_routes, remote_routes, group_routes,  queue_routes,     schedule_routes,
+    check_routes,        schema_routes, bucket_routes, connector_routes, user_routes,
+    acl_routes,          quota_routes,  effect_routes, right_routes,     NULL,
 };
 
 const struct api console_api = {.path = API_PATH,

@@ -23,9 +23,13 @@ extern const struct api_route schema_routes[];       /* api_schemas.c */
 extern const struct api_route user_routes[];         /* api_users.c */
 extern const struct api_route acl_routes[];          /* api_acls.c */
 extern const struct api_route quota_routes[];        /* api_quotas.c */
+extern const struct api_route right_routes[];        /* api_rights.c */
 
 /* The users in sasl_users with their permissions, as a JSON object in the request's arena. */
 struct slice api_configured_users(struct request *request);
+
+/* The response of a route that previews a deletion. */
+#define EFFECTS "`effects`, each with a `kind`, a `name`, a `count`, a `message` and `needs_force`."
 
 /* For a list whose response also has `total`. */
 #define PAGE_PARAMETERS                                                                          \

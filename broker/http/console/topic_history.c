@@ -1,5 +1,6 @@
 #include "http/console/topic_history.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -92,6 +93,15 @@ void topic_history_add(struct topic_history *history, const struct stats_results
   struct track *track, *next;
   HASH_ITER(hh, history->tracks, track, next) {
     if (track->end < history->count) free_track(history, track);
+  }
+}
+
+void topic_history_add_gap(struct topic_history *history) {
+  uint64_t slot = history->count++ % HISTORY_POINTS;
+  history->times_ms[slot] = clock_wall_us() / 1000;
+  for (struct track *track = history->tracks; track; track = track->hh.next) {
+    for (unsigned series = 0; series < SERIES_COUNT; series++) track->values[slot][series] = NAN;
+    track->end = history->count;
   }
 }
 

@@ -14,6 +14,9 @@ void topic_history_close(struct topic_history *history);
 /* Adds a point for each topic, and forgets the topics that no longer exist. */
 void topic_history_add(struct topic_history *history, const struct stats_results *results);
 
+/* Adds a point without values. */
+void topic_history_add_gap(struct topic_history *history);
+
 /* Appends a JSON object with `times` (Unix milliseconds) and one array per series. They are empty
  * until the next point if the topic has not been sampled yet. */
 void topic_history_append(struct topic_history *history, struct buffer *out, struct slice topic);

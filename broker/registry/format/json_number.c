@@ -1,5 +1,6 @@
 #include "registry/format/json_number.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,22 +17,33 @@ struct exact {
   char digits[JSON_NUMBER_MAX_LENGTH + 1];
 };
 
-static void read_text(const char *text, struct exact *exact) {
+/* `text` follows the letter e. */
+static int64_t read_exponent(const uint8_t *text, const uint8_t *end) {
+  int sign = text < end && *text == '-' ? -1 : 1;
+  int64_t exponent = 0;
+  for (; text < end; text++) {
+    if (!isdigit(*text)) continue;
+    exponent = exponent < MAX_EXPONENT / 10 ? exponent * 10 + (*text - '0') : MAX_EXPONENT;
+  }
+  return sign * exponent;
+}
+
+static void read_text(struct slice number, struct exact *exact) {
+  const uint8_t *text = number.data, *end = text + number.length;
   bool is_fraction = false;
   exact->sign = *text == '-' ? -1 : 1;
   exact->point = exact->count = 0;
-  for (text += *text == '-'; *text && *text != 'e' && *text != 'E'; text++) {
+  for (text += *text == '-'; text < end && *text != 'e' && *text != 'E'; text++) {
     if (*text == '.') {
       is_fraction = true;
     } else if (*text == '0' && exact->count == 0) {
       exact->point -= is_fraction;
     } else {
-      if (exact->count < JSON_NUMBER_MAX_LENGTH) exact->digits[exact->count++] = *text;
+      if (exact->count < JSON_NUMBER_MAX_LENGTH) exact->digits[exact->count++] = (char)*text;
       exact->point += !is_fraction;
     }
   }
-  int64_t exponent = *text ? strtoll(text + 1, NULL, 10) : 0;
-  exact->point += MAX(-MAX_EXPONENT, MIN(exponent, MAX_EXPONENT));
+  if (text < end) exact->point += read_exponent(text + 1, end);
   while (exact->count > 0 && exact->digits[exact->count - 1] == '0') exact->count--;
   exact->digits[exact->count] = '\0';
   if (exact->count == 0) exact->point = exact->sign = 0;
@@ -39,7 +51,7 @@ static void read_text(const char *text, struct exact *exact) {
 
 static void read_number(struct json_object *number, struct exact *exact) {
   if (json_object_is_type(number, json_type_double)) { /* the parser keeps the original text */
-    read_text(json_object_get_userdata(number), exact);
+    read_text(slice_text(json_object_get_userdata(number)), exact);
     return;
   }
   char text[24];
@@ -48,7 +60,7 @@ static void read_number(struct json_object *number, struct exact *exact) {
   } else {
     snprintf(text, sizeof text, "%" PRIu64, json_object_get_uint64(number));
   }
-  read_text(text, exact);
+  read_text(slice_text(text), exact);
 }
 
 bool json_is_number(struct json_object *value) {
@@ -59,14 +71,25 @@ bool json_is_integer(struct json_object *value) {
   return json_is_number(value) && json_number_is_multiple(value, 1);
 }
 
+static int compare(const struct exact *left, const struct exact *right) {
+  if (left->sign != right->sign) return left->sign < right->sign ? -1 : 1;
+  if (left->point != right->point) return left->point < right->point ? -left->sign : left->sign;
+  int order = strcmp(left->digits, right->digits);
+  return left->sign * ((order > 0) - (order < 0));
+}
+
 int json_number_compare(struct json_object *a, struct json_object *b) {
   struct exact left, right;
   read_number(a, &left);
   read_number(b, &right);
-  if (left.sign != right.sign) return left.sign < right.sign ? -1 : 1;
-  if (left.point != right.point) return left.point < right.point ? -left.sign : left.sign;
-  int order = strcmp(left.digits, right.digits);
-  return left.sign * ((order > 0) - (order < 0));
+  return compare(&left, &right);
+}
+
+int json_number_compare_texts(struct slice a, struct slice b) {
+  struct exact left, right;
+  read_text(a, &left);
+  read_text(b, &right);
+  return compare(&left, &right);
 }
 
 bool json_number_is_multiple(struct json_object *number, uint64_t factor) {

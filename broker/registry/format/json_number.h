@@ -21,6 +21,9 @@ bool json_is_integer(struct json_object *value);
 /* Returns -1, 0 or 1. */
 int json_number_compare(struct json_object *a, struct json_object *b);
 
+/* The same for the valid texts of two numbers. */
+int json_number_compare_texts(struct slice a, struct slice b);
+
 /* `factor` must not be 0. */
 bool json_number_is_multiple(struct json_object *number, uint64_t factor);
 

@@ -3,19 +3,21 @@
 #include "base/buffer.h"
 #include "unit.h"
 
-#define MANY 2000000
-
-static struct slice repeat(struct buffer *out, const char *start, const char *item,
-                           const char *end) {
-  buffer_cut(out, 0);
-  buffer_append_text(out, start);
-  for (int i = 0; i < MANY; i++) buffer_append_text(out, item);
-  buffer_append_text(out, end);
-  return buffer_slice(out);
+static bool matches(const char *text, const char *json) {
+  struct arena arena = {0};
+  struct field_filter filter = {0};
+  assert_null(field_filter_parse(slice_text(text), &arena, &filter));
+  bool is_match = field_filter_matches(&filter, slice_text(json));
+  arena_release(&arena);
+  return is_match;
 }
 
-static bool matches(const char *condition, const char *json) {
-  return field_filter_matches(slice_text(condition), slice_text(json));
+static bool is_rejected(struct slice text) {
+  struct arena arena = {0};
+  struct field_filter filter = {0};
+  const char *problem = field_filter_parse(text, &arena, &filter);
+  arena_release(&arena);
+  return problem != NULL;
 }
 
 static void numbers_are_compared_by_value(void **state) {
@@ -29,25 +31,73 @@ static void numbers_are_compared_by_value(void **state) {
   assert_false(matches("=101", "100"));
 }
 
-/* A comparison cannot be cancelled. With the product of the lengths, these would take hours. */
-static void the_work_is_linear_in_the_condition_and_the_payload(void **state) {
+static void and_binds_more_tightly_than_or(void **state) {
   (void)state;
-  struct buffer condition = {0}, json = {0};
-  struct slice numbers = repeat(&json, "[", "1,", "2]");
-  assert_true(field_filter_matches(repeat(&condition, ">1.", "0", "1"), numbers));
-  assert_true(field_filter_matches(repeat(&condition, ">1.", "0", ""), numbers));
-  assert_true(field_filter_matches(repeat(&condition, "=2e", "0", ""), numbers));
-  assert_false(field_filter_matches(repeat(&condition, "", "name", ""), numbers));
-  struct slice objects = repeat(&json, "[", "{\"a\":{}},", "0]");
-  assert_false(field_filter_matches(repeat(&condition, "a.", "name", ".b"), objects));
-  buffer_release(&condition);
-  buffer_release(&json);
+  assert_true(matches("a=1 or a=2 and b=3", "{\"a\":1}"));
+  assert_true(matches("a=2 AND b=3 Or a=1", "{\"a\":1}"));
+  assert_false(matches("a=1 and b or a=2", "{\"a\":1}"));
+  assert_true(matches("a=2 or a=3 or a=1 and a<2", "{\"a\":1}"));
+  assert_true(matches("name=Zoë Müller and total>450", "{\"name\":\"Zoë Müller\",\"total\":451}"));
+}
+
+static void quotes_allow_any_name_and_any_text(void **state) {
+  (void)state;
+  assert_true(
+      matches("\"a.b c\".d = \"x and \\\"y\\\"\"", "{\"a.b c\":{\"d\":\"x and \\\"y\\\"\"}}"));
+  assert_true(matches("a=\"\"", "{\"a\":\"\"}"));
+  assert_true(matches("order=android", "{\"order\":\"android\"}"));
+}
+
+static void text_that_may_be_meant_otherwise_is_rejected(void **state) {
+  (void)state;
+  static const char *const texts[] = {"a=",
+                                      "a=1 and",
+                                      "a=1, b=2",
+                                      "a=1 && b",
+                                      "a='x'",
+                                      "a<>1",
+                                      "a=>1",
+                                      "a like x",
+                                      "a[0]=1",
+                                      "$.a=1",
+                                      "a..b",
+                                      "a.",
+                                      "(a=1)",
+                                      "a=\"x",
+                                      "a=[1]",
+                                      " ",
+                                      "a=\"x\"y",
+                                      "a=\"\\",
+                                      "title=Tom and Jerry"};
+  for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+    if (!is_rejected(slice_text(texts[i]))) fail_msg("accepted: %s", texts[i]);
+  }
+}
+
+static void a_filter_has_limits(void **state) {
+  (void)state;
+  static const struct {
+    const char *start, *item;
+    int allowed;
+  } cases[] = {{"a", " or a", 15}, {"a", ".a", 63}, {"a=", "1", 100}, {"a=", "x", 4094}};
+  for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+    struct buffer text = {0};
+    buffer_append_text(&text, cases[i].start);
+    for (int count = 0; count < cases[i].allowed; count++) buffer_append_text(&text, cases[i].item);
+    assert_false(is_rejected(buffer_slice(&text)));
+    buffer_append_text(&text, cases[i].item);
+    assert_true(is_rejected(buffer_slice(&text)));
+    buffer_release(&text);
+  }
 }
 
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(numbers_are_compared_by_value),
-      cmocka_unit_test(the_work_is_linear_in_the_condition_and_the_payload),
+      cmocka_unit_test(and_binds_more_tightly_than_or),
+      cmocka_unit_test(quotes_allow_any_name_and_any_text),
+      cmocka_unit_test(text_that_may_be_meant_otherwise_is_rejected),
+      cmocka_unit_test(a_filter_has_limits),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -106,6 +106,12 @@ BEGIN
 END
 $$;
 
+-- permission_names: the permissions that a user can have, and for which * stands.
+CREATE OR REPLACE FUNCTION pgcursus_internal.permission_names()
+RETURNS text[]
+LANGUAGE sql IMMUTABLE
+RETURN '{admin,topic.read,topic.write,group,transaction}'::text[];
+
 -- set_user_as: implements set_user() for the role that _ticket proves; see authorize_administrator().
 CREATE OR REPLACE FUNCTION pgcursus_internal.set_user_as(
   _ticket text, principal text, permissions text[], scram_sha256 text, scram_sha512 text, replace boolean)
@@ -122,7 +128,7 @@ DECLARE
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.set_user');
   PERFORM check_user_name(set_user_as.principal);
-  IF NOT _granted <@ '{admin,topic.read,topic.write,group,transaction,*}'::text[] THEN
+  IF NOT _granted <@ (permission_names() || '*'::text) THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid permissions %s', permissions),
       HINT = 'The permissions are admin, topic.read, topic.write, group, transaction and *.';
   END IF;
@@ -135,6 +141,9 @@ BEGIN
   IF _is_new AND NOT _has_password THEN
     RAISE EXCEPTION USING ERRCODE = 'no_data_found', MESSAGE =
       format('user "%s" does not exist, so a password is required', set_user_as.principal);
+  ELSIF _is_new AND set_user_as.principal <> btrim(set_user_as.principal) THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE =
+      format('invalid user name "%s": it begins or ends with a space', set_user_as.principal);
   ELSIF NOT _is_new AND NOT set_user_as.replace THEN
     RAISE EXCEPTION USING ERRCODE = 'unique_violation', MESSAGE =
       format('user "%s" already exists', set_user_as.principal);

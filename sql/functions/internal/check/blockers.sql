@@ -105,13 +105,14 @@ $$;
 --            leader        the housekeeping leader, as in cluster_state();
 --            removed_logs  the number of deleted or truncated logs that await cleanup;
 --            connections   {used, max, brokers}: those of the server, and the number of each broker by its ID;
---            snapshots     the holders of old snapshots, as in snapshot_holders().
+--            snapshots     the holders of old snapshots, as in snapshot_holders();
+--            sees_sessions  false if the owner lacks pg_read_all_stats, so that the sessions of other roles are missing.
 -- Tables:    removed_logs, and as the views partition_holders and transactions (read).
 --
 -- It exposes other sessions' queries, so it is for administrators only.
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_blockers(
   OUT holders json, OUT transactions json, OUT sessions json, OUT waits json, OUT tables json, OUT slots json,
-  OUT leader text, OUT removed_logs bigint, OUT connections json, OUT snapshots json)
+  OUT leader text, OUT removed_logs bigint, OUT connections json, OUT snapshots json, OUT sees_sessions boolean)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -167,7 +168,8 @@ AS $$
             FROM (SELECT o.kind, o.name, o.pid, o.transactions, o.message, o.advice, o.remedy
                     FROM snapshot_holders() o
                    WHERE o.is_old
-                   LIMIT 100) h)
+                   LIMIT 100) h),
+         pg_has_role('pg_read_all_stats', 'USAGE')
 $$;
 
 -- sample_advisory_locks (private): lists the advisory locks that may be ours and that no broker holds, for find_lock_holders().

@@ -69,7 +69,8 @@ BEGIN
   END IF;
   UPDATE broker_registrations n
      SET address = _address, listeners = _listeners, remote_storage_url = _remote_storage_url,
-         incarnation = _incarnation, remote_storage_problem = NULL, started_at = clock_timestamp(), lost_at = NULL
+         incarnation = _incarnation, remote_storage_problem = NULL, lost_at = NULL,
+         started_at = CASE WHEN n.incarnation = _incarnation THEN n.started_at ELSE clock_timestamp() END
    WHERE n.broker_id = _broker_id;
   -- NOTIFY takes a global lock, which another commit may hold while it waits for a standby. Skip the notification in
   -- that case: the other brokers also poll the list.

@@ -19,8 +19,8 @@
 
 -- change_connector: creates, changes or deletes a connector.
 --
--- Arguments: _action  create, alter, delete, pause, resume or restart; _name;
---            _config  for create and alter: all configs.
+-- Arguments: _action  create, alter, amend, delete, pause, resume or restart; _name;
+--            _config  for create and alter: all configs. For amend: those that change, with null to remove one.
 -- Errors:    PC001 connector_not_found {connector}, connector_exists {connector}, and as check_connector().
 -- Tables:    connector_definitions, lost_offsets (written).
 --
@@ -35,6 +35,10 @@ AS $$
 DECLARE
   _max_connectors CONSTANT int := 100;
 BEGIN
+  IF _action = 'amend' THEN
+    _config := jsonb_strip_nulls((SELECT c.config FROM connector_definitions c WHERE c.name = _name FOR NO KEY UPDATE) || _config);
+    _action := 'alter';
+  END IF;
   IF _action = 'create' THEN
     PERFORM check_connector(_name, _config);
     LOCK TABLE connector_definitions IN SHARE ROW EXCLUSIVE MODE;  -- for the limit

@@ -40,13 +40,13 @@ $$;
 
 -- show_keys: returns a bucket's settings and a page of its live keys, for the console.
 --
--- Arguments: _prefix, _after  NULL: no restriction.
+-- Arguments: _prefix, _after  NULL: no restriction; _is_deleted  list the keys whose last entry is a delete instead.
 -- Returns:   keys  a JSON array, in the order of short_key(), with the first 200 bytes of each value;
 --            next  the _after of the next page; NULL on the last one.
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets, kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_keys(
-  _bucket text, _prefix text, _after text, _limit int,
+  _bucket text, _prefix text, _after text, _limit int, _is_deleted boolean DEFAULT false,
   OUT max_history int, OUT max_value_bytes int, OUT ttl_ms bigint, OUT created_at timestamptz, OUT keys json,
   OUT next text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -76,7 +76,7 @@ BEGIN
            WHERE e.bucket_id = _found.bucket_id
              AND e.key >= _start AND e.key < _indexed || decode('ff', 'hex')  -- UTF-8 has no such byte
              AND substr(coalesce(e.whole_key, e.key), 1, octet_length(_wanted)) = _wanted
-             AND e.operation = kv_operation('put')
+             AND e.operation = CASE WHEN _is_deleted THEN kv_operation('delete') ELSE kv_operation('put') END
              AND (_found.ttl IS NULL OR e.created_at > statement_timestamp() - _found.ttl)
              AND NOT EXISTS (SELECT FROM kv_entries l
                               WHERE l.bucket_id = e.bucket_id AND l.key = e.key AND l.revision > e.revision)
@@ -103,6 +103,37 @@ AS $$
     FROM entries_of_key(_bucket, convert_to(_key, 'UTF8'), 4194304) e
    ORDER BY e.revision DESC
    LIMIT 100
+$$;
+
+-- change_key_at_revision: puts, deletes or purges a key for a broker's client, unless it has changed since the client read it.
+--
+-- Arguments: _operation  as in change_bucket(); _expected  as in change_key().
+-- Returns:   revision  of the change.
+-- Errors:    PC001 bucket_not_found {bucket}, value_too_long {bucket, reason}, key_revision_conflict {revision, expected}.
+-- Tables:    as locked_key_revision() and change_bucket().
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_key_at_revision(
+  _bucket text, _key text, _value bytea, _operation int, _expected bigint, OUT revision bigint)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+DECLARE
+  _bytes   CONSTANT pg_catalog.bytea := convert_to(_key, 'UTF8');
+  _found   CONSTANT pgcursus_internal.kv_buckets := bucket_named(_bucket);
+  _current CONSTANT bigint := locked_key_revision(_found, _bytes);
+BEGIN
+  IF _current <> _expected THEN
+    PERFORM raise_error('key_revision_conflict', jsonb_build_object('revision', _current, 'expected', _expected));
+  ELSIF octet_length(_value) > _found.max_value_bytes THEN
+    PERFORM raise_error('value_too_long', jsonb_build_object('bucket', _bucket, 'reason', format(
+      'a value of %s bytes exceeds the bucket''s limit of %s', octet_length(_value), _found.max_value_bytes)));
+  END IF;
+  revision := (change_bucket(_bucket, ARRAY[_bytes], ARRAY[_value], ARRAY[_operation], NULL)).first_revision;
+  IF revision IS NULL THEN
+    PERFORM raise_error('bucket_not_found', jsonb_build_object('bucket', _bucket));
+  END IF;
+END
 $$;
 
 -- show_value_part: returns up to 1 MiB of a key's value, from any byte position; no row if the key has no value.

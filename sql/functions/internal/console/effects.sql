@@ -1,4 +1,4 @@
--- What deleting a topic, its records or a group would destroy.
+-- What deleting a topic, its records, a group or a bucket would destroy.
 --
 -- Problem
 --   A topic's name does not tell an operator that schedules publish to it, that a queue has not finished its jobs, or that the
@@ -57,6 +57,31 @@ BEGIN
     FROM group_definitions g
    WHERE g.registered AND g.selector <> 'queue' AND _topic = ANY (g.topics)
    ORDER BY g.name;
+END
+$$;
+
+-- bucket_deletion_effects: returns what deleting a bucket destroys.
+--
+-- Returns:   kind  keys; count  of those that have a value.
+-- Errors:    PC001 bucket_not_found {bucket}.
+-- Tables:    kv_buckets, kv_entries (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.bucket_deletion_effects(_bucket text)
+RETURNS SETOF pgcursus_internal.effect
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+DECLARE
+  _found CONSTANT pgcursus_internal.kv_buckets := bucket_named(_bucket);
+BEGIN
+  RETURN QUERY
+  SELECT 'keys', NULL, count(*), format('Bucket "%s" loses %s, and all history.', _bucket, counted(count(*), 'key')), false
+    FROM (SELECT DISTINCT ON (e.key) e.operation, e.created_at
+            FROM kv_entries e
+           WHERE e.bucket_id = _found.bucket_id
+           ORDER BY e.key DESC, e.revision DESC) l
+   WHERE l.operation = kv_operation('put') AND (_found.ttl IS NULL OR l.created_at > statement_timestamp() - _found.ttl);
 END
 $$;
 

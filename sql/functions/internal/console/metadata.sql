@@ -178,7 +178,7 @@ BEGIN
 EXCEPTION
   WHEN undefined_object OR object_in_use OR invalid_parameter_value OR data_exception OR feature_not_supported THEN
     GET STACKED DIAGNOSTICS _hint = PG_EXCEPTION_HINT;
-    PERFORM raise_error('offsets_rejected', jsonb_build_object('reason', concat_ws('. ', SQLERRM, nullif(_hint, ''))));
+    PERFORM raise_error('offsets_rejected', jsonb_build_object('reason', concat_ws('. ', SQLERRM, nullif(rtrim(_hint, '.'), ''))));
 END
 $$;
 

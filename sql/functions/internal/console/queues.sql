@@ -91,14 +91,15 @@ $$;
 -- Arguments: _letters  the result of find_dead_letter_topic(); NULL if the client may not read it;
 --            _characters  the length to which the key and the payload are truncated.
 -- Returns:   no row for an unknown job. Otherwise the members of show_jobs(), metadata and headers. The record's columns
---            are NULL, timestamp included, if it is no longer stored.
+--            are NULL, timestamp included, if it is no longer stored. failed_at is that of a dead letter in _letters, and
+--            is_discarded tells a cancelled job that was dead.
 -- Errors:    as existing_queue().
--- Tables:    topic_definitions (read), and as find_job_details() and lease_holder().
+-- Tables:    topic_definitions, job_outcomes (read), and as find_job_details() and lease_holder().
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_job(_group text, _topic text, _id bigint, _letters text, _characters int)
 RETURNS TABLE (
   id bigint, state text, attempts int, error text, until timestamptz, partition int, "offset" bigint, member text,
   is_redriven boolean, "timestamp" timestamptz, event_type text, key json, payload json, payload_bytes int, metadata text,
-  headers json)
+  headers json, failed_at timestamptz, is_discarded boolean)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -111,7 +112,10 @@ BEGIN
   RETURN QUERY
   SELECT j.id, j.state, j.attempts, j.error, j.until, j.partition, j."offset", lease_holder(d), was_redriven(d, j."offset"),
          j."timestamp", j.event_type, bytes_to_json(j.key, _characters), bytes_to_json(j.payload, _characters), j.payload_bytes,
-         j.metadata, j.headers::json
+         j.metadata, j.headers::json, j.failed_at,
+         j.state = 'cancelled' AND EXISTS (
+           SELECT FROM job_outcomes o
+            WHERE o.log_id = _log_id AND o.job_id = _id AND o.group_id = _queue.group_id AND o.outcome = 'discarded')
     FROM find_job_details(_queue, _log_id, _id, _letters) j
     LEFT JOIN LATERAL delivery_at(_queue.group_id, _log_id, j.partition, j."offset") d ON true
    WHERE j.state <> 'unknown';

@@ -6,7 +6,7 @@
 --   remote storage, or filter by decoded values.
 --
 -- Design
---   A cursor has one offset per partition. page_starts() parses the cursor, or has resolve_seek_target() convert an
+--   A cursor has the log and its epoch, and one offset per partition. page_starts() parses the cursor, or has resolve_seek_target() convert an
 --   offset or a time into one. For a plain page, show_records() takes up to a full page from each partition with
 --   search_partition(), and keeps the records that are nearest in time. Otherwise choose_page_rows() only chooses rows
 --   of the log and blocks in remote storage, and the broker unpacks and filters them
@@ -23,12 +23,12 @@
 -- show_records: returns a page of a topic's committed records for the console.
 --
 -- Arguments: _partition  NULL: all partitions;
---            _at         a target as in reset_offset(); NULL: latest;
+--            _at         as in resolve_seek_target(); NULL: latest;
 --            _cursor     `older` or `newer` from a previous result, instead of _at;
 --            _is_back    whether to return the preceding records, newest first.
--- Returns:   first a row with, per partition, the offsets at which this page and the next one start, and is_complete,
---            which is true if no committed record follows. Then the records in search order, with timestamp_ms and
---            appended_us in Unix time and the headers as they are stored.
+-- Returns:   first a row with the history, the offsets at which this page and the next one start in each partition, and
+--            is_complete, which is true if no committed record follows. Then the records in search order, with timestamp_ms
+--            and appended_us in Unix time and the headers as they are stored.
 -- Errors:    as page_starts() and fail_unsupported_codec(); see choose_page_rows().
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_partitions (read).
 --
@@ -37,7 +37,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_records(
   _topic text, _partition int, _at text, _cursor text, _is_back boolean, _max_count int)
 RETURNS TABLE (
-  starts bigint[], ends bigint[], is_complete boolean, partition int, "offset" bigint, timestamp_ms bigint,
+  history text, starts bigint[], ends bigint[], is_complete boolean, partition int, "offset" bigint, timestamp_ms bigint,
   appended_us bigint, key bytea, key_bytes int, payload bytea, payload_bytes int, headers bytea, event_type text,
   schema_version bigint, aggregate_version bigint, metadata text, producer_id text, producer_epoch bigint,
   sequence bigint, in_transaction boolean)
@@ -86,7 +86,7 @@ BEGIN
       FROM unnest(_page.starts, _page.earliest, _page.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
       LEFT JOIN reached r ON r.partition = p.n - 1
   )
-  SELECT CASE WHEN s.ordinal = 0 THEN _page.starts END, CASE WHEN s.ordinal = 0 THEN p.ends END, p.is_end,
+  SELECT _page.history, CASE WHEN s.ordinal = 0 THEN _page.starts END, CASE WHEN s.ordinal = 0 THEN p.ends END, p.is_end,
          r.partition, r."offset", floor(extract(epoch FROM r."timestamp") * 1000)::bigint,
          (extract(epoch FROM r.appended_at) * 1000000)::bigint,
          substr(r.key, 1, _capacity), coalesce(octet_length(r.key), 0),
@@ -111,8 +111,8 @@ $$;
 -- choose_page_rows: chooses the rows from which a broker builds a filtered page of records, or one of a packed topic.
 --
 -- Arguments: as show_records(); _max_records  stop with the row that reaches this number of records.
--- Returns:   first a row with page_starts, as page_starts(), and is_complete, which is true if no committed record
---            follows those returned. Then the partition and first offset of committed rows, nearest in time first.
+-- Returns:   first a row with page_history and page_starts, as page_starts(), and is_complete, which is true if no committed
+--            record follows those returned. Then the partition and first offset of committed rows, nearest in time first.
 --            For a block in remote storage, page_block is its block_location(), and page_offset the log start offset.
 -- Errors:    as page_starts().
 -- Tables:    record_batches, transaction_states (read), and as page_starts() and remote_blocks().
@@ -122,7 +122,8 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus_internal.choose_page_rows(
   _topic text, _partition int, _at text, _cursor text, _is_back boolean, _max_records int)
 RETURNS TABLE (
-  page_log_id bigint, page_starts bigint[], is_complete boolean, page_partition int, page_offset bigint, page_block bytea)
+  page_log_id bigint, page_history text, page_starts bigint[], is_complete boolean, page_partition int, page_offset bigint,
+  page_block bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -188,7 +189,7 @@ BEGIN
       FROM candidates c
     WINDOW nearest AS (ORDER BY c.distance, c.partition, c.position)
   )
-  SELECT _page.log_id, u.starts, u.complete, u.partition, u.base_offset, u.location
+  SELECT _page.log_id, _page.history, u.starts, u.complete, u.partition, u.base_offset, u.location
     FROM (SELECT 0::bigint, _page.starts, coalesce(bool_and(r.fits), true), NULL::int, NULL::bigint, NULL::bytea FROM ranked r
            UNION ALL
           SELECT r.ordinal, NULL, NULL, r.partition, r.base_offset, r.location FROM ranked r WHERE r.fits)
@@ -200,18 +201,19 @@ $$;
 -- page_starts (private): the offsets at which a page of records in the console begins.
 --
 -- Arguments: as show_records().
--- Returns:   log_id  of the topic;
+-- Returns:   log_id  of the topic; history  the part of a cursor before its colon;
 --            starts, earliest, stable  per partition: the page's offset, the log start offset, the last stable offset.
 -- Errors:    PC001 topic_not_found {topic}, partition_not_found {partition}, offsets_rejected {reason} for an invalid
---            target or cursor.
--- Tables:    topic_definitions, partition_states, record_batches, transaction_partitions (read).
+--            target or cursor, history_changed {topic} for a cursor of another log, or beyond what a recovery has left.
+-- Tables:    topic_definitions, partition_states, record_batches, transaction_partitions (read), and as end_of_epoch().
 CREATE OR REPLACE FUNCTION pgcursus_internal.page_starts(
   _topic text, _partition int, _at text, _cursor text,
-  OUT log_id bigint, OUT starts bigint[], OUT earliest bigint[], OUT stable bigint[])
+  OUT log_id bigint, OUT history text, OUT starts bigint[], OUT earliest bigint[], OUT stable bigint[])
 LANGUAGE plpgsql STABLE
 AS $$
 #print_strict_params off
 DECLARE
+  _parts CONSTANT text[] := regexp_match(_cursor, '^([0-9]{1,18})[.]([0-9]{1,9}):([0-9]{1,18}(?:,[0-9]{1,18})*)$');
   _found topic_definitions;
 BEGIN
   SELECT t.* INTO _found FROM topic_definitions t WHERE t.name = _topic;
@@ -222,6 +224,7 @@ BEGIN
   END IF;
 
   log_id := _found.log_id;
+  history := format('%s.%s', log_id, log_epoch());
   SELECT array_agg(p.log_start_offset ORDER BY p.partition),
          array_agg(coalesce((SELECT x.first_offset FROM first_unstable_offset(p.log_id, p.partition) x),
                             partition_end(p.log_id, p.partition)) ORDER BY p.partition)
@@ -229,10 +232,15 @@ BEGIN
     FROM partition_states p
    WHERE p.log_id = _found.log_id;
   IF _cursor IS NOT NULL THEN
-    IF _cursor !~ '^[0-9]{1,18}(,[0-9]{1,18})*$' THEN
+    IF _parts IS NULL THEN
       PERFORM raise_error('offsets_rejected', jsonb_build_object('reason', 'invalid cursor'));
     END IF;
-    starts := string_to_array(_cursor, ',')::bigint[];
+    starts := string_to_array(_parts[3], ',')::bigint[];
+    IF _parts[1]::bigint <> _found.log_id OR _parts[2]::int <> log_epoch() AND EXISTS (
+         SELECT FROM unnest(starts) WITH ORDINALITY AS s (start, n), end_of_epoch(_found.log_id, (s.n - 1)::int, _parts[2]::int) e
+          WHERE s.start > e.end_offset) THEN
+      PERFORM raise_error('history_changed', jsonb_build_object('topic', _topic));
+    END IF;
   ELSE
     starts := resolve_seek_target(_found.log_id, page_starts.earliest, page_starts.stable, coalesce(_at, 'latest'));
   END IF;
@@ -246,9 +254,10 @@ $$;
 -- resolve_seek_target (private): resolves a seek target to one offset per partition.
 --
 -- Arguments: _earliest, _latest  the bounds of each partition, in order;
---            _at  a target as in reset_offset().
+--            _at  a target as in reset_offset(), or @ and a record timestamp in Unix milliseconds. For that, a partition with
+--              offloaded records begins at its earliest offset.
 -- Errors:    PC001 offsets_rejected {reason} for an invalid target.
--- Tables:    as offset_appended_at().
+-- Tables:    as offset_appended_at() and offset_at_timestamp().
 CREATE OR REPLACE FUNCTION pgcursus_internal.resolve_seek_target(_log_id bigint, _earliest bigint[], _latest bigint[], _at text)
 RETURNS bigint[]
 LANGUAGE plpgsql STABLE
@@ -263,6 +272,12 @@ BEGIN
     RETURN _latest;
   ELSIF _at ~ '^[0-9]{1,18}$' THEN
     RETURN array_fill(_at::bigint, ARRAY[cardinality(_earliest)]);
+  ELSIF _at ~ '^@-?[0-9]{1,18}$' THEN
+    RETURN (SELECT array_agg(CASE WHEN p.log_start_offset < p.earliest_offset THEN p.log_start_offset
+                                  ELSE coalesce(offset_at_timestamp(_log_id, p.partition, substr(_at, 2)::numeric), _latest[p.partition + 1])
+                             END ORDER BY p.partition)
+              FROM partition_states p
+             WHERE p.log_id = _log_id);
   END IF;
   BEGIN
     _time := CASE WHEN _at ~ '^[0-9]{1,2}:[0-9]{2}(:[0-9]{2})?$' THEN (current_date + _at::time)::timestamptz

@@ -129,6 +129,39 @@ EXCEPTION
 END
 $$;
 
+-- amend_user: changes only the given permissions and credentials of a user, so that it undoes no concurrent change.
+--
+-- Arguments: _granted, _revoked  comma-separated permissions, or NULL; the others as in save_user().
+-- Errors:    PC001 user_not_found {user}, and as save_user().
+-- Tables:    as save_user().
+CREATE OR REPLACE FUNCTION pgcursus_internal.amend_user(
+  _principal text, _granted text, _revoked text, _scram_sha256 text, _scram_sha512 text)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+#print_strict_params off
+DECLARE
+  _all     CONSTANT pg_catalog.text[] := permission_names();
+  _removed CONSTANT pg_catalog.text[] := string_to_array(replace(coalesce(_revoked, ''), ' ', ''), ',');
+  _held    pg_catalog.text[];
+BEGIN
+  SELECT u.permissions INTO _held FROM pgcursus_internal.users u WHERE u.principal = _principal FOR UPDATE;
+  IF NOT FOUND THEN
+    PERFORM raise_error('user_not_found', jsonb_build_object('user', _principal));
+  ELSIF NOT _removed <@ _all THEN
+    PERFORM raise_error('user_rejected', jsonb_build_object(
+      'reason', format('invalid permissions %s: expected %s', left(_revoked, 200), array_to_string(_all, ', '))));
+  ELSIF '*' = ANY (_held) AND _removed <> '{}' THEN
+    _held := _all;
+  END IF;
+  _held := ARRAY(SELECT unnest(_held) EXCEPT SELECT unnest(_removed)) || nullif(_granted, '');
+  PERFORM save_user(_principal, array_to_string(_held, ','), _scram_sha256, _scram_sha512, true);
+END
+$$;
+
 -- delete_user: drop_user() for brokers.
 --
 -- Errors:    PC001 user_not_found {user}, user_rejected {reason}.
@@ -151,7 +184,7 @@ $$;
 --
 -- Arguments: _before     only events with a lower event_id; NULL: from the newest;
 --            _principal, _outcome  exact values, or NULL;
---            _search     case-insensitive substring of the operation, object type, object name or address, or NULL.
+--            _search     case-insensitive substring of the operation, object type, object name, address or details, or NULL.
 -- Returns:   events  rows of the view audit_log, with the time in UTC;
 --            older   the _before of the next page, or NULL at the end.
 -- Tables:    audit_events (read).
@@ -181,7 +214,7 @@ BEGIN
            WHERE a.event_id >= _first AND a.event_id < _end
              AND (_principal IS NULL OR a.principal = _principal) AND (_outcome IS NULL OR a.outcome = _outcome)
              AND (_search IS NULL
-                  OR strpos(lower(concat_ws(' ', a.operation, a.object_type, a.object_name, a.address) COLLATE "C"),
+                  OR strpos(lower(concat_ws(' ', a.operation, a.object_type, a.object_name, a.address, a.details) COLLATE "C"),
                             lower(_search COLLATE "C")) > 0)
            ORDER BY a.event_id DESC
            LIMIT _limit) p;

@@ -180,6 +180,20 @@ BEGIN
 END
 $$;
 
+-- locked_key_revision: locks a bucket until the transaction ends, and returns the revision of a key; 0 if it has no value.
+--
+-- Errors:    as lock_bucket().
+-- Tables:    kv_entries (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.locked_key_revision(_bucket pgcursus_internal.kv_buckets, _key bytea)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  PERFORM lock_bucket(_bucket.bucket_id, NULL);
+  RETURN coalesce((SELECT e.revision FROM kv_entry(_bucket.bucket_id, _bucket.ttl, short_key(_key)) e), 0);
+END
+$$;
+
 -- change_key: puts, deletes or purges one key for the SQL API.
 --
 -- Arguments: _operation  as in change_bucket();
@@ -214,8 +228,7 @@ BEGIN
       MESSAGE = format('value size %s exceeds max_value_bytes of bucket "%s" (%s)', octet_length(_value), _bucket,
                        _found.max_value_bytes);
   ELSIF _expected IS NOT NULL THEN
-    PERFORM lock_bucket(_found.bucket_id, NULL);
-    IF _expected <> coalesce((SELECT e.revision FROM kv_entry(_found.bucket_id, _found.ttl, short_key(_bytes)) e), 0) THEN
+    IF _expected <> locked_key_revision(_found, _bytes) THEN
       PERFORM force_synchronous_commit();  -- the newer revision may be that of the caller's own first attempt
       RETURN NULL;
     END IF;

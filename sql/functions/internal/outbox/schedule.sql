@@ -77,7 +77,8 @@ BEGIN
       ON CONFLICT (name) DO UPDATE
      SET (topic_id, cron, time_zone, key, payload, event_type, headers, roles, next_run_at, due_at, planned_at, error) =
          (excluded.topic_id, excluded.cron, excluded.time_zone, excluded.key, excluded.payload, excluded.event_type,
-          excluded.headers, excluded.roles, excluded.next_run_at, excluded.due_at, excluded.planned_at, NULL);
+          excluded.headers, excluded.roles, excluded.next_run_at, excluded.due_at, excluded.planned_at, NULL),
+         last_id = CASE WHEN _old.topic_id = excluded.topic_id THEN _old.last_id END;  -- an ID belongs to one topic
   PERFORM audit(CASE WHEN _old.name IS NULL THEN 'create_schedule' ELSE 'alter_schedule' END, 'schedule', _name,
                 jsonb_build_object('topic', _topic, 'cron', _cron, 'time_zone', _time_zone));
   PERFORM count_delayed_records(_found.log_id, 0, _new.next_run_at);
