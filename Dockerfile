@@ -6,8 +6,8 @@
 FROM debian:12-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends \
       build-essential pkg-config libev-dev libpq-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev \
-      libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev esbuild \
-      libcjose-dev libcurl4-openssl-dev libexpat1-dev librdkafka-dev \
+      libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev \
+      libcjose-dev libcurl4-openssl-dev libexpat1-dev librdkafka-dev esbuild node-react node-react-dom \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY Makefile ./

@@ -14,8 +14,8 @@ endif
 # Everything the project needs on Debian and Ubuntu. Only targets that depend on `deps` or `deps-*` install packages.
 # tools/install-packages replaces % with the version of PostgreSQL.
 BUILD_PACKAGES := build-essential pkg-config libev-dev libpq-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev \
-                  libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev esbuild \
-                  libcjose-dev libcurl4-openssl-dev libexpat1-dev librdkafka-dev
+                  libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev \
+                  libcjose-dev libcurl4-openssl-dev libexpat1-dev librdkafka-dev esbuild node-react node-react-dom
 PACKAGES := $(BUILD_PACKAGES) libcmocka-dev \
             postgresql-% postgresql-%-pgtap postgresql-%-plpgsql-check \
             python3 python3-pytest util-linux procps git curl
@@ -175,9 +175,11 @@ $(BUILD)/gen/sql_files.c: tools/embed-sql tools/embed-files $(SCHEMA_SOURCES)
 	$(call say,SQL,$@)mkdir -p $(@D)
 	$(Q)tools/embed-sql sql > $@.tmp && mv $@.tmp $@
 
-# The console's modules are bundled into one file, which loads faster.
-$(BUILD)/console/assets/main.js: $(wildcard console/assets/*.js) | $(BUILD)/libraries-found
-	$(call say,JS,$@)esbuild console/assets/main.js --bundle --format=esm --log-level=warning --outfile=$@
+# The console's modules and React are bundled into one file. esbuild drops the types, which `make lint` checks.
+export NODE_MODULES ?= /usr/share/nodejs
+$(BUILD)/console/assets/main.js: $(wildcard console/src/*.tsx console/src/*/*.ts console/src/*/*.tsx) | $(BUILD)/libraries-found
+	$(call say,JS,$@)NODE_PATH=$(NODE_MODULES) esbuild console/src/main.tsx --bundle --minify --format=esm --jsx=automatic \
+	  --define:process.env.NODE_ENV='"production"' --log-level=warning --outfile=$@
 
 $(BUILD)/console/%: console/%
 	$(Q)install -D -m 644 $< $@
@@ -536,10 +538,10 @@ C_FILES := $(shell find broker client bench examples tests -name '*.[ch]' 2>/dev
 PYTHON_FILES = $(sort $(shell git ls-files '*.py'; git grep -l '^\#!/usr/bin/.*python3'))
 
 .PHONY: fmt
-fmt: deps-javascript ## format the C, Python and JavaScript sources
+fmt: deps-javascript ## format the C, Python and TypeScript sources
 	@clang-format -i $(C_FILES)
 	@black --quiet $(PYTHON_FILES)
-	@build/javascript/node_modules/.bin/prettier --log-level warn --write console/assets/*.js
+	@build/javascript/node_modules/.bin/prettier --log-level warn --write console/src console/assets/*.js
 
 # The programs whose output tools/docs turns into pages.
 LISTERS := $(patsubst tools/list_%.c,$(BUILD)/list-%,$(wildcard tools/list_*.c)) $(BUILD)/pgcursus

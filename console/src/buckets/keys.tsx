@@ -1,0 +1,97 @@
+// The entries of a key, and the dialogs that change it. Each names the revision that the user has seen.
+
+import { type ReactNode, useState } from 'react';
+import { bucketPage } from '../core/addresses';
+import { get, hasCode, part, send } from '../core/api';
+import { type Bytes, textOf } from '../core/bytes';
+import { plural } from '../core/format';
+import { Dialog } from '../parts/dialog';
+import { Checkbox, TextArea, TextField, useForm } from '../parts/fields';
+
+export interface BucketSettings {
+  max_history: number;
+  max_value_bytes: number;
+  ttl_ms: number | null;
+}
+
+export interface Entry {
+  revision: number;
+  created_at: string;
+  bytes: number | null;
+  value: Bytes | null; // its start; null for a delete
+}
+
+export const bucketPath = (bucket: string): string => `/buckets/${part(bucket)}`;
+
+// Newest first.
+export const readEntries = async (bucket: string, key: string, signal?: AbortSignal): Promise<Entry[]> =>
+  (await get<{ entries: Entry[] }>(`${bucketPath(bucket)}/history`, { key }, signal)).entries;
+
+export const currentOf = (entries: Entry[]): Entry | undefined => (entries[0]?.value === null ? undefined : entries[0]);
+
+// Without `edited`, the key is new.
+export function PutKey({ bucket, edited }: { bucket: string; edited?: { key: string; entry: Entry } }): ReactNode {
+  const [form, bind] = useForm({ key: edited?.key ?? '', value: edited ? textOf(edited.entry.value!) : '' });
+  const [conflict, setConflict] = useState<{ key: string; entry: Entry }>();
+  const key = edited?.key ?? form.key.trim();
+  const other = conflict?.key === key ? conflict.entry : undefined;
+
+  async function save() {
+    const body = { key, value: form.value, expected_revision: (other ?? edited?.entry)?.revision ?? 0 };
+    try {
+      const { revision } = await send<Entry>('PUT', `${bucketPath(bucket)}/keys`, body);
+      return `Saved ${key} as revision ${revision}.`;
+    } catch (failure) {
+      if (!hasCode(failure, 'key_revision_conflict')) throw failure;
+      const entry = currentOf(await readEntries(bucket, key));
+      setConflict(entry && { key, entry });
+      if (!entry) throw new Error(`${key} was deleted in the meantime. Nothing was saved.`);
+      throw new Error(`${key} ${edited ? 'was changed in the meantime' : 'already exists'}. Nothing was saved.`);
+    }
+  }
+  return (
+    <Dialog
+      title={edited ? `Edit ${key}` : 'Put a key'}
+      button={other ? `Replace revision ${other.revision}` : 'Save'}
+      onSubmit={save}
+    >
+      {!edited && <TextField label="Key" required {...bind('key')} />}
+      <TextArea label="Value" {...bind('value')} />
+      {other && (
+        <figure className="field">
+          <span>The current value, of revision {other.revision}</span>
+          <pre className="value" tabIndex={0}>
+            {textOf(other.value!)}
+          </pre>
+        </figure>
+      )}
+    </Dialog>
+  );
+}
+
+export function DeleteKey({ bucket, name, entries }: { bucket: string; name: string; entries: Entry[] }): ReactNode {
+  const [purges, setPurges] = useState(false);
+  async function remove() {
+    try {
+      await send('DELETE', `${bucketPath(bucket)}/keys`, {
+        key: name,
+        purge: purges,
+        expected_revision: entries[0].revision,
+      });
+    } catch (failure) {
+      if (!hasCode(failure, 'key_revision_conflict')) throw failure;
+      throw new Error(`${name} was changed in the meantime. Nothing was deleted. Close this dialog to see the change.`);
+    }
+    return { message: `Deleted key ${name}.`, address: bucketPage(bucket) };
+  }
+  return (
+    <Dialog title={`Delete ${name}?`} button="Delete the key" isDangerous onSubmit={remove}>
+      <p>
+        This deletes revision {entries[0].revision} of the key in bucket {bucket}.
+      </p>
+      <Checkbox value={purges} onChange={setPurges}>
+        {`Also remove its history of ${plural(entries.length, 'revision')}${entries.length === 100 ? ' or more' : ''}`}
+      </Checkbox>
+    </Dialog>
+  );
+}

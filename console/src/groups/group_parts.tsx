@@ -1,0 +1,124 @@
+// What the pages of groups and queues share.
+
+import type { ReactNode } from 'react';
+import { groupPage, queuePage } from '../core/addresses';
+import { part } from '../core/api';
+import type { Integer } from '../core/exact_json';
+import { number, secondsSince, span } from '../core/format';
+import { Card, Note, Tabs } from '../parts/layout';
+import { Table } from '../parts/table';
+import { ago, pill, unknown } from '../parts/values';
+
+export interface Member {
+  member: string;
+  client_id: string | null;
+  instance_id: string | null;
+  host: string | null;
+  assignment: Record<string, number[]>;
+  partitions: number;
+  last_heartbeat: string | null;
+}
+
+export interface GroupPartition {
+  topic: string;
+  partition: number;
+  committed: Integer | null;
+  committed_at: string | null;
+  end_offset: Integer;
+  lag: Integer;
+  member: string | null;
+}
+
+export interface GroupKind {
+  group: string;
+  type: 'classic' | 'consumer' | 'streams' | 'share' | 'crs2' | 'sql';
+  protocol_type: string | null;
+  state: string;
+  topics: string[];
+}
+
+export interface Group extends GroupKind {
+  generation: number;
+  assignor: string | null;
+  partition_details: GroupPartition[];
+  member_list: Member[];
+}
+
+export const groupPath = (name: string): string => `/groups/${part(name)}`;
+
+const typeNames = {
+  classic: 'Classic',
+  consumer: 'Consumer',
+  streams: 'Streams',
+  share: 'Queue',
+  crs2: 'CRS2',
+  sql: 'SQL',
+};
+
+export const typeOf = ({ type, protocol_type: protocol }: GroupKind): string =>
+  type === 'classic' && protocol !== 'consumer' ? `Classic (${protocol || 'offsets only'})` : typeNames[type];
+
+export const statePill = ({ state }: GroupKind): ReactNode =>
+  pill(state, state === 'Stable' ? 'good' : state === 'Empty' ? undefined : 'warn');
+
+// The age of the oldest unread record, highlighted after a minute.
+export function timeLag(since: string | null): ReactNode {
+  if (!since) return unknown('No lag');
+  const seconds = secondsSince(since);
+  return seconds > 60 ? pill(span(seconds), 'warn') : span(seconds);
+}
+
+export function QueueTabs({ name, current }: { name: string; current: 'Jobs' | 'Offsets' }): ReactNode {
+  return (
+    <Tabs
+      current={current}
+      links={[
+        ['Jobs', queuePage(name)],
+        ['Offsets', groupPage(name)],
+      ]}
+    />
+  );
+}
+
+// [0, 1, 2, 5] is "0–2, 5".
+function ranges(numbers: number[]): string {
+  const firsts = numbers.filter((value, i) => numbers[i - 1] !== value - 1);
+  const lasts = numbers.filter((value, i) => numbers[i + 1] !== value + 1);
+  return firsts.map((first, i) => (first === lasts[i] ? first : `${first}–${lasts[i]}`)).join(', ');
+}
+
+function assignmentOf({ assignment }: Member): ReactNode {
+  const topics = Object.keys(assignment).sort();
+  if (!topics.length) return unknown('No partitions');
+  return topics.map((topic) => <div key={topic}>{`${topic}: ${ranges(assignment[topic])}`}</div>);
+}
+
+const nameOf = (row: Member) => (
+  <>
+    {row.client_id ?? row.member} {row.instance_id && pill(`static: ${row.instance_id}`)}
+    {row.client_id && <div className="muted mono">{row.member}</div>}
+  </>
+);
+
+export function Members({ members, whenEmpty }: { members: Member[]; whenEmpty: string }): ReactNode {
+  return (
+    <Card title="Members">
+      {members.length ? (
+        <Table
+          label="Members"
+          rows={members}
+          keyOf={(row) => row.member}
+          columns={[
+            { title: 'Member', kind: 'name', cell: nameOf },
+            { title: 'Host', kind: 'optional', cell: (row) => row.host ?? unknown() },
+            { title: 'Assignment', kind: 'wrap', cell: assignmentOf },
+            { title: 'Partitions', kind: 'number optional', cell: (row) => number(row.partitions) },
+            { title: 'Last heartbeat', kind: 'number optional', cell: (row) => ago(row.last_heartbeat) },
+          ]}
+        />
+      ) : (
+        <Note>{whenEmpty}</Note>
+      )}
+    </Card>
+  );
+}

@@ -1,0 +1,84 @@
+// The list of consumer groups of all types, highest lag first.
+
+import type { ReactNode } from 'react';
+import { groupPage, queuePage } from '../core/addresses';
+import type { Integer } from '../core/exact_json';
+import { number, plural } from '../core/format';
+import { useApi } from '../core/loader';
+import { useQuery } from '../core/router';
+import { SearchBox } from '../parts/fields';
+import { Empty, Head } from '../parts/layout';
+import { Loaded } from '../parts/loaded';
+import { type Column, Table, Truncation } from '../parts/table';
+import { ago, muted, unknown } from '../parts/values';
+import { type GroupKind, statePill, timeLag, typeOf } from './group_parts';
+
+interface Row extends GroupKind {
+  members: number;
+  lag: Integer;
+  oldest_unread_at: string | null;
+  committed_at: string | null;
+  total: number;
+}
+
+// Without a commit, the broker does not know where a group's consumers are.
+const isUnplaced = (row: Row) => row.type !== 'share' && row.committed_at === null && row.lag > 0;
+
+const columns: Column<Row>[] = [
+  {
+    title: 'Group',
+    kind: 'name',
+    cell: (row) => <a href={(row.type === 'share' ? queuePage : groupPage)(row.group)}>{row.group}</a>,
+  },
+  { title: 'Type', kind: 'optional', cell: typeOf },
+  { title: 'State', cell: statePill },
+  { title: 'Topics', kind: 'wrap optional', cell: (row) => row.topics.join(', ') },
+  { title: 'Members', kind: 'number optional', cell: (row) => number(row.members) },
+  {
+    title: 'Lag',
+    kind: 'number',
+    cell: (row) => (isUnplaced(row) ? muted(`up to ${number(row.lag)}`) : number(row.lag)),
+  },
+  {
+    title: 'Time lag',
+    kind: 'number optional',
+    cell: (row) => (isUnplaced(row) ? unknown() : timeLag(row.oldest_unread_at)),
+  },
+  {
+    title: 'Last commit',
+    kind: 'number optional',
+    cell: (row) => (row.committed_at || row.type === 'share' ? ago(row.committed_at) : muted('never committed')),
+  },
+];
+
+export function GroupsPage(): ReactNode {
+  const { search } = useQuery('search');
+  const load = useApi<{ groups: Row[] }>('/groups', { search: search.trim() }, 5);
+  const total = load.data && (load.data.groups[0]?.total ?? 0);
+  return (
+    <>
+      <Head title="Groups" under={total !== undefined && `${plural(total, 'group')}${search ? ' found' : ''}`} />
+      {(search || total !== 0) && <SearchBox label="Find a group" />}
+      <Loaded load={load}>
+        {({ groups }) =>
+          groups.length ? (
+            <div className="card">
+              <Table label="Consumer groups" columns={columns} rows={groups} keyOf={(row) => row.group} />
+              <Truncation shown={groups.length} total={total!}>
+                These have the highest lag. Search to find others.
+              </Truncation>
+            </div>
+          ) : search ? (
+            <Empty title={`No group matches “${search}”`} text="The search is case-insensitive." />
+          ) : (
+            <Empty
+              title="No consumer groups yet"
+              text="A consumer group tracks the offsets of its consumers. It is created when the first consumer joins:"
+              command="pgcursus consume orders -g billing"
+            />
+          )
+        }
+      </Loaded>
+    </>
+  );
+}

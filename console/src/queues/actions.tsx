@@ -1,0 +1,205 @@
+// Retrying, cancelling and discarding jobs. A dialog changes only the jobs that it has counted.
+
+import type { ReactElement, ReactNode } from 'react';
+import { get, messageOf, send } from '../core/api';
+import type { Integer } from '../core/exact_json';
+import { plural } from '../core/format';
+import { useLoader } from '../core/loader';
+import { Dialog } from '../parts/dialog';
+import { present } from '../parts/layout';
+import { Loaded } from '../parts/loaded';
+import { type Collection, type JobFilter, collect, readJobs } from './job_pages';
+import { type Job, type Queue, type Source, queuePath, sourcePath } from './queue_parts';
+
+const idsPerRequest = 100;
+
+export interface Action {
+  verb: string;
+  states: Job['state'][];
+  route: 'retry' | 'cancel' | 'redrive' | 'discard';
+  isDangerous?: boolean;
+  consequence: string;
+  outcome: string;
+  whyNot: string; // for the jobs that it has not changed
+}
+
+const actions: Action[] = [
+  {
+    verb: 'Retry',
+    states: ['retrying'],
+    route: 'retry',
+    consequence: 'The backoff ends now, and the next free worker makes the next attempt.',
+    outcome: 'can be retried now',
+    whyNot: 'not in a backoff',
+  },
+  {
+    verb: 'Cancel',
+    states: ['scheduled', 'waiting', 'retrying'],
+    route: 'cancel',
+    isDangerous: true,
+    consequence:
+      'This queue does not run a cancelled job. Other groups still receive its record. This cannot be undone.',
+    outcome: 'cancelled',
+    whyNot: 'already running or settled',
+  },
+  {
+    verb: 'Retry',
+    states: ['dead'],
+    route: 'redrive',
+    consequence:
+      'A retried job returns to this queue and starts again at attempt 1. No other group receives it. Fix the cause of the failure first.',
+    outcome: 'returned to the queue',
+    whyNot: 'no longer dead',
+  },
+  {
+    verb: 'Discard',
+    states: ['dead'],
+    route: 'discard',
+    isDangerous: true,
+    consequence: 'A discarded job can no longer be retried. This cannot be undone.',
+    outcome: 'discarded',
+    whyNot: 'no longer dead',
+  },
+];
+
+export const actionsFor = (state: Job['state']): Action[] => actions.filter((action) => action.states.includes(state));
+
+// Either IDs, or all dead letters before an offset of the dead-letter topic.
+type Selection = { ids: string[] } | { before: Integer };
+
+interface Step {
+  jobs?: { is_done: boolean }[];
+  redriven?: number;
+  discarded?: number;
+  skipped?: number;
+  continue_before?: Integer | null;
+}
+
+// Makes as many requests as the selection needs, and describes what they have done.
+async function perform(action: Action, source: Source, selection: Selection): Promise<string> {
+  const ids = 'ids' in selection ? selection.ids : [];
+  const bodies: object[] =
+    'ids' in selection ? [] : [{ ...selection, ...(action.route === 'discard' && { all: true }) }];
+  for (let at = 0; at < ids.length; at += idsPerRequest) bodies.push({ ids: ids.slice(at, at + idsPerRequest) });
+  let [done, stuck] = [0, 0];
+  try {
+    for (let body of bodies) {
+      let step: Step;
+      do {
+        step = await send<Step>('POST', `${sourcePath(source)}/${action.route}`, body);
+        done += step.redriven ?? step.discarded ?? step.jobs!.filter((job) => job.is_done).length;
+        body = { ...body, before: step.continue_before };
+      } while (step.continue_before);
+      stuck += step.skipped ?? 0;
+    }
+  } catch (failure) {
+    throw done ? new Error(`${plural(done, 'job')} ${action.outcome}, and then: ${messageOf(failure)}`) : failure;
+  }
+  const others = ids.length - done - stuck;
+  return present([
+    `${plural(done, 'job')} ${action.outcome}.`,
+    others > 0 && `${plural(others, 'job')} ${action.whyNot}.`,
+    stuck > 0 && `${plural(stuck, 'job')} could not be returned.`,
+  ]).join(' ');
+}
+
+interface ConfirmationProps {
+  action: Action;
+  source: Source;
+  jobs: string; // as in "Discard 3 jobs"
+  title?: string;
+  selection: Selection | undefined; // undefined: nothing, or not counted yet
+  onDone?(): void;
+  children?: ReactNode;
+}
+
+function Confirmation({
+  action,
+  source,
+  jobs,
+  title = jobs,
+  selection,
+  onDone,
+  children,
+}: ConfirmationProps): ReactNode {
+  async function submit() {
+    const message = await perform(action, source, selection!);
+    onDone?.();
+    return message;
+  }
+  return (
+    <Dialog
+      title={`${action.verb} ${title} of queue ${source.queue}?`}
+      button={`${action.verb} ${jobs}`}
+      dismissal="Back"
+      isDangerous={action.isDangerous}
+      isReady={selection !== undefined}
+      onSubmit={submit}
+    >
+      {children}
+      <p>{action.consequence}</p>
+    </Dialog>
+  );
+}
+
+export function confirmIds(action: Action, source: Source, ids: string[], onDone?: () => void): ReactElement {
+  const title = ids.length === 1 ? `job ${ids[0]}` : undefined;
+  return <Confirmation {...{ action, source, title, onDone }} jobs={plural(ids.length, 'job')} selection={{ ids }} />;
+}
+
+function AllOfTask({ action, filter }: { action: Action; filter: JobFilter }): ReactNode {
+  const load = useLoader<Collection>(
+    filter,
+    ({ next }) => (next === null ? null : 0),
+    (signal, found) => collect(filter, found, signal),
+  );
+  const ids = load.data?.next === null ? [...load.data.ids] : undefined;
+  return (
+    <Confirmation
+      action={action}
+      source={filter}
+      jobs={ids ? plural(ids.length, 'job') : 'all jobs'}
+      title={`${ids ? plural(ids.length, `${filter.state} job`) : `all ${filter.state} jobs`}`}
+      selection={ids?.length ? { ids } : undefined}
+    >
+      <Loaded load={load}>
+        {(found) => (
+          <p>
+            {ids ? 'These are all' : `Counting… ${plural(found.ids.size, 'job')} so far, of all`} {filter.state} jobs of
+            the task {filter.task} in topic {filter.topic}.
+          </p>
+        )}
+      </Loaded>
+    </Confirmation>
+  );
+}
+
+// The newest dead letter is read before the count, so that no job that dies later is included.
+async function countDeadJobs(filter: JobFilter, signal: AbortSignal) {
+  const { jobs } = await readJobs(filter, undefined, 200, signal);
+  const newest = jobs.find((job) => job.dead_letter_offset !== null)?.dead_letter_offset;
+  const queue = await get<Queue>(queuePath(filter.queue), {}, signal);
+  const backlog = queue.topic_details.find((row) => row.topic === filter.topic);
+  const count = `${backlog?.has_more_dead_letters ? 'at least ' : ''}${plural(backlog?.dead_letters ?? 0, 'dead job')}`;
+  return { count, selection: newest === undefined ? undefined : { before: BigInt(newest!) + 1n } };
+}
+
+function AllDead({ action, filter }: { action: Action; filter: JobFilter }): ReactNode {
+  type Counted = Awaited<ReturnType<typeof countDeadJobs>>;
+  const load = useLoader<Counted>(filter, null, async (signal, counted) => counted ?? countDeadJobs(filter, signal));
+  return (
+    <Confirmation
+      action={action}
+      source={filter}
+      jobs={load.data?.count ?? 'all dead jobs'}
+      selection={load.data?.selection}
+    >
+      <Loaded load={load}>{() => <p>These are all dead jobs in topic {filter.topic}, of all tasks.</p>}</Loaded>
+    </Confirmation>
+  );
+}
+
+export const offersAll = ({ state, task }: JobFilter): boolean => state === 'dead' || task !== '';
+
+export const confirmAll = (action: Action, filter: JobFilter): ReactElement =>
+  filter.task ? <AllOfTask action={action} filter={filter} /> : <AllDead action={action} filter={filter} />;

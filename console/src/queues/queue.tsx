@@ -1,0 +1,223 @@
+// One work queue: its jobs by state, and its schedules, members and retry policy.
+
+import { type FormEvent, type ReactNode, useEffect, useState } from 'react';
+import { jobPage, queuePage } from '../core/addresses';
+import { send } from '../core/api';
+import { number, secondsSince, span } from '../core/format';
+import { useApi } from '../core/loader';
+import { go, setQuery, useQuery } from '../core/router';
+import { useRights } from '../core/session';
+import { durations } from '../core/units';
+import { Members, QueueTabs } from '../groups/group_parts';
+import { Dialog, Opener } from '../parts/dialog';
+import { FilterField, Select, TextField } from '../parts/fields';
+import { Card, Facts, Head, Note, Notice } from '../parts/layout';
+import { Loaded } from '../parts/loaded';
+import { tell } from '../parts/messages';
+import { topicLinks } from '../parts/values';
+import { JobList } from './job_list';
+import {
+  type Backlog,
+  type ListedState,
+  type Queue,
+  deadLetterCount,
+  invalidJobId,
+  isJobId,
+  queueFlags,
+  queuePath,
+} from './queue_parts';
+import { type ScheduleList, ScheduleTable } from './schedules';
+
+// The title and the explanation of each state, in the order of a job's life.
+const states: Record<ListedState, [string, string]> = {
+  scheduled: ['Scheduled', 'published with a delay'],
+  waiting: ['Waiting', 'not attempted yet'],
+  running: ['Running', 'leased by workers'],
+  retrying: ['Retrying', 'failed, will run again'],
+  dead: ['Dead', 'failed, can be retried'],
+};
+const listedStates = Object.keys(states) as ListedState[];
+const byUrgency: ListedState[] = ['dead', 'retrying', 'running', 'waiting', 'scheduled'];
+
+const countOf = (backlog: Backlog, state: ListedState) =>
+  state === 'dead' ? backlog.dead_letters : backlog.states[state];
+
+// The topic and the state that most likely need attention.
+function mostUrgent(backlogs: Backlog[]): { topic: string; state: ListedState } {
+  for (const state of byUrgency) {
+    const backlog = backlogs.find((each) => countOf(each, state) > 0);
+    if (backlog) return { topic: backlog.topic, state };
+  }
+  return { topic: backlogs[0].topic, state: 'waiting' };
+}
+
+function FindJob({ queue, topic }: { queue: string; topic: string }): ReactNode {
+  const [text, setText] = useState('');
+  function find(event: FormEvent) {
+    event.preventDefault();
+    if (isJobId(text.trim())) go(jobPage(queue, topic, text.trim()));
+    else tell(invalidJobId(text));
+  }
+  return (
+    <form onSubmit={find}>
+      <TextField label="Job ID" required value={text} onChange={setText} />
+      <button>Find job</button>
+    </form>
+  );
+}
+
+function Jobs({ queue }: { queue: Queue }): ReactNode {
+  const wanted = useQuery('topic', 'state', 'task');
+  const named = queue.topic_details.filter((row) => row.topic === wanted.topic);
+  const urgent = mostUrgent(named.length ? named : queue.topic_details);
+  const { topic } = urgent;
+  const state = listedStates.find((each) => each === wanted.state) ?? urgent.state;
+  useEffect(() => setQuery({ topic, state }), [topic, state]); // the list must not change with the counts
+  const backlog = queue.topic_details.find((row) => row.topic === topic)!;
+  const filter = { queue: queue.group, topic, state, task: wanted.task };
+  const rights = useRights({ group: queue.group, topic });
+  const schedules = useApi<ScheduleList>(rights.may('describe_topic') && '/schedules', { topic }, 5);
+  const topicChoices = queue.topic_details.map((row): [string, string] => [
+    row.topic,
+    row.dead_letters ? `${row.topic} (${deadLetterCount(row)} dead)` : row.topic,
+  ]);
+  return (
+    <>
+      {backlog.held_since && (
+        <Notice
+          title={`Unsettled jobs have held back the cleanup of ${topic} for ${span(secondsSince(backlog.held_since))}.`}
+        >
+          The topic keeps their records and all later ones. Start or add workers, or cancel the jobs.
+        </Notice>
+      )}
+      <div className="tools">
+        {topicChoices.length > 1 && (
+          <Select
+            label="Topic"
+            choices={topicChoices}
+            value={topic}
+            onChange={(other) => setQuery({ topic: other, state: '' })}
+          />
+        )}
+        {rights.may('consume') && (
+          <>
+            <FilterField
+              label="Task"
+              placeholder="any event type"
+              value={wanted.task}
+              onChange={(task) => setQuery({ task })}
+            />
+            <FindJob queue={queue.group} topic={topic} />
+          </>
+        )}
+      </div>
+      <nav className="tiles states" aria-label="Job states">
+        {listedStates.map((each) => (
+          <a
+            key={each}
+            href={queuePage(queue.group, { topic, state: each, task: wanted.task })}
+            aria-current={each === state || undefined}
+          >
+            <span>{states[each][0]}</span>
+            <strong>{each === 'dead' ? deadLetterCount(backlog) : number(backlog.states[each])}</strong>
+            <span>{wanted.task ? 'of all tasks' : states[each][1]}</span>
+          </a>
+        ))}
+      </nav>
+      <div className="grid">
+        {rights.may('consume') ? (
+          <JobList key={JSON.stringify(filter)} title={states[state][0]} filter={filter} />
+        ) : (
+          <Card title="Jobs">
+            <Loaded load={rights}>
+              {() => <Note>Seeing jobs needs read access to the queue and to its topic.</Note>}
+            </Loaded>
+          </Card>
+        )}
+        {schedules.data && schedules.data.total > 0 && (
+          <Card title="Schedules">
+            <Loaded load={schedules}>{(list) => <ScheduleTable list={list} queue={queue.group} />}</Loaded>
+          </Card>
+        )}
+      </div>
+    </>
+  );
+}
+
+function PauseDialog({ queue: { group: name, is_paused: isPaused } }: { queue: Queue }): ReactNode {
+  const verb = isPaused ? 'Resume' : 'Pause';
+  async function submit() {
+    await send('POST', `${queuePath(name)}/${verb.toLowerCase()}`);
+    return `${verb}d queue ${name}.`;
+  }
+  return (
+    <Dialog title={`${verb} ${name}?`} button={`${verb} the queue`} onSubmit={submit}>
+      <p>
+        {isPaused
+          ? 'Workers receive jobs again.'
+          : 'Workers receive no jobs until the queue is resumed. Running jobs can finish, and new ones can be published.'}
+      </p>
+    </Dialog>
+  );
+}
+
+function Policy({ policy }: { policy: NonNullable<Queue['policy']> }): ReactNode {
+  const { format } = durations;
+  return (
+    <Card title="Retry policy">
+      <Facts
+        facts={[
+          ['Max attempts', number(policy.max_attempts)],
+          ['Lease', format(policy.lease_ms)],
+          [
+            'Backoff',
+            policy.backoff_ms === null
+              ? 'default: 1 second for retry(), none for share consumers'
+              : format(policy.backoff_ms),
+          ],
+          ['Max backoff', format(policy.max_backoff_ms)],
+          ['Max retention hold', policy.max_hold_ms === null ? 'no limit' : format(policy.max_hold_ms)],
+        ]}
+      />
+    </Card>
+  );
+}
+
+export function QueuePage({ name }: { name: string }): ReactNode {
+  const { may } = useRights({ group: name });
+  const load = useApi<Queue>(queuePath(name), {}, 5);
+  const queue = load.data;
+  const under = queue && (
+    <>
+      {queue.topics.length ? 'Work queue on ' : 'Work queue without topics'}
+      {topicLinks(queue.topics)} {queueFlags(queue)}
+    </>
+  );
+  return (
+    <>
+      <Head title={name} under={under} crumb={['Queues', '/console/queues']}>
+        {queue && may('alter_group_configs') && (
+          <Opener kind={queue.is_paused ? 'main' : undefined} dialog={<PauseDialog queue={queue} />}>
+            {queue.is_paused ? 'Resume' : 'Pause'}
+          </Opener>
+        )}
+      </Head>
+      <QueueTabs name={name} current="Jobs" />
+      <Loaded load={load}>
+        {(queue) => (
+          <>
+            {queue.is_paused && <Notice title="This queue is paused.">Workers receive no jobs.</Notice>}
+            {queue.topic_details.length > 0 && <Jobs queue={queue} />}
+            <div className="grid">
+              <Members
+                members={queue.member_list}
+                whenEmpty="No share consumer is connected. Workers that use SQL or the REST API are not members."
+              />
+              {queue.policy && <Policy policy={queue.policy} />}
+            </div>
+          </>
+        )}
+      </Loaded>
+    </>
+  );
+}

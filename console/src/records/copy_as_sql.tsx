@@ -1,0 +1,71 @@
+// The button that copies a search as SQL, and says where the query's result can differ from the page.
+
+import type { ReactNode } from 'react';
+import { messageOf } from '../core/api';
+import { textOf } from '../core/bytes';
+import { Dialog, openDialog } from '../parts/dialog';
+import { present } from '../parts/layout';
+import { tell } from '../parts/messages';
+import type { Topic } from '../topics/settings';
+import { type LogRecord, type Search, readPage } from './record';
+import { recordsSql } from './records_sql';
+
+const copied = 'Copied a query for all records of this search. Run it in psql.';
+
+interface CopyProps {
+  search: Search;
+  topic: Topic;
+  listed: LogRecord[];
+}
+
+function differencesOf({ search, topic, listed }: CopyProps, isPacked: boolean): string[] {
+  const headerNames = listed.flatMap((record) => record.header_list ?? []).map(([name]) => textOf(name));
+  const partitions = topic.partition_details;
+  return present([
+    partitions.some((row) => row.local_start_offset > row.earliest_offset) &&
+      'SQL cannot read the offloaded records, and fails if the search includes them.',
+    isPacked && 'SQL cannot read packed batches that are compressed with gzip, snappy or zstd, and fails at one.',
+    partitions.some((row) => row.stable_offset < row.end_offset) &&
+      'SQL also returns the committed records that follow an open transaction.',
+    headerNames.some((name) => /^__(key|value)_schema_id$/.test(name)) &&
+      'SQL does not decode a key or payload whose schema ID is in a header.',
+    /,\s*"/.test(search.contains) &&
+      listed.some((record) => record.payload_decoded) &&
+      'jsonb reorders the members of a decoded payload, so text that spans several may not match.',
+    search.header.startsWith('cursus-') && 'SQL shows the cursus-* headers as columns, such as event_type.',
+  ]);
+}
+
+function QueryDialog({ sql, differences }: { sql: string; differences: string[] }): ReactNode {
+  async function copy() {
+    await navigator.clipboard.writeText(sql).catch(() => {
+      throw new Error('The browser denied clipboard access. Select the text instead.');
+    });
+    return copied;
+  }
+  return (
+    <Dialog title="The search as SQL" button="Copy" onSubmit={copy}>
+      {differences.length > 0 && (
+        <p className="complaint">The result can differ from the page and from Export. {differences.join(' ')}</p>
+      )}
+      <pre tabIndex={0}>{sql}</pre>
+    </Dialog>
+  );
+}
+
+export function CopyAsSql(props: CopyProps): ReactNode {
+  async function copy() {
+    // A page from the end on has no records, but the parsed conditions.
+    const page = await readPage({ ...props.search, at: '', since: '' }, { backwards: false, limit: 1 });
+    const sql = recordsSql(props.search, page.conditions);
+    const differences = differencesOf(props, Boolean(page.is_packed));
+    const show = () => openDialog(<QueryDialog sql={sql} differences={differences} />);
+    if (differences.length) show();
+    else await navigator.clipboard.writeText(sql).then(() => tell(copied), show);
+  }
+  return (
+    <button type="button" onClick={() => copy().catch((failure) => tell(messageOf(failure)))}>
+      Copy as SQL
+    </button>
+  );
+}

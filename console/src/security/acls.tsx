@@ -1,0 +1,153 @@
+// The list of ACL entries.
+
+import type { ReactNode } from 'react';
+import { send } from '../core/api';
+import { plural } from '../core/format';
+import { useApi } from '../core/loader';
+import { setQuery, useQuery } from '../core/router';
+import { useSession } from '../core/session';
+import { Dialog, Opener } from '../parts/dialog';
+import { Select, TextField } from '../parts/fields';
+import { Empty } from '../parts/layout';
+import { Loaded } from '../parts/loaded';
+import { Table, Truncation } from '../parts/table';
+import { muted, pill, visibleName } from '../parts/values';
+import { CreateAcls, resourceTypes, spaced } from './acl_form';
+import { SecurityHead, typedUserName, useStandings, userName } from './security_parts';
+
+type Acl = Record<
+  'resource_type' | 'resource_name' | 'pattern_type' | 'principal' | 'host' | 'operation' | 'permission',
+  string
+>;
+
+function summaryOf(acl: Acl): string {
+  const kind = `${spaced(acl.resource_type)}${acl.pattern_type === 'prefixed' ? ' prefix' : ''}`;
+  const resource = acl.resource_type === 'cluster' ? 'the cluster' : `${kind} ${acl.resource_name}`;
+  return `${acl.permission} ${acl.principal} ${spaced(acl.operation)} on ${resource}${acl.host === '*' ? '' : ` from ${acl.host}`}`;
+}
+
+function DeleteAcl({ acl }: { acl: Acl }): ReactNode {
+  async function remove() {
+    const { acls } = await send<{ acls: Acl[] }>('DELETE', '/acls', acl);
+    return acls.length ? 'Deleted the ACL entry.' : 'The ACL entry no longer exists.';
+  }
+  return (
+    <Dialog title="Delete this ACL entry?" button="Delete" isDangerous onSubmit={remove}>
+      <p>
+        The entry “{summaryOf(acl)}” stops applying at once. If it is the resource’s last one, permissions and the topic
+        policy decide again.
+      </p>
+    </Dialog>
+  );
+}
+
+function AclTable({ acls }: { acls: Acl[] }): ReactNode {
+  const standingOf = useStandings();
+  function principalOf(acl: Acl): ReactNode {
+    const standing = standingOf(userName(acl.principal));
+    return (
+      <>
+        {visibleName(userName(acl.principal))}{' '}
+        {standing && pill(standing === 'admin' ? 'admin: no effect' : 'no such user', 'warn')}
+      </>
+    );
+  }
+  const resourceOf = (acl: Acl) => (
+    <>
+      {muted(spaced(acl.resource_type))} {acl.resource_type !== 'cluster' && visibleName(acl.resource_name)}{' '}
+      {acl.pattern_type === 'prefixed' && pill('prefix')}
+    </>
+  );
+  const operationOf = (acl: Acl) => (
+    <>
+      {pill(acl.permission, acl.permission === 'allow' ? 'good' : 'bad')} {spaced(acl.operation)}
+    </>
+  );
+  return (
+    <Table
+      label="ACL entries"
+      rows={acls}
+      keyOf={(acl) => JSON.stringify(acl)}
+      columns={[
+        { title: 'Principal', kind: 'name', cell: principalOf },
+        { title: 'Resource', kind: 'name', cell: resourceOf },
+        { title: 'Operation', cell: operationOf },
+        {
+          title: 'Host',
+          kind: acls.every((acl) => acl.host === '*') ? 'optional' : '',
+          cell: (acl) => (acl.host === '*' ? muted('any') : acl.host),
+        },
+        useSession().may('alter_cluster') && {
+          title: 'Actions',
+          kind: 'row-actions',
+          cell: (acl) => (
+            <Opener kind="link" label={`Delete ${summaryOf(acl)}`} dialog={<DeleteAcl acl={acl} />}>
+              Delete
+            </Opener>
+          ),
+        },
+      ]}
+    />
+  );
+}
+
+export function AclsPage(): ReactNode {
+  const filter = useQuery('principal', 'resource_type', 'resource_name');
+  const bind = (name: keyof typeof filter) => ({
+    value: filter[name],
+    onChange: (value: string) => setQuery({ [name]: value }),
+  });
+  const user = typedUserName(filter.principal);
+  const query = {
+    ...filter,
+    principal: user && `User:${user}`,
+    resource_name: filter.resource_name.trim(),
+    match: true,
+    limit: 500,
+  };
+  const load = useApi<{ acls: Acl[]; total: number }>('/acls', query, 10);
+  const isFiltered = Object.values(filter).some(Boolean);
+  const rule = 'Without an entry, a user’s permissions and the topic’s policy decide.';
+  return (
+    <>
+      <SecurityHead
+        section="ACLs"
+        under={load.data && `${plural(load.data.total, 'ACL entry', 'ACL entries')}${isFiltered ? ' found' : ''}`}
+        withoutLogins="Every client of a broker is the principal ANONYMOUS."
+      >
+        {useSession().may('alter_cluster') && (
+          <Opener kind="main" dialog={<CreateAcls principal={filter.principal} />}>
+            Create ACL
+          </Opener>
+        )}
+      </SecurityHead>
+      {(isFiltered || load.data?.total !== 0) && (
+        <div className="tools">
+          <TextField label="Principal" type="search" placeholder="exact name" {...bind('principal')} />
+          <Select label="Resource type" choices={[['', 'any'], ...resourceTypes]} {...bind('resource_type')} />
+          <TextField label="Applies to" type="search" placeholder="resource name" {...bind('resource_name')} />
+        </div>
+      )}
+      <Loaded load={load}>
+        {({ acls, total }) =>
+          total ? (
+            <div className="card">
+              <AclTable acls={acls} />
+              <Truncation shown={acls.length} total={total}>
+                Filter to find others.
+              </Truncation>
+            </div>
+          ) : isFiltered ? (
+            <Empty title="No ACL entry matches" text={rule} />
+          ) : (
+            <Empty
+              title="No ACL entries yet"
+              text={rule}
+              command="pgcursus acl create --principal billing --operation read --topic orders"
+            />
+          )
+        }
+      </Loaded>
+    </>
+  );
+}

@@ -1,0 +1,211 @@
+// The list of users, and the dialogs that create, edit and delete them.
+
+import type { ReactNode } from 'react';
+import { part, queryString, send } from '../core/api';
+import { plural } from '../core/format';
+import { useApi } from '../core/loader';
+import { useQuery } from '../core/router';
+import { useSession } from '../core/session';
+import { Dialog, Opener } from '../parts/dialog';
+import { nothingChanged } from '../parts/edits';
+import { type Bound, CheckList, SearchBox, TextField, useForm } from '../parts/fields';
+import { Empty } from '../parts/layout';
+import { Loaded } from '../parts/loaded';
+import { CopyButton } from '../parts/messages';
+import { Table, Truncation } from '../parts/table';
+import { ago, muted, pill, visibleName } from '../parts/values';
+import { credential, randomPassword } from './scram';
+import { SecurityHead, type User, type UserList, hasPermission } from './security_parts';
+
+const permissionNames = ['admin', 'topic.read', 'topic.write', 'group', 'transaction'];
+const userPath = (name: string) => `/users/${part(name)}`;
+
+const credentialsOf = async (password: string) => ({
+  scram_sha256: await credential(password, 256),
+  scram_sha512: await credential(password, 512),
+});
+
+function Password({ isNew, ...bound }: Bound<string> & { isNew: boolean }): ReactNode {
+  return (
+    <div>
+      <TextField
+        label={isNew ? 'Password' : 'New password'}
+        hint="Copy it now: it cannot be shown again."
+        className="mono"
+        required={isNew}
+        placeholder={isNew ? undefined : 'unchanged'}
+        {...bound}
+      />
+      <button type="button" className="quiet" onClick={() => bound.onChange(randomPassword())}>
+        Generate
+      </button>
+      {bound.value && <CopyButton text={bound.value} />}
+    </div>
+  );
+}
+
+function Permissions(bound: Bound<string[]>): ReactNode {
+  return (
+    <>
+      <CheckList legend="Permissions" choices={permissionNames} {...bound} />
+      <p className="muted">
+        A user without permissions may do only what ACLs allow. With any permission, it is limited to what its
+        permissions cover, and reaches every such object that has no ACL entries.
+      </p>
+    </>
+  );
+}
+
+function CreateUser(): ReactNode {
+  const [form, bind] = useForm({ name: '', password: randomPassword(), permissions: [] as string[] });
+  async function create() {
+    const name = form.name.trim();
+    await send('PUT', userPath(name), {
+      permissions: form.permissions.join(','),
+      ...(await credentialsOf(form.password)),
+    });
+    return `Created user ${name}.`;
+  }
+  return (
+    <Dialog title="Create a user" button="Create" isReady={form.name.trim() !== ''} onSubmit={create}>
+      <TextField label="Name" required placeholder="billing" {...bind('name')} />
+      <Password isNew {...bind('password')} />
+      <Permissions {...bind('permissions')} />
+    </Dialog>
+  );
+}
+
+// It sends only the permissions that were ticked or unticked, and so undoes no change of another administrator.
+function EditUser({ user }: { user: User }): ReactNode {
+  const name = user.principal;
+  const seen = permissionNames.filter((each) => hasPermission(user, each));
+  const [{ password, permissions }, bind] = useForm({ password: '', permissions: seen });
+  const grant = permissions.filter((each) => !seen.includes(each));
+  const revoke = seen.filter((each) => !permissions.includes(each));
+  const isOwn = useSession().principal === name;
+  async function save() {
+    if (!password && !grant.length && !revoke.length) return nothingChanged;
+    await send('PATCH', userPath(name), {
+      grant: grant.join(','),
+      revoke: revoke.join(','),
+      ...(password && (await credentialsOf(password))),
+    });
+    return `Saved user ${name}.`;
+  }
+  return (
+    <Dialog title={`Edit ${name}`} button="Save" onSubmit={save}>
+      <Password isNew={false} {...bind('password')} />
+      <p className="muted">
+        A new password ends the user’s console logins and delegation tokens. Connections of clients that have already
+        logged in, such as Kafka’s, stay open. To end those too, delete the user and create it again.
+      </p>
+      <Permissions {...bind('permissions')} />
+      {isOwn && revoke.includes('admin') && (
+        <p className="complaint">This is your own user. You will lose access to this page.</p>
+      )}
+    </Dialog>
+  );
+}
+
+function DeleteUser({ name }: { name: string }): ReactNode {
+  async function remove() {
+    await send('DELETE', userPath(name));
+    return `Deleted user ${name}.`;
+  }
+  return (
+    <Dialog title={`Delete ${name}?`} button="Delete" isDangerous onSubmit={remove}>
+      <p>
+        {useSession().principal === name && 'This is your own user. '}
+        Its open connections are rejected at their next request. Its ACLs and quotas remain.
+      </p>
+    </Dialog>
+  );
+}
+
+const permissionsOf = ({ permissions }: User) =>
+  permissions.length
+    ? permissions.map((each) => <span key={each}>{pill(each === '*' ? 'all' : each)} </span>)
+    : muted('ACLs only');
+
+const aclLink = ({ principal }: User) => (
+  <a href={`/console/security/acls${queryString({ principal })}`} aria-label={`ACLs of ${principal}`}>
+    ACLs
+  </a>
+);
+
+function actionsOf(user: User): ReactNode {
+  if (user.source !== 'database') return muted('in sasl_users');
+  return (
+    <>
+      <Opener kind="link" label={`Edit ${user.principal}`} dialog={<EditUser user={user} />}>
+        Edit
+      </Opener>
+      <Opener kind="link" label={`Delete ${user.principal}`} dialog={<DeleteUser name={user.principal} />}>
+        Delete
+      </Opener>
+    </>
+  );
+}
+
+export function UsersPage(): ReactNode {
+  const session = useSession();
+  const { search } = useQuery('search');
+  const load = useApi<UserList>('/users', { search: search.trim(), limit: 200 }, 10);
+  const nameOf = ({ principal }: User) => (
+    <>
+      {visibleName(principal)}
+      {principal === session.principal && muted(' · you')}
+    </>
+  );
+  return (
+    <>
+      <SecurityHead
+        section="Users"
+        under={load.data && `${plural(load.data.total, 'user')}${search ? ' found' : ''}`}
+        withoutLogins="These users are not checked, and only ACL entries restrict clients."
+      >
+        {session.may('administer') && (
+          <Opener kind="main" dialog={<CreateUser />}>
+            Create user
+          </Opener>
+        )}
+      </SecurityHead>
+      {(search || load.data?.total !== 0) && <SearchBox label="Find a user" />}
+      <Loaded load={load}>
+        {({ users, total }) =>
+          total ? (
+            <div className="card">
+              <Table
+                label="Users"
+                rows={users}
+                keyOf={(user) => user.principal}
+                columns={[
+                  { title: 'User', kind: 'name', cell: nameOf },
+                  { title: 'Permissions', cell: permissionsOf },
+                  { title: 'Access', cell: aclLink },
+                  {
+                    title: 'Changed',
+                    kind: 'number optional',
+                    cell: (user) => user.changed_at && ago(user.changed_at),
+                  },
+                  { title: 'Actions', kind: 'row-actions', cell: actionsOf },
+                ]}
+              />
+              <Truncation shown={users.length} total={total}>
+                Search to find others.
+              </Truncation>
+            </div>
+          ) : search ? (
+            <Empty title={`No user matches “${search}”`} text="The search is case-insensitive." />
+          ) : (
+            <Empty
+              title="No users yet"
+              text="Create one here, or on the command line:"
+              command="pgcursus user add billing"
+            />
+          )
+        }
+      </Loaded>
+    </>
+  );
+}
