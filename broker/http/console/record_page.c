@@ -97,15 +97,17 @@ static bool has_fields(struct slice text, const struct field_filter *filter) {
   return json_scan_is_valid(text, &position) && field_filter_matches(filter, text_trim(text));
 }
 
+/* The last header of a name counts, as in SQL's column `headers`. */
 static bool has_header(const struct log_record *record, struct slice condition) {
   struct slice wanted = take_name(&condition), name, value;
   struct cursor block = cursor_over(record->headers);
+  bool is_match = false;
   for (uint32_t count = cursor_u32(&block); count > 0 && record_header_next(&block, &name, &value);
        count--) {
     if (!slice_equals(name, wanted)) continue;
-    if (condition.data == NULL || (value.data && slice_equals(value, condition))) return true;
+    is_match = condition.data == NULL || (value.data && slice_equals(value, condition));
   }
-  return false;
+  return is_match;
 }
 
 static bool has_key(const struct part *key, struct slice wanted) {

@@ -141,7 +141,8 @@ static const struct api_route api_routes[] = {
                .otherwise = 50, .has_default = true),
       OPTIONAL("key", "Only records with this key, raw or decoded"),
       OPTIONAL("contains", "Only records whose payload, decoded if possible, contains this text"),
-      OPTIONAL("header", "Only records with this header: `NAME` or `NAME=VALUE`"),
+      OPTIONAL("header",
+               "Only records with this header: `NAME`, or `NAME=VALUE` for its last value"),
       OPTIONAL("field",
                "Only records whose JSON or decoded payload meets these "
                "[conditions](../operations/console.md#browse-and-search-records), such as `a.b=x "
