@@ -1,5 +1,6 @@
 """Drives Chromium through Selenium and finds elements by their accessible names. Requires chromium-driver."""
 
+import contextlib
 import os
 import pathlib
 import re
@@ -117,6 +118,14 @@ class Browser:
         self.driver.execute_cdp_cmd(
             "Emulation.setEmulatedMedia", {"features": [{"name": "prefers-color-scheme", "value": theme}]}
         )
+
+    @contextlib.contextmanager
+    def time_zone(self, name):
+        self.driver.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": name})
+        try:
+            yield
+        finally:
+            self.driver.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": ""})
 
     def open(self, broker, path=""):
         self.driver.get(f"http://{broker.http}/console/{path}")
