@@ -401,6 +401,7 @@ GET /groups/{group},GET /groups/{group}/history,DELETE /groups/{group}""".split(
 ):
     console(route)
 console("GET /checks")
+console("GET /rights")
 console("GET /storage/verification", ends_with=409)  # the broker has no store
 console("GET /topics/{topic}/files")
 console("POST /session", dict(principal="root", password=PASSWORD))
@@ -450,6 +451,7 @@ for path in ("/subjects/{subject}", "/subjects/{subject}/versions/{version}"):
 
 console("GET /users", path="/users?search=root", shows="root")
 console("PUT /users/{principal}", dict(scram_sha256=credential(PASSWORD)), path="/users/{prefix}")
+console("PATCH /users/{principal}", dict(grant=["admin"]), path="/users/{prefix}", ends_with=404)
 console("DELETE /users/{principal}", path="/users/{prefix}", ends_with=404)
 console("GET /audit-events")
 console("GET /acls", path="/acls?resource_name={acl}", shows="User:x")
@@ -463,6 +465,7 @@ console("GET /topics/{topic}/configs")
 console("GET /topics/{topic}/history")
 console("GET /buckets", path="/buckets?after={prefix}", shows="{bucket}")
 console("POST /buckets", dict(bucket="{new_bucket}"))
+console("GET /buckets/{bucket}/effects/delete")
 console("DELETE /buckets/{bucket}")
 console("GET /buckets/{bucket}/keys", shows=SECRET)
 console("GET /buckets/{bucket}/history", path="/buckets/{bucket}/history?key=" + SECRET, shows=SECRET)
@@ -479,6 +482,7 @@ console("DELETE /stores/{store}/objects", dict(name="o"))
 console("GET /connectors")
 console("POST /connectors", dict(connector="none", config={}), ends_with=400)
 console("PUT /connectors/{connector}", dict(config={}), path="/connectors/none", ends_with=404)
+console("PATCH /connectors/{connector}", dict(config={}), path="/connectors/none", ends_with=404)
 console("DELETE /connectors/{connector}", path="/connectors/none", ends_with=404)
 for action in ("pause", "resume", "restart"):
     console("POST /connectors/{connector}/" + action, path="/connectors/none/" + action, ends_with=404)
