@@ -72,6 +72,9 @@ def test_the_api_enforces_permissions_and_topic_policies(start_broker, database)
     assert reader.request("GET", "/api/v1/topics/public/records")[0] == 200
     assert reader.request("DELETE", "/api/v1/topics/public")[0] == 403
     assert reader.request("GET", "/api/v1/blockers")[0] == 403
+    rights = {topic: set(reader.get("/rights", topic=topic)["operations"]) for topic in ("public", "pay")}
+    assert "fetch" in rights["public"] - rights["pay"] and not {"delete_topic", "administer"} & rights["public"]
+    assert {"fetch", "delete_topic", "administer"} <= set(api.get("/rights", topic="pay")["operations"])
 
 
 @pytest.mark.slow

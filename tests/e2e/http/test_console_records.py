@@ -91,8 +91,20 @@ def test_plain_records_are_filtered_by_header_and_field(api, topic):
         [],
         [1],
     ]
-    assert [offsets_of(api, topic, field=text) for text in ("items.sku=a=b", "items.sku=é", "sku")] == [[0], [0], []]
+    conditions = ('items.sku="a=b"', "items.sku=é", "sku", "sku or items.sku=é", "sku and items.sku=é")
+    assert [offsets_of(api, topic, field=text) for text in conditions] == [[0], [0], [], [0], []]
+    status, response, _ = api.request("GET", f"/api/v1/topics/{topic}/records?field=items.sku%3Da%3Db")
+    assert status == 400 and "put it in double quotes" in response["message"]
     assert [record["payload_bytes"] for record in records_of(api, topic)][1:] == [9, None]
+
+
+def test_a_cursor_fails_after_a_truncation(api, topic):
+    publish(api, topic, b"a", b"b")
+    cursor = api.get(f"/topics/{topic}/records", limit=1)["older"]
+    revision = api.get(f"/topics/{topic}")["revision"]
+    assert api.post(f"/topics/{topic}/truncate", {"expected_revision": revision})[0] < 300
+    publish(api, topic, b"c", b"d")
+    assert api.request("GET", f"/api/v1/topics/{topic}/records?cursor={cursor}")[1]["error"] == "history_changed"
 
 
 def test_a_search_skips_deleted_records_of_a_partly_deleted_batch(api, broker, topic):

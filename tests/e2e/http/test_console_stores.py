@@ -34,6 +34,35 @@ def test_key_pages_have_each_live_key_once(api, broker, new_name):
         assert len(all_pages(api, path, "keys", prefix=prefix, limit=2)) == count
 
 
+def test_a_key_changes_only_at_the_expected_revision(api, new_name):
+    bucket = new_name()
+    assert api.post("/buckets", dict(bucket=bucket, max_history=5))[0] == 204
+
+    def change(method, **fields):
+        return api.request(method, f"/api/v1/buckets/{bucket}/keys", dict(key="k", **fields))[0]
+
+    assert [change("PUT", value=value, expected_revision=0) for value in "ab"] == [200, 409]
+    assert [change("PUT", value=value, expected_revision=1) for value in "cd"] == [200, 409]
+    assert [row["value"] for row in api.get(f"/buckets/{bucket}/keys")["keys"]] == ["c"]
+    assert [change("DELETE", expected_revision=revision) for revision in (1, 2)] == [409, 200]
+    assert change("PUT", value="e", expected_revision=2) == 409
+    assert [row["key"] for row in api.get(f"/buckets/{bucket}/keys", deleted="true")["keys"]] == ["k"]
+
+
+def test_a_name_with_white_space_at_an_end_is_rejected(api):
+    acl = dict(resource_type="topic", resource_name="t", principal="ann", operation="read")
+    requests = [
+        ("POST", "/buckets", dict(bucket="b ")),
+        ("POST", "/stores", dict(store=" s")),
+        ("POST", "/acls", acl | dict(principal="ann ")),
+        ("POST", "/acls", acl | dict(resource_name="t ")),
+        ("PATCH", "/quotas", dict(principal="ann ", values={"max_topics": 1})),
+    ]
+    for method, path, body in requests:
+        status, response, _ = api.request(method, "/api/v1" + path, body)
+        assert status == 400 and "space" in response["message"], (path, response)
+
+
 def test_expired_keys_are_not_listed(api, broker, new_name):
     bucket = new_name()
     api.post("/buckets", dict(bucket=bucket, ttl_ms=1))
