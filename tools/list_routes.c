@@ -55,8 +55,9 @@ static void print_console_api(void) {
       "/topics\n"
       "    curl -s -u billing https://console.example.com" API_PATH
       "/groups\n\n"
-      "Parameters outside the path go in the query string or, for `POST` and `PATCH`, in a JSON "
-      "object body with `Content-Type: application/json`. A response is a JSON object, or empty "
+      "Parameters outside the path go in the query string or, except for `GET`, in a JSON "
+      "object body with `Content-Type: application/json`. In a path, write the names `.` and `..` "
+      "as `;.` and `;..`. A response is a JSON object, or empty "
       "(204). An error has a code in `error` and a description in `message`. For access control, "
       "see [security.md](../operations/security.md#console).\n\n"
       "The `pgcursus` command sends the same requests to the client port, in "
