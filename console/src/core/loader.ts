@@ -124,7 +124,7 @@ export function useLoader<T>(question: object | false, pace: Pace<T>, load: Load
       setAnswer(undefined);
     };
   }, [key]);
-  const refresh = useCallback(() => poller.current?.refresh(), []);
+  const refresh = useCallback(() => void poller.current?.refresh(), []);
   return { ...(answer?.key === key && answer.state), refresh };
 }
 
