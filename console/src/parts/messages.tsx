@@ -22,11 +22,20 @@ export function Messages(): ReactNode {
   );
 }
 
+// There is no clipboard on a page from another host without TLS.
+export async function copyText(text: string): Promise<void> {
+  try {
+    await navigator.clipboard.writeText(text);
+  } catch {
+    throw new Error('The browser denied clipboard access. Select the text instead.');
+  }
+}
+
 export function CopyButton({ text, children = 'Copy' }: { text: string; children?: string }): ReactNode {
   const copy = () =>
-    navigator.clipboard.writeText(text).then(
+    copyText(text).then(
       () => tell('Copied.'),
-      () => tell('The browser denied clipboard access. Select the text instead.'),
+      (failure) => tell(failure.message),
     );
   return (
     <button type="button" className="quiet" onClick={copy}>

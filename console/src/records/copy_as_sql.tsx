@@ -5,7 +5,7 @@ import { messageOf } from '../core/api';
 import { textOf } from '../core/bytes';
 import { Dialog, openDialog } from '../parts/dialog';
 import { present } from '../parts/layout';
-import { tell } from '../parts/messages';
+import { copyText, tell } from '../parts/messages';
 import type { Topic } from '../topics/settings';
 import { type LogRecord, type Search, readPage } from './record';
 import { recordsSql } from './records_sql';
@@ -38,9 +38,7 @@ function differencesOf({ search, topic, listed }: CopyProps, isPacked: boolean):
 
 function QueryDialog({ sql, differences }: { sql: string; differences: string[] }): ReactNode {
   async function copy() {
-    await navigator.clipboard.writeText(sql).catch(() => {
-      throw new Error('The browser denied clipboard access. Select the text instead.');
-    });
+    await copyText(sql);
     return copied;
   }
   return (
@@ -61,7 +59,7 @@ export function CopyAsSql(props: CopyProps): ReactNode {
     const differences = differencesOf(props, Boolean(page.is_packed));
     const show = () => openDialog(<QueryDialog sql={sql} differences={differences} />);
     if (differences.length) show();
-    else await navigator.clipboard.writeText(sql).then(() => tell(copied), show);
+    else await copyText(sql).then(() => tell(copied), show);
   }
   return (
     <button type="button" onClick={() => copy().catch((failure) => tell(messageOf(failure)))}>
