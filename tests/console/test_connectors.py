@@ -1,30 +1,72 @@
 """The pages of connectors."""
 
-import subprocess
+import json
 
-from connectors import SINK, STORE, Application
+import pytest
+
+from connectors import SINK, SOURCE, STORE, Application
+from credentials import set_user
+from harness import sql, wait_until
 
 
-def test_a_sink_is_created_repaired_paused_and_deleted(browser, start_broker, database):
-    broker = start_broker(database)
-    application = Application(broker)
+@pytest.fixture
+def application(start_broker, database):
+    sql(database, "SELECT pgcursus.create_topic('orders', 1)")
+    return Application(start_broker(database))
+
+
+@pytest.fixture
+def totals(application):
+    """The application, with a running sink named totals."""
+    application.define_sink()
+    sql(application.dsn, f"SELECT pgcursus.create_connector('totals', '{json.dumps(sink_config(application))}')")
+    return application
+
+
+def sink_config(application):
+    required = {"connector.class": SINK, "topics": "orders", "function": f"{application.name}.store"}
+    return required | {"retry.backoff.ms": "0"}
+
+
+def lines(config):
+    return "\n".join(f"{name}={value}" for name, value in config.items())
+
+
+def stored(application, column):
+    return [value for [value] in sql(application.dsn, f"SELECT {column} FROM pgcursus.connectors")]
+
+
+def config_of(application):
+    return json.loads(stored(application, "config")[0])
+
+
+def alter(application, changes):
+    sql(application.dsn, f"SELECT pgcursus.alter_connector('totals', '{json.dumps(config_of(application) | changes)}')")
+
+
+def edit(browser, application, changes):
+    browser.open(application.broker, "connectors/totals")
+    browser.open_dialog("Edit")
+    browser.paste("Configs", lines(sink_config(application) | changes))
+
+
+def test_a_sink_is_created_repaired_paused_and_deleted(browser, application):
     application.define_sink(f"INSERT INTO missing VALUES (1); {STORE}")
-    subprocess.run(["kcat", "-b", broker.listen, "-P", "-t", "orders"], input=b"a\nb\nc\n", check=True)
-    config = f"connector.class={SINK}\ntopics=orders\nfunction={application.name}.store\nretry.backoff.ms=0\ntimeout.ms=60000"
-
-    browser.open(broker, "connectors")
+    application.publish("orders", "a", "b", "c")
+    config = lines(sink_config(application))
+    browser.open(application.broker, "connectors")
     browser.see("No connectors yet")
-    browser.click("Create a connector")
+    browser.open_dialog("Create a connector")
     browser.fill("Name", "totals")
     browser.fill("Type", "sink")
-    browser.check_page("connector-dialog")
-    browser.fill("Configs", config + "\ncolour=red")
-    browser.click("Create")
-    browser.see('"colour"')
-    browser.fill("Configs", config)
+    for line, error in ("colour", "expected NAME=VALUE"), ("topics=t", "is set twice"), ("colour=red", '"colour"'):
+        browser.paste("Configs", f"{config}\n{line}")
+        browser.click("Create")
+        browser.see(error)
+    browser.check_page("connector-creation")
+    browser.paste("Configs", config)
     browser.click("Create")
     browser.see("The connector has stopped", 'relation "missing" does not exist', "connect-totals")
-    browser.logged_errors()  # the rejected request
     browser.check_page("connector")
     browser.click("Connectors")
     browser.see("1 connector, 1 failed")
@@ -37,12 +79,102 @@ def test_a_sink_is_created_repaired_paused_and_deleted(browser, start_broker, da
     assert application.received() == ["a", "b", "c"]
     browser.click("Pause")
     browser.see("paused")
-    browser.click("Edit")
-    browser.fill("Configs", config + "\nbatch.size=7")
-    browser.click("Save")
-    browser.see("batch.size\n7")
+    assert stored(application, "state") == ["paused"]
     browser.click("Resume")
     browser.see("running")
-    browser.click("Delete")
+    assert stored(application, "state") == ["running"]
+    browser.click("connect-totals")
+    browser.see("Consumer lag\n0")
+    browser.driver.back()
+    browser.open_dialog("Delete")
     browser.fill("Type the connector’s name", "totals\n")
     browser.see("No connectors yet")
+    assert stored(application, "name") == []
+
+
+def test_changing_the_type_keeps_the_typed_configs(browser, application):
+    application.run("SELECT pgcursus.grant_connector_source('mails'); INSERT INTO mails (body) VALUES ('hello')")
+    config = {"table": f"{application.name}.mails", "topic": "orders", "payload.column": "body"}
+    browser.open(application.broker, "connectors")
+    browser.open_dialog("Create a connector")
+    browser.fill("Configs", lines({"connector.class": SOURCE} | config))
+    browser.fill("Type", "sink")
+    browser.see("grant_connector_sink")
+    browser.fill("Type", "source")
+    browser.fill("Name", " mails \n")
+    browser.see("source connector", "Records moved\n1")
+    assert stored(application, "name") == ["mails"]
+    assert config_of(application) == {"connector.class": SOURCE} | config
+    assert application.payloads("orders") == ["hello"]
+
+
+def test_two_editors_keep_each_others_configs(browser, totals):
+    edit(browser, totals, {"timeout.ms": "5000"})
+    alter(totals, {"batch.size": "10"})
+    browser.click("Save")
+    browser.see("Saved connector totals", "batch.size\n10", "timeout.ms\n5000")
+    assert config_of(totals) == sink_config(totals) | {"batch.size": "10", "timeout.ms": "5000"}
+
+    browser.open_dialog("Edit")
+    browser.paste("Configs", lines(sink_config(totals) | {"batch.size": "10"}))
+    browser.click("Save")
+    browser.see_no("timeout.ms")
+    assert config_of(totals) == sink_config(totals) | {"batch.size": "10"}
+
+
+def test_two_editors_of_one_config_are_told_of_the_conflict(browser, totals):
+    edit(browser, totals, {"batch.size": "7"})
+    alter(totals, {"batch.size": "10"})
+    browser.click("Save")
+    browser.see("Nothing was saved", "batch.size is now “10”")
+    browser.check_page("connector-conflict")
+    assert config_of(totals)["batch.size"] == "10"
+    browser.click("Save")
+    browser.see("Saved connector totals")
+    assert config_of(totals)["batch.size"] == "7"
+
+
+def test_an_edit_does_not_create_a_deleted_connector_again(browser, totals):
+    edit(browser, totals, {"batch.size": "7"})
+    sql(totals.dsn, "SELECT pgcursus.drop_connector('totals')")
+    browser.click("Save")
+    assert wait_until(lambda: browser.texts("dialog .complaint")) == ['Connector "totals" does not exist.']
+    assert stored(totals, "name") == []
+
+
+def test_a_pause_whose_response_is_lost_is_reported_and_shown(browser, totals):
+    browser.open(totals.broker, "connectors/totals")
+    browser.disturb("lose", "POST")
+    browser.click("Pause")
+    browser.see("may or may not have been made", "paused", "Resume")
+    assert stored(totals, "state") == ["paused"]
+
+
+def test_a_user_with_only_acl_entries_gets_the_buttons_that_work(browser, totals, start_broker):
+    set_user(totals.dsn, "ann", "", "password")
+    allow = "SELECT pgcursus.add_acl_entry('cluster', 'kafka-cluster', 'User:ann', '{}')"
+    sql(totals.dsn, allow.format("describe_configs"))
+    browser.open(start_broker(totals.dsn, enable_sasl=True), "connectors")
+    browser.log_in("ann", "password")
+    browser.see("1 connector")
+    assert not browser.texts("main button")
+    browser.click("totals")
+    browser.see("Data flow")
+    assert not browser.texts("main button")
+
+    sql(totals.dsn, allow.format("alter"))
+    browser.driver.refresh()
+    browser.click("Pause")
+    browser.see("paused")
+    browser.open_dialog("Edit")
+    browser.paste("Configs", lines(sink_config(totals) | {"batch.size": "7"}))
+    browser.click("Save")
+    browser.see("batch.size\n7")
+    browser.open_dialog("Delete")
+    browser.fill("Type the connector’s name", "totals\n")
+    browser.see("No connectors yet", "Create a connector")
+    assert stored(totals, "name") == []
+
+
+def test_every_control_is_used(controls):
+    controls.check("connectors/*.tsx")
