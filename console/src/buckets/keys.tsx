@@ -3,7 +3,7 @@
 import { type ReactNode, useState } from 'react';
 import { bucketPage } from '../core/addresses';
 import { get, hasCode, part, send } from '../core/api';
-import { type Bytes, textOf } from '../core/bytes';
+import { type Bytes, bytesOf, textOf } from '../core/bytes';
 import { plural } from '../core/format';
 import { Dialog } from '../parts/dialog';
 import { Checkbox, TextArea, TextField, useForm } from '../parts/fields';
@@ -44,6 +44,8 @@ export function PutKey({ bucket, edited }: { bucket: string; edited?: { key: str
     } catch (failure) {
       if (!hasCode(failure, 'key_revision_conflict')) throw failure;
       const entry = currentOf(await readEntries(bucket, key));
+      if (entry?.value === form.value && entry.bytes === bytesOf(form.value).length)
+        return `${key} already has this value, as revision ${entry.revision}.`; // as after a lost response
       setConflict(entry && { key, entry });
       if (!entry) throw new Error(`${key} was deleted in the meantime. Nothing was saved.`);
       throw new Error(`${key} ${edited ? 'was changed in the meantime' : 'already exists'}. Nothing was saved.`);
