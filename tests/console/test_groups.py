@@ -6,41 +6,342 @@ import pytest
 
 import kafka_clients
 from api_client import Api
+from credentials import set_user
 from harness import sql, wait_until
 from kafka_clients import Librdkafka
 
 
 @pytest.fixture
-def own_broker(start_broker, database):
+def shop(start_broker, database):
+    """A broker whose topic orders has 6 records in each of 2 partitions. The group billing has read 4 of each."""
     kafka_clients.install()
+    sql(database, "SELECT pgcursus.create_topic('orders', 2)")
+    publish(database, "orders", 6, partitions=2)
+    commit(database, "billing", "orders", 4)
     return start_broker(database, group_initial_rebalance_delay_ms=0)
 
 
-def fill(broker, topic, partitions, count):
-    sql(broker.dsn, f"SELECT pgcursus.create_topic('{topic}', partitions => {partitions})")
-    records = [
-        (b"key-%d" % n, b'{"to": "user%d@example.com", "template": "<b>welcome</b>"}' % n, []) for n in range(count)
-    ]
-    Librdkafka.write(broker.listen, topic, records, partitions=range(partitions))
+def publish(dsn, topic, count, partitions=1, timestamp="NULL"):
+    sql(
+        dsn,
+        f"""SELECT count(pgcursus.publish_now('{topic}', 'k', 'v' || n, p, created_at => {timestamp}))
+              FROM generate_series(0, {partitions - 1}) p, generate_series(1, {count}) n""",
+    )
 
 
-def test_a_kafka_consumer_is_shown_with_its_partitions(browser, own_broker):
-    browser.open(own_broker, "groups")
+def commit(dsn, group, topic, offset):
+    sql(dsn, f"SELECT pgcursus.reset_offset('{group}', '{topic}', NULL, '{offset}', create_group => true)")
+
+
+def committed(broker, group="billing"):
+    query = f"SELECT committed FROM pgcursus.group_lag WHERE \"group\" = '{group}' ORDER BY topic, partition"
+    return [int(offset) if offset else None for [offset] in sql(broker.dsn, query)]
+
+
+def groups(broker):
+    return [name for [name] in sql(broker.dsn, 'SELECT "group" FROM pgcursus.groups ORDER BY 1')]
+
+
+def open_reset(browser, broker, group="billing"):
+    browser.open(broker, f"groups/{group}")
+    browser.open_dialog("Reset offsets")
+
+
+def can_submit(browser):
+    return browser.run("return !document.querySelector('dialog button.main').disabled")
+
+
+def read(member, count):
+    """Polls until the member has received `count` records, and returns their partitions and offsets."""
+    records = []
+    wait_until(lambda: records.extend(member.poll()) or len(records) >= count, what=f"{count} records")
+    return sorted(record[:2] for record in records)
+
+
+def test_the_empty_list_says_how_to_start(browser, start_broker, database):
+    browser.open(start_broker(database), "groups")
     browser.see("No consumer groups yet")
     browser.check_page("groups-empty")
-    fill(own_broker, "orders", 12, 24)
-    sql(own_broker.dsn, "SELECT count(*) FROM pgcursus.consume('invoices', 'orders', 1)")
-    with contextlib.closing(Librdkafka.Member(own_broker.listen, "orders", "billing")) as member:
+
+
+def test_a_kafka_consumer_is_shown_with_its_partitions(browser, shop):
+    sql(shop.dsn, "SELECT pgcursus.create_topic('clicks', 12)")
+    publish(shop.dsn, "clicks", 24, partitions=12)
+    with contextlib.closing(Librdkafka.Member(shop.listen, "clicks", "reports")) as member:
         wait_until(member.poll, what="records")
         member.commit()
-        wait_until(lambda: Api(own_broker).get("/groups/billing/history")["partitions"], within=120, every=0.2)
-        browser.open(own_broker, "groups")
-        browser.see("Classic", "Stable", "SQL", "Empty")
+        wait_until(lambda: Api(shop).get("/groups/reports/history")["partitions"], within=120, every=0.2)
+        browser.open(shop, "groups")
+        browser.see("Classic", "Stable", "Empty")
         browser.check_page("groups")
-        browser.click("billing")
-        browser.see("all partitions assigned", "assignor: range", "127.0.0.1", "orders: 0–11", "the highest 8 of 12")
+        browser.click("reports")
+        browser.see("all partitions assigned", "assignor: range", "127.0.0.1", "clicks: 0–11", "the highest 8 of 12")
+        browser.see("Reset offsets")
+        assert "Delete" not in browser.text()
         browser.check_page("group")
-    browser.open(own_broker, "groups/billing")
-    browser.click("Delete")
+    browser.open(shop, "groups/reports")
+    browser.open_dialog("Delete")
+    browser.see("Delete group reports?", "committed offsets in")
+    browser.check_page("group-deletion")
     browser.click("Delete group")
-    browser.see("Group billing has been deleted", "1 group")
+    browser.see("Deleted group reports", "1 group")
+    assert groups(shop) == ["billing"]
+
+
+def test_offsets_are_reset_to_the_latest_and_the_earliest(browser, shop):
+    open_reset(browser, shop)
+    assert not can_submit(browser)
+    browser.click("latest offset")
+    browser.see("0\t4\t6\t2 records skipped")
+    assert committed(shop) == [4, 4]
+    browser.click("Reset 2 partitions")
+    browser.see("The offsets of billing have been reset in 2 partitions of orders.", "Consumer lag\n0")
+    assert committed(shop) == [6, 6]
+    browser.open_dialog("Reset offsets")
+    browser.click("earliest offset")
+    browser.see("1\t6\t0\t6 records replayed")
+    browser.click("Reset 2 partitions")
+    browser.see("Consumer lag\n12")
+    assert committed(shop) == [0, 0]
+
+
+def test_one_partition_of_one_topic_is_reset_to_an_offset(browser, shop):
+    sql(shop.dsn, "SELECT pgcursus.create_topic('refunds', 3)")
+    publish(shop.dsn, "refunds", 5, partitions=3)
+    commit(shop.dsn, "billing", "refunds", 5)
+    open_reset(browser, shop)
+    browser.fill("Topic", "refunds")
+    browser.fill("Partitions", "2")
+    browser.click("earliest offset")
+    browser.see("5 records replayed")
+    browser.click("specific offset")
+    browser.see_no("replayed")
+    assert not can_submit(browser)
+    browser.fill("Offset", "3")
+    browser.see("2\t5\t3\t2 records replayed")
+    browser.click("Reset 1 partition")
+    browser.see("have been reset")
+    assert committed(shop) == [4, 4, 5, 5, 3]
+
+
+def test_an_offset_must_be_a_whole_number_within_the_partition(browser, shop):
+    open_reset(browser, shop)
+    browser.click("specific offset")
+    for text in "-5", "1.5", "+1", "1e3":
+        browser.fill("Offset", "1")
+        browser.see("3 records replayed")
+        browser.fill("Offset", text + "\n")
+        browser.see("An offset is a whole number from 0.")
+        assert not can_submit(browser) and "replayed" not in browser.text()
+    browser.fill("Offset", "1,000")
+    browser.see("The broker rejected the request")
+    browser.check_page("reset-rejected")
+    assert not can_submit(browser)
+    assert committed(shop) == [4, 4]
+
+
+def test_offsets_are_reset_to_an_append_time_in_the_zone_of_the_browser(browser, shop):
+    [[time, _]] = sql(
+        shop.dsn,
+        """SELECT to_char(t AT TIME ZONE 'Asia/Kolkata', 'YYYY-MM-DD"T"HH24:MI:SS'), pg_sleep_until(t)
+              FROM (SELECT date_trunc('second', now()) + '1 second' AS t) s""",
+    )
+    publish(shop.dsn, "orders", 3, partitions=2, timestamp="now() - interval '5 days'")
+    with browser.time_zone("Asia/Kolkata"):
+        open_reset(browser, shop)
+        browser.click("append time")
+        browser.see("(UTC+05:30)", "not the record’s timestamp")
+        browser.fill("First record appended", time)
+        browser.see("0\t4\t6\t2 records skipped")
+        browser.check_page("reset-time")
+        browser.click("Reset 2 partitions")
+        browser.see("have been reset")
+    assert committed(shop) == [6, 6]
+
+
+def test_a_late_preview_is_not_shown_under_another_choice(browser, shop):
+    open_reset(browser, shop)
+    browser.disturb("hold", "POST .*/offsets")
+    browser.click("earliest offset")
+    browser.wait_until_held()
+    assert not can_submit(browser)
+    browser.restore(releases=False)
+    browser.click("latest offset")
+    browser.see("2 records skipped")
+    browser.restore()
+    browser.check_page("reset")
+    assert "replayed" not in browser.text()
+    browser.click("Reset 2 partitions")
+    browser.see("have been reset")
+    assert committed(shop) == [6, 6]
+
+
+def test_a_reset_whose_response_is_lost_says_that_it_may_have_been_made(browser, shop):
+    open_reset(browser, shop)
+    browser.click("latest offset")
+    browser.see("2 records skipped")
+    # The previews use the same address, and a failed one would disable the button.
+    browser.run("document.querySelector('dialog form').onsubmit = () => { network.rules.push(['POST', 'lose']) }")
+    browser.click("Reset 2 partitions")
+    browser.see("may or may not have been made")
+    browser.restore()
+    browser.see("unchanged")
+    assert committed(shop) == [6, 6]
+
+
+def test_a_group_without_commits_has_no_known_position(browser, shop):
+    with contextlib.closing(Librdkafka.Member(shop.listen, "orders", "tailer")) as member:
+        read(member, 12)
+        browser.open(shop, "groups")
+        browser.see("up to 12", "never committed")
+        browser.click("tailer")
+        browser.see("up to 12", "no commit in 2 partitions", "not committed", "Last commit\nnever")
+        browser.open_dialog("Reset offsets")
+        browser.click("earliest offset")
+        browser.see("reads 6 records; its current position is unknown")
+        assert "unchanged" not in browser.text()
+        browser.click("The group has 1 member")
+        browser.click("Reset 2 partitions")
+        browser.see("have been reset")
+        assert committed(shop, "tailer") == [0, 0]
+        assert len(read(member, 12)) == 12
+
+
+def test_a_consumer_that_joins_during_a_reset_needs_a_confirmation_that_stays(browser, shop):
+    commit(shop.dsn, "late", "orders", 0)
+    open_reset(browser, shop, "late")
+    browser.click("earliest offset")
+    browser.see("unchanged")
+    with contextlib.closing(Librdkafka.Member(shop.listen, "orders", "late")) as member:
+        read(member, 12)
+        browser.see("The group has 1 member")
+        assert not can_submit(browser)
+        browser.click("The group has 1 member")
+        browser.click("latest offset")
+        browser.see("6 records skipped")
+        browser.click("Reset 2 partitions")
+        browser.see("have been reset")
+        assert committed(shop, "late") == [6, 6]
+
+
+def test_a_group_is_not_deleted_if_a_consumer_has_joined_since_the_dialog_opened(browser, shop):
+    browser.open(shop, "groups/billing")
+    browser.open_dialog("Delete")
+    with contextlib.closing(Librdkafka.Member(shop.listen, "orders", "billing")) as member:
+        read(member, 4)
+        browser.click("Delete group")
+        assert "member" in wait_until(lambda: browser.texts("dialog .complaint"), what="an error")[0]
+    assert committed(shop) == [4, 4]
+
+
+def test_a_phone_shows_the_effect_of_a_reset(browser, shop):
+    browser.resize(360, 700)
+    open_reset(browser, shop)
+    browser.click("earliest offset")
+    browser.see("4 records replayed")
+    assert browser.run(
+        "const box = document.querySelector('dialog .scroll'); return box.scrollWidth <= box.clientWidth"
+    )
+
+
+def test_a_long_list_says_what_it_lacks_and_its_search_survives_back(browser, shop):
+    sql(
+        shop.dsn,
+        """SELECT count(*) FROM generate_series(100, 309) n,
+                  pgcursus.reset_offset('team-' || n, 'orders', NULL, 'latest', create_group => true)""",
+    )
+    browser.open(shop, "groups")
+    browser.see("211 groups", "Showing 200 of 211", "billing")
+    browser.fill("Find a group", "nothing")
+    browser.see("No group matches “nothing”")
+    browser.fill("Find a group", "TEAM-30")
+    browser.see("10 groups found")
+    browser.click("team-309")
+    browser.see("Consumer lag")
+    browser.driver.back()
+    browser.see("10 groups found")
+    assert browser.run("return document.querySelector('input[type=search]').value") == "TEAM-30"
+
+
+@pytest.mark.parametrize("name", [".", "..", "a/b ?#%"])
+def test_a_group_whose_name_is_special_in_an_address_is_opened_and_deleted(browser, shop, name):
+    commit(shop.dsn, name, "orders", 1)
+    browser.open(shop, "groups")
+    browser.click(name)
+    browser.see("Consumer lag\n10")
+    browser.driver.refresh()
+    browser.open_dialog("Delete")
+    browser.click("Delete group")
+    browser.see(f"Deleted group {name}.")
+    assert groups(shop) == ["billing"]
+
+
+def test_a_partition_links_to_the_next_record_of_the_group(browser, shop):
+    browser.open(shop, "groups/billing")
+    browser.click("orders / 1")
+    browser.see("v5", "v6")
+    assert "v4" not in browser.text()
+
+
+def test_a_user_with_only_acl_entries_gets_the_buttons_that_work(browser, shop, start_broker):
+    sql(shop.dsn, "SELECT pgcursus.create_topic('audit', 1)")
+    for group, topic in ("billing", "audit"), ("watched", "orders"), ("old", "orders"), ("secret", "orders"):
+        commit(shop.dsn, group, topic, 0)
+    set_user(shop.dsn, "ann", "", "password")
+    sql(
+        shop.dsn,
+        """SELECT pgcursus.add_acl_entry(kind, name, 'User:ann', operation)
+             FROM (VALUES ('topic', 'orders', 'read'), ('topic', 'audit', 'describe'), ('group', 'billing', 'read'),
+                          ('group', 'watched', 'describe'), ('group', 'old', 'delete')) e (kind, name, operation)""",
+    )
+    browser.open(start_broker(shop.dsn, enable_sasl=True), "groups")
+    browser.log_in("ann", "password")
+    browser.see("3 groups", "watched")
+    assert "secret" not in browser.text()
+    browser.click("watched")
+    browser.see("Consumer lag")
+    assert browser.texts(".head button") == []
+
+    browser.click("Groups")
+    browser.click("billing")
+    browser.open_dialog("Reset offsets")
+    assert browser.texts(".head button") == ["Reset offsets"]
+    assert browser.texts("dialog select")[0] == "orders"
+    browser.click("latest offset")
+    browser.click("Reset 2 partitions")
+    browser.see("have been reset")
+    assert committed(shop) == [0, 6, 6]
+
+    browser.click("Groups")
+    browser.click("old")
+    browser.open_dialog("Delete")
+    assert browser.texts(".head button") == ["Delete"]
+    browser.click("Delete group")
+    browser.see("Deleted group old")
+    assert groups(shop) == ["billing", "secret", "watched"]
+
+
+def test_a_queue_with_jobs_is_deleted_only_after_a_confirmation(browser, shop):
+    sql(shop.dsn, "SELECT pgcursus.retry(receipt, '1 hour') FROM pgcursus.take('packers', 'orders', 2)")
+    browser.open(shop, "groups")
+    browser.click("packers")
+    browser.see("Retrying jobs")
+    browser.click("Offsets")
+    browser.see("Start offset")
+    assert "Empty" not in browser.text()  # the state of a group without members
+    browser.check_page("queue-offsets")
+    browser.click("Jobs")
+    browser.see("Retrying jobs")
+    browser.driver.back()
+    browser.open_dialog("Delete")
+    browser.see('Queue "packers" loses 12 jobs', "10 waiting", "2 retrying")
+    assert not can_submit(browser)
+    browser.check_page("queue-deletion")
+    browser.click("Delete it anyway")
+    browser.click("Delete queue")
+    browser.see("Deleted queue packers", "No work queues yet")
+    assert groups(shop) == ["billing"]
+
+
+def test_every_control_is_used(controls):
+    controls.check("groups/*.tsx")

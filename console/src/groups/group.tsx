@@ -161,7 +161,7 @@ export function GroupPage({ name }: { name: string }): ReactNode {
   const isQueue = group?.type === 'share';
   const under = group && (
     <>
-      {statePill(group)} {typeOf(group)}
+      {!isQueue && statePill(group)} {typeOf(group)}
       {group.topics.length > 0 && ' · '}
       {topicLinks(group.topics)}
     </>
