@@ -1,25 +1,18 @@
 """The pages of work queues, jobs and schedules."""
 
 import contextlib
+import sys
 
 import pytest
 
+import kafka_clients
 import share_consumer
-from harness import DUE_TIMES_CHANGED, sql, wait_until
+from credentials import set_user
+from harness import DUE_TIMES_CHANGED, ROOT, sql, wait_until
+from python_project import Project
 
 FIRST_ID = 2**53 + 1  # JavaScript would round it and every second one after it
 TAKE = "FROM pgcursus.take('mailers', 'mails', {})"
-
-# The next page polls only when `poll()` is called. While `held` is a list, responses to GET wait in it.
-HOLD_POLLS = """
-const send = fetch;
-window.setInterval = (tick) => { window.poll = tick; };
-window.fetch = async (url, options) => {
-  const response = await send(url, options);
-  if (window.held && options.method === 'GET') await new Promise((release) => held.push(release));
-  return response;
-};
-"""
 
 
 @pytest.fixture
@@ -39,11 +32,19 @@ def mailers(start_broker, database):
     return broker
 
 
-def reject(broker, count):
+def publish(broker, task, count, topic="mails"):
+    call = f"pgcursus.publish_now('{topic}', payload => '{task}-' || n, event_type => '{task}')"
+    sql(broker.dsn, f"SELECT count({call}) FROM generate_series(1, {count}) n")
+
+
+def reject(broker, count, topic="mails"):
+    """Lets the next jobs die, and waits for their dead letters."""
     error = "'550 mailbox <user' || \"offset\" || '> is unavailable'"
-    sql(broker.dsn, f"SELECT pgcursus.reject(receipt, reason => {error}) {TAKE.format(count)}")
-    letters = "SELECT count(*) FROM pgcursus.dead_letters WHERE dead_letter_offset IS NOT NULL"
-    wait_until(lambda: sql(broker.dsn, letters) == [[str(count)]], what="the dead letters")
+    for done in range(0, count, 200):
+        take = f"pgcursus.take('mailers', '{topic}', {min(count - done, 200)})"
+        sql(broker.dsn, f"SELECT count(pgcursus.reject(receipt, reason => {error})) FROM {take}")
+    pending = "SELECT count(*) FROM pgcursus.dead_letters WHERE dead_letter_offset IS NULL"
+    wait_until(lambda: sql(broker.dsn, pending) == [["0"]], what="the dead letters")
 
 
 def states(broker, *numbers):
@@ -51,19 +52,28 @@ def states(broker, *numbers):
     return sql(broker.dsn, f"SELECT {calls}")[0]
 
 
-def select(browser, label):
-    script = "return document.querySelector(`input[aria-label='${arguments[0]}']`)"
-    wait_until(lambda: browser.run(script, label), what=label).click()
+def tasks_in(broker, view):
+    """The number of jobs of each task."""
+    return {task: int(n) for task, n in sql(broker.dsn, f"SELECT event_type, count(*) FROM pgcursus.{view} GROUP BY 1")}
+
+
+def select(browser, *numbers):
+    for number in numbers:
+        browser.click(f"Select job {FIRST_ID + number}")
+
+
+def ticks(browser):
+    return browser.run("return document.querySelectorAll('.jobs input:checked').length")
 
 
 def confirm(browser, button, confirmation):
     browser.open_dialog(button)
     browser.click(confirmation)
+    wait_until(lambda: not browser.texts("dialog[open]"), what="the end of the dialog")
 
 
 def test_the_empty_pages_say_how_to_start(browser, start_broker, database):
-    broker = start_broker(database)
-    browser.open(broker, "queues")
+    browser.open(start_broker(database), "queues")
     browser.see("No work queues yet")
     browser.check_page("queues-empty")
     browser.click("Schedules")
@@ -76,132 +86,331 @@ def test_dead_letters_are_on_the_overview_until_they_are_retried_or_discarded(br
     browser.open(mailers)
     browser.see("1 queue has dead letters", "mailers (27)")
     assert "No warnings" not in browser.text()
-    browser.check_page("overview-dead-letters")
     browser.click("mailers")
     browser.see("Dead jobs", "550 mailbox <user26> is unavailable", "<b>hello</b>")
     browser.click("Older")
-    browser.see("550 mailbox <user0> is unavailable")
-    select(browser, f"Select job {FIRST_ID}")
+    select(browser, 0)
     browser.see("1 selected")
     browser.check_page("queue-dead")
-    browser.open_dialog("Discard selected")
-    browser.check_page("queue-discard")
-    browser.click("Discard 1 job")
+    confirm(browser, "Discard selected", "Discard 1 job")
     browser.see("1 job discarded", "Dead\n26")
-    browser.click("Newest")
-    for number in (2, 4):
-        select(browser, f"Select job {FIRST_ID + number}")
+    browser.click("Newer")
+    select(browser, 2, 4)
     confirm(browser, "Retry selected", "Retry 2 jobs")
     browser.see("2 jobs returned to the queue", "Dead\n24")
     assert states(mailers, 0, 1, 2, 3, 4) == ["cancelled", "dead", "waiting", "dead", "waiting"]
-    confirm(browser, "Retry all", "Retry all dead jobs")
+    confirm(browser, "Retry all", "Retry 24 dead jobs")
     browser.see("24 jobs returned to the queue", "No job is dead")
-    reject(mailers, 2)
-    confirm(browser, "Discard all", "Discard all dead jobs")
-    browser.see("2 jobs discarded", "No job is dead")
+    assert tasks_in(mailers, "jobs") == {"welcome": 39}
     browser.click("Waiting")
     browser.see("Waiting jobs", "retried")
-    browser.click("Offsets")
-    browser.see("Start offset", "Consumer lag\n37")
     browser.click("Overview")
     browser.see("No warnings")
 
 
-def test_a_change_during_a_poll_is_shown_without_waiting_for_the_next_poll(browser, mailers):
+@pytest.mark.parametrize("state, verb, shown", [("dead", "Discard", 25), ("waiting", "Cancel", 40)])
+def test_an_action_changes_exactly_the_ticked_jobs(browser, mailers, state, verb, shown):
+    reject(mailers, 30 if state == "dead" else 0)
+    browser.open(mailers, "queues/mailers?task=welcome")
+    browser.click("Select all")
+    assert ticks(browser) == shown + 1
+    browser.click("Select all")
+    assert ticks(browser) == 0
+    select(browser, 10, 11, 12, 13, 11)
+    assert ticks(browser) == 3
+    assert all("selected" in text for text in browser.texts(".jobs header button:enabled"))
+    confirm(browser, f"{verb} selected", f"{verb} 3 jobs")
+    assert states(mailers, 9, 10, 11, 12, 13, 14) == [state, "cancelled", state, "cancelled", "cancelled", state]
+    assert ticks(browser) == 0
+
+    browser.see_no(str(FIRST_ID + 10))
+    browser.click("Select all")
+    select(browser, 20, 20)
+    count = 25 if state == "dead" else 37
+    confirm(browser, f"{verb} selected", f"{verb} {count} jobs")
+    assert ticks(browser) == 0
+    assert tasks_in(mailers, "dead_letters" if state == "dead" else "jobs") == (
+        {"welcome": 2} if state == "dead" else {}
+    )
+
+
+@pytest.mark.parametrize("task", ["", "welcome"])
+def test_a_job_that_dies_after_the_dialog_has_counted_is_not_discarded(browser, mailers, task):
+    reject(mailers, 3)
+    browser.open(mailers, f"queues/mailers?task={task}")
+    browser.open_dialog("Discard all")
+    browser.see("Discard 3 dead jobs of queue mailers?", "after this count are not included")
     reject(mailers, 2)
-    browser.open(mailers)
-    browser.run(HOLD_POLLS)
-    browser.click("mailers")
-    browser.see("Dead\n2")
-    browser.run("window.held = []; window.poll()")
-    wait_until(lambda: browser.run("return held.length"), what="the poll's response")
-    confirm(browser, "Retry all", "Retry all dead jobs")
+    browser.see("Dead\n5")  # the page behind the dialog has been reloaded
+    browser.click("Discard 3")
+    browser.see("3 jobs discarded.", "Dead\n2")
+    assert states(mailers, 0, 1, 2, 3, 4) == ["cancelled"] * 3 + ["dead"] * 2
+
+
+def test_more_dead_jobs_are_retried_than_one_request_returns(browser, mailers):
+    publish(mailers, "digest", 1160)
+    reject(mailers, 1200)
+    browser.open(mailers, "queues/mailers")
+    confirm(browser, "Retry all", "Retry 1,200 dead jobs")
+    browser.see("1,200 jobs returned to the queue.", "No job is dead")
+    assert tasks_in(mailers, "jobs") == {"welcome": 40, "digest": 1160}
+
+
+def test_all_dead_jobs_of_one_task_are_retried_or_discarded(browser, mailers):
+    for task, count in ("bill & send", 130), ("digest", 30), ("bill & send", 120):
+        publish(mailers, task, count)
+    reject(mailers, 320)
+    browser.open(mailers, "queues/mailers")
+    browser.fill("Task", "bill & send\n")
+    browser.see("Dead jobs of bill & send", "250 jobs", "320\nof all tasks")
+    browser.check_page("queue-task")
+    confirm(browser, "Retry all of this task", "Retry 250 jobs")
+    browser.see("250 jobs returned to the queue.", "No job of this task is dead")
+    browser.fill("Task", "digest\n")
+    confirm(browser, "Discard all of this task", "Discard 30 jobs")
+    assert tasks_in(mailers, "dead_letters") == {"welcome": 40}
+    assert tasks_in(mailers, "jobs") == {"bill & send": 250}
+
+
+def test_waiting_jobs_are_paged_and_all_of_one_task_are_cancelled(browser, mailers):
+    publish(mailers, "digest", 1101)
+    browser.open(mailers, "queues/mailers?task=digest")
+    browser.see("1,101 jobs", "digest-100")
+    assert "welcome" not in browser.text()
+    browser.click("Next")
+    browser.see("Page 2", "digest-101", "digest-200")
+    browser.click("Previous")
+    browser.see("Page 1", "digest-99")
+    confirm(browser, "Cancel all of this task", "Cancel 1,101 jobs")
+    browser.see("1,101 jobs cancelled.", "No job of this task is waiting")
+    assert tasks_in(mailers, "jobs") == {"welcome": 40}
+
+
+def test_jobs_that_another_operator_has_retried_are_no_longer_dead(browser, mailers):
+    reject(mailers, 3)
+    browser.open(mailers, "queues/mailers")
+    browser.click("Select all")
+    browser.open_dialog("Retry selected")
+    sql(mailers.dsn, f"SELECT pgcursus.redrive('mailers', 'mails', '{{{FIRST_ID}, {FIRST_ID + 1}}}')")
+    browser.click("Retry 3 jobs")
+    browser.see("1 job returned to the queue. 2 jobs no longer dead.")
+    assert "could not" not in browser.text()
+    assert tasks_in(mailers, "jobs") == {"welcome": 40}
+
+
+def test_a_retry_is_repeated_after_a_lost_response(browser, mailers):
+    reject(mailers, 2)
+    browser.open(mailers, "queues/mailers")
+    browser.click("Select all")
+    browser.open_dialog("Retry selected")
+    browser.disturb("lose", "POST")
+    browser.click("Retry 2 jobs")
+    browser.see("may or may not have been made")
+    browser.restore()
+    browser.click("Retry 2 jobs")
+    browser.see("2 jobs no longer dead.")
+    assert "could not" not in browser.text()
+    assert tasks_in(mailers, "jobs") == {"welcome": 40}
+
+
+def test_a_response_from_before_a_change_does_not_stay_on_the_page(browser, mailers):
+    reject(mailers, 2)
+    browser.open(mailers, "queues/mailers")
+    browser.open_dialog("Retry all")
+    browser.see("Retry 2 dead jobs")
+    browser.disturb("hold", "GET .*/dead-letters")
+    browser.wait_until_held()
+    browser.click("Retry 2 dead jobs")
     browser.see("2 jobs returned to the queue")
-    browser.run("held.forEach((release) => release()); window.held = null")
+    browser.restore()
     browser.see("No job is dead")
 
 
-def test_jobs_are_filtered_by_state_and_can_be_retried_and_cancelled(browser, mailers):
-    dsn = mailers.dsn
-    sql(dsn, f"SELECT pgcursus.retry(receipt, '1 hour', 'SMTP timeout') {TAKE.format(3)}")
-    sql(dsn, "SELECT pgcursus.publish('mails', 'k', 'reminder', deliver_at => now() + '3 hours')")
-    member = share_consumer.Member(mailers, "mailers", "mails")
-    with contextlib.closing(member.connection):
-        assert share_consumer.set_config(member.connection, "mailers", "share.session.timeout.ms", "600000") == 0
-        member.heartbeat()
-        assert len(member.fetch(max_records=2, share_acquire_mode=1)) == 2
-        browser.open(mailers, "queues")
-        browser.see("mailers\tmails\t1\t35\t2\t3\t0")
-        browser.check_page("queues")
-        browser.click("mailers")
-        browser.see("Retrying jobs", "SMTP timeout", "retry in")
-        browser.check_page("queue-retrying")
-        browser.click("Running")
-        browser.see("Running jobs", f"{member.id}\t1\tlease ends in")
-        browser.check_page("queue-running")
-        browser.click("Retrying")
-        select(browser, f"Select job {FIRST_ID}")
-        confirm(browser, "Retry selected", "Retry 1 job")
-        browser.see("1 job can be retried now", "\tdue", "Retrying\n3", "Waiting\n35")
+def test_back_closes_a_dialog(browser, mailers):
+    reject(mailers, 2)
+    browser.open(mailers, "queues")
+    browser.click("mailers")
+    browser.open_dialog("Discard all")
+    browser.see("Discard 2 dead jobs of queue mailers?")
+    browser.check_page("queue-discard-all")
+    browser.driver.back()
+    browser.see("1 work queue")
+    assert not browser.texts("dialog")
+    assert states(mailers, 0, 1) == ["dead", "dead"]
 
-        select(browser, "Select all")
-        assert sql(dsn, f"SELECT id {TAKE.format(1)}") == [[str(FIRST_ID)]]
-        confirm(browser, "Cancel selected", "Cancel 3 jobs")
-        browser.see("2 jobs cancelled. 1 job already running or settled.", "No job is retrying")
-        assert states(mailers, 0, 1, 2) == ["running", "cancelled", "cancelled"]
+
+def test_a_queue_with_two_topics_opens_at_its_dead_jobs(browser, mailers):
+    sql(mailers.dsn, "SELECT pgcursus.create_topic('texts', 1), pgcursus.configure_queue('mailers', topic => 'texts')")
+    publish(mailers, "text", 3, "texts")
+    reject(mailers, 3, "texts")
+    browser.open(mailers)
+    browser.click("mailers")
+    browser.see("Dead\n3", "text-3", "texts (3 dead)")
+    browser.fill("Topic", "mails")
+    browser.see("Waiting\n40", "Waiting jobs")
+    browser.fill("Topic", "texts")
+    confirm(browser, "Retry all", "Retry 3 dead jobs")
+    assert tasks_in(mailers, "jobs") == {"welcome": 40, "text": 3}
+
+
+def test_jobs_are_listed_by_state_and_can_be_retried_and_cancelled(browser, mailers):
+    dsn = mailers.dsn
+    sql(dsn, f"SELECT pgcursus.retry(receipt, '84 minutes 50 seconds', 'SMTP timeout') {TAKE.format(3)}")
+    sql(dsn, "SELECT pgcursus.publish('mails', 'k', 'reminder', deliver_at => now() + '3 hours 30 minutes')")
+    sql(dsn, f"SELECT count(*) {TAKE.format(2)}")
+    browser.open(mailers, "queues")
+    browser.see("mails\t1\t35\t2\t3\t0")
+    browser.check_page("queues")
+    browser.click("mailers")
+    browser.see("Retrying jobs", "SMTP timeout", "retry in 1 hour 2")
+    browser.check_page("queue-retrying")
+    select(browser, 0)
+    confirm(browser, "Retry selected", "Retry 1 job")
+    browser.see("1 job can be retried now", "\tdue", "Retrying\n3", "Waiting\n35")
+
+    browser.click("Select all")
+    assert sql(dsn, f"SELECT id {TAKE.format(1)}") == [[str(FIRST_ID)]]
+    confirm(browser, "Cancel selected", "Cancel 3 jobs")
+    browser.see("2 jobs cancelled. 1 job already running or settled.", "No job is retrying")
+    assert states(mailers, 0, 1, 2) == ["running", "cancelled", "cancelled"]
 
     browser.click("Scheduled")
     browser.see("reminder\tdue in 3 hours")
-    browser.check_page("queue-scheduled")
-    select(browser, "Select all")
+    browser.click("Select all")
     confirm(browser, "Cancel selected", "Cancel 1 job")
     browser.see("Scheduled\n0", "No job is scheduled")
+    assert states(mailers, 40) == ["cancelled"]
 
 
-def test_jobs_and_dead_letters_are_filtered_by_task(browser, mailers):
-    publish = (
-        "SELECT pgcursus.publish_now('mails', payload => '{}' || n, event_type => '{}') FROM generate_series(1, {}) n"
-    )
-    sql(mailers.dsn, publish.format("invoice-", "bill & send", 3))
-    reject(mailers, 42)
-    sql(mailers.dsn, publish.format("digest-", "digest", 101))
-    browser.open(mailers, "queues/mailers")
-    browser.see("Dead jobs", "welcome", "Retry all")
-    browser.fill("Task", "bill & send\n")
-    browser.see("Dead jobs of bill & send", "invoice-1", "invoice-2")
-    assert "welcome" not in browser.text() and "Retry all" not in browser.text()
-    browser.check_page("queue-task")
-    select(browser, "Select all")
-    confirm(browser, "Discard selected", "Discard 2 jobs")
-    browser.see("No job of this task is dead", "Dead\n40")
-    browser.click("Waiting")
-    browser.see("Waiting jobs of bill & send", "invoice-3")
-    assert "digest" not in browser.text()
-    browser.fill("Task", "digest\n")
-    browser.see("digest-100")
-    browser.click("Next")
-    browser.see("Waiting jobs of digest", "digest-101", "First")
+def test_a_kafka_share_consumer_is_a_member_that_holds_jobs(browser, mailers):
+    kafka_clients.install()
+    from confluent_kafka import ShareConsumer
+
+    settings = {"bootstrap.servers": mailers.listen, "group.id": "mailers", "client.id": "mailer-1"}
+    with contextlib.closing(ShareConsumer(settings | {"share.acknowledgement.mode": "explicit"})) as consumer:
+        consumer.subscribe(["mails"])
+        held = len(wait_until(lambda: consumer.poll(0.2), what="jobs"))
+        [[member]] = sql(mailers.dsn, "SELECT member FROM pgcursus.members")
+        browser.open(mailers, "queues/mailers")
+        browser.see(f"Running\n{held}", "Running jobs", f"{member}\t1\tlease ends in", "mailer-1", "mails: 0")
+        assert not browser.texts(".jobs button")
+        browser.check_page("queue-running")
+        browser.click("Offsets")
+        browser.open_dialog("Delete")
+        browser.see('Queue "mailers" has 1 worker.', f"{held} running")
+
+
+def test_a_reset_revokes_the_leases_of_a_share_consumer(browser, mailers):
+    member = share_consumer.Member(mailers, "mailers", "mails")
+    with contextlib.closing(member.connection):
+        assert share_consumer.set_config(member.connection, "mailers", "share.session.timeout.ms", "600000") == 0
+        assert len(member.heartbeat().fetch(max_records=2, share_acquire_mode=1)) == 2
+        browser.open(mailers, "groups/mailers")
+        browser.open_dialog("Reset offsets")
+        browser.click("earliest offset")
+        browser.click("The group has 1 member. Their leases are revoked.")
+        browser.click("Reset 1 partition")
+        browser.see("have been reset")
+        assert states(mailers, 0, 1) == ["waiting", "waiting"]
+
+
+def test_a_job_that_a_reset_runs_again_is_no_longer_dead(browser, mailers):
+    reject(mailers, 1)
+    sql(mailers.dsn, f"SELECT pgcursus.cancel_job('mailers', 'mails', {FIRST_ID} + n) FROM generate_series(1, 3) n")
+    work = f"SELECT sum(pgcursus.acknowledge(receipt)) {TAKE.format(100)}"
+    assert sql(mailers.dsn, work) == [["36"]]
+    browser.open(mailers, "groups/mailers")
+    browser.open_dialog("Reset offsets")
+    browser.click("earliest offset")
+    browser.see("replayed")
+    [preview] = browser.texts("dialog td:last-child")
+    browser.click("Reset 1 partition")
+    browser.see("have been reset")
+    assert preview == f"{sql(mailers.dsn, work)[0][0]} records replayed"
+    browser.click("Jobs")
+    browser.see("Dead\n0")
+    assert states(mailers, 0, 1) == ["completed", "cancelled"]
+    assert tasks_in(mailers, "dead_letters") == {}
+
+
+def test_deleting_a_queue_names_its_python_worker_its_jobs_and_its_schedules(browser, mailers, tmp_path):
+    with contextlib.closing(Project(tmp_path, sys.executable).connect_to(mailers.dsn)) as project:
+        project.environment["PYTHONPATH"] = str(ROOT / "client/python")
+        project.append(
+            "tasks.py",
+            """
+            import pgcursus
+
+            ops = pgcursus.Queue("ops", backoff=600)
+
+            @ops.task()
+            def fail():
+                raise OSError("disk full")
+            """,
+        )
+        project.run("-m", "pgcursus", "setup", "tasks")
+        sql(mailers.dsn, "SELECT pgcursus.schedule('nightly', 'ops', '@yearly')")
+        project.start("-m", "pgcursus", "worker", "tasks")
+        job = project.publish("tasks.fail", queue="ops")
+        project.wait_for(job, "retrying", "ops")
+        browser.open(mailers, "groups/ops")
+        browser.open_dialog("Delete")
+        browser.see('Queue "ops" has 1 worker.', "1 retrying", 'Schedule "nightly" continues to publish')
+        assert browser.texts("dialog button:disabled") == ["Delete queue"]
+        browser.click("Cancel")
+        assert "disk full" in project.wait_for(job, "retrying", "ops")
 
 
 def test_a_job_is_found_by_its_id(browser, mailers):
     reject(mailers, 3)
     sql(mailers.dsn, "SELECT pgcursus.publish_now('mails', NULL, '\\x00ff'::bytea)")
     browser.open(mailers, "queues/mailers")
-    browser.fill("Job ID", f"{FIRST_ID + 2}\n")
+    browser.fill("Job ID", f" {FIRST_ID + 2}")
+    browser.click("Find job")
     browser.see(f"Job {FIRST_ID + 2}", "550 mailbox <user2>", '"user2@example.com"', "key-2", "trace-id", "welcome")
+    browser.see("State\ndead", "Failed\n")
     browser.check_page("job")
     confirm(browser, "Retry job", "Retry 1 job")
     browser.see("since it was retried")
     assert states(mailers, 1, 2) == ["dead", "waiting"]
 
     browser.click("mailers")
+    browser.click(str(FIRST_ID + 1))
+    confirm(browser, "Discard job", "Discard 1 job")
+    browser.see("State\ndiscarded")
+    assert tasks_in(mailers, "dead_letters") == {"welcome": 1}
+
+    browser.click("mailers")
     browser.fill("Job ID", "-4000001\n")  # offset 40
     browser.see("Job -4000001", "00 ff")
     confirm(browser, "Cancel job", "Cancel 1 job")
     browser.see("State\ncancelled")
-    browser.click("mailers")
+
+
+def test_a_job_links_to_its_record_and_to_its_dead_letter(browser, mailers):
+    reject(mailers, 3)
+    browser.open(mailers, "queues/mailers")
+    browser.see("<user2>")
+    browser.run("document.querySelector('.jobs a time').click()")
+    browser.see("mails.dlq", "key-2")
+    assert "key-1" not in browser.text()
+    browser.open(mailers, f"queues/mailers/jobs/{FIRST_ID + 39}")
+    browser.click("0 / 39")
+    browser.see("Topic mails", "key-39")
+    assert "key-38" not in browser.text()
+
+
+def test_a_mistyped_job_id_leads_back_to_the_queue(browser, mailers):
+    browser.open(mailers, "queues/mailers")
+    browser.fill("Job ID", "9999999999999999999\n")
+    browser.see("“9999999999999999999” is not a job ID")
     browser.fill("Job ID", "7\n")
     browser.see('Topic "mails" has no job 7.')
+    browser.click("mailers")
+    browser.see("Waiting jobs")
+    browser.open(mailers, "queues/mailers/jobs/9999999999999999999")
+    browser.see("is not a job ID")
+    assert "Retrying automatically" not in browser.text()
 
 
 def test_a_queue_can_be_paused_and_resumed(browser, mailers):
@@ -215,40 +424,142 @@ def test_a_queue_can_be_paused_and_resumed(browser, mailers):
     browser.see("mailers paused ordered")
     browser.click("mailers")
     confirm(browser, "Resume", "Resume the queue")
-    browser.see("Resumed queue mailers")
     assert sql(mailers.dsn, f"SELECT count(*) {TAKE.format(1)}") == [["1"]]
 
 
-def test_schedules_are_shown_with_their_runs_and_errors(browser, mailers):
+def test_the_retry_policy_is_exact(browser, mailers):
+    sql(mailers.dsn, "SELECT pgcursus.configure_queue('mailers', backoff => '90 s', max_backoff => '80 minutes')")
+    browser.open(mailers, "queues/mailers")
+    browser.see("Backoff\n1 minute 30 seconds", "Max backoff\n1 hour 20 minutes")
+
+
+def test_a_long_list_of_queues_says_what_it_lacks_and_is_searched(browser, mailers):
     sql(
         mailers.dsn,
-        f"""SELECT pgcursus.schedule('report', 'mails', '@yearly', 'Europe/Lisbon', 'sales'),
-                  pgcursus.schedule('orphan', 'mails', '@yearly');
-           UPDATE pgcursus_internal.schedule_definitions
-              SET next_run_at = next_run_at - interval '1 year', due_at = now(),
-                  roles = CASE name WHEN 'orphan' THEN '{{dropped}}' ELSE roles END;
-           {DUE_TIMES_CHANGED}""",
+        """SELECT pgcursus.create_topic('idle', 1);
+           SELECT count(pgcursus.configure_queue('team-' || n, topic => 'idle')) FROM generate_series(100, 309) n""",
     )
-    outcomes = "SELECT count(error), count(last_id), max(error) FROM pgcursus.schedules"
-    wait_until(lambda: sql(mailers.dsn, outcomes)[0][:2] == ["1", "1"], what="the runs")
+    browser.open(mailers, "queues")
+    browser.see("211 work queues", "Showing 200 of 211", "mailers")
+    browser.fill("Find a queue", "nothing")
+    browser.see("No queue matches “nothing”")
+    browser.fill("Find a queue", "team-309")
+    browser.see("1 work queue found")
+
+
+def run_schedules(broker):
+    """Makes the yearly schedules run now. The role of the one named orphan is gone."""
+    sql(
+        broker.dsn,
+        f"""UPDATE pgcursus_internal.schedule_definitions
+               SET next_run_at = next_run_at - interval '1 year', due_at = now(),
+                   roles = CASE name WHEN 'orphan' THEN '{{dropped}}' ELSE roles END;
+            {DUE_TIMES_CHANGED}""",
+    )
+    pending = "SELECT count(*) FROM pgcursus.schedules WHERE error IS NULL AND last_id IS NULL"
+    wait_until(lambda: sql(broker.dsn, pending) == [["0"]], what="the runs")
+
+
+def test_schedules_are_shown_with_their_runs_and_errors_also_on_a_phone(browser, mailers):
+    sql(
+        mailers.dsn,
+        """SELECT pgcursus.schedule('report', 'mails', '@yearly', 'Europe/Lisbon', 'sales'),
+                  pgcursus.schedule('orphan', 'mails', '@yearly')""",
+    )
+    run_schedules(mailers)
+    [[error]] = sql(mailers.dsn, "SELECT max(error) FROM pgcursus.schedules")
     browser.open(mailers, "schedules")
-    browser.see("2 schedules", "@yearly\nEurope/Lisbon", " late", "failing " + sql(mailers.dsn, outcomes)[0][2])
+    browser.see("2 schedules", "@yearly\nEurope/Lisbon", " late", f"failing {error}")
     browser.check_page("schedules")
     browser.open(mailers, "queues/mailers?state=dead")
     browser.see("report", "orphan")
     browser.check_page("queue-schedules")
-    browser.run("document.querySelector('table[aria-label=Schedules] a').click()")
+    browser.resize(360, 700)
+    box = "document.querySelector('table[aria-label=Schedules]').parentNode"
+    assert browser.run(f"return {box}.scrollWidth <= {box}.clientWidth")
+    assert len(browser.texts("table[aria-label=Schedules] a")) == 1
+    browser.run(f"{box}.querySelector('a').click()")
     browser.see("sales", "cursus-schedule\nreport")
 
 
-def test_deleting_a_queue_or_its_topic_names_the_jobs(browser, mailers):
-    browser.open(mailers, "topics/mails")
-    browser.click("Delete")
-    browser.see('Queue "mailers" loses 40 jobs of topic "mails": 40 waiting.')
-    browser.open(mailers, "groups/mailers")
-    browser.click("Delete")
-    browser.see("40 waiting", "Delete it anyway")
-    browser.check_page("queue-deletion")
-    browser.run("document.querySelector('[name=force]').click()")
-    browser.click("Delete queue")
-    browser.see("Queue mailers has been deleted")
+def test_a_schedule_that_has_moved_to_another_topic_has_no_link_to_its_last_job(browser, mailers):
+    sql(mailers.dsn, "SELECT pgcursus.create_topic('old', 1), pgcursus.schedule('report', 'old', '@yearly')")
+    run_schedules(mailers)
+    sql(mailers.dsn, "SELECT pgcursus.schedule('report', 'mails', '@yearly')")
+    browser.open(mailers, "queues/mailers")
+    browser.see("report")
+    assert not browser.texts("table[aria-label=Schedules] a")
+
+
+def test_a_failing_schedule_is_late_from_its_first_second(browser, mailers):
+    sql(
+        mailers.dsn,
+        """SELECT pgcursus.schedule('report', 'mails', '@yearly');
+           UPDATE pgcursus_internal.schedule_definitions SET next_run_at = now(), error = 'permission denied'""",
+    )
+    browser.open(mailers, "schedules")
+    browser.see("failing permission denied")
+    assert " late" in browser.text()
+
+
+def test_next_runs_have_the_offset_of_their_own_side_of_daylight_saving_time(browser, mailers):
+    # New York has changed to daylight saving time on 20 March, and Berlin has not.
+    sql(
+        mailers.dsn,
+        """SELECT pgcursus.schedule(month, 'mails', '30 6 20 ' || month || ' *', 'America/New_York')
+             FROM unnest('{feb,mar,apr}'::text[]) month""",
+    )
+    with browser.time_zone("Europe/Berlin"):
+        browser.open(mailers, "schedules")
+        browser.see("3 schedules")
+        shown = {row.split()[0]: row for row in browser.texts("tbody tr")}
+    for month, time in ("feb", "12:30:00 UTC+01:00"), ("mar", "11:30:00 UTC+01:00"), ("apr", "12:30:00 UTC+02:00"):
+        assert time in shown[month]
+
+
+@pytest.fixture
+def log_in_with(browser, mailers, start_broker):
+    """Opens the queue, which has 3 dead jobs, as a user who has only these ACL entries, each "TYPE NAME OPERATION"."""
+
+    def log_in(*entries):
+        reject(mailers, 3)
+        set_user(mailers.dsn, "ann", "", "password")
+        for kind, name, operation in map(str.split, entries):
+            sql(mailers.dsn, f"SELECT pgcursus.add_acl_entry('{kind}', '{name}', 'User:ann', '{operation}')")
+        browser.open(start_broker(mailers.dsn, enable_sasl=True), "queues/mailers")
+        browser.log_in("ann", "password")
+
+    return log_in
+
+
+def test_a_user_who_may_only_describe_a_queue_gets_its_counts(browser, log_in_with):
+    log_in_with("group mailers describe", "topic mails describe")
+    browser.see("Waiting\n37", "Seeing jobs needs read access")
+    assert not browser.texts("main button")
+
+
+def test_a_user_who_may_not_read_dead_letters_gets_only_the_buttons_of_other_jobs(browser, mailers, log_in_with):
+    log_in_with("group mailers read", "topic mails read")
+    browser.see("Dead\n3", 'Read access to the dead-letter topic "mails.dlq" is denied.')
+    assert not browser.texts(".head button, .jobs header button")
+    browser.click("Waiting")
+    select(browser, 5)
+    confirm(browser, "Cancel selected", "Cancel 1 job")
+    assert states(mailers, 5) == ["cancelled"]
+    browser.fill("Job ID", f"{FIRST_ID}\n")
+    browser.see("State\ndead")
+    assert not browser.texts(".head button")
+
+
+def test_a_user_with_only_acl_entries_settles_dead_jobs_and_pauses_the_queue(browser, mailers, log_in_with):
+    log_in_with("group mailers read", "group mailers alter_configs", "topic mails read", "topic mails.dlq read")
+    select(browser, 0)
+    confirm(browser, "Discard selected", "Discard 1 job")
+    confirm(browser, "Retry all", "Retry 2 dead jobs")
+    confirm(browser, "Pause", "Pause the queue")
+    assert states(mailers, 0, 1, 2) == ["cancelled", "waiting", "waiting"]
+    assert sql(mailers.dsn, f"SELECT count(*) {TAKE.format(1)}") == [["0"]]
+
+
+def test_every_control_is_used(controls):
+    controls.check("queues/*.tsx")

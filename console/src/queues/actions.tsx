@@ -12,6 +12,7 @@ import { type Collection, type JobFilter, collect, readJobs } from './job_pages'
 import { type Job, type Queue, type Source, queuePath, sourcePath } from './queue_parts';
 
 const idsPerRequest = 100;
+const laterJobs = 'Jobs that are added to the list after this count are not included.';
 
 export interface Action {
   verb: string;
@@ -166,7 +167,7 @@ function AllOfTask({ action, filter }: { action: Action; filter: JobFilter }): R
         {(found) => (
           <p>
             {ids ? 'These are all' : `Counting… ${plural(found.ids.size, 'job')} so far, of all`} {filter.state} jobs of
-            the task {filter.task} in topic {filter.topic}.
+            the task {filter.task} in topic {filter.topic}. {ids && laterJobs}
           </p>
         )}
       </Loaded>
@@ -194,7 +195,13 @@ function AllDead({ action, filter }: { action: Action; filter: JobFilter }): Rea
       jobs={load.data?.count ?? 'all dead jobs'}
       selection={load.data?.selection}
     >
-      <Loaded load={load}>{() => <p>These are all dead jobs in topic {filter.topic}, of all tasks.</p>}</Loaded>
+      <Loaded load={load}>
+        {() => (
+          <p>
+            These are all dead jobs in topic {filter.topic}, of all tasks. {laterJobs}
+          </p>
+        )}
+      </Loaded>
     </Confirmation>
   );
 }

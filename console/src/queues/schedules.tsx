@@ -3,7 +3,7 @@
 import type { ReactNode } from 'react';
 import { jobPage } from '../core/addresses';
 import type { Integer } from '../core/exact_json';
-import { moment, number, plural, secondsSince, span } from '../core/format';
+import { moment, number, plural, secondsSince, span, zone } from '../core/format';
 import { useApi } from '../core/loader';
 import { Empty, Head } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
@@ -35,7 +35,7 @@ function nextRun({ next_run_at: time, error }: Schedule): ReactNode {
   return (
     <>
       {timed(time, isLate ? pill(`${span(late)} late`, 'warn') : late > -1 ? 'due now' : `in ${span(-late)}`)}
-      <div className="muted">{moment(time)}</div>
+      <div className="muted">{`${moment(time)} ${zone(time)}`}</div>
     </>
   );
 }
