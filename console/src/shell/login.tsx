@@ -58,7 +58,13 @@ export function ExpiredLogin({ principal }: { principal: string | null }): React
   const show = () => box.current?.showModal();
   useLayoutEffect(() => {
     show();
-    return refreshAll; // the login may have been renewed in another tab
+    // Escape would also close the dialog below, whose text must survive.
+    const ignoreEscape = (event: KeyboardEvent) => event.key === 'Escape' && event.preventDefault();
+    addEventListener('keydown', ignoreEscape);
+    return () => {
+      removeEventListener('keydown', ignoreEscape);
+      refreshAll(); // the login may have been renewed in another tab
+    };
   }, []);
   return (
     <dialog ref={box} className="login" aria-label="Log in" onClose={show}>
