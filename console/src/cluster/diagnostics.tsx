@@ -1,8 +1,9 @@
 // Diagnostics: the blockers in the database, and the findings of `pgcursus doctor`.
 
 import type { ReactNode } from 'react';
+import { get } from '../core/api';
 import { moment, plural } from '../core/format';
-import { type Load, useApi } from '../core/loader';
+import { type Load, useApi, useLoader } from '../core/loader';
 import { Head, classes, present } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import type { Blockers } from './blockers';
@@ -11,7 +12,7 @@ import type { Finding } from './status';
 
 const order: Check['state'][] = ['serious', 'mild', 'unknown', 'fine'];
 
-function CheckList({ checks }: { checks: Check[] }): ReactNode {
+function Checks({ checks }: { checks: Check[] }): ReactNode {
   return (
     <ul className="card checks">
       {checks
@@ -36,8 +37,7 @@ function CheckList({ checks }: { checks: Check[] }): ReactNode {
 }
 
 // Notices are advice, which the command prints.
-function doctorChecks(findings: Finding[], shown: Check[]): Check[] {
-  const covered = shown.flatMap((each) => each.covers ?? []);
+function doctorChecks(findings: Finding[], covered: string[]): Check[] {
   return findings
     .filter(({ check, severity }) => severity !== 'notice' && !covered.includes(check))
     .map(({ severity, message, advice }) => ({
@@ -60,13 +60,15 @@ function summaryOf(checks: Check[], loads: Load<unknown>[]): string {
 
 export function DiagnosticsPage(): ReactNode {
   const blockers = useApi<Blockers>('/blockers', {}, 5);
-  const doctor = useApi<{ findings: Finding[] }>('/checks', {}, 60);
   const live = blockers.data ? checksOf(blockers.data) : [];
-  const findings = doctor.data ? doctorChecks(doctor.data.findings, live) : [];
+  const covered = live.flatMap((each) => each.covers ?? []);
+  // A problem that has ended would reappear among the older findings, so the checks then run again.
+  const doctor = useLoader<{ findings: Finding[] }>({ covered }, 60, (signal) => get('/checks', {}, signal));
+  const findings = doctor.data ? doctorChecks(doctor.data.findings, covered) : [];
   return (
     <>
       <Head title="Diagnostics" under={summaryOf([...live, ...findings], [blockers, doctor])} />
-      <Loaded load={blockers}>{() => <CheckList checks={live} />}</Loaded>
+      <Loaded load={blockers}>{() => <Checks checks={live} />}</Loaded>
       <div className="section">
         <h2>
           Other checks of <code>pgcursus doctor</code>
@@ -78,7 +80,7 @@ export function DiagnosticsPage(): ReactNode {
       </div>
       <Loaded load={doctor}>
         {() => (
-          <CheckList checks={findings.length ? findings : [{ state: 'fine', title: 'No other warnings or errors' }]} />
+          <Checks checks={findings.length ? findings : [{ state: 'fine', title: 'No other warnings or errors' }]} />
         )}
       </Loaded>
     </>
