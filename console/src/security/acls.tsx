@@ -61,6 +61,7 @@ function AclTable({ acls }: { acls: Acl[] }): ReactNode {
   const operationOf = (acl: Acl) => (
     <>
       {pill(acl.permission, acl.permission === 'allow' ? 'good' : 'bad')} {spaced(acl.operation)}
+      {acl.host !== '*' && ` from ${acl.host}`}
     </>
   );
   return (
@@ -72,11 +73,6 @@ function AclTable({ acls }: { acls: Acl[] }): ReactNode {
         { title: 'Principal', kind: 'name', cell: principalOf },
         { title: 'Resource', kind: 'name', cell: resourceOf },
         { title: 'Operation', cell: operationOf },
-        {
-          title: 'Host',
-          kind: acls.every((acl) => acl.host === '*') ? 'optional' : '',
-          cell: (acl) => (acl.host === '*' ? muted('any') : acl.host),
-        },
         useSession().may('alter_cluster') && {
           title: 'Actions',
           kind: 'row-actions',
