@@ -1,136 +1,474 @@
 """The pages of users, ACLs, quotas and the audit log."""
 
 import contextlib
-import json
 
 import pytest
 
-from credentials import log_in
-from harness import sql
+from credentials import log_in, set_user
+from harness import sql, wait_until
+from kafka_requests import Kafka
 
-ROOT = {"principal": "root", "password": "secret", "permissions": ["*"]}
-ANY, TOPIC, LITERAL, PREFIXED, READ, DENY, ALLOW = 1, 2, 3, 4, 3, 2, 3  # Kafka's codes (KIP-140)
+TOPIC, PREFIXED, READ, ALLOW = 2, 4, 3, 3  # Kafka's codes (KIP-140)
+TOPIC_AUTHORIZATION_FAILED = 29
+
+
+class Site:
+    """A broker with authentication and the administrator ops. Every user's password is "secret"."""
+
+    def __init__(self, browser, broker, stack):
+        self.browser, self.broker, self.stack = browser, broker, stack
+
+    def sql(self, text):
+        return sql(self.broker.dsn, text)
+
+    def add_user(self, name, permissions=""):
+        set_user(self.broker.dsn, name, permissions, "secret")
+        self.kafka(name)
+
+    def open(self, path, user="ops"):
+        self.browser.open(self.broker, path)
+        self.browser.log_in(user, "secret")
+
+    def kafka(self, user, password="secret", mechanism="SCRAM-SHA-256"):
+        """Waits for a login, because the broker learns of a new user by a notification."""
+        client = wait_until(lambda: log_in(self.broker, mechanism, user, password, Kafka), what=f"a login of {user}")
+        return self.stack.enter_context(contextlib.closing(client))
+
+    def wait_for_rejection(self, user, password):
+        def is_rejected():
+            client = log_in(self.broker, "SCRAM-SHA-256", user, password)
+            if client:
+                client.close()
+            return not client
+
+        wait_until(is_rejected, what=f"a rejected login of {user}")
+
+    def users(self):
+        rows = self.sql("SELECT principal, array_to_string(permissions, ',') FROM pgcursus_internal.users")
+        return {name: set(permissions.split(",")) - {""} for name, permissions in rows}
+
+    def acls(self):
+        columns = "permission, principal, operation, resource_type, resource_name, pattern_type, host"
+        return {" ".join(row) for row in self.sql(f"SELECT {columns} FROM pgcursus.list_acl_entries()")}
+
+    def quotas(self, columns):
+        return self.sql(f"SELECT principal, {columns} FROM pgcursus_internal.client_quotas ORDER BY 1")
 
 
 @pytest.fixture
-def secure(browser, start_broker, database):
-    """A broker with authentication, at which the browser has logged in."""
-    broker = start_broker(database, enable_sasl=True, sasl_users=json.dumps([ROOT]))
-    browser.open(broker)
-    browser.fill("User", "root")
-    browser.fill("Password", "secret")
-    browser.click("Log in")
-    return broker
+def site(browser, start_broker, database):
+    set_user(database, "ops", "admin", "secret")
+    with contextlib.ExitStack() as stack:
+        yield Site(browser, start_broker(database, enable_sasl=True), stack)
 
 
-@pytest.fixture
-def kafka(secure):
-    with contextlib.closing(log_in(secure, "PLAIN", "root", "secret")) as client:
-        yield client
+def begin_acl(browser, principal, permission, operation, topic):
+    browser.open_dialog("Create ACL")
+    browser.fill("Principal", principal)
+    browser.fill("Permission", permission)
+    browser.fill("Resource name", topic)
+    browser.click(operation)
 
 
-def test_a_user_from_the_page_logs_in_with_kafka(browser, secure):
-    browser.click("Security")
-    browser.click("Create user")
+# ---- users ---------------------------------------------------------------------------------------
+
+
+def test_a_user_from_the_page_logs_in_with_kafka(browser, site):
+    site.open("security")
+    browser.open_dialog("Create user")
     browser.fill("Name", "billing")
     browser.fill("Password", "pässword")
-    browser.run("document.querySelector('[value=\"topic.read\"]').click()")
+    browser.click("topic.read")
     browser.check_page("user-dialog")
     browser.click("Create")
-    browser.see("2 users", "billing\ttopic.read", "in sasl_users")
+    browser.see("2 users", "billing\ttopic.read", "ops · you")
     browser.check_page("users")
-    browser.click("Edit billing")
-    browser.run("document.querySelector('[value=group]').click()")
+    browser.open_dialog("Edit billing")
+    browser.click("group")
     browser.click("Save")
-    browser.see("billing\tgroup topic.read")
-    for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512"):
-        log_in(secure, mechanism, "billing", "pässword").close()
-    browser.click("Delete billing")
+    browser.see("Saved user billing")
+    assert site.users()["billing"] == {"group", "topic.read"}
+    assert site.kafka("billing", "pässword") and site.kafka("billing", "pässword", "SCRAM-SHA-512")
+    browser.open_dialog("Delete billing")
+    browser.check_page("user-deletion")
     browser.click("Delete")
-    browser.see("1 user")
-    assert log_in(secure, "PLAIN", "billing", "pässword") is None
+    browser.see("Deleted user billing")
+    site.wait_for_rejection("billing", "pässword")
 
 
-def test_acls_are_shared_with_kafka_and_appear_in_the_audit_log(browser, secure, kafka):
-    read = dict(resource_type=TOPIC, operation=READ)
-    grant = dict(resource_name="shop-", resource_pattern_type=PREFIXED, principal="User:shop", host="*")
-    denial = dict(resource_name="salaries", resource_pattern_type=LITERAL, principal="User:<b>x", host="10.0.0.0/8")
-    kafka.call(
-        "create_acls",
-        3,
-        creations=[dict(read, **grant, permission_type=ALLOW), dict(read, **denial, permission_type=DENY)],
-    )
-    browser.click("Security")
-    browser.click("ACLs")
-    browser.see("2 ACL entries", "shop\ttopic shop- prefix\tallow read", "<b>x\ttopic salaries\tdeny read\t10.0.0.0/8")
-    browser.click("Create ACL")
-    browser.fill("Principal", "ops")
-    browser.check_page("acl-dialog")
-    browser.fill("Resource type", "cluster")
-    browser.run("document.querySelector('[value=describe]').click()")
+def test_a_new_password_does_not_undo_a_revocation(browser, site):
+    site.add_user("temp", "admin,group")
+    site.open("security")
+    browser.open_dialog("Edit temp")
+    site.add_user("temp", "group")
+    browser.click("Generate")
+    browser.click("Copy")
+    password = browser.copied()
+    browser.click("Save")
+    browser.see("Saved user temp")
+    assert site.users()["temp"] == {"group"}
+    assert site.kafka("temp", password)
+
+
+def test_an_edit_does_not_create_a_deleted_user_again(browser, site):
+    site.add_user("temp", "admin")
+    site.open("security")
+    browser.open_dialog("Edit temp")
+    site.sql("SELECT pgcursus.drop_user('temp')")
+    browser.fill("New password", "another\n")
+    assert "temp" in wait_until(lambda: browser.texts(".complaint"), what="an error")[0]
+    assert "temp" not in site.users()
+
+
+def test_creating_a_user_does_not_replace_one(browser, site):
+    site.open("security")
+    browser.open_dialog("Create user")
+    browser.fill("Name", "billing")
+    site.add_user("billing", "group")
     browser.click("Create")
-    browser.see("3 ACL entries")
-    browser.check_page("acls")
-    browser.fill("Applies to", "shop-orders")
+    browser.see("exists")
+    assert site.users()["billing"] == {"group"} and site.kafka("billing")
+
+
+def test_the_last_administrator_cannot_lock_everyone_out(browser, site):
+    site.open("security")
+    browser.open_dialog("Delete ops")
+    browser.click("Delete")
+    browser.see("is the last administrator")
+    browser.click("Cancel")
+    browser.open_dialog("Edit ops")
+    browser.click("admin")
+    browser.click("Save")
+    browser.see("This is your own user", "is the last administrator")
+    browser.check_page("last-administrator")
+    assert site.users() == {"ops": {"admin"}}
+
+    site.add_user("deputy", "admin")
+    browser.click("Save")
+    browser.see("You do not have access to this")
+    browser.see_no("Audit log", "Diagnostics", "Create user")
+    assert site.users()["ops"] == set()
+
+
+def test_the_dialog_says_how_to_end_the_connections_of_a_leaked_password(browser, site):
+    site.sql("SELECT pgcursus.create_topic('orders')")
+    site.add_user("shop", "topic.read")
+    leaked = site.kafka("shop")
+    site.open("security")
+    browser.open_dialog("Edit shop")
+    browser.see("such as Kafka’s, stay open", "delete the user and create it again")
+    browser.fill("New password", "another\n")
+    browser.see("Saved user shop")
+    site.wait_for_rejection("shop", "secret")
+    assert leaked.read("orders") == {}
+
+    browser.open_dialog("Delete shop")
+    browser.click("Delete")
+    browser.see("Deleted user shop")
+    browser.open_dialog("Create user")
+    browser.fill("Name", "shop")
+    browser.click("topic.read")
+    browser.fill("Password", "another\n")
+    browser.see("Created user shop")
+    assert site.kafka("shop", "another").read("orders") == {}
+    with contextlib.suppress(EOFError, ConnectionError):
+        assert leaked.fetch("orders")["error_code"] != 0
+
+
+@pytest.mark.parametrize("typed", ["team a ", "..", "team:a", "a/b?c#%41"])
+def test_a_user_with_an_unusual_name_is_created_allowed_and_deleted(browser, site, typed):
+    name = typed.strip()
+    site.sql("SELECT pgcursus.create_topic('orders')")
+    site.open("security")
+    browser.open_dialog("Create user")
+    browser.fill("Name", typed)
+    browser.fill("Password", "secret\n")
+    browser.click(f"ACLs of {name}")
+    browser.see("No ACL entry matches")
+    browser.open_dialog("Create ACL")
+    browser.fill("Resource name", "orders")
+    browser.click("read")
+    browser.click("Create")
     browser.see("1 ACL entry found")
-    browser.click("Delete allow User:shop")
+    assert site.acls() == {f"allow User:{name} read topic orders literal *"}
+    client = site.kafka(name)
+    wait_until(lambda: client.fetch("orders")["error_code"] == 0, what="the access")
+    browser.click("Users")
+    browser.open_dialog(f"Delete {name}")
+    browser.click("Delete")
+    browser.see("Deleted user")
+    assert set(site.users()) == {"ops"}
+
+
+def test_a_long_list_of_users_says_what_it_lacks(browser, site):
+    site.sql(
+        """SELECT pgcursus.set_user('user' || n, '{}', scram_sha256, NULL)
+             FROM pgcursus_internal.users, generate_series(100, 310) n"""
+    )
+    site.open("security")
+    browser.see("Showing 200 of 212")
+    browser.fill("Find a user", "USER310")
+    browser.see("1 user found", "user310\tACLs only")
+    browser.fill("Find a user", "nobody")
+    browser.see("No user matches “nobody”")
+
+
+# ---- ACLs ----------------------------------------------------------------------------------------
+
+
+def test_acls_are_shared_with_kafka(browser, site):
+    entry = dict(resource_type=TOPIC, resource_name="shop-", resource_pattern_type=PREFIXED, operation=READ)
+    site.kafka("ops").call(
+        "create_acls", 3, creations=[dict(entry, principal="User:<b>x", host="*", permission_type=ALLOW)]
+    )
+    site.open("security/acls")
+    browser.see("<b>x no such user\ttopic shop- prefix\tallow read")
+    browser.open_dialog("Create ACL")
+    browser.fill("Principal", "role:audit")
+    browser.click("write")  # which a cluster does not have
+    browser.fill("Resource type", "cluster")
+    browser.fill("Host", "10.0.0.0/8")
+    browser.click("describe")
+    browser.click("Create")
+    browser.see("2 ACL entries", "allow describe from 10.0.0.0/8")
+    browser.check_page("acls")
+    browser.fill("Resource type", "cluster")
+    browser.see("1 ACL entry found", "role:audit")
+    browser.fill("Resource type", "any")
+    browser.fill("Applies to", "shop-orders")
+    browser.open_dialog("Delete allow User:<b>x")
     browser.click("Delete")
     browser.see("No ACL entry matches")
-    names = dict(resource_name_filter=None, principal_filter=None, host_filter=None)
-    codes = dict(resource_type_filter=ANY, pattern_type_filter=ANY, operation=ANY, permission_type=ANY)
-    remaining = kafka.call("describe_acls", 3, **names, **codes)["resources"]
-    assert {resource["resource_name"] for resource in remaining} == {"kafka-cluster", "salaries"}
+    assert site.acls() == {"allow User:role:audit describe cluster kafka-cluster literal 10.0.0.0/8"}
 
+
+def test_entries_are_created_for_each_type_of_resource(browser, site):
+    site.add_user("shop")
+    site.open("security/acls")
+    cases = [
+        ("topic", "alter configs", "prefixed"),
+        ("group", "read", "prefixed"),
+        ("transactional id", "write", "literal"),
+        ("user", "create tokens", "literal"),
+        ("delegation token", "describe", "literal"),
+    ]
+    for kind, operation, pattern in cases:
+        browser.open_dialog("Create ACL")
+        browser.fill("Principal", "shop")
+        browser.fill("Resource type", kind)
+        browser.fill("Resource name", "x")
+        browser.fill("Pattern", pattern)
+        browser.click(operation)
+        browser.click("Create")
+        browser.see("Created 1 ACL entry")
+    assert site.acls() == {
+        f"allow User:shop {operation.replace(' ', '_')} {kind.replace(' ', '_')} x {pattern} *"
+        for kind, operation, pattern in cases
+    }
+
+
+def test_a_deny_entry_names_who_else_loses_access_and_can_keep_it(browser, site):
+    site.sql("SELECT pgcursus.create_topic('shared')")
+    site.add_user("intern", "topic.read,topic.write")
+    site.add_user("shop", "topic.read,topic.write")
+    site.open("security/acls")
+    begin_acl(browser, "intern", "deny", "write", "shared")
+    browser.see("These lose access", "shop: ")
+    browser.check_page("acl-losses")
+    browser.click("Keep this access")
+    site.add_user("late", "topic.read")
+    browser.click("Create")
+    browser.see("Nothing was created, because other users are now affected", "late: ")
+    assert site.acls() == set()
+    browser.click("Create")
+    browser.see("Created ")
+    intern, shop = site.kafka("intern"), site.kafka("shop")
+    wait_until(lambda: intern.produce("shared", "no")[0] == TOPIC_AUTHORIZATION_FAILED, what="the denial")
+    assert shop.produce("shared", "yes")[0] == 0
+    assert all("yes" in client.read("shared").values() for client in (intern, shop, site.kafka("late")))
+
+
+def test_a_first_entry_without_authentication_names_the_anonymous_clients(browser, start_broker, database):
+    sql(database, "SELECT pgcursus.create_topic('orders')")
+    browser.open(start_broker(database), "security")
+    browser.see("No users yet", "Authentication is disabled")
+    browser.check_page("users-empty")
+    browser.click("ACLs")
+    begin_acl(browser, "billing", "allow", "read", "orders")
+    browser.see("ANONYMOUS: all on orders")
+    browser.click("Keep this access")
+    browser.click("Create")
+    browser.see("ANONYMOUS\ttopic orders\tallow all", "billing\ttopic orders\tallow read")
+
+
+def test_pasted_spaces_do_not_disable_a_deny_entry(browser, site):
+    site.add_user("intern")
+    site.sql("SELECT pgcursus.create_topic('metering'), pgcursus.add_acl_entry('topic', 'metering', 'User:*', 'read')")
+    site.open("security/acls")
+    begin_acl(browser, "intern ", "deny", "read", " metering ")
+    browser.click("Create")
+    browser.see("Created 1 ACL entry")
+    intern = site.kafka("intern")
+    wait_until(lambda: intern.fetch("metering")["error_code"] == TOPIC_AUTHORIZATION_FAILED, what="the denial")
+    browser.fill("Principal", "intern ")
+    browser.see("found", "intern\ttopic metering\tdeny read")
+
+
+def test_an_entry_for_an_administrator_or_an_unknown_user_is_marked(browser, site):
+    site.add_user("ann", "admin")
+    site.open("security/acls")
+    begin_acl(browser, "anne", "deny", "all", "payroll")
+    browser.see("There is no user anne")
+    browser.fill("Principal", "ann")
+    browser.see("ann is an administrator, to whom ACL entries do not apply")
+    browser.click("Create")
+    browser.see("ann admin: no effect\ttopic payroll")
+
+
+def test_an_entry_that_exists_or_is_gone_is_reported_as_such(browser, site):
+    site.open("security/acls")
+    begin_acl(browser, "shop", "allow", "read", "orders")
+    site.sql("SELECT pgcursus.add_acl_entry('topic', 'orders', 'User:shop', 'read')")
+    browser.click("Create")
+    browser.see("1 ACL entry already existed")
+    assert "Created" not in browser.text()
+    browser.open_dialog("Delete allow User:shop")
+    site.sql("SELECT pgcursus.drop_acl_entry('topic', 'orders', 'User:shop', 'read')")
+    browser.click("Delete")
+    browser.see("The ACL entry no longer exists", "No ACL entries yet")
+
+
+def test_a_user_with_entries_for_the_cluster_gets_the_buttons_that_work(browser, site):
+    allow = "SELECT pgcursus.add_acl_entry('cluster', 'kafka-cluster', 'User:audit', '{}');".format
+    site.add_user("audit")
+    site.sql(allow("describe") + allow("describe_configs"))
+    site.sql("""SELECT pgcursus.set_client_quota('shop', '', '{"max_topics": 1}')""")
+    site.open("", "audit")
+    browser.click("Security")
+    browser.see("2 ACL entries")
+    assert browser.texts(".tabs a") == ["ACLs", "Quotas"] and browser.texts("main button") == []
+    browser.click("Quotas")
+    browser.see("1 quota")
+    assert browser.texts("main button") == []
+
+    site.sql(allow("alter") + allow("alter_configs"))
+    browser.driver.refresh()
+    browser.open_dialog("Edit user shop")
+    browser.fill("Topics", "2\n")
+    browser.see("Topics 2")
+    browser.click("ACLs")
+    begin_acl(browser, "shop", "allow", "read", "orders")
+    browser.click("Create")
+    browser.see("5 ACL entries")
+    assert site.sql("SELECT operation FROM pgcursus.audit_log WHERE outcome = 'denied'") == []
+
+
+# ---- quotas --------------------------------------------------------------------------------------
+
+
+def test_quotas_are_set_edited_and_deleted(browser, site):
+    site.open("security/quotas")
+    browser.see("No quotas yet")
+    browser.open_dialog("Set quota")
+    browser.fill("User", "billing\n")
+    browser.see("There is no user billing", "Enter at least one rate or maximum")
+    browser.fill("Produce", "fast\n")
+    browser.see("“fast” is not a value such as")
+    browser.fill("Produce", "1.5 MB")
+    browser.fill("Topics", "20")
+    browser.check_page("quota-dialog")
+    browser.click("Save")
+    browser.see("Saved the quota of user billing")
+    browser.open_dialog("Set quota")
+    browser.fill("User", "*")
+    browser.fill("Client ID", "batch")
+    browser.fill("Fetch", "52428800")
+    browser.fill("Requests", "100\n")
+    browser.see("2 quotas", "Produce 1.5 MB/s", "Topics 20", "Fetch 50 MiB/s", "Requests 100/s")
+    browser.check_page("quotas")
+    browser.open_dialog("Edit user billing")
+    browser.fill("Topics", "0\n")
+    browser.see("Topics 0")
+    browser.open_dialog("Delete user * with client ID batch")
+    browser.see("This removes 2 limits")
+    browser.click("Delete")
+    browser.see("1 quota")
+    assert site.quotas("producer_byte_rate, max_topics") == [["billing", "1500000", "0"]]
+    site.sql("SELECT pgcursus.set_quota_config(false, '{}')")
+    browser.driver.refresh()
+    browser.see("Quotas are suspended")
+
+
+def test_the_user_of_a_quota_is_trimmed_and_has_no_prefix(browser, site):
+    site.open("security/quotas")
+    for typed, field in ("shop ", "Topics"), ("User:shop", "Groups"):
+        browser.open_dialog("Set quota")
+        browser.fill("User", typed)
+        browser.fill(field, "5\n")
+        browser.see(f"{field} 5")
+    assert site.quotas("max_topics, max_groups") == [["shop", "5", "5"]]
+
+
+def test_an_edit_of_a_quota_keeps_or_reports_the_changes_of_others(browser, site):
+    set_quota = "SELECT pgcursus.set_client_quota('shop', '', '{}')".format
+    site.sql(set_quota('{"max_topics": 1, "max_groups": 1}'))
+    site.open("security/quotas")
+    browser.open_dialog("Edit user shop")
+    site.sql(set_quota('{"max_topics": 2, "max_groups": 2}'))
+    browser.fill("Topics", "3\n")
+    browser.see("Nothing was saved", "Topics is now “2”")
+    assert site.quotas("max_topics, max_groups") == [["shop", "2", "2"]]
+    browser.click("Save")
+    browser.see("Topics 3")
+    assert site.quotas("max_topics, max_groups") == [["shop", "3", "2"]]
+
+    browser.open_dialog("Edit user shop")
+    site.sql(set_quota('{"max_topics": null, "max_groups": null}'))
+    browser.fill("Topics", "4\n")
+    browser.see("The quota was deleted in the meantime")
+    assert site.quotas("max_topics") == []
+
+
+# ---- the audit log -------------------------------------------------------------------------------
+
+
+def test_the_audit_log_tells_opposite_changes_apart(browser, site):
+    site.sql(
+        """SELECT pgcursus.set_client_quota('shop', '', '{"producer_byte_rate": 1000}');
+           SELECT pgcursus.add_acl_entry('topic', 'shared', 'User:intern', 'read');
+           SELECT pgcursus.add_acl_entry('topic', 'shared', 'User:intern', 'write', 'deny')"""
+    )
+    site.open("security/quotas")
+    browser.open_dialog("Delete user shop")
+    browser.click("Delete")
+    browser.see("No quotas yet")
     browser.click("Audit log")
-    browser.see("delete_acl acl shop-", "127.0.0.1 kafka", "127.0.0.1 http")
-    browser.run("document.querySelector('summary').click()")
+    browser.see("shop: all limits removed", "127.0.0.1 http")
+    browser.click("set_quota")
+    browser.see("Database user")
     browser.check_page("audit")
-    sql(secure.dsn, "SELECT pgcursus.set_client_quota('u' || n, '', '{}') FROM generate_series(1, 60) n")
+    browser.fill("Search", "intern")
+    browser.see_no("set_quota")
+    browser.see("shared: allow User:intern read", "shared: deny User:intern write")
+
+
+def test_the_audit_log_pages_and_keeps_its_filters_in_the_address(browser, site):
+    site.sql("""SELECT pgcursus.set_client_quota('u' || n, '', '{"max_topics": 1}') FROM generate_series(1, 60) n""")
+    site.open("audit")
     browser.fill("Search", "set_quota")
-    browser.see("quota u60")
+    browser.see_no("127.0.0.1 http")
     browser.click("Older")
-    browser.see("quota u10")
+    browser.see("Page 2", "quota u10")
     assert "quota u11" not in browser.text()
+    browser.fill("Search", "login")
+    browser.fill("Principal", "ops")
+    browser.fill("Outcome", "ok")
+    assert browser.driver.current_url.endswith("audit?search=login&principal=ops&outcome=ok")
+    browser.driver.refresh()
+    assert len(wait_until(lambda: browser.texts("tbody tr"), what="the events")) == 1
     browser.fill("Outcome", "denied")
     browser.see("No events found")
 
 
-def test_quotas_are_set_edited_and_deleted(browser, start_broker, database):
-    browser.open(start_broker(database), "security")
-    browser.see("No users yet", "Authentication is disabled")
-    browser.check_page("users-empty")
-    browser.click("Quotas")
-    browser.see("No quotas yet")
-    sql(database, """SELECT pgcursus.set_client_quota('*', 'batch', '{"consumer_byte_rate": 52428800}')""")
-    browser.click("Set quota")
-    browser.fill("User", "billing")
-    browser.fill("Produce", "1048576")
-    browser.fill("Topics", "20")
-    browser.check_page("quota-dialog")
-    browser.click("Save")
-    browser.see("2 quotas", "Produce 1 MiB/s", "Topics 20", "Fetch 50 MiB/s")
-    browser.check_page("quotas")
-    browser.click("Edit user billing")
-    browser.fill("Topics", "0")
-    browser.click("Save")
-    browser.see("Topics 0")
-    browser.click("Delete user * with client ID batch")
-    browser.click("Delete")
-    browser.see("1 quota")
-    stored = sql(database, "SELECT principal, producer_byte_rate, max_topics FROM pgcursus_internal.client_quotas")
-    assert stored == [["billing", "1048576", "0"]]
-
-
-def test_a_first_acl_entry_names_who_loses_access(browser, start_broker, database):
-    sql(database, "SELECT pgcursus.create_topic('orders')")
-    browser.open(start_broker(database), "security/acls")
-    browser.click("Create ACL")
-    browser.fill("Principal", "billing")
-    browser.fill("Resource name", "orders")
-    browser.run("document.querySelector('[value=read]').click()")
-    browser.click("Create")
-    browser.see("Nothing was created yet", "ANONYMOUS: all on orders")
-    browser.check_page("acl-losses")
-    browser.run("document.querySelector('[name=keep_access]').click()")
-    browser.click("Create")
-    browser.see("ANONYMOUS\ttopic orders\tallow all", "billing\ttopic orders\tallow read")
+def test_every_control_is_used(controls):
+    controls.check("security/*.tsx")
