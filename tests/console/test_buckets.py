@@ -170,6 +170,15 @@ def test_the_history_of_a_deleted_key_has_a_link_and_the_key_can_be_put_again(br
     assert history(settings, "limits") == ["first", "", "again"]
 
 
+def test_the_history_of_a_deleted_key_is_removed(browser, settings):
+    sql(settings.dsn, "SELECT pgcursus.kv_delete('settings', 'limits')")
+    open_key(browser, settings, "Remove the history")
+    browser.see("history of 2 revisions")
+    browser.click("Remove the history")
+    browser.see("Deleted key limits")
+    assert "first" not in history(settings, "limits")
+
+
 def test_a_key_is_deleted_with_its_history(browser, settings):
     open_key(browser, settings, "Delete")
     browser.click("Also remove its history of 1 revision")

@@ -53,6 +53,7 @@ function Revision({ entry }: { entry: Entry }): ReactNode {
 function KeyPage({ bucket, name, may }: { bucket: string; name: string; may: May }): ReactNode {
   const load = useLoader({ bucket, name }, 5, (signal) => readEntries(bucket, name, signal));
   const entry = load.data && currentOf(load.data);
+  const hasValues = load.data?.some(({ value }) => value !== null);
   const text = entry && isWhole(entry) && typeof entry.value === 'string' ? entry.value : undefined;
   const isEditable = text !== undefined && !text.includes('\r'); // a textarea would change the line ends
   return (
@@ -68,9 +69,9 @@ function KeyPage({ bucket, name, may }: { bucket: string; name: string; may: May
         {entry && isEditable && may('write_bucket') && (
           <Opener dialog={<PutKey bucket={bucket} edited={{ key: name, entry }} />}>Edit</Opener>
         )}
-        {entry && may('write_bucket') && (
+        {(entry || hasValues) && may('write_bucket') && (
           <Opener kind="danger" dialog={<DeleteKey bucket={bucket} name={name} entries={load.data!} />}>
-            Delete
+            {entry ? 'Delete' : 'Remove the history'}
           </Opener>
         )}
       </Head>

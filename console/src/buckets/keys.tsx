@@ -72,13 +72,15 @@ export function PutKey({ bucket, edited }: { bucket: string; edited?: { key: str
 }
 
 export function DeleteKey({ bucket, name, entries }: { bucket: string; name: string; entries: Entry[] }): ReactNode {
-  const [purges, setPurges] = useState(false);
+  const entry = currentOf(entries);
+  const [purges, setPurges] = useState(!entry);
+  const history = `history of ${plural(entries.length, 'revision')}${entries.length === 100 ? ' or more' : ''}`;
   async function remove() {
     try {
       await send('DELETE', `${bucketPath(bucket)}/keys`, {
         key: name,
         purge: purges,
-        expected_revision: entries[0].revision,
+        expected_revision: entry?.revision ?? 0,
       });
     } catch (failure) {
       if (!hasCode(failure, 'key_revision_conflict')) throw failure;
@@ -86,13 +88,22 @@ export function DeleteKey({ bucket, name, entries }: { bucket: string; name: str
     }
     return { message: `Deleted key ${name}.`, address: bucketPage(bucket) };
   }
+  if (!entry) {
+    return (
+      <Dialog title={`Remove the history of ${name}?`} button="Remove the history" isDangerous onSubmit={remove}>
+        <p>
+          This removes the deleted key’s {history} from bucket {bucket}.
+        </p>
+      </Dialog>
+    );
+  }
   return (
     <Dialog title={`Delete ${name}?`} button="Delete the key" isDangerous onSubmit={remove}>
       <p>
-        This deletes revision {entries[0].revision} of the key in bucket {bucket}.
+        This deletes revision {entry.revision} of the key in bucket {bucket}.
       </p>
       <Checkbox value={purges} onChange={setPurges}>
-        {`Also remove its history of ${plural(entries.length, 'revision')}${entries.length === 100 ? ' or more' : ''}`}
+        {`Also remove its ${history}`}
       </Checkbox>
     </Dialog>
   );
