@@ -38,7 +38,8 @@ def follow_remedy(browser, dsn):
 # ---- the overview --------------------------------------------------------------------------------
 
 
-def test_an_empty_overview_leads_to_the_first_topic(browser, start_broker, database):
+def test_an_empty_overview_leads_to_the_first_topic(browser, start_broker, make_cluster):
+    database = make_cluster(fsync="on").create_database()
     browser.open(start_broker(database))
     browser.see("No topics yet", "No warnings")
     browser.check_page("overview-empty")
@@ -108,6 +109,11 @@ def test_a_failed_connector_is_reported_once_by_the_overview_and_the_diagnostics
     sql(database, "SELECT pgcursus.drop_connector('totals')")
     browser.click("Check again")
     browser.see_no("Connector totals has failed")
+
+
+def test_the_overview_shows_an_unsafe_setting(browser, broker):
+    browser.open(broker)
+    browser.see("fsync is off")
 
 
 def test_a_check_that_fails_is_not_shown_as_no_problem(browser, broker):

@@ -85,7 +85,6 @@ def test_dead_letters_are_on_the_overview_until_they_are_retried_or_discarded(br
     reject(mailers, 27)
     browser.open(mailers)
     browser.see("1 queue has dead letters", "mailers (27)")
-    assert "No warnings" not in browser.text()
     browser.click("mailers")
     browser.see("Dead jobs", "550 mailbox <user26> is unavailable", "<b>hello</b>")
     browser.click("Older")
@@ -105,7 +104,8 @@ def test_dead_letters_are_on_the_overview_until_they_are_retried_or_discarded(br
     browser.click("Waiting")
     browser.see("Waiting jobs", "retried")
     browser.click("Overview")
-    browser.see("No warnings")
+    browser.see("fsync is off")
+    assert "dead letters" not in browser.text()
 
 
 @pytest.mark.parametrize("state, verb, shown", [("dead", "Discard", 25), ("waiting", "Cancel", 40)])

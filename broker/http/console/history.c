@@ -140,7 +140,6 @@ static void add_point(struct history *history, const struct stats_results *resul
   history->times_ms[slot] = clock_wall_us() / 1000;
   add_lags(history, results);
   topic_history_add(history->topics, results);
-  history->taken_us = results->taken_us;
   history->ends_with_gap = false;
   history->count++;
 }
@@ -158,8 +157,8 @@ static void add_gap(struct history *history) {
 
 /* Requests fresh stats if they are stale, and adds a point if they have changed. */
 static void sample(struct history *history) {
-  if (history->count > 0 && !history->ends_with_gap && db_health_is_down(history->health))
-    add_gap(history);
+  bool is_down = db_health_is_down(history->health);
+  if (is_down && history->count > 0 && !history->ends_with_gap) add_gap(history);
   /* The storage warnings must be current by the time that a rejected user opens the console. */
   double out_of_space_count = metrics_sum("pgcursus_appends_out_of_space_total");
   bool is_wanted = is_watched(history) || out_of_space_count > history->out_of_space_count;
@@ -168,6 +167,8 @@ static void sample(struct history *history) {
   const struct stats_results *results =
       stats_latest(history->parts->stats, is_wanted ? WATCHED_AGE_US : IDLE_AGE_US);
   if (results == NULL || results->taken_us == history->taken_us) return;
+  history->taken_us = results->taken_us;
+  if (is_down) return; /* they are from before the gap */
   add_point(history, results);
   history->out_of_space_count = out_of_space_count;
 }

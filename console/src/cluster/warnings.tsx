@@ -18,6 +18,16 @@ interface Warning {
   advice: ReactNode;
 }
 
+// The errors that only the slower checks of `pgcursus doctor` find.
+const setupChecks = [
+  'fsync',
+  'full_page_writes',
+  'too_few_standbys',
+  'too_few_replicas',
+  'schema_damaged',
+  'incomplete',
+];
+
 const diagnostics = <a href="/console/diagnostics">Open diagnostics</a>;
 
 function deadLetterWarning({ queues, total_queues: total }: NonNullable<Overview['dead_letters']>): Warning {
@@ -60,12 +70,15 @@ export function Warnings({ status, found }: { status: Status; found: Finding[] }
   const mayDescribe = useSession().may('describe_connectors');
   const connectors = useApi<{ connectors: Connector[] }>(mayDescribe && '/connectors', {}, 15);
   const failed = connectors.data?.connectors.filter(({ state }) => state === 'failed') ?? [];
-  const failure = blockers.failure ?? connectors.failure;
+  const doctor = useApi<{ findings: Finding[] }>('/checks', {}, 60);
+  const setupErrors = doctor.data?.findings.filter(({ check }) => setupChecks.includes(check)) ?? [];
+  const failure = blockers.failure ?? connectors.failure ?? doctor.failure;
   const warnings = present<Warning>([
     ...(blockers.data && !blockers.failure ? blockerWarnings(blockers.data) : []),
     ...found.map((row) =>
       row.check === 'dead_letters' && status.dead_letters ? deadLetterWarning(status.dead_letters) : row,
     ),
+    ...setupErrors,
     failed.length > 0 && {
       severity: 'error',
       message: `${plural(failed.length, 'connector has', 'connectors have')} failed.`,
@@ -79,7 +92,7 @@ export function Warnings({ status, found }: { status: Status; found: Finding[] }
       },
   ]);
   if (!warnings.length) {
-    const isChecked = status.isCurrent && blockers.data && (connectors.data || !mayDescribe);
+    const isChecked = status.isCurrent && blockers.data && doctor.data && (connectors.data || !mayDescribe);
     return isChecked ? <p className="calm">No warnings.</p> : <p className="calm undecided">Checking for warnings…</p>;
   }
   return (

@@ -31,7 +31,7 @@ const columns: Column<Row>[] = [
     cell: (row) => <a href={(row.type === 'share' ? queuePage : groupPage)(row.group)}>{row.group}</a>,
   },
   { title: 'Type', kind: 'optional', cell: typeOf },
-  { title: 'State', cell: statePill },
+  { title: 'State', cell: (row) => (row.type === 'share' ? unknown('A queue has no state') : statePill(row)) },
   { title: 'Topics', kind: 'wrap optional', cell: (row) => row.topics.join(', ') },
   { title: 'Members', kind: 'number optional', cell: (row) => number(row.members) },
   {
