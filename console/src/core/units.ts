@@ -58,7 +58,9 @@ export const sizes: Scale = {
   format(value) {
     const bytes = BigInt(value);
     const unit = sizeUnits.find(([factor]) => bytes >= factor && (bytes * 100n) % factor === 0n);
-    return unit ? `${number(Number((bytes * 100n) / unit[0]) / 100)} ${unit[1]}` : plural(bytes, 'byte');
+    if (!unit) return plural(bytes, 'byte');
+    const hundredths = String(((bytes * 100n) / unit[0]) % 100n).padStart(2, '0');
+    return `${number(bytes / unit[0])}${`.${hundredths}`.replace(/\.?0+$/, '')} ${unit[1]}`;
   },
 };
 
@@ -74,7 +76,9 @@ export interface Syntax {
 export function parseQuantity(scale: Scale, written: string, { isLimit, hasBaseUnit }: Syntax = {}): bigint {
   const text = written.trim().toLowerCase();
   if (isLimit && ['unlimited', 'forever', '-1'].includes(text)) return -1n;
-  const terms = [...text.matchAll(/(\d{1,3}(?:,\d{3})+|\d*)(?:\.(\d+))?\s*([a-z]*)(?:,? +(?:and +)?)?/gy)].slice(0, -1);
+  const terms = [
+    ...text.matchAll(/(\d{1,3}(?:,\d{3})+|\d*)(?:\.(\d+))?\s*([a-z]*)(?![a-z.])(?:,? +(?:and +)?)?/gy),
+  ].slice(0, -1);
   const invalid = new Error(`“${written.trim()}” is not a value such as ${scale.examples}.`);
   if (!text || terms.map(([term]) => term).join('') !== text) throw invalid;
   let total = 0n;
@@ -85,7 +89,9 @@ export function parseQuantity(scale: Scale, written: string, { isLimit, hasBaseU
     const factor = name ? scale.units.get(name) : 1n;
     if (!factor) throw new Error(`“${name}” is not a unit. Write a value such as ${scale.examples}.`);
     const divisor = 10n ** BigInt(fraction.length);
-    total += (BigInt(digits) * factor + divisor / 2n) / divisor;
+    const amount = (BigInt(digits) * factor + divisor / 2n) / divisor;
+    if (!amount && BigInt(digits)) throw new Error(`“${written.trim()}” would be rounded to 0.`);
+    total += amount;
   }
   if (total > maxValue) throw new Error(`“${written.trim()}” is too large.`);
   return total;
