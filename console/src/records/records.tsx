@@ -117,7 +117,7 @@ function Tools({
       )}
       <FilterField label="Key" placeholder="any" {...bind('key')} />
       <FilterField label="Payload contains" placeholder="any text" {...bind('contains')} />
-      <FilterField label="Field" kind="wide" placeholder="customer.name=Ada and total>5" {...bind('field')} />
+      <FilterField label="Field" kind="wide" placeholder="customer.id=7 or total>5" {...bind('field')} />
       <FilterField label="Header" placeholder="name=value" {...bind('header')} />
       {children}
     </div>
