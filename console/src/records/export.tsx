@@ -29,11 +29,16 @@ function jsonLine(topic: string, record: LogRecord): string {
     record.headers && `"headers":${JSON.stringify(record.headers)}`,
     headers && `"header_list":[${headers.join(',')}]`,
     record.event_type !== null && member('event_type', record.event_type),
+    record.schema_version !== null && `"schema_version":${record.schema_version}`,
+    record.aggregate_version !== null && `"aggregate_version":${record.aggregate_version}`,
     record.metadata !== null && member('metadata', record.metadata),
     record.is_truncated && '"is_truncated":true',
   ]);
   return `{${members.join(',')}}\n`;
 }
+
+const rawLine = (topic: string, record: LogRecord) =>
+  jsonLine(topic, { ...record, key_decoded: undefined, payload_decoded: undefined });
 
 // Whether a spreadsheet could take the text for a formula, a number, a date or a truth value, or drop its apostrophe.
 const looksLikeValue = (text: string) =>
@@ -57,22 +62,25 @@ function csvLine(topic: string, record: LogRecord): string {
 
 // Excel needs the byte order mark to read UTF-8.
 const formats = {
-  jsonl: { head: '', line: jsonLine },
-  csv: { head: '\ufefftopic,partition,offset,timestamp,key,payload,headers\r\n', line: csvLine },
+  decoded: { ending: 'jsonl', head: '', line: jsonLine },
+  raw: { ending: 'jsonl', head: '', line: rawLine },
+  csv: { ending: 'csv', head: '\ufefftopic,partition,offset,timestamp,key,payload,headers\r\n', line: csvLine },
 };
 
 export function ExportDialog({ search }: { search: Search }): ReactNode {
-  const [ending, setEnding] = useState<keyof typeof formats>('jsonl');
+  const [format, setFormat] = useState<keyof typeof formats>('decoded');
   const [progress, setProgress] = useState('');
   const { topic } = search;
 
   async function download(closed: AbortSignal) {
-    const { head, line } = formats[ending];
+    const { ending, head, line } = formats[format];
+    // Records that are published again must keep their order.
+    const ordered = format === 'raw' && !isForward(search) ? { ...search, at: 'earliest' } : search;
     const parts: BlobPart[] = [head];
     let [count, truncated, searched] = [0, 0, 0];
     let cursor: string | undefined;
     for (let isEnd = false; !isEnd;) {
-      const page = await readPage(search, { cursor, limit: 500, characters: 32768 }, closed);
+      const page = await readPage(ordered, { cursor, limit: 500, characters: 32768 }, closed);
       const lines = [];
       for (const listed of page.records) {
         const record = (listed.is_truncated && (await readWhole(topic, listed, closed))) || listed;
@@ -85,7 +93,7 @@ export function ExportDialog({ search }: { search: Search }): ReactNode {
       setProgress(
         `${plural(count, 'record')} so far${hasFilter(search) ? `, ${plural(searched, 'record')} searched` : ''}…`,
       );
-      cursor = isForward(search) ? page.newer : page.older;
+      cursor = isForward(ordered) ? page.newer : page.older;
       isEnd = page.is_end;
     }
     saveFile(`${topic}.${ending}`, parts);
@@ -96,21 +104,23 @@ export function ExportDialog({ search }: { search: Search }): ReactNode {
     <Dialog
       title={hasFilter(search) ? 'Export all matching records' : 'Export all records'}
       button="Download"
-      onSubmit={download}
+      onSubmit={(closed) => download(closed).finally(() => setProgress(''))}
     >
       <Select
         label="Format"
         choices={[
-          ['jsonl', 'JSON Lines'],
+          ['decoded', 'JSON Lines'],
+          ['raw', 'JSON Lines for pgcursus produce --json'],
           ['csv', 'CSV'],
         ]}
-        value={ending}
-        onChange={setEnding}
+        value={format}
+        onChange={setFormat}
       />
       <p className="muted">
         The file has every record of this search, including those that are not listed yet. Closing this dialog stops the
         export.
-        {ending === 'csv' &&
+        {format === 'raw' && ' The oldest record comes first, and nothing is decoded.'}
+        {format === 'csv' &&
           ' Text that a spreadsheet would take for a number, a date or a formula gets a leading apostrophe.'}
       </p>
       {progress && <p role="status">{progress}</p>}
