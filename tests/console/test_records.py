@@ -1,162 +1,328 @@
-"""The records page with the output of Confluent's serializers, and publishing with schemas."""
+"""The records page: searching, paging, live tail and the details of a record."""
 
-import csv
+import datetime
 import json
-import re
-import subprocess
-import urllib.parse
+import time
 
 import pytest
 
 import serialized_records
 from api_client import Api
-from harness import ROOT, sql, wait_until
-from serialized_records import AVRO, BIG, PAYLOADS
+from harness import SqlSession, sql, wait_until
+from record_pages import listed, offsets, open_records, orders, page_to_the_end, produce, produce_batch, see_offsets
+from serialized_records import BIG
 
-SQL_JS = ROOT / "console/assets/sql.js"
+
+def newest_first(count):
+    return range(count - 1, -1, -1)
+
+
+def go_live(browser):
+    browser.click("Live tail")
+    wait_until(lambda: browser.requests("backwards=false"), what="a poll")
+
+
+@pytest.fixture(scope="module")
+def shop(shared):
+    """A topic that one request cannot search to its end."""
+    broker = shared.broker("first")
+    sql(broker.dsn, "SELECT pgcursus.create_topic('shop', 1)")
+    produce(broker, "shop", orders(60_000))
+    return "shop"
 
 
 @pytest.fixture
-def orders(broker, topic):
+def zone(browser):
+    with browser.time_zone("Asia/Kolkata"):
+        yield datetime.timezone(datetime.timedelta(hours=5, minutes=30))
+
+
+def test_a_topic_is_chosen_and_paged_in_both_directions(browser, broker, make_topic):
+    topic = make_topic(2)
+    for partition in "01":
+        produce(broker, topic, orders(70), "-p", partition)
+    everything = [(partition, offset) for partition in (0, 1) for offset in range(70)]
+    browser.open(broker, "records")
+    browser.fill("Find a topic", "nowhere")
+    browser.see("No topic matches “nowhere”")
+    browser.fill("Find a topic", topic[-12:])
+    browser.see(topic)
+    browser.check_page("records-chooser")
+    browser.click(topic)
+    browser.see("50 records, appended back to")
+    browser.click("Older records")
+    browser.see("100 records")
+    assert page_to_the_end(browser) == everything[::-1]
+    browser.fill("Start from", "earliest")
+    browser.see("Newer records")
+    assert page_to_the_end(browser, "Newer") == everything
+    browser.fill("Partition", "1")
+    browser.fill("Start from", "specific offset")
+    browser.fill("Offset", "68\n")
+    see_offsets(browser, [68, 69])
+    browser.driver.refresh()
+    see_offsets(browser, [68, 69])
+    browser.fill("Start from", "latest")
+    browser.see("Older records")
+    assert page_to_the_end(browser) == everything[:69:-1]
+
+
+def test_partitions_that_are_added_can_be_chosen(browser, broker, topic):
+    open_records(browser, broker, topic)
+    browser.see("No records", "Export")
+    go_live(browser)
+    sql(broker.dsn, f"SELECT pgcursus.alter_topic('{topic}', 3); SELECT pgcursus.publish_now('{topic}', 'k', 'v', 2)")
+    wait_until(lambda: listed(browser) == [(2, 0)], what="the record of the new partition")
+    browser.fill("Partition", "2")
+    wait_until(lambda: browser.requests("partition=2") and listed(browser) == [(2, 0)], what="the new partition")
+
+
+def test_each_filter_finds_its_records(browser, broker, topic):
+    produce(broker, topic, ["ada|good morning"], "-H", "source=shop")
+    produce(broker, topic, ["grace|good evening"], "-H", "source=mail")
+    produce(broker, topic, ["ada|bye"])
+    open_records(browser, broker, topic)
+    for name, text, expected in [
+        ("Key", " ada ", [2, 0]),
+        ("Payload contains", "good", [1, 0]),
+        ("Header", "source=mail", [1]),
+        ("Header", "source", [1, 0]),
+    ]:
+        browser.fill(name, text + "\n")
+        see_offsets(browser, expected)
+        browser.see("3 records searched")
+        browser.fill(name, "")
+        see_offsets(browser, [2, 1, 0])
+    browser.fill("Payload contains", "noon\n")
+    browser.see("No matching records", "3 records searched")
+
+
+def test_a_field_filter_takes_several_conditions_and_rejects_others(browser, broker, topic):
+    produce(broker, topic, orders(500))
+    open_records(browser, broker, topic)
+    browser.fill("Field", "customer.name=Zoë Müller and total>450\n")
+    see_offsets(browser, range(498, 450, -3))
+    browser.fill("Field", "id=7 or total>497\n")
+    see_offsets(browser, [499, 498, 7])
+    placeholder = browser.run("return document.querySelector('.tools .wide input').placeholder")
+    browser.fill("Field", placeholder + "\n")
+    see_offsets(browser, range(499, 449, -1))
+    for text in "total>5 and", "tags[0]=5", "id=7 && total>5":
+        browser.fill("Field", text + "\n")
+        browser.see("The broker rejected the request")
+        browser.fill("Field", "")
+        browser.see("Older records")
+
+
+def test_a_start_compares_the_timestamp_or_the_append_time(browser, broker, topic, zone):
+    for days in 5, 4, 0, 3, 2, 1:
+        at = int(time.time() - days * 86400) * 1000
+        produce_batch(broker, topic, [("k", f"{days} days old")], base_timestamp=at, max_timestamp=at)
+    open_records(browser, broker, topic)
+    browser.see("Timestamp (UTC+05:30)")
+    browser.fill("Start from", "timestamp")  # an hour ago
+    see_offsets(browser, [2])
+    browser.check_page("records-timestamp")
+    now = datetime.datetime.now(zone)
+    browser.fill("Timestamp from (UTC+05:30)", f"{now - datetime.timedelta(hours=49):%FT%T}")
+    see_offsets(browser, [2, 4, 5])
+    browser.fill("Start from", "append time")
+    see_offsets(browser, range(6))
+    browser.fill("Appended from (UTC+05:30)", f"{now + datetime.timedelta(hours=1):%FT%T}")
+    browser.see("No records from here on")
+
+
+def test_a_start_past_the_end_or_an_invalid_one_is_named(browser, broker, shop):
+    for search in {"at": "60000"}, {"since": "2099-01-01T00:00:00Z"}, {"at": "2099-01-01T00:00:00Z"}:
+        open_records(browser, broker, shop, **search)
+        browser.see("No records from here on")
+    open_records(browser, broker, shop, since="yesterday")
+    browser.see("“yesterday” is not a time")
+    open_records(browser, broker, shop, at="yesterday")
+    browser.see("“yesterday” is not an offset")
+    for text in "-5", "1.5", "1e3":
+        browser.fill("Offset", text + "\n")
+        browser.see(f"“{text}” is not an offset")
+    browser.check_page("records-invalid")
+    browser.fill("Offset", "59999\n")
+    see_offsets(browser, [59999])
+
+
+def test_a_stopped_search_says_so_and_can_continue(browser, broker, shop):
+    open_records(browser, broker, shop)
+    browser.see("Older records")
+    browser.disturb("hold", "cursor=")
+    browser.fill("Key", "k0\n")
+    browser.wait_until_held()
+    browser.click("Stop")
+    browser.see("Stopped: 0 records")
+    browser.check_page("records-stopped")
+    assert "No matching records" not in browser.text()
+    browser.click("Continue the search")
+    browser.restore()
+    browser.see("1 record, 60,000 records searched", "No older records")
+    assert offsets(browser) == [0]
+
+
+def test_a_search_survives_an_outage_of_postgresql(browser, make_cluster, start_broker):
+    cluster = make_cluster()
+    broker = start_broker(cluster.create_database())
+    sql(broker.dsn, "SELECT pgcursus.create_topic('shop', 1)")
+    produce(broker, "shop", orders(60_000))
+    open_records(browser, broker, "shop")
+    browser.see("Older records")
+    browser.disturb("hold", "key=k0")
+    browser.fill("Key", "k0\n")
+    browser.wait_until_held()
+    cluster.stop()
+    browser.restore()
+    browser.see("Interrupted: 0 records", "Retrying automatically")
+    browser.check_page("records-outage")
+    cluster.start()
+    browser.see("1 record, 60,000 records searched")
+    assert "Retrying" not in browser.text()
+
+    cluster.stop()
+    open_records(browser, broker, "shop", at=59999)
+    browser.see("Retrying automatically")
+    [notice] = browser.texts("main .notice")
+    assert notice.count("PostgreSQL") == 1
+    cluster.start()
+    see_offsets(browser, [59999])
+    browser.see("Publish a record", "Export")
+
+
+@pytest.mark.parametrize("before, during", [(0, 700), (700, 600)])
+def test_the_records_that_live_tail_drops_are_found_by_paging(browser, broker, topic, before, during):
+    produce(broker, topic, range(before))
+    open_records(browser, broker, topic)
+    browser.see("Older records" if before else "No records")
+    go_live(browser)
+    for first in range(before, before + during, 350):
+        end = min(first + 350, before + during)
+        produce(broker, topic, range(first, end))
+        wait_until(lambda: offsets(browser)[:1] == [end - 1], what="the latest record")
+    produce(broker, topic, range(200))
+    total = before + during + 200
+    wait_until(lambda: offsets(browser)[0] == total - 1, what="the latest record")
+    browser.see("Live tail keeps about the latest 500")
+    assert len(offsets(browser)) < total and "No older records" not in browser.text()
+    browser.click("Live")
+    assert [offset for _, offset in page_to_the_end(browser)] == list(newest_first(total))
+
+
+def test_live_tail_says_that_it_has_skipped_a_burst(browser, broker, topic):
+    open_records(browser, broker, topic)
+    go_live(browser)
+    browser.disturb("hold", "cursor=")
+    browser.wait_until_held()
+    produce(broker, topic, range(5000))
+    browser.restore()
+    browser.see("Live tail has skipped ahead")
+    see_offsets(browser, range(4999, 4949, -1))
+    browser.click("Older records")
+    see_offsets(browser, range(4999, 4899, -1))
+
+
+def test_live_tail_begins_again_in_a_topic_that_was_created_again(browser, broker, topic):
+    produce(broker, topic, ["old"] * 15)
+    open_records(browser, broker, topic)
+    go_live(browser)
+    browser.disturb("hold", "cursor=")
+    browser.wait_until_held()
+    api = Api(broker)
+    assert api.request("DELETE", f"/api/v1/topics/{topic}")[0] < 300 > api.post("/topics", {"topic": topic})[0]
+    produce(broker, topic, ["new"] * 30)
+    browser.restore()
+    browser.see("The list has begun again")
+    see_offsets(browser, newest_first(30))
+    assert set(browser.texts("td.payload")) == {"new"}
+
+
+def test_live_tail_lists_a_record_once_despite_publishing_and_lost_responses(browser, broker, topic):
+    open_records(browser, broker, topic)
+    go_live(browser)
+    for number, how in enumerate(["hold", "hold", "lose"]):
+        browser.disturb(how, "GET .*cursor=")
+        browser.open_dialog("Publish a record")
+        browser.fill("Payload", f"number {number}")
+        browser.click("Publish")
+        browser.see(f"at offset {number}", *["Showing old data"] * (how == "lose"))
+        browser.restore()
+        see_offsets(browser, newest_first(number + 1))
+    browser.see("3 records, appended")
+
+
+def test_a_late_poll_does_not_add_to_another_search(browser, broker, topic, tmp_path):
+    browser.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+    open_records(browser, broker, topic)
+    go_live(browser)
+    browser.disturb("refuse", "cursor=")
+    browser.see("The broker is not responding")
+    produce(broker, topic, [json.dumps({"odd": n % 2}) for n in range(10)])
+    browser.run("network.rules = [['cursor=', 'hold']]")
+    browser.click("Try again")
+    browser.wait_until_held()
+    browser.fill("Field", "odd=1\n")
+    see_offsets(browser, [9, 7, 5, 3, 1])
+    browser.restore()
+    produce(broker, topic, ['{"odd": 0}', '{"odd": 1}'])
+    see_offsets(browser, [11, 9, 7, 5, 3, 1])
+    browser.see("6 records, 12 records searched")
+    browser.open_dialog("Export")
+    browser.click("Download")
+    browser.see("Exported 6 records")
+
+
+def test_live_tail_shows_a_record_once_its_transaction_commits(browser, broker, topic):
+    open_records(browser, broker, topic)
+    go_live(browser)
+    with SqlSession(broker.dsn) as session:
+        session.run(f"BEGIN; SELECT pgcursus.publish_now('{topic}', 'k', 'late')")
+        polls = len(browser.requests("cursor="))
+        wait_until(lambda: len(browser.requests("cursor=")) > polls, what="a poll")
+        assert not listed(browser)
+        session.run("COMMIT")
+    see_offsets(browser, [0])
+
+
+def test_a_match_deep_in_a_payload_is_shown_and_the_record_can_be_loaded(browser, broker, topic):
+    payload = "a" * 150_000 + " needle " + "b" * 50_000
+    produce(broker, topic, [f"k|{payload}"])
+    open_records(browser, broker, topic, contains="needle")
+    browser.see("1 record searched")
+    assert browser.texts("td.payload mark") == ["needle"]
+    browser.click("Record 0")
+    browser.click("Load the whole record")
+    browser.see("b" * 50_000)
+    browser.run("[...document.querySelectorAll('.inspect button')].find((b) => b.textContent === 'Copy').click()")
+    assert browser.copied() == payload
+
+
+def test_records_are_decoded_and_shown_in_each_form(browser, broker, topic):
     serialized_records.write(broker, topic)
     others = [{"key": "gone", "value": None}, {"value_base64": "AH////8=", "headers": {"by": "hand"}}]
     assert Api(broker).post(f"/topics/{topic}/records", {"records": others})[0] == 200
-    return topic
-
-
-def download(browser, folder, name, form):
-    browser.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(folder)})
-    browser.click("Export")
-    browser.fill("Format", form)
-    browser.click("Download")
-    return wait_until(lambda: (folder / name).exists() and (folder / name).read_text(), what=name).splitlines()
-
-
-def copied_query(browser):
-    return browser.run(
-        "return [...document.querySelectorAll('button')].find((b) => b.textContent === 'Copy as SQL').title"
-    )
-
-
-def copied_offsets(browser, broker):
-    return sorted(int(row[1]) for row in sql(broker.dsn, copied_query(browser)))
-
-
-@pytest.mark.parametrize("name", ["partition", "at", "key", "contains", "header", "field"])
-def test_a_link_cannot_add_a_statement_to_the_copied_query(browser, broker, topic, name):
-    attack = "; SELECT 6 * 7 + 1000; --"
-    start = "1 Jan 2020 (((" if name == "at" else ""  # a browser ignores the part of a date in parentheses
-    for value in f"0{attack}", f"'){attack}", f"\\')){attack}", f"\\'{attack}", f"\x1b[201~\x03{attack}\r":
-        browser.open(broker, "records?" + urllib.parse.urlencode({"topic": topic, name: start + value}))
-        browser.see("Copy as SQL")
-        query = copied_query(browser)
-        assert query.replace("\n", "").isprintable(), "a terminal interprets control characters"
-        for conforms in "on", "off":
-            script = f"SET standard_conforming_strings = {conforms};\n{query}"
-            done = subprocess.run(["psql", "-XAtq", broker.dsn], input=script, capture_output=True, text=True)
-            assert "1042" not in done.stdout and "syntax error" not in done.stderr, query
-    browser.logged_errors()  # the broker has rejected some of the values
-
-
-def test_the_commands_to_copy_quote_their_values(broker):
-    """The broker and PostgreSQL restrict these names, so the test calls the module directly."""
-    value = "it's \\ $(echo a) `echo b`; \"ü😀"
-    script = f"""import * as commands from 'data:text/javascript,{urllib.parse.quote(SQL_JS.read_text())}';
-        const value = process.argv[1];
-        console.log(JSON.stringify(['shellWord', 'dropSlot', 'vacuum', 'endSession'].map((f) => commands[f](value))));"""
-    word, *statements = json.loads(subprocess.check_output(["node", "--input-type=module", "-e", script, value]))
-    assert subprocess.check_output(["sh", "-c", f"printf %s {word}"], text=True) == value
-    for statement in statements:
-        with pytest.raises(RuntimeError, match=re.escape(value)):
-            sql(broker.dsn, statement)
-
-
-def test_the_copied_query_returns_the_records_of_the_page(browser, broker, topic):
-    avro, protobuf, json_schema = serialized_records.write(broker, topic)
-    copy = f"{topic}.copy"
-    sql(broker.dsn, f"SELECT pgcursus.create_topic('{copy}', 1)")
-    key = sql(broker.dsn, f"SELECT encode(key, 'hex') FROM pgcursus.read('{topic}', 0, max_records => 1)")[0][0]
-    plain = [b'{"id": 7, "total": 1.25e1, "tags": ["b c"], "ok": true}', b'{"id": "9", "total": -0.5}', b"\xff 5% it's"]
-    for number, value in enumerate([avro, protobuf, json_schema, *plain, json_schema[:5] + b'{"id": 1,  "a": 2}']):
-        record_key = key if number == 0 else b"k2".hex()
-        arguments = f"decode('{record_key}', 'hex'), decode('{value.hex()}', 'hex')"
-        sql(broker.dsn, f"SELECT pgcursus.publish_now('{copy}', {arguments})")
-    for filters, expected in [
-        ({"key": "k1", "contains": '"name":"Ada"'}, [0]),
-        ({"key": "k2", "contains": '"id": 7'}, [3]),
-        ({"contains": '"id": 1,  "a"'}, [6]),
-        ({"contains": "5% it's"}, [5]),
-        ({"field": f"id>{BIG - 1}"}, [0, 1, 2]),
-        ({"field": f"id > {BIG}"}, []),
-        ({"field": "id<=9"}, [3, 6]),
-        ({"field": "id==9"}, [4]),
-        ({"field": "total=12.5"}, [0, 3]),
-        ({"field": "total!=12.5"}, [4]),
-        ({"field": "total<-4e-1"}, [4]),
-        ({"field": "at>=2024-05"}, [0]),
-        ({"field": "tags=b c"}, [3]),
-        ({"field": 'tags="b c"'}, [3]),
-        ({"field": "ok=true"}, [3]),
-        ({"field": 'ok="true"'}, []),
-        ({"field": "sizes>1"}, [1]),
-        ({"partition": 0, "at": 5}, [5, 6]),
-    ]:
-        browser.open(broker, "records?" + urllib.parse.urlencode({"topic": copy, **filters}))
-        browser.see(
-            ("No newer records" if "at" in filters else "No older records") if expected else "No matching records"
-        )
-        labels = browser.run("return [...document.querySelectorAll('button.fold')].map((b) => b.ariaLabel)")
-        assert sorted(int(label.split()[1]) for label in labels) == expected, filters
-        assert copied_offsets(browser, broker) == expected, filters
-
-
-def test_records_are_decoded_filtered_and_exported(browser, broker, orders, tmp_path):
-    browser.driver.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Kolkata"})
-    browser.open(broker, f"records?topic={orders}")
-    browser.see("Time (UTC+05:30)", "tombstone", "not decoded", "Protobuf", "JSON Schema")
-    browser.driver.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": ""})
+    open_records(browser, broker, topic)
+    browser.see("tombstone", "not decoded", "Protobuf", "JSON Schema")
     browser.click("Record 6")
     browser.see("Not decoded: schema 2147483647 does not exist", "0000  00 7f ff ff ff", "by\nhand")
+    browser.click("Base64")
+    browser.see("AH////8=")
+    browser.click("Record 6")
     browser.click("Record 0")
     browser.see(f'"id": {BIG},\n', '"total": 12.50,\n')
     browser.check_page("records")
-
-    exported = [json.loads(line) for line in download(browser, tmp_path, f"{orders}.jsonl", "JSON")][::-1]
-    assert [record["payload"] for record in exported[:6]] == [*map(json.loads, PAYLOADS), None]
-    assert exported[6]["payload_base64"] == "AH////8="
-
+    browser.click("Hex")
+    browser.see("0000  00 00 00 00")
     browser.fill("Field", "customer.name=Ada\n")
-    browser.see("2 records, 7 records searched")
+    see_offsets(browser, [3, 0])
     browser.fill("Header", "__value_schema_id\n")
-    browser.see("1 record, 7 records searched")
-    assert [row["payload"] for row in csv.DictReader(download(browser, tmp_path, f"{orders}.csv", "CSV"))] == [AVRO]
-    browser.fill("Header", " \n")
-    browser.see("2 records, 7 records searched")
-    assert copied_offsets(browser, broker) == [0]  # SQL does not find schemas in headers
+    see_offsets(browser, [3])
     browser.click("Record 3")
     browser.click("schema ")
-    browser.see(f"{orders}-value", '"name": "shop.Order"')
+    browser.see(f"{topic}-value", '"name": "shop.Order"')
 
 
-def test_a_record_is_published_with_schemas_and_then_deleted(browser, broker, orders):
-    browser.open(broker, f"records?topic={orders}")
-    browser.open_dialog("Publish a record")
-    browser.fill("Payload", '{"id": "x"}')
-    browser.fill("Key", '"k1"')
-    browser.fill("Headers", "by: console")
-    browser.click("Publish")
-    browser.see("Payload: The value does not match schema", "id: expected an integer")
-    browser.logged_errors()  # the rejected request
-    browser.check_page("publish")
-    browser.fill("Payload", AVRO)
-    browser.click("Publish")
-    browser.see("at offset 7")
-    browser.open_dialog("Publish a record")
-    browser.fill("Format of the payload", "tombstone")
-    browser.fill("Format of the key", "hex")
-    browser.fill("Key", "00 ff")
-    browser.click("Publish")
-    browser.see("at offset 8", "0x00ff")
-    records = Api(broker).get(f"/topics/{orders}/records")["records"]
-    assert (records[1]["key"], records[1]["payload"]) == (records[-1]["key"], records[-1]["payload"])
-    assert records[1]["headers"] == {"by": "console"} and records[0]["payload"] is None
+def test_every_control_is_used(controls):
+    controls.check("records/record*.tsx")

@@ -121,9 +121,8 @@ export function PublishDialog({ topic, onPublished }: { topic: Topic; onPublishe
       'POST',
       `${topicPath(name)}/records`,
       body,
-    );
+    ).finally(onPublished); // the record may be there even if the response is lost
     const [{ partition, offset }] = records;
-    onPublished?.();
     return `Published to partition ${partition} ${offset < 0 ? 'with a delay' : `at offset ${offset}`}.`;
   }
 
