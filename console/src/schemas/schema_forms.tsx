@@ -37,7 +37,9 @@ interface Verdict {
   messages: string[];
 }
 
-function VerdictText({ verdict }: { verdict: Verdict }): ReactNode {
+// A string is the error of a check that has given no verdict.
+function VerdictText({ verdict }: { verdict: Verdict | string }): ReactNode {
+  if (typeof verdict === 'string') return <p className="complaint">{verdict}</p>;
   if (verdict.is_compatible) return <p className="calm">Compatible: the schema can be registered.</p>;
   return (
     <div className="complaint">
@@ -57,7 +59,7 @@ export function RegisterSchema({ subject, from }: { subject?: string; from?: Ver
     schema: from ? schemaText(from) : '',
     references: (from?.references ?? []).map((row) => `${row.name} ${row.subject} ${row.version}`).join('\n'),
   });
-  const [checked, setChecked] = useState<{ form: object; verdict: Verdict }>();
+  const [checked, setChecked] = useState<{ form: object; verdict: Verdict | string }>();
   const name = subject ?? form.subject.trim();
   const body = () => ({
     schema: form.schema,
@@ -69,7 +71,7 @@ export function RegisterSchema({ subject, from }: { subject?: string; from?: Ver
     try {
       setChecked({ form, verdict: await ask<Verdict>(`${subjectPath(name)}/check`, body()) });
     } catch (failure) {
-      setChecked({ form, verdict: { is_compatible: false, messages: [messageOf(failure)] } });
+      setChecked({ form, verdict: messageOf(failure) });
     }
   }
   async function register() {
@@ -152,7 +154,7 @@ export function DeleteVersions({ subject, version }: { subject: Subject; version
     await send('DELETE', subjectPath(name) + (scope === 'one' ? `/versions/${version}` : ''));
     return {
       message: `Deleted ${what} of ${name}.`,
-      address: scope === 'one' ? subjectPage(name) : '/console/schemas',
+      address: scope === 'one' && seen.length > 1 ? subjectPage(name) : '/console/schemas',
     };
   }
   return (
