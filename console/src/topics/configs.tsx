@@ -88,8 +88,9 @@ function ConfigTable({ title, aside, configs, editable }: ConfigTableProps): Rea
     );
   const valueCell = (row: Config) => (
     <>
-      {row.value === '' ? muted('empty') : <code>{row.value}</code>} {muted(readable(row))}{' '}
-      {row.effect === 'Kafka only' && muted('for Kafka producers only')}
+      {row.value === '' ? muted('empty') : <code>{row.value}</code>}
+      {readable(row) && <> {muted(readable(row))}</>}
+      {row.effect === 'Kafka only' && <> {muted('for Kafka producers only')}</>}
     </>
   );
   return (

@@ -55,6 +55,13 @@ function valueOf(name: Name, text: string): unknown {
   return name === 'partitions' ? Number(text) : text;
 }
 
+// The text as settingsOf() writes it, so that another spelling is neither an edit nor a conflict.
+function standardText(name: Name, text: string): string {
+  const value = valueOf(name, text);
+  if (typeof value === 'bigint') return formatLimit(name === 'retention.ms' ? durations : sizes, value);
+  return Array.isArray(value) ? value.join(', ') : text.trim();
+}
+
 const bodyOf = (settings: Partial<Settings>) =>
   Object.fromEntries(Object.entries(settings).map(([name, text]) => [name, valueOf(name as Name, text)]));
 
@@ -168,9 +175,9 @@ export function EditTopic({ topic, may }: { topic: Topic; may: May }): ReactNode
   );
   const hasLists = settings.auth_policy === 'acl';
   async function save() {
-    const edits = await editsOf(
-      hasLists ? settings : { ...settings, read_acl: initial.read_acl, write_acl: initial.write_acl },
-    );
+    const form = { ...settings, ...(!hasLists && { read_acl: initial.read_acl, write_acl: initial.write_acl }) };
+    for (const name of Object.keys(form) as Name[]) form[name] = standardText(name, form[name]);
+    const edits = await editsOf(form);
     if (isEmpty(edits)) return nothingChanged;
     await send('PATCH', topicPath(topic.topic), bodyOf(edits));
     return `Saved topic ${topic.topic}.`;

@@ -116,7 +116,11 @@ export function TopicsPage(): ReactNode {
                   <TopicTable list={list} sort={sort} isCurrent={list.is_current && !load.failure} />
                   <Pager
                     {...cursors.pager(last < list.total ? last : null)}
-                    position={`${number(skip + 1)} to ${number(last)} of ${number(list.total)}`}
+                    position={
+                      last > skip
+                        ? `${number(skip + 1)} to ${number(last)} of ${number(list.total)}`
+                        : 'No further topics'
+                    }
                   />
                 </div>
               ) : search ? (
