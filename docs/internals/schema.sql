@@ -2118,8 +2118,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_75 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_75)
+  version_76 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_76)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -3167,6 +3167,16 @@ CREATE TYPE pgcursus.job_state AS (
   partition integer,
   -- NULL until the record is in the log.
   "offset" bigint
+);
+
+-- The LIKE patterns that tell which payloads may contain a JSON value; see json_patterns_of().
+CREATE TYPE json_patterns AS (
+  -- every spelling of the rarest part of the value matches one of these
+  signs bytea[],
+  -- parts of the value, as they are usually written
+  usual bytea[],
+  -- every other spelling of a part matches one of these
+  unusual bytea[]
 );
 
 -- The result of change_bucket(), whose header describes the fields.

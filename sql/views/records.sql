@@ -36,7 +36,11 @@
 CREATE OR REPLACE VIEW pgcursus.records AS
 SELECT r.topic, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at, r.producer_id, r.producer_epoch,
        r.sequence, r.transaction_state, r.is_control, r.event_type, r.schema_version, r.aggregate_version, r.metadata,
-       r.headers, r.payload_text, r.payload_json, r.batch_offset, r.key_text
+       CASE WHEN r.header_block IS NOT NULL THEN pgcursus_internal.other_headers(
+         r.header_block, r.event_type, r.stored_schema_version, r.aggregate_version, r.metadata) END AS headers,
+       CASE WHEN r.are_payloads_text THEN convert_from(r.payload, 'UTF8') COLLATE "default" ELSE pgcursus.text_of(r.payload) END
+         AS payload_text,
+       j.payload_json, r.batch_offset, r.key_text
   FROM (
     -- A view cannot inspect the query's conditions. This branch has a row for each offloaded offset, and fails at the first one
     -- that they admit. The other columns are unknown, so they derive from the result of a set-returning function: PostgreSQL
@@ -44,16 +48,17 @@ SELECT r.topic, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appe
     SELECT h.topic, h.partition, h."offset", (h.record).key, (h.record).payload, (h.record)."timestamp", (h.record).appended_at,
            (h.record).producer_id, (h.record).producer_epoch, (h.record).sequence, (h.record).transaction_state,
            (h.record).is_control, (h.record).event_type, (h.record).schema_version, (h.record).aggregate_version,
-           (h.record).metadata, (h.record).headers, (h.record).metadata AS payload_text, (h.record).headers AS payload_json,
-           (h.record)."offset" AS batch_offset, (h.record).metadata AS key_text, true AS is_committed
+           (h.record).metadata, (h.record).key AS header_block, (h.record).sequence AS stored_schema_version,
+           (h.record)."offset" AS batch_offset, (h.record).metadata AS key_text, true AS is_committed,
+           false AS are_payloads_text
       FROM (SELECT o.topic, o.partition, n."offset",
                    pgcursus_internal.fail_offloaded_record(o.topic, o.partition, n."offset", o.end_offset) AS record
               FROM pgcursus_internal.offloaded_ranges o
              -- In FROM, the function would store all its rows first.
              CROSS JOIN LATERAL (SELECT generate_series(o.start_offset, o.end_offset - 1) AS "offset") n) h
      UNION ALL
-    TABLE pgcursus.raw_records  -- in record_rows_raw.sql, because views are created in the order of their file names
-  ) r
+    TABLE pgcursus_internal.permitted_records) r
+  LEFT JOIN LATERAL (SELECT pgcursus.json_of(r.payload) AS payload_json GROUP BY () OFFSET 0) j ON true  -- as in raw_records
  WHERE r.is_committed;
 
 CREATE OR REPLACE RULE reject_insert AS ON INSERT TO pgcursus.records

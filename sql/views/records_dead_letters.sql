@@ -53,7 +53,7 @@ SELECT r.headers ->> '__dlq.errors.group' AS "group",
            x.stored_schema_version, x.aggregate_version, x.event_id, x.payload_digest
       FROM pgcursus_internal.record_rows x
      WHERE x.log_id = t.log_id AND x.partition = 0 AND x.base_offset >= p.earliest_offset
-       AND x.log_id BETWEEN t.log_id AND t.log_id AND x.partition BETWEEN p.partition AND p.partition  -- see raw_records
+       AND x.log_id BETWEEN t.log_id AND t.log_id AND x.partition BETWEEN p.partition AND p.partition  -- see permitted_records
        AND x.is_committed
        AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
      UNION ALL

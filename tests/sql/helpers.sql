@@ -130,6 +130,17 @@ BEGIN
 END
 $$;
 
+-- The number of times that a query calls a function.
+CREATE FUNCTION pg_temp.calls(_function name, _query text) RETURNS bigint LANGUAGE plpgsql SET track_functions = 'all' AS $$
+DECLARE
+  _oid    CONSTANT oid := _function::regproc;
+  _before CONSTANT bigint := coalesce(pg_stat_get_xact_function_calls(_oid), 0);
+BEGIN
+  EXECUTE _query;
+  RETURN coalesce(pg_stat_get_xact_function_calls(_oid), 0) - _before;
+END
+$$;
+
 -- Repeats a housekeeping step until it has no more to do. How far one step gets depends on the speed of the machine.
 CREATE FUNCTION pg_temp.run_steps(_step text) RETURNS void
 LANGUAGE plpgsql AS $$

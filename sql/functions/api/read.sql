@@ -6,8 +6,8 @@
 --
 -- Design
 --   read() returns the records of one partition from an offset, and read_text() and read_json() convert its result.
---   offset_at() finds the offset for an append time. records() also selects by time, by key and from the end. It is a
---   recursive query that reads a few batches in each step, so a LIMIT in the calling query ends the reading. The
+--   offset_at() finds the offset for an append time. records() also selects by time, key and content, and from the end.
+--   It is a recursive query that reads a few batches in each step, so a LIMIT in the calling query ends the reading. The
 --   implementations are in log/read_records.sql and log/offset_lookup.sql.
 --
 --   text_of(), json_of() and decode_payload() convert a key or a payload, and schema_id_of() extracts its schema ID.
@@ -17,7 +17,7 @@
 --   * records() is a single SQL statement without a SET clause, and is neither STRICT nor SECURITY DEFINER. Otherwise
 --     PostgreSQL would not inline it, and would compute all rows before applying a LIMIT.
 --   * text_of() and json_of() return NULL for invalid input, and so does decode_payload() unless raise_errors is set.
---   * text_of() has no exception block, so it can run in a parallel plan.
+--   * They have exception blocks, so no function that calls them is PARALLEL SAFE.
 
 -- read: reads the records of one partition, starting at an offset.
 --
@@ -102,7 +102,7 @@ BEGIN
 END
 $$;
 
--- records: reads a topic like the view records, but seeks to an offset, a time, a key or the last records.
+-- records: reads a topic like the view records, but seeks to an offset, a time, a key, a content or the last records.
 --
 -- Arguments: topic;
 --            partition     NULL: all partitions;
@@ -110,6 +110,7 @@ $$;
 --            since, until  the range of append times, excluding until;
 --            timestamp_since, timestamp_until  the same for the column timestamp;
 --            key           only the records with this key, of any type as in publish();
+--            contains      only the records for which payload_json @> contains. It parses only those that may match;
 --            last          only the last so many rows of each partition, among those that the arguments above select.
 --              It counts rows, not offsets;
 --            max_records   only the first so many rows of each partition, among those that all other arguments select;
@@ -118,6 +119,7 @@ $$;
 -- Returns:   the columns of the view except batch_offset, ordered by partition and offset, up to the high watermark.
 -- Example:   SELECT * FROM pgcursus.records('orders', since => now() - interval '10 minutes');
 --            SELECT * FROM pgcursus.records('orders', key => 'ann', last => 1);
+--            SELECT * FROM pgcursus.records('orders', contains => '{"customer": "c77"}');
 -- Errors:    as read(), except that a partition that ends before from_offset returns no rows.
 -- Tables:    as read().
 --
@@ -127,7 +129,7 @@ CREATE OR REPLACE FUNCTION pgcursus.records(
   topic text, partition int DEFAULT NULL, from_offset bigint DEFAULT 0, since timestamptz DEFAULT NULL,
   max_records int DEFAULT NULL, until timestamptz DEFAULT NULL, key anycompatible DEFAULT NULL::text,
   last int DEFAULT NULL, timestamp_since timestamptz DEFAULT NULL, timestamp_until timestamptz DEFAULT NULL,
-  raw boolean DEFAULT false)
+  raw boolean DEFAULT false, contains jsonb DEFAULT NULL)
 RETURNS TABLE (
   topic text, partition int, "offset" bigint, key bytea, payload bytea, "timestamp" timestamptz,
   appended_at timestamptz, producer_id text, producer_epoch bigint, sequence bigint, transaction_state text,
@@ -140,10 +142,16 @@ AS $$
          r.aggregate_version, r.metadata,
          CASE WHEN r.header_block IS NOT NULL THEN pgcursus_internal.other_headers(
            r.header_block, r.event_type, r.stored_schema_version, r.aggregate_version, r.metadata) END,
-         pgcursus.text_of(r.payload), pgcursus.json_of(r.payload), pgcursus.text_of(r.key)
+         pgcursus.text_of(r.payload), j.payload_json,
+         -- A short ASCII key equals its escape format, which is much cheaper than text_of().
+         CASE WHEN pg_catalog.octet_length(r.key) OPERATOR(pg_catalog.<) 100
+               AND pg_catalog.octet_length(pg_catalog.encode(r.key, 'escape')) OPERATOR(pg_catalog.=) pg_catalog.octet_length(r.key)
+              THEN pg_catalog.encode(r.key, 'escape')
+              ELSE pgcursus.text_of(r.key) END
     FROM pgcursus_internal.record_ranges_as(
            pgcursus_internal.caller_ticket(), records.topic, records.partition, from_offset, since, until,
-           pgcursus_internal.bytes_of(records.key), timestamp_since, timestamp_until, last, max_records, raw) p
+           pgcursus_internal.bytes_of(records.key), timestamp_since, timestamp_until, last, max_records, raw,
+           contains) p
    CROSS JOIN LATERAL (
       -- A PL/pgSQL function computes all its rows at once, but a recursive query only those that are fetched. So each
       -- step reads a few batches, and more than the step before.
@@ -161,11 +169,13 @@ AS $$
         FROM steps s
        CROSS JOIN LATERAL pgcursus_internal.batch_records_as(
                pgcursus_internal.caller_ticket(), records.topic, p.partition, p.start_offset, p.end_offset,
-               pgcursus_internal.bytes_of(records.key), timestamp_since, timestamp_until, s.base_offsets, raw) b
+               pgcursus_internal.bytes_of(records.key), timestamp_since, timestamp_until, s.base_offsets, raw,
+               contains, p.patterns) b
        WHERE s.base_offsets IS NOT NULL
          AND CASE WHEN b.unsupported_codec IS NULL THEN true
                   ELSE pgcursus_internal.fail_unsupported_codec(records.topic, p.partition, b."offset", b.unsupported_codec) END
        LIMIT max_records) r
+    LEFT JOIN LATERAL (SELECT pgcursus.json_of(r.payload) AS payload_json GROUP BY () OFFSET 0) j ON true  -- as in raw_records
 $$;
 
 -- offset_at: finds the first offset of a partition that was appended at or after a given time.
@@ -196,38 +206,17 @@ $$;
 -- Errors:    none, unlike convert_from(), which fails the query on invalid input.
 -- Tables:    none.
 --
--- It cannot catch the error of convert_from(), because PostgreSQL 15 and 16 allow no subtransaction in a parallel plan.
+-- Each call uses a subtransaction, which disables parallel plans for queries that use it.
 CREATE OR REPLACE FUNCTION pgcursus.text_of(_bytes bytea)
 RETURNS text
-LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
-SET search_path = pg_catalog, pg_temp
+LANGUAGE plpgsql IMMUTABLE STRICT
 AS $$
-DECLARE
-  _start int := 0;
-  _end   int;
 BEGIN
-  -- The tests below need eight times the size of their input, so a large value is tested in pieces of whole characters.
-  IF length(_bytes) > 1048576 THEN
-    _bytes := _bytes || bytea '';  -- decompresses a stored value once
-    WHILE _start < length(_bytes) LOOP
-      _end := least(_start + 65536, length(_bytes));
-      WHILE _end < least(_start + 65539, length(_bytes)) AND get_byte(_bytes, least(_end, length(_bytes) - 1)) >> 6 = 2 LOOP
-        _end := _end + 1;
-      END LOOP;
-      IF pgcursus.text_of(substr(_bytes, _start + 1, _end - _start)) IS NULL THEN
-        RETURN NULL;
-      END IF;
-      _start := _end;
-    END LOOP;
-    RETURN convert_from(_bytes, 'UTF8');
-  END IF;
-  -- The first test recognizes ASCII quickly: the escape format doubles a backslash, and has a single one only for NUL
-  -- and bytes above 127.
-  RETURN CASE WHEN strpos(replace(encode(_bytes, 'escape'), E'\\\\', ''), E'\\') = 0
-                OR encode(_bytes, 'hex') ~ ('^(?:0[1-9a-f]|[1-7].|(?:c[2-9a-f]|d.)[89ab].'
-                                            '|(?:e0[ab].|e[1-9abcef][89ab].|ed[89].)[89ab].'
-                                            '|(?:f0[9ab].|f[123][89ab].|f48.)(?:[89ab].){2})*$')
-              THEN convert_from(_bytes, 'UTF8') END;
+  -- Most binary values have a NUL, and finding it is much cheaper than an error.
+  RETURN CASE WHEN pg_catalog.position(_bytes, E'\\000'::pg_catalog.bytea) OPERATOR(pg_catalog.=) 0
+              THEN pg_catalog.convert_from(_bytes, 'UTF8') END;
+EXCEPTION WHEN data_exception THEN
+  RETURN NULL;
 END
 $$;
 

@@ -262,6 +262,18 @@ def test_a_deny_entry_without_the_principal_s_type_denies_after_the_upgrade(star
         old.sql("SET ROLE analyst; SELECT * FROM read('t', 0, 0)")
 
 
+def test_an_application_s_view_of_records_survives_the_new_argument(start_release, dsn):
+    old = start_release(BASELINE, dsn)
+    old.sql(
+        """CREATE ROLE viewer IN ROLE pgcursus_reader; SELECT create_topic('t'); SELECT publish_now('t', 'k', '{"a": 1}');
+           CREATE VIEW public.of_k AS SELECT payload_text FROM records('t', key => 'k'); GRANT SELECT ON public.of_k TO viewer"""
+    )
+    old.broker.stop()
+    migrate(dsn)
+    query = """SET ROLE viewer; SELECT count(*) FROM of_k JOIN records('t', contains => '{"a": 1}') USING (payload_text)"""
+    assert old.sql(query) == ["1"]
+
+
 def test_release_0_3_0_is_upgraded_through_the_commit_that_the_refusal_names(start_release, dsn):
     old, clients = start_release("0.3.0", dsn), released_data.Clients()
     released_data.store_records(old, clients)

@@ -26,5 +26,12 @@ SELECT set_config(name, CASE WHEN name ~ 'cost' THEN '0' ELSE 'on' END, true) FR
 SELECT count(*) AS wrong FROM public.texts WHERE text_of(bytes) IS DISTINCT FROM expected \gset
 SELECT count(json_of(bytes)) AS valid FROM public.texts \gset
 SELECT ok(:wrong = 0 AND :valid > 0, 'both_work_where_postgresql_prefers_a_parallel_plan');
+SELECT is_empty($$
+  SELECT caller.proname, called.proname
+    FROM pg_proc caller
+    JOIN pg_proc called ON caller.prosrc ~ ('\m' || called.proname || '\(') AND called.proparallel = 'u'
+   WHERE caller.proparallel = 's' AND caller.pronamespace::regnamespace::text LIKE 'pgcursus%'
+     AND called.proname IN ('text_of', 'json_of', 'headers_of', 'other_headers', 'unpack_headers', 'unpack_records')$$,
+  'their_callers_are_not_parallel_safe');
 SELECT * FROM finish();
 ROLLBACK;

@@ -50,7 +50,7 @@ SELECT is((SELECT count(*) FROM records('t', last => 1000)), (SELECT count(*) FR
 SELECT throws_ok(format($$SELECT * FROM records('t', %s)$$, a), '22023', NULL, a || ' is rejected')
   FROM unnest(ARRAY['last => -1', 'max_records => -1', 'partition => 3']) a;
 UPDATE partition_states SET earliest_offset = 50;
-SELECT is_empty($$SELECT FROM batch_records_as(caller_ticket(), 't', 1, 0, 50, NULL, NULL, NULL, '{0}', true)
+SELECT is_empty($$SELECT FROM batch_records_as(caller_ticket(), 't', 1, 0, 50, NULL, NULL, NULL, '{0}', true, NULL, NULL)
                   UNION ALL SELECT FROM next_batches_as(caller_ticket(), 't', 1, 0, 40, NULL, NULL, NULL, 9, false) WHERE next_offset > 0$$,
                 'the_helpers_do_not_reveal_removed_records');
 UPDATE partition_states SET earliest_offset = 0;
@@ -60,15 +60,6 @@ CREATE FUNCTION pg_temp.grow(_from int, _to int) RETURNS bigint LANGUAGE sql AS 
   SELECT count(pg_temp.append('large', array_fill('{}'::text, '{20}'), _keys => array_fill('k' || n, '{20}'),
                               _timestamps => array_fill(4e12::bigint + n, '{20}')))
     FROM generate_series(_from, _to) n
-$$;
-CREATE FUNCTION pg_temp.calls(_function name, _query text) RETURNS bigint LANGUAGE plpgsql SET track_functions = 'all' AS $$
-DECLARE
-  _oid    CONSTANT oid := _function::regproc;
-  _before CONSTANT bigint := coalesce(pg_stat_get_xact_function_calls(_oid), 0);
-BEGIN
-  EXECUTE _query;
-  RETURN coalesce(pg_stat_get_xact_function_calls(_oid), 0) - _before;
-END
 $$;
 SELECT pg_temp.grow(1, 200) \g /dev/null
 UPDATE record_batches SET headers = ARRAY[header_block('{"a": "b"}')];

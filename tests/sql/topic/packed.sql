@@ -41,6 +41,7 @@ SELECT throws_like('SELECT count(*) FROM ' || q, '%offset 1 of partition 0 of pa
     'records WHERE schema_version = 1', 'records WHERE aggregate_version = 1', $$records WHERE event_type = 'x'$$,
     $$records WHERE metadata = 'x'$$, 'records WHERE headers IS NOT NULL', $$records WHERE payload_text = 'x'$$,
     $$records('p')$$, $$records('p') WHERE key = 'x'$$, $$records('p', key => 'x')$$, $$records('p', key => 'k', last => 2)$$,
+    $$records WHERE key_text = 'x'$$, $$records WHERE payload_json ? 'x'$$, $$records('p', contains => '{"a": 1}')$$,
     $$read('p', 0)$$, $$read_text('p', 0)$$, $$read_json('p', 0)$$, $$show_records('p', 0, NULL, NULL, true, 9)$$]) q;
 CREATE TEMP VIEW failures AS
 SELECT * FROM (VALUES

@@ -78,7 +78,7 @@ BEGIN
     SELECT c.from_offset, c.end_offset INTO _from, _end
       FROM claim_partition(_fence.group_id, _fence.log_id, _partition) c;
     CONTINUE WHEN _from IS NULL;
-    -- The loop and its sort read dozens of records ahead, so the range ends with the batch that exceeds max_bytes.
+    -- The loop reads dozens of records ahead, so the range ends with the batch that exceeds max_bytes.
     _end := least(_end, (
       SELECT s.last_offset + 1
         FROM (SELECT b.last_offset, sum(b.byte_count) OVER (ORDER BY b.base_offset ROWS UNBOUNDED PRECEDING) AS bytes
@@ -109,7 +109,8 @@ BEGIN
                                          LIMIT 1), _from)
          AND r."offset" >= _from AND r."offset" < _end
          AND NOT r.is_control AND r.transaction_state IS DISTINCT FROM 'aborted'
-       ORDER BY r.base_offset, r."offset"
+       ORDER BY r.base_offset  -- by index, so the records of a batch stay in order
+       LIMIT consume_as.max_records::bigint + 1
     LOOP
       _record := _row.log_record;
       _bytes := _bytes + _row.byte_count;

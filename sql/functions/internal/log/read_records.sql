@@ -92,7 +92,7 @@ BEGIN
              AND x.base_offset >= coalesce(_first_base, _from) AND x.base_offset < _stable
              AND x."offset" >= _from AND x."offset" < _stable
              AND (NOT _committed OR x.is_committed)
-           ORDER BY x.base_offset, x."offset"
+           ORDER BY x.base_offset  -- by index, so the records of a batch stay in order
            LIMIT read_as.max_records) r
    WHERE CASE WHEN r.unsupported_codec IS NULL THEN true
               ELSE fail_unsupported_codec(read_as.topic, r.partition, r."offset", r.unsupported_codec) END;
@@ -102,13 +102,14 @@ $$;
 -- record_ranges_as: finds the offsets between which records() reads, for the role that _ticket proves.
 --
 -- Arguments: as records().
--- Returns:   the ranges that are not empty, in order of partition. end_offset is excluded.
+-- Returns:   the ranges that are not empty, in order of partition. end_offset is excluded. Each has the
+--            patterns for _contains, so that they are computed once.
 -- Errors:    as records().
 -- Tables:    as partition_tail(), offset_appended_at() and batch_records_as().
 CREATE OR REPLACE FUNCTION pgcursus_internal.record_ranges_as(
   _ticket text, _topic text, _partition int, _from_offset bigint, _since timestamptz, _until timestamptz, _key bytea,
-  _timestamp_since timestamptz, _timestamp_until timestamptz, _last int, _max_records int, _raw boolean)
-RETURNS TABLE (partition int, start_offset bigint, end_offset bigint)
+  _timestamp_since timestamptz, _timestamp_until timestamptz, _last int, _max_records int, _raw boolean, _contains jsonb)
+RETURNS TABLE (partition int, start_offset bigint, end_offset bigint, patterns pgcursus_internal.json_patterns)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -126,6 +127,7 @@ BEGIN
   IF _max_records < 0 OR _last < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'max_records and last must not be negative';
   END IF;
+  patterns := json_patterns_of(_contains);
   FOR _n IN coalesce(_partition, 0) .. coalesce(_partition, _found.partition_count - 1) LOOP
     SELECT _n, greatest(_from_offset, p.log_start_offset), p.earliest_offset, p.high_watermark
       INTO partition, start_offset, _local, end_offset
@@ -161,7 +163,7 @@ BEGIN
           INTO _missing, _first
           FROM (SELECT r."offset"
                   FROM batch_records_as(_ticket, _topic, _n, start_offset, _first, _key, _timestamp_since, _timestamp_until,
-                                        _batches, _raw) r
+                                        _batches, _raw, _contains, patterns) r
                  ORDER BY r."offset" DESC
                  LIMIT _missing) l;
       END LOOP;
@@ -239,14 +241,15 @@ $$;
 
 -- batch_records_as: returns the records of some batches that records() selects, for the role that _ticket proves.
 --
--- Arguments: as next_batches_as(); _base_offsets  its result; _raw  as in records().
--- Returns:   columns of record_rows, in the order of the batches. A record with an unsupported_codec may have any key,
---            so it is included.
+-- Arguments: as next_batches_as(); _base_offsets  its result; _raw, _contains  as in records();
+--            _patterns  from record_ranges_as().
+-- Returns:   columns of record_rows, in the order of the batches. A record with an unsupported_codec may have any key
+--            and payload, so it is included.
 -- Errors:    as readable_topic().
 -- Tables:    partition_states, record_batches, transaction_states (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.batch_records_as(
   _ticket text, _topic text, _partition int, _start bigint, _end bigint, _key bytea, _timestamp_since timestamptz,
-  _timestamp_until timestamptz, _base_offsets bigint[], _raw boolean)
+  _timestamp_until timestamptz, _base_offsets bigint[], _raw boolean, _contains jsonb, _patterns pgcursus_internal.json_patterns)
 RETURNS TABLE (
   "offset" bigint, key bytea, payload bytea, "timestamp" timestamptz, appended_at timestamptz, producer_id text,
   producer_epoch bigint, sequence bigint, transaction_state text, is_control boolean, event_type text, schema_version int,
@@ -272,11 +275,12 @@ BEGIN
              r.header_block, r.stored_schema_version, r.unsupported_codec
         FROM record_rows r
        WHERE r.log_id = _log_id AND r.partition = _partition AND r.base_offset = b.base_offset
-         AND r."offset" >= _from AND r."offset" < _end
          AND (_raw OR r.is_committed)
+         AND (r.base_offset >= _from AND r.last_offset < _end OR r."offset" >= _from AND r."offset" < _end)
          AND (_key IS NULL OR r.key = _key OR r.unsupported_codec IS NOT NULL)
          AND (_timestamp_since IS NULL OR r."timestamp" >= _timestamp_since)
          AND (_timestamp_until IS NULL OR r."timestamp" < _timestamp_until)
+         AND (_contains IS NULL OR r.unsupported_codec IS NOT NULL OR json_contains(r.payload, _contains, _patterns))
       OFFSET 0) found;
 END
 $$;

@@ -76,7 +76,7 @@ $$;
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus_internal.headers_of(_block bytea)
 RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
+LANGUAGE plpgsql IMMUTABLE STRICT
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
@@ -119,7 +119,7 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus_internal.other_headers(
   _block bytea, _event_type text, _schema_version bigint, _aggregate_version bigint, _metadata text)
 RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SECURITY DEFINER
+LANGUAGE plpgsql IMMUTABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 AS $$

@@ -32,7 +32,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.unpack_records(
 RETURNS TABLE (
   n int, payload bytea, key bytea, unix_ms bigint, event_type text, schema_version bigint, aggregate_version bigint,
   metadata text, headers bytea, unsupported_codec smallint)
-LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SECURITY DEFINER ROWS 10
+LANGUAGE plpgsql IMMUTABLE SECURITY DEFINER ROWS 10
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 AS $$
@@ -240,7 +240,7 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus_internal.unpack_headers(
   _data bytea, _at int,
   OUT headers bytea, OUT event_type text, OUT schema_version bigint, OUT aggregate_version bigint, OUT metadata text)
-LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
+LANGUAGE plpgsql IMMUTABLE STRICT
 AS $$
 DECLARE
   _count  CONSTANT int := varint_at(_data, _at) >> 1;
