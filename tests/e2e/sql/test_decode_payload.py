@@ -48,6 +48,11 @@ def damage(rng, data):
         yield data[:at] + rng.randbytes(rng.randrange(3)) + data[at + rng.randrange(3) :]
 
 
+def replace_nul(text):
+    """Unlike jsonb, the broker keeps NUL."""
+    return re.sub(r"\\(u0000|.)", lambda escape: escape[0].replace("u0000", "ufffd"), text)
+
+
 class Decoder:
     message = None  # the Protobuf message of the next payloads; None: the first
     max_seeds = None
@@ -110,8 +115,7 @@ class BrokerDecoder(Decoder):
             status, response = self.api.post(f"/schemas/{shown['schema_id']}/encode", body)
             assert status == 200, response
             assert loads(self.show(base64.b64decode(response["base64"]))["json"]) == loads(shown["json"])
-        # Unlike jsonb, the broker keeps NUL.
-        return loads(re.sub(r"\\(u0000|.)", lambda escape: escape[0].replace("u0000", "ufffd"), shown["json"]))
+        return loads(replace_nul(shown["json"]))
 
     def error(self, payload):
         reason = self.show(payload)["error"]
@@ -170,6 +174,57 @@ def test_generated_protobuf_matches_the_python_library(decoder, tmp_path, seeds)
                 expected = generated_protobuf.expected(message_class.FromString(data))
                 assert decoder.decode(prefix + indexes + data) == expected, seed
                 decoder.survive_damage(rng, prefix, indexes + data)
+
+
+def outcomes_in_sql_and_in_the_broker(decoder, payloads):
+    """Yields two results for each payload, which are None if it cannot be decoded."""
+    for payload in payloads:
+        shown = decoder.show(payload).get("json")
+        [text] = decoder.connection.execute("SELECT pgcursus.decode_payload(%s)::text", [payload]).fetchone()
+        yield payload, text and loads(text), shown and loads(replace_nul(shown))
+
+
+@pytest.mark.parametrize("decoder", ["broker"], indirect=True)
+@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 10), marks=pytest.mark.slow)])
+def test_damaged_avro_gives_the_same_in_sql_as_in_the_broker(decoder, seeds):
+    for seed in seeds:
+        rng = random.Random(seed)
+        text, cases = generated_avro.cases(rng, 5)
+        prefix = decoder.register(json.loads(text))
+        payloads = [prefix + damaged for data, _ in cases for damaged in damage(rng, data)]
+        for payload, in_sql, in_broker in outcomes_in_sql_and_in_the_broker(decoder, payloads):
+            assert in_sql == in_broker, (seed, payload)
+
+
+def shuffled_fields(rng, depth=0):
+    """Fields of the message in the next test: in any order, repeated, unknown, and with wrong wire types."""
+    data = b""
+    for _ in range(rng.randrange(7 - 2 * depth)):
+        number = rng.choice([1, 2, 3, 4, 5, 6, 7, 8, 9, 300])
+        if number in (3, 6, 7):
+            inner = shuffled_fields(rng, depth + 1)
+            data += field(number, field(1, rng.randrange(2)) + field(2, inner) if number == 7 else inner)
+        elif number == 8 or rng.random() < 0.1:
+            data += varint(number << 3 | 3) + shuffled_fields(rng, depth + 1) + varint(number << 3 | 4)
+        else:
+            data += field(number, rng.choice([0, 1, -1, 300, b"", b"ab", b"x" * 130]))
+    return data
+
+
+@pytest.mark.parametrize("decoder", ["broker"], indirect=True)
+@pytest.mark.parametrize("count", [10, pytest.param(60, marks=pytest.mark.slow)])
+def test_shuffled_and_damaged_protobuf_gives_the_same_in_sql_as_in_the_broker(decoder, count):
+    prefix = decoder.first_message(
+        """message M { optional int32 i = 1; repeated sint64 r = 2; optional M m = 3;
+                       oneof choice { string s = 4; uint64 u = 5; M chosen = 6; }
+                       map<bool, M> entries = 7; repeated group G = 8 { optional int32 i = 1; }
+                       optional bytes far = 300; }"""
+    )
+    rng = random.Random(count)
+    messages = [shuffled_fields(rng) for _ in range(count)]
+    payloads = [prefix + data for message in messages for data in (message, *damage(rng, message))]
+    for payload, in_sql, in_broker in outcomes_in_sql_and_in_the_broker(decoder, payloads):
+        assert in_sql == in_broker, payload
 
 
 def test_avro_logical_types(decoder):

@@ -11,8 +11,8 @@
 --   entries_allow() decides. Otherwise policy_allows() applies the topic's auth_policy. authorize() raises the denial
 --   as an error, and is_authorized() filters the public views.
 --
---   The fast paths of publish(), take() and acknowledge() inline open_to_all(), and skip the authorizer if it returns a
---   row. require_acls() and waive_acls_as() set whether a resource without entries is closed. See
+--   The fast paths of publish(), take(), acknowledge() and decode_payload() inline open_to_all(), and skip the authorizer
+--   if it returns a row. require_acls() and waive_acls_as() set whether a resource without entries is closed. See
 --   docs/operations/authorization.md.
 --
 -- Invariants
@@ -60,9 +60,9 @@ BEGIN
   _acl_name := (_right ->> 'acl_name_prefix') || _name;
   _access := CASE WHEN _right ->> 'policy' IN ('read', 'write', 'either') THEN _right ->> 'policy' END;
   IF _resource = 'subject' THEN  -- without entries of their own, TOPIC-key and TOPIC-value follow their topic
-    IF _name ~ '.-(key|value)$'
+    IF topic_of_subject(_name) IS NOT NULL
        AND NOT EXISTS (SELECT FROM matching_acl_entries(_type, _acl_name) e WHERE e.resource_name <> '*') THEN
-      _acl_name := regexp_replace(_name, '-(key|value)$', '');
+      _acl_name := topic_of_subject(_name);
     ELSE
       _access := NULL;
     END IF;
@@ -182,6 +182,8 @@ $$;
 
 -- open_to_all: returns a row only if find_denial() would let every caller use a topic, and with _uses_group any group.
 --
+-- With _uses_group there is no ACL entry at all, so every caller may also describe a subject whose topic has this policy.
+--
 -- Returns:   the installation's secret for tickets.
 -- Tables:    cluster_settings, acl_entries (read).
 --
@@ -212,19 +214,25 @@ $$;
 -- Returns:   the entries; those for every resource appear twice if the name begins with an asterisk.
 -- Tables:    acl_entries (read).
 -- There is no SET clause, so that it can be inlined. Each prefix of the name costs one index lookup, however many
--- entries there are. OFFSET 0 keeps those lookups if the table has no statistics. The subquery for the length hides it
--- from the planner, which would otherwise plan every call again.
+-- entries there are. OFFSET 0 keeps those lookups if the table has no statistics. All prefixes sort between the first
+-- character and the name, so one lookup can often exclude them. That subquery also hides the length from the planner,
+-- which would otherwise plan every call again.
 CREATE OR REPLACE FUNCTION pgcursus_internal.matching_acl_entries(_type text, _name text)
 RETURNS SETOF pgcursus_internal.acl_entries
 LANGUAGE sql STABLE
 AS $$
   SELECT e.*
-    FROM unnest('*'::text || ARRAY(SELECT left(_name, generate_series(1, (SELECT least(length(_name), 1000)))))) AS n (name)
+    FROM (SELECT generate_series(0, coalesce((
+            SELECT least(length(_name), 1000)
+              FROM pgcursus_internal.acl_entries a
+             WHERE a.resource_type = _type COLLATE "default"
+               AND a.resource_name >= left(_name, 1) COLLATE "C" AND a.resource_name <= _name COLLATE "C"
+             LIMIT 1), 0))) AS n (length)
    CROSS JOIN LATERAL (
      SELECT a.*
        FROM pgcursus_internal.acl_entries a
       WHERE a.resource_type = _type COLLATE "default"  -- that of the index; callers may pass on the "C" of a name
-        AND a.resource_name = n.name COLLATE "C"
+        AND a.resource_name = CASE n.length WHEN 0 THEN '*' ELSE left(_name, n.length) END COLLATE "C"
      OFFSET 0) e
    WHERE CASE WHEN e.pattern_type = 'prefixed' THEN starts_with(_name, e.resource_name)
               ELSE e.resource_name IN ('*', _name) END
@@ -282,6 +290,14 @@ RETURNS boolean
 LANGUAGE sql IMMUTABLE
 AS $$
   SELECT _auth_policy = 'open' AND NOT pgcursus_internal.has_dead_letter_suffix(_topic)
+$$;
+
+-- topic_of_subject: returns TOPIC for the subjects TOPIC-key and TOPIC-value, and NULL for any other.
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_of_subject(_subject text)
+RETURNS text
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT CASE WHEN _subject LIKE '_%-value' THEN left(_subject, -6) WHEN _subject LIKE '_%-key' THEN left(_subject, -4) END
 $$;
 
 -- entries_allow: tests whether the ACL entries of a resource allow an ACL operation to a database role or to a broker's user.

@@ -14,7 +14,7 @@
 --
 -- Invariants
 --   * decode_payload_as() gives the same response for a schema that does not exist and for one that the caller may not
---     read.
+--     read. It skips the authorizer, and ignores the ticket, only for a schema without references that every caller may read.
 --   * decode_payload_as() derives limits for the number of values and the length of the result from the payload's size.
 --     It catches data exceptions and exceeded limits, and returns NULL unless the caller asks for errors.
 --   * The result does not depend on the caller's extra_float_digits, which decode_payload_as() sets for render_float().
@@ -32,9 +32,13 @@ AS $$
 #print_strict_params off
 DECLARE
   _schema_id   int;
+  _is_open     boolean;
+  _subject     pg_catalog.text;
+  _auth_policy pg_catalog.text;
   _schema_type pg_catalog.text;
   _description pg_catalog.jsonb;
   _data        pg_catalog.bytea;
+  _text        pg_catalog.text;
   _max_bytes   int;
 BEGIN
   IF length(payload) < 5 OR get_byte(payload, 0) <> 0 THEN
@@ -48,11 +52,23 @@ BEGIN
   END IF;
 
   _schema_id := ('x' || encode(substr(payload, 2, 4), 'hex'))::bit(32)::int;
-  IF sql_may_read_schema(verified_caller(_ticket), _schema_id) THEN
-    -- The empty path detoasts the description once, instead of at every access. substr() does so for the data.
-    SELECT t.schema_type, t.description #> '{}' INTO _schema_type, _description
-      FROM schema_texts t
-     WHERE t.schema_id = _schema_id AND (t.description IS NOT NULL OR t.schema_type = 'JSON');
+  -- The empty path detoasts the description once, instead of at every access. substr() does so for the data.
+  SELECT t.schema_type, t.description #> '{}', v.subject, d.auth_policy INTO _schema_type, _description, _subject, _auth_policy
+    FROM schema_texts t, subject_versions v
+    LEFT JOIN topic_definitions d ON d.name = topic_of_subject(v.subject)
+   WHERE t.schema_id = _schema_id AND (t.description IS NOT NULL OR t.schema_type = 'JSON') AND v.schema_id = _schema_id
+   LIMIT 1;
+  -- These are separate queries, because an index scan takes 30 to 45 kB. If one query takes more than 128 kB, malloc()
+  -- can return that memory to the kernel after each record, which takes a third more time.
+  _is_open := _subject IS NOT NULL AND NOT EXISTS (SELECT FROM schema_references r WHERE r.schema_id = _schema_id);
+  IF _is_open THEN
+    -- A subject without a topic has no policy. If this subject is closed, the authorizer also tries the others.
+    _is_open := EXISTS (SELECT FROM open_to_all(_subject, coalesce(_auth_policy, 'open'), _uses_group => true));
+  END IF;
+  IF NOT _is_open THEN
+    IF NOT sql_may_read_schema(verified_caller(_ticket), _schema_id) THEN
+      _schema_type := NULL;
+    END IF;
   END IF;
   IF _schema_type IS NULL THEN
     IF raise_errors THEN
@@ -63,18 +79,21 @@ BEGIN
   END IF;
 
   _data := substr(payload, 6);
-  _max_bytes := least(16 * 2 ^ 20 + 64.0 * length(_data), 128 * 2 ^ 20)::int;
+  _max_bytes := least((16 << 20) + 64::bigint * length(_data), 128 << 20)::int;
   BEGIN
     IF _schema_type = 'AVRO' THEN
-      RETURN decode_avro(_description -> 'nodes', _data, least(2e5 + 32.0 * length(_data), 2e6)::int, _max_bytes)::jsonb;
+      RETURN decode_avro(_description -> 'nodes', _data, least(200000 + 32::bigint * length(_data), 2000000)::int, _max_bytes)::jsonb;
     ELSIF _schema_type = 'PROTOBUF' THEN
-      RETURN decode_protobuf(_description, _data, least(1e6 + 32.0 * length(_data), 2e6)::int, _max_bytes)::jsonb;
+      RETURN decode_protobuf(_description, _data, least(1000000 + 32::bigint * length(_data), 2000000)::int, _max_bytes)::jsonb;
     ELSIF length(_data) > 16 * 2 ^ 20 THEN
       RAISE program_limit_exceeded USING MESSAGE = 'the JSON text is longer than 16 MiB';
     END IF;
-    _data := rtrim(_data, E'\\x00'::bytea);  -- padding, as in decode_avro()
-    -- jsonb cannot store NUL. Escaped backslashes are respelled first, so that they do not start a match.
-    RETURN replace(replace(convert_from(_data, 'UTF8'), E'\\\\', E'\\u005c'), E'\\u0000', E'\\ufffd')::jsonb;
+    _text := convert_from(rtrim(_data, E'\\x00'::bytea), 'UTF8');  -- padding, as in decode_avro()
+    IF strpos(_text, E'\\u0000') > 0 THEN
+      -- jsonb cannot store NUL. Escaped backslashes are respelled first, so that they do not start a match.
+      _text := replace(replace(_text, E'\\\\', E'\\u005c'), E'\\u0000', E'\\ufffd');
+    END IF;
+    RETURN _text::jsonb;
   EXCEPTION WHEN data_exception OR program_limit_exceeded THEN
     IF raise_errors THEN
       RAISE USING
@@ -91,17 +110,16 @@ $$;
 -- render_string: returns the JSON text of a UTF-8 string. NUL, which jsonb cannot store, becomes U+FFFD.
 --
 -- Errors:    22021 if it is not UTF-8.
+--
+-- PostgreSQL inlines it. Escaped backslashes are respelled first, so that they do not start a match.
 CREATE OR REPLACE FUNCTION pgcursus_internal.render_string(_bytes bytea)
 RETURNS text
-LANGUAGE plpgsql STABLE
+LANGUAGE sql STABLE
 AS $$
-BEGIN
-  IF position(E'\\x00'::bytea IN _bytes) > 0 THEN
-    -- Escaped backslashes are respelled first, so that they do not start a match.
-    _bytes := decode(replace(replace(encode(_bytes, 'escape'), E'\\\\', E'\\134'), E'\\000', E'\\357\\277\\275'), 'escape');
-  END IF;
-  RETURN to_json(convert_from(_bytes, 'UTF8'))::text;
-END
+  SELECT to_json(convert_from(
+    CASE WHEN position(E'\\x00'::bytea IN _bytes) = 0 THEN _bytes
+         ELSE decode(replace(replace(encode(_bytes, 'escape'), E'\\\\', E'\\134'), E'\\000', E'\\357\\277\\275'), 'escape') END,
+    'UTF8'))::text
 $$;
 
 -- render_bytes: returns the JSON text of binary data, a base64 string without line breaks.

@@ -7,15 +7,14 @@
 --
 -- Design
 --   decode_protobuf() follows the message indexes at the start of the data to the message type.
---   decode_protobuf_message() first collects the occurrences of each field with read_protobuf_field(), and then writes
---   the fields. It calls itself for a nested message, with the byte ranges of all occurrences that are merged. A
+--   decode_protobuf_message() first reads all fields of a message, and then writes those that are repeated or are
+--   messages. It calls itself for a nested message, with the byte ranges of all occurrences that are merged. A
 --   well-known type is decoded like any other message, and then converted by render_protobuf_well_known() or
 --   decode_protobuf_any().
 --
 -- Invariants
---   * read_protobuf_field() rejects a field that extends beyond its enclosing message.
---   * Messages, groups and Any values are nested at most 100 levels deep (decode_protobuf_message(),
---     read_protobuf_field()).
+--   * decode_protobuf_message() rejects a field that extends beyond its enclosing message.
+--   * Messages, groups and Any values are nested at most 100 levels deep (decode_protobuf_message()).
 --   * Each nested call returns what remains of values_left, and its caller continues with that number. The limit
 --     therefore applies to the whole payload, including unknown fields.
 
@@ -63,105 +62,190 @@ $$;
 -- Returns:   the text, and what remains of values_left.
 -- Errors:    class 22 if the data is malformed; 54000 if it exceeds a limit.
 --
--- Fields may come in any order. The first loop therefore collects the occurrences of each field in a linked list, and
--- the second writes the fields and decodes nested messages.
+-- The first loop reads the fields, without a function call for most. It writes a singular scalar at once, over any earlier
+-- value. Fields may come in any order, so it collects the occurrences of the others in a linked list for each field. The
+-- second loop writes those, and decodes nested messages.
 CREATE OR REPLACE FUNCTION pgcursus_internal.decode_protobuf_message(
   _description jsonb, _type text, _data bytea, _ranges int[], _depth int, INOUT values_left int, _bytes_left int,
   OUT json_text text)
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
-  _header  CONSTANT jsonb := _description #> ARRAY['types', _type, 'header'];
-  _at      int;
-  _read    record;
-  _field   jsonb;
-  _slot    int;
-  _text    text;
-  _present jsonb[] := '{}'::jsonb[];  -- the fields that have occurred
-  -- By slot + 1: the first and the last occurrence that counts. A last occurrence of 0 means that there was none.
-  _first   int[] := array_fill(0, ARRAY[(_header -> 'count')::int]);
-  _last    int[] := _first;
-  _chosen  int[] := array_fill(0, ARRAY[(_header -> 'oneofs')::int]);  -- by oneof: the member's slot + 1
-  -- By occurrence: the next one of the same field or 0, and a scalar's text or a message's offsets.
-  _item    int := 0;
-  _next    int[] := '{}'::int[];
-  _texts   text[] := '{}'::text[];
-  _starts  int[] := '{}'::int[];
-  _ends    int[] := '{}'::int[];
-  _parts   int[];
-  _decoded record;
-  _entry   jsonb;
-  _values  text[];
-  _members text[] := ARRAY[nullif(left(substr(_header ->> 'defaults', 2), -1), '')];  -- later duplicates replace these
+  _header   CONSTANT jsonb := _description #> ARRAY['types', _type, 'header'];
+  _fields   CONSTANT jsonb := _description #> ARRAY['types', _type, 'fields'];
+  _at       int;
+  _end      int;
+  _varint   record;
+  -- The current field. _bits is its varint, fixed-width value or length, and its bytes are those from _start to _stop.
+  _tag      bigint;
+  _wire     int;
+  _bits     bigint;
+  _start    int;
+  _stop     int;
+  _field    jsonb;
+  _kind     text COLLATE "C";
+  _slot     int;
+  _text     text;
+  -- The tags of the open groups, innermost last, and where the fields of the outermost one start.
+  _groups   bigint[];
+  _level    int := 0;
+  _group_at int;
+  -- By slot + 1, after the defaults at index 0. The conversion to jsonb keeps the last member of each name.
+  _members  text[] := array_fill(nullif(left(substr(_header ->> 'defaults', 2), -1), ''), '{1}', '{0}');
+  _chosen   int[];  -- by oneof: the member's slot + 1
+  -- The fields with a list. By slot + 1: the first and the last occurrence in it, or 0.
+  _listed   jsonb[];
+  _first    int[];
+  _last     int[];
+  -- By occurrence: the next one of the same field or NULL, and a scalar's text or a message's offsets.
+  _item     int := 0;
+  _next     int[];
+  _texts    text[];
+  _starts   int[];
+  _stops    int[];
+  _parts    int[];
+  _decoded  record;
+  _entry    jsonb;
+  _values   text[];
 BEGIN
   IF _depth > 100 THEN
     RAISE program_limit_exceeded USING MESSAGE = 'messages are nested more than 100 levels deep';
   END IF;
   values_left := values_left - (_header -> 'weight')::int;
-  _bytes_left := _bytes_left - coalesce(octet_length(_members[1]), 0);
+  _bytes_left := _bytes_left - coalesce(octet_length(_members[0]), 0);
 
   FOR _range IN 1..cardinality(_ranges) BY 2 LOOP
     _at := _ranges[_range];
-    WHILE _at < _ranges[_range + 1] AND values_left >= 0 AND _bytes_left >= 0 LOOP
-      _read := read_protobuf_field(_data, _at, _ranges[_range + 1], _depth);
-      _at := _read.next_at;
-      values_left := values_left - _read.fields_read;
-      _field := _description #> ARRAY['types', _type, 'fields', _read.number::text];
-      IF _read.wire = (_field -> 'wire')::int THEN
-        _text := CASE _field ->> 'kind'
-                   WHEN 'string' THEN render_string(substr(_data, _read.value_at + 1, _read.bits::int))
+    _end := _ranges[_range + 1];
+    WHILE (_at < _end OR _level > 0) AND values_left >= 0 AND _bytes_left >= 0 LOOP
+      values_left := values_left - 1;
+      _tag := get_byte(_data, _at)::bigint;
+      _start := _at + 1;
+      IF _tag >= 128 THEN
+        _varint := read_varint(_data, _at);
+        _tag := _varint.bits;
+        _start := _varint.next_at;
+      END IF;
+      _wire := (_tag & 7)::int;
+      IF _tag NOT BETWEEN 8 AND 4294967295 OR _wire > 5 THEN
+        RAISE invalid_binary_representation USING MESSAGE = format('invalid tag with field number %s and wire type %s', _tag >> 3, _wire);
+      ELSIF _wire IN (0, 2) THEN
+        _bits := get_byte(_data, _start)::bigint;
+        _stop := _start + 1;
+        IF _bits >= 128 THEN
+          _varint := read_varint(_data, _start);
+          _bits := _varint.bits;
+          _stop := _varint.next_at;
+        END IF;
+        IF _wire = 2 THEN
+          IF _bits NOT BETWEEN 0 AND _end - _stop THEN
+            RAISE invalid_binary_representation USING MESSAGE = format('invalid length %s of field %s', _bits, _tag >> 3);
+          END IF;
+          _start := _stop;
+          _stop := _stop + _bits::int;
+        END IF;
+        _at := _stop;
+      ELSIF _wire IN (1, 5) THEN
+        _at := _start + CASE _wire WHEN 1 THEN 8 ELSE 4 END;
+        _bits := read_little_endian(_data, _start, _at - _start);
+      ELSIF _wire = 3 THEN  -- a group has no length, so its fields are skipped until its end tag
+        IF _depth + _level >= 100 THEN
+          RAISE program_limit_exceeded USING MESSAGE = 'messages are nested more than 100 levels deep';
+        ELSIF _level = 0 THEN
+          _group_at := _start;
+        END IF;
+        _level := _level + 1;
+        _groups[_level] := _tag;
+        _at := _start;
+      ELSIF _level = 0 THEN
+        RAISE invalid_binary_representation USING MESSAGE = format('group %s ends without having started', _tag >> 3);
+      ELSIF _groups[_level] <> _tag - 1 THEN
+        RAISE invalid_binary_representation USING
+          MESSAGE = format('group %s ends with the tag of group %s', _groups[_level] >> 3, _tag >> 3);
+      ELSE  -- the end tag stands for the whole group
+        _level := _level - 1;
+        _wire := 3;
+        _stop := _at;
+        _at := _start;
+        _start := _group_at;
+      END IF;
+      IF _at > _end THEN
+        RAISE invalid_binary_representation USING MESSAGE = format('field %s extends beyond its message', _tag >> 3);
+      END IF;
+      CONTINUE WHEN _level > 0;
+
+      _field := _fields -> (_tag >> 3)::text;
+      _kind := _field ->> 'kind';
+      IF _wire = (_field -> 'wire')::int THEN
+        _text := CASE _kind
+                   WHEN 'string' THEN render_string(substr(_data, _start + 1, _bits::int))
                    WHEN 'message' THEN ''
-                   WHEN 'bytes' THEN render_bytes(substr(_data, _read.value_at + 1, _read.bits::int))
-                   ELSE render_protobuf_number(_description, _field, _read.bits) END;
-      ELSIF _read.wire = 2 AND _field ? 'repeated' AND _field ->> 'kind' <> 'message' THEN
-        _decoded := decode_protobuf_packed(_description, _field, substr(_data, _read.value_at + 1, _read.bits::int), values_left,
-                                           _bytes_left);
+                   WHEN 'bytes' THEN render_bytes(substr(_data, _start + 1, _bits::int))
+                   ELSE render_protobuf_number(_description, _field, _kind, _bits) END;
+      ELSIF _wire = 2 AND _field ? 'repeated' AND _kind <> 'message' THEN
+        _decoded := decode_protobuf_packed(_description, _field, substr(_data, _start + 1, _bits::int), values_left, _bytes_left);
         values_left := _decoded.values_left;
         _text := _decoded.json_text;
-      ELSIF _read.wire = 4 THEN
-        RAISE invalid_binary_representation USING MESSAGE = format('group %s ends without having started', _read.number);
       ELSE
         _text := NULL;
       END IF;
       CONTINUE WHEN _text IS NULL;  -- an unknown field
 
-      _bytes_left := _bytes_left - octet_length(_text);
-      _item := _item + 1;
-      _next[_item] := 0;
-      _texts[_item] := _text;
-      _starts[_item] := _read.value_at;
-      _ends[_item] := _read.value_end;
       _slot := (_field -> 'slot')::int + 1;
-      IF _last[_slot] = 0 THEN
-        _present := array_append(_present, _field);
-      END IF;
       IF _field ? 'oneof' THEN
-        IF _chosen[(_field -> 'oneof')::int] NOT IN (0, _slot) THEN
-          _first[_chosen[(_field -> 'oneof')::int]] := 0;
+        IF _chosen IS NULL THEN
+          _chosen := array_fill(NULL::int, ARRAY[(_header -> 'oneofs')::int]);
+        ELSIF _chosen[(_field -> 'oneof')::int] <> _slot THEN
+          _members[_chosen[(_field -> 'oneof')::int]] := NULL;
+          IF _item > 0 THEN
+            _first[_chosen[(_field -> 'oneof')::int]] := 0;
+          END IF;
         END IF;
         _chosen[(_field -> 'oneof')::int] := _slot;
       END IF;
-      IF _first[_slot] > 0 AND (_field ? 'repeated' OR _field ->> 'kind' = 'message') THEN
-        _next[_last[_slot]] := _item;
+      IF _kind <> 'message' AND NOT _field ? 'repeated' THEN
+        _text := (_description #> ARRAY['types', _type, 'names', (_slot - 1)::text])::text || ':' || _text;
+        _members[_slot] := _text;
       ELSE
-        _first[_slot] := _item;
+        IF _item = 0 THEN
+          _first := array_fill(0, ARRAY[(_header -> 'count')::int]);
+          _last := _first;
+        END IF;
+        _item := _item + 1;
+        _next[_item] := NULL;
+        IF _kind = 'message' THEN
+          _starts[_item] := _start;
+          _stops[_item] := _stop;
+        ELSE
+          _texts[_item] := _text;
+        END IF;
+        IF _last[_slot] = 0 THEN
+          _listed := array_append(_listed, _field);
+        END IF;
+        IF _first[_slot] = 0 THEN
+          _first[_slot] := _item;
+        ELSE
+          _next[_last[_slot]] := _item;
+        END IF;
+        _last[_slot] := _item;
       END IF;
-      _last[_slot] := _item;
+      _bytes_left := _bytes_left - octet_length(_text);
     END LOOP;
   END LOOP;
 
-  FOREACH _field IN ARRAY _present LOOP
-    _item := _first[(_field -> 'slot')::int + 1];
+  FOREACH _field IN ARRAY coalesce(_listed, '{}') LOOP
+    _slot := (_field -> 'slot')::int + 1;
+    _item := _first[_slot];
     CONTINUE WHEN _item = 0;  -- replaced by another member of its oneof
-    _values := '{}'::text[];
-    _parts := '{}'::int[];
-    WHILE _item > 0 AND values_left >= 0 AND _bytes_left >= 0 LOOP
-      IF _field ->> 'kind' <> 'message' THEN
+    _kind := _field ->> 'kind';
+    _values := NULL;
+    WHILE _item IS NOT NULL AND values_left >= 0 AND _bytes_left >= 0 LOOP
+      IF _kind <> 'message' THEN
         _values := array_append(_values, _texts[_item]);
       ELSE
         _parts := array_append(_parts, _starts[_item]);
-        _parts := array_append(_parts, _ends[_item]);
-        IF _field ? 'repeated' OR _next[_item] = 0 THEN
+        _parts := array_append(_parts, _stops[_item]);
+        IF _next[_item] IS NULL OR _field ? 'repeated' THEN
           _decoded := decode_protobuf_message(_description, _field ->> 'type', _data, _parts, _depth + 1, values_left, _bytes_left);
           _text := _decoded.json_text;
           IF _field ? 'map' THEN
@@ -176,16 +260,15 @@ BEGIN
           values_left := _decoded.values_left;
           _bytes_left := _bytes_left - octet_length(_text);
           _values := array_append(_values, _text);
-          _parts := '{}'::int[];
+          _parts := NULL;
         END IF;
       END IF;
       _item := _next[_item];
     END LOOP;
-    _text := (_description #> ARRAY['types', _type, 'names', _field ->> 'slot'])::text;
+    _text := (_description #> ARRAY['types', _type, 'names', (_slot - 1)::text])::text;
     _bytes_left := _bytes_left - octet_length(_text);
-    _members := array_append(_members, format(
-      CASE WHEN _field ? 'map' THEN '%s:{%s}' WHEN _field ? 'repeated' THEN '%s:[%s]' ELSE '%s:%s' END,
-      _text, array_to_string(_values, ',')));
+    _members[_slot] := format(CASE WHEN _field ? 'map' THEN '%s:{%s}' WHEN _field ? 'repeated' THEN '%s:[%s]' ELSE '%s:%s' END,
+                              _text, array_to_string(_values, ','));
   END LOOP;
   IF values_left < 0 OR _bytes_left < 0 THEN
     RAISE program_limit_exceeded USING MESSAGE = 'the decoded value is too large';
@@ -202,85 +285,15 @@ BEGIN
 END
 $$;
 
--- read_protobuf_field (private): reads the field at an offset (protobuf.dev, "Encoding").
+-- render_protobuf_number (private): returns the JSON text of a numeric, bool or enum field. PostgreSQL inlines it.
 --
--- Arguments: _end  the end of the enclosing message; _depth  its nesting level.
--- Returns:   the field's number and wire type; bits, for wire types 0, 1 and 5; value_at and value_end, the offsets of
---            the value without its length or end-group tag; the offset after the field; and how many fields were read,
---            which is more than one for a group.
--- Errors:    class 22 if the data is malformed; 54000 if groups are nested too deeply.
-CREATE OR REPLACE FUNCTION pgcursus_internal.read_protobuf_field(
-  _data bytea, _at int, _end int, _depth int,
-  OUT number bigint, OUT wire int, OUT bits bigint, OUT value_at int, OUT value_end int, OUT next_at int, OUT fields_read int)
-LANGUAGE plpgsql IMMUTABLE
-AS $$
-DECLARE
-  _tag   bigint := get_byte(_data, _at)::bigint;
-  _inner record;
-BEGIN
-  value_at := _at + 1;
-  IF _tag >= 128 THEN
-    _inner := read_varint(_data, _at);
-    _tag := _inner.bits;
-    value_at := _inner.next_at;
-  END IF;
-  number := _tag >> 3;
-  wire := (_tag & 7)::int;
-  fields_read := 1;
-  IF number NOT BETWEEN 1 AND 536870911 OR wire > 5 THEN
-    RAISE invalid_binary_representation USING MESSAGE = format('invalid tag with field number %s and wire type %s', number, wire);
-  ELSIF wire IN (0, 2) THEN
-    bits := get_byte(_data, value_at)::bigint;
-    next_at := value_at + 1;
-    IF bits >= 128 THEN
-      _inner := read_varint(_data, value_at);
-      bits := _inner.bits;
-      next_at := _inner.next_at;
-    END IF;
-    IF wire = 2 THEN
-      IF bits NOT BETWEEN 0 AND _end - next_at THEN
-        RAISE invalid_binary_representation USING MESSAGE = format('invalid length %s of field %s', bits, number);
-      END IF;
-      value_at := next_at;
-      next_at := next_at + bits::int;
-    END IF;
-  ELSIF wire IN (1, 5) THEN
-    next_at := value_at + CASE wire WHEN 1 THEN 8 ELSE 4 END;
-    bits := read_little_endian(_data, value_at, next_at - value_at);
-  ELSIF wire = 4 THEN
-    next_at := value_at;
-  ELSIF _depth >= 100 THEN
-    RAISE program_limit_exceeded USING MESSAGE = 'messages are nested more than 100 levels deep';
-  ELSE
-    next_at := value_at;
-    LOOP
-      value_end := next_at;
-      _inner := read_protobuf_field(_data, next_at, _end, _depth + 1);
-      next_at := _inner.next_at;
-      fields_read := fields_read + _inner.fields_read;
-      EXIT WHEN _inner.wire = 4;
-    END LOOP;
-    IF _inner.number <> number THEN
-      RAISE invalid_binary_representation USING MESSAGE = format('group %s ends with the tag of group %s', number, _inner.number);
-    END IF;
-  END IF;
-  IF next_at > _end THEN
-    RAISE invalid_binary_representation USING MESSAGE = format('field %s extends beyond its message', number);
-  END IF;
-  value_end := coalesce(value_end, next_at);
-END
-$$;
-
--- render_protobuf_number (private): returns the JSON text of a numeric, bool or enum field.
---
--- Arguments: _field  its entry in _description; _bits  the varint or fixed-width value.
+-- Arguments: _field  its entry in _description; _kind  the kind in that entry; _bits  the varint or fixed-width value.
 -- Returns:   NULL for an undefined value of a proto2 enum, which counts as an unknown field.
-CREATE OR REPLACE FUNCTION pgcursus_internal.render_protobuf_number(_description jsonb, _field jsonb, _bits bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.render_protobuf_number(_description jsonb, _field jsonb, _kind text, _bits bigint)
 RETURNS text
-LANGUAGE plpgsql STABLE
+LANGUAGE sql STABLE
 AS $$
-BEGIN
-  RETURN CASE _field ->> 'kind'
+  SELECT CASE _kind
     WHEN 'int64' THEN _bits::text
     WHEN 'int32' THEN (_bits << 32 >> 32)::text
     WHEN 'bool' THEN (_bits <> 0)::text
@@ -295,8 +308,7 @@ BEGIN
     WHEN 'sfixed32' THEN (_bits << 32 >> 32)::text
     WHEN 'sfixed64' THEN _bits::text
     ELSE (_bits + CASE WHEN _bits < 0 THEN 18446744073709551616 ELSE 0 END)::text  -- uint64, fixed64
-  END;
-END
+  END
 $$;
 
 -- decode_protobuf_packed (private): converts a packed repeated field to the JSON text of its items, separated by commas.
@@ -309,21 +321,24 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.decode_protobuf_packed(
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
+  _kind   CONSTANT text := _field ->> 'kind';
   _size   CONSTANT int := CASE (_field -> 'wire')::int WHEN 1 THEN 8 WHEN 5 THEN 4 END;
   _at     int := 0;
   _varint record;
+  _bits   bigint;
   _text   text;
   _items  text[] := '{}'::text[];
 BEGIN
   WHILE _at < length(_data) LOOP
     IF _size IS NULL THEN
       _varint := read_varint(_data, _at);
-      _text := render_protobuf_number(_description, _field, _varint.bits);
+      _bits := _varint.bits;
       _at := _varint.next_at;
     ELSE
-      _text := render_protobuf_number(_description, _field, read_little_endian(_data, _at, _size));
+      _bits := read_little_endian(_data, _at, _size);
       _at := _at + _size;
     END IF;
+    _text := render_protobuf_number(_description, _field, _kind, _bits);
     CONTINUE WHEN _text IS NULL;
     _items := array_append(_items, _text);
     _bytes_left := _bytes_left - octet_length(_text) - 1;

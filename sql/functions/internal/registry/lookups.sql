@@ -10,7 +10,7 @@
 --   it to matching_version(), which also compares the metadata and the rule set. schema_of_id() and schema_id_of_guid()
 --   serve deserializers. referenced_schemas() follows references transitively, and schemas_of_payloads() returns
 --   everything that a broker needs to decode a page of records. Brokers authorize their own clients, and
---   sql_may_read_schema() authorizes a caller of decode_payload().
+--   sql_may_read_schema() authorizes a caller of decode_payload(), unless the schema is open to all.
 --
 -- Invariants
 --   * A soft deletion never makes a record undecodable: schema_of_id(), referenced_schemas() and sql_may_read_schema()
