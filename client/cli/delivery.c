@@ -42,7 +42,8 @@ static size_t unsent(const struct delivery *delivery) {
 size_t delivery_room(const struct delivery *delivery) {
   if (delivery->end == DELIVERY_EXECUTED)
     return !runner_is_busy(&delivery->runner) && delivery->count == 0;
-  return unsent(delivery) < TEXT_MAX ? ENTRIES_MAX - delivery->count : 0;
+  if (unsent(delivery) >= TEXT_MAX || delivery->count >= ENTRIES_MAX) return 0;
+  return ENTRIES_MAX - delivery->count;
 }
 
 bool delivery_is_idle(const struct delivery *delivery) {
@@ -52,7 +53,7 @@ bool delivery_is_idle(const struct delivery *delivery) {
 /* ---- queueing -------------------------------------------------------------------------------- */
 
 static void delivery_track(struct delivery *delivery, const char *topic, int32_t partition,
-                           uint64_t next_offset) {
+                           uint64_t next_offset, bool is_skipped) {
   if (delivery->count == delivery->room) {
     size_t room = delivery->room ? delivery->room * 2 : 256;
     struct delivery_entry *entries = memory_allocate(room * sizeof *entries);
@@ -65,7 +66,8 @@ static void delivery_track(struct delivery *delivery, const char *topic, int32_t
     delivery->first = 0;
   }
   delivery->entries[(delivery->first + delivery->count++) % delivery->room] =
-      (struct delivery_entry){topic, partition, next_offset, delivery->written + unsent(delivery)};
+      (struct delivery_entry){topic, partition, next_offset, delivery->written + unsent(delivery),
+                              is_skipped};
 }
 
 int delivery_add(struct delivery *delivery, const char *topic, int32_t partition,
@@ -87,8 +89,21 @@ int delivery_add(struct delivery *delivery, const char *topic, int32_t partition
     buffer_cut(&delivery->text, 0);
     if (status != EXIT_DONE) return status;
   }
-  delivery_track(delivery, topic, partition, record->offset + 1);
+  delivery_track(delivery, topic, partition, record->offset + 1, false);
   return EXIT_DONE;
+}
+
+void delivery_skip(struct delivery *delivery, const char *topic, int32_t partition,
+                   const struct pgcursus_record *record) {
+  if (delivery->count > 0) {
+    struct delivery_entry *last =
+        &delivery->entries[(delivery->first + delivery->count - 1) % delivery->room];
+    if (last->topic == topic && last->partition == partition) {
+      last->next_offset = record->offset + 1;
+      return;
+    }
+  }
+  delivery_track(delivery, topic, partition, record->offset + 1, true);
 }
 
 /* ---- output ---------------------------------------------------------------------------------- */
@@ -177,6 +192,7 @@ static uint64_t bytes_read(const struct delivery *delivery) {
 }
 
 static bool is_done(const struct delivery *delivery, const struct delivery_entry *entry) {
+  if (entry->is_skipped) return true;
   switch (delivery->end) {
     case DELIVERY_WRITTEN:
       return entry->end <= delivery->written;
@@ -193,7 +209,7 @@ bool delivery_take_done(struct delivery *delivery, struct delivery_entry *entry)
   if (delivery->count == 0) return false;
   *entry = delivery->entries[delivery->first];
   if (!is_done(delivery, entry)) return false;
-  if (delivery->end == DELIVERY_ACKNOWLEDGED) delivery->acknowledged--;
+  if (delivery->end == DELIVERY_ACKNOWLEDGED && !entry->is_skipped) delivery->acknowledged--;
   delivery->first = (delivery->first + 1) % delivery->room;
   delivery->count--;
   return true;

@@ -4,7 +4,8 @@
  *   - by default, it has been written;
  *   - for a group member writing to a pipe, it has been read from the pipe;
  *   - with --ack, a line on standard input has acknowledged it;
- *   - with --exec, its command has succeeded.
+ *   - with --exec, its command has succeeded;
+ *   - if --key skips it, the records before it are processed.
  * For a group member, delivery never blocks, so that a slow reader cannot delay commits. */
 #ifndef PGCURSUS_CLI_DELIVERY_H
 #define PGCURSUS_CLI_DELIVERY_H
@@ -26,6 +27,7 @@ struct delivery_entry {
   int32_t partition; /* -1: will not be committed */
   uint64_t next_offset;
   uint64_t end; /* byte position in the output after this record */
+  bool is_skipped;
 };
 
 struct delivery {
@@ -56,6 +58,11 @@ size_t delivery_room(const struct delivery *delivery);
 int delivery_add(struct delivery *delivery, const char *topic, int32_t partition,
                  const struct pgcursus_record *record, const struct decoded_record *decoded)
     __attribute__((warn_unused_result));
+
+/* Notes a record that is not delivered, so that it is committed in its turn. It needs no room.
+ * Keeps the pointer `topic`, which must be the same for all records of a topic. */
+void delivery_skip(struct delivery *delivery, const char *topic, int32_t partition,
+                   const struct pgcursus_record *record);
 
 /* Fills DELIVERY_POLL_ENTRIES poll entries. Some may be unused. */
 void delivery_watch(const struct delivery *delivery, struct pollfd *entries);

@@ -17,8 +17,11 @@
 #define MAX_WAIT_US \
   1000000 /* so that a member whose output is backed up still follows a rebalance */
 
+/* With --key, at most about this many records are skipped between two commits. */
+#define MAX_SKIPPED 10000
+
 struct consume_options {
-  const char *format, *isolation, *offset, *until, *group, *command;
+  const char *format, *isolation, *offset, *until, *group, *command, *key;
   struct option_list partition_lists;
   int64_t count, attempts;
   bool stop_at_end, stream, acknowledges, decodes;
@@ -212,25 +215,47 @@ static size_t wanted_records(const struct run *run) {
   return run->left >= 0 && (uint64_t)run->left < room ? (size_t)run->left : room;
 }
 
-static int deliver_batch(struct run *run) {
-  struct pgcursus_batch batch;
-  enum pgcursus_result result =
-      pgcursus_consumer_poll(run->consumer, wanted_records(run), 0, &batch);
-  run->is_at_end = result == PGCURSUS_END;
-  if (run->is_at_end) return EXIT_DONE;
-  if (result != PGCURSUS_OK) return skip_deleted_records(run, &batch, result);
-  const char *topic = lasting_name(&run->options, batch.topic.data);
-  int status = EXIT_DONE;
-  for (size_t i = 0; i < batch.record_count && status == EXIT_DONE; i++) {
-    status = note_event(run, topic, &batch.records[i]);
-    if (status == EXIT_DONE && run->options.decodes)
-      status = decode_record(run, topic, batch.partition, &batch.records[i]);
-    if (status == EXIT_DONE)
-      status =
-          delivery_add(&run->delivery, topic, batch.partition, &batch.records[i], &run->decoded);
-    if (run->left > 0) run->left--;
-  }
+static bool is_selected(const struct run *run, const struct pgcursus_record *record) {
+  return !run->options.key ||
+         slice_equals_text(slice_of(record->key.data, record->key.length), run->options.key);
+}
+
+static int deliver_record(struct run *run, const char *topic, int32_t partition,
+                          const struct pgcursus_record *record) {
+  int status = note_event(run, topic, record);
+  if (status == EXIT_DONE && run->options.decodes)
+    status = decode_record(run, topic, partition, record);
+  if (status == EXIT_DONE)
+    status = delivery_add(&run->delivery, topic, partition, record, &run->decoded);
+  if (run->left > 0) run->left--;
   return status;
+}
+
+/* Polls again at once if --key has skipped a whole batch. With --exec or a small -n, a batch has
+ * only one or a few records, and a commit for each would be slow. */
+static int deliver_batch(struct run *run) {
+  const size_t wanted = wanted_records(run);
+  for (size_t total = 0; total < MAX_SKIPPED;) {
+    struct pgcursus_batch batch;
+    enum pgcursus_result result = pgcursus_consumer_poll(run->consumer, wanted, 0, &batch);
+    run->is_at_end = result == PGCURSUS_END;
+    if (run->is_at_end) return EXIT_DONE;
+    if (result != PGCURSUS_OK) return skip_deleted_records(run, &batch, result);
+    const char *topic = lasting_name(&run->options, batch.topic.data);
+    int status = EXIT_DONE;
+    size_t skipped = 0;
+    for (size_t i = 0; i < batch.record_count && status == EXIT_DONE; i++) {
+      if (is_selected(run, &batch.records[i])) {
+        status = deliver_record(run, topic, batch.partition, &batch.records[i]);
+      } else {
+        delivery_skip(&run->delivery, topic, batch.partition, &batch.records[i]);
+        skipped++;
+      }
+    }
+    if (skipped == 0 || skipped < batch.record_count) return status;
+    total += skipped;
+  }
+  return EXIT_DONE;
 }
 
 static int commit_processed(struct run *run) {
@@ -435,6 +460,9 @@ int cmd_consume(struct cli *cli, int argc, char **argv) {
        "the next record."},
       {'p', "partition", "N,...", OPTION_LIST, &values.partition_lists, 0, 0,
        "Read only these partitions of each topic. May be repeated. Default: all."},
+      {'k', "key", "KEY", OPTION_TEXT, &values.key, 0, 0,
+       "Deliver only the records whose key has exactly these bytes, before any --decode. An empty "
+       "KEY selects those without a key. With -g, the other records are committed too."},
       {'o', "offset", "OFFSET", OPTION_TEXT, &values.offset, 0, 0,
        "Start position: earliest (or beginning), latest (or end), an offset, -N for the last N "
        "records of each partition, or a time, for the records appended at or after it: " WHEN_FORMS
@@ -443,7 +471,7 @@ int cmd_consume(struct cli *cli, int argc, char **argv) {
        "Stop before this position in each partition, in the forms of -o. Implies -e. latest, and a "
        "time in the future, mean the partition's end when reading begins."},
       {'n', "count", "COUNT", OPTION_INTEGER, &values.count, 0, INT64_MAX,
-       "Stop after COUNT records."},
+       "Stop after COUNT records. Those that --key skips do not count."},
       {'e', "exit-at-end", NULL, OPTION_FLAG, &values.stop_at_end, 0, 0,
        "Exit at the end of all partitions. Default: wait for new records."},
       {'f', "format", "FORMAT", OPTION_TEXT, &values.format, 0, 0,
@@ -475,6 +503,7 @@ int cmd_consume(struct cli *cli, int argc, char **argv) {
       .examples =
           "  pgcursus consume orders -e\n"
           "  pgcursus consume orders -o @10m -f '%D %k: %s\\n'\n"
+          "  pgcursus consume orders --key customer-7 -e\n"
           "  pgcursus consume orders -p 0,2 -o 100 --until 200\n"
           "  pgcursus consume orders 'audit.*' -o @14:00 --until @15:00 -f '%t %s\\n'\n"
           "  pgcursus consume orders -p 0 -o -10 -n 10 --decode --json\n"
