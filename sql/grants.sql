@@ -66,6 +66,7 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.group_state, pgcursus_internal.count_live_members, pgcursus_internal.visible_members'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.partition_end, pgcursus_internal.check_storage_snapshot'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.count_jobs, pgcursus_internal.topics_of_group, pgcursus_internal.visible_owners'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.visible_unread_time'),
 
 -- Leader epochs and high watermarks.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '

@@ -10,7 +10,15 @@ SELECT x."group",
        p.stable_offset,
        CASE g.selector WHEN 'queue' THEN (own.jobs ->> 'unsettled')::bigint
                        ELSE greatest(p.end_offset - greatest(done.committed, f.earliest_offset), 0) END AS lag,
-       done.committed_at
+       done.committed_at,
+       -- PostgreSQL omits this for a query that does not use it, provided that it calls no volatile function.
+       (SELECT greatest(statement_timestamp() - u.since, interval '0')
+          FROM (SELECT CASE WHEN g.selector = 'queue' THEN (own.jobs ->> 'oldest_waiting_at')::timestamptz
+                            WHEN greatest(done.committed, f.earliest_offset) < p.end_offset
+                            THEN pgcursus_internal.visible_unread_time((SELECT pgcursus_internal.caller_ticket()), t.name, x.partition,
+                                                                       greatest(done.committed, f.earliest_offset)) END
+                OFFSET 0) u (since)
+         WHERE u.since IS NOT NULL) AS oldest_unread_age
   FROM pgcursus_internal.group_definitions g
   CROSS JOIN LATERAL (
     -- The owners and a queue's jobs are looked up once per group, and only for a row that the query uses. unnest() in the select list
@@ -22,7 +30,8 @@ SELECT x."group",
            unnest(ARRAY(SELECT generate_series(0, t.partitions - 1))) AS partition,
            (SELECT pgcursus_internal.visible_owners((SELECT pgcursus_internal.caller_ticket()), g.name) WHERE g.selector <> 'queue') AS owners,
            (SELECT jsonb_object_agg(d.name || '/' || c.partition,
-                                    jsonb_build_object('unsettled', c.waiting + c.taken + c.delayed, 'first_offset', c.first_offset))
+                                    jsonb_build_object('unsettled', c.waiting + c.taken + c.delayed, 'first_offset', c.first_offset,
+                                                       'oldest_waiting_at', c.oldest_waiting_at))
               FROM pgcursus_internal.topic_definitions d, pgcursus_internal.count_jobs(g.group_id, d.log_id) c
              WHERE g.selector = 'queue' AND d.name = ANY (g.topics)) AS jobs
       FROM pgcursus_internal.topics_of_group(g.name, g.topics, g.partition_counts) t) x

@@ -222,7 +222,8 @@ const struct api_route group_routes[] = {
      .handle = describe_group,
      .response =
          "The group as in the SQL view `groups`, with `partition_details` as in `group_lag` "
-         "and `member_list` as in `members`. Topics that the client may not describe are "
+         "and `member_list` as in `members`. A partition's `oldest_unread_age` is given as "
+         "`oldest_unread_seconds`. Topics that the client may not describe are "
          "omitted."},
     {"GET",
      "/groups/{group}/history",

@@ -1,4 +1,5 @@
 /* The `group` commands that only read. */
+#include <inttypes.h>
 #include <string.h>
 
 #include "api_client.h"
@@ -55,19 +56,39 @@ int cmd_group_list(struct cli *cli, int argc, char **argv) {
 
 /* ---- group describe -------------------------------------------------------------------------- */
 
-static int print_offsets(const struct cli *cli, struct json_object *group, const char *only_topic) {
+/* Adds an age in its two largest units, such as 45s, 3m05s, 2h10m or 4d03h. */
+static void add_age(struct table *table, struct json_object *age) {
+  int64_t seconds = json_object_get_int64(age), minutes = seconds / 60, hours = minutes / 60;
+  if (!age)
+    table_add(table, NULL);
+  else if (minutes == 0)
+    table_add_format(table, "%" PRId64 "s", seconds);
+  else if (hours == 0)
+    table_add_format(table, "%" PRId64 "m%02" PRId64 "s", minutes, seconds % 60);
+  else if (hours < 24)
+    table_add_format(table, "%" PRId64 "h%02" PRId64 "m", hours, minutes % 60);
+  else
+    table_add_format(table, "%" PRId64 "d%02" PRId64 "h", hours / 24, hours % 24);
+}
+
+static int print_offsets(const struct cli *cli, struct json_object *group, const char *only_topic,
+                         bool shows_age) {
   static const struct table_column columns[] = {
-      {"TOPIC", TABLE_TEXT}, {"PARTITION", TABLE_NUMBER}, {"COMMITTED", TABLE_NUMBER},
-      {"END", TABLE_NUMBER}, {"LAG", TABLE_NUMBER},       {"MEMBER", TABLE_TEXT},
+      {"TOPIC", TABLE_TEXT},         {"PARTITION", TABLE_NUMBER}, {"COMMITTED", TABLE_NUMBER},
+      {"END", TABLE_NUMBER},         {"LAG", TABLE_NUMBER},       {"MEMBER", TABLE_TEXT},
+      {"OLDEST UNREAD", TABLE_TEXT},
   };
   static const char *const members[] = {"topic",      "partition", "committed",
                                         "end_offset", "lag",       "member"};
   struct table table = TABLE(columns);
+  if (!shows_age) table.column_count--;
   struct json_object *partitions = api_member(group, "partition_details");
   for (size_t i = 0; i < api_length(partitions); i++) {
     struct json_object *row = json_object_array_get_idx(partitions, i);
     if (only_topic && strcmp(api_string(row, "topic"), only_topic) != 0) continue;
-    for (size_t k = 0; k < table.column_count; k++) table_add(&table, api_string(row, members[k]));
+    for (size_t k = 0; k < sizeof members / sizeof *members; k++)
+      table_add(&table, api_string(row, members[k]));
+    if (shows_age) add_age(&table, api_member(row, "oldest_unread_seconds"));
   }
   if (only_topic && table.cell_count == 0) {
     (void)cli_error(
@@ -102,7 +123,7 @@ static int print_group(const struct cli *cli, struct json_object *group) {
   int status = api_print_object(cli, group, API_COLUMNS(properties));
   if (status == EXIT_DONE && api_length(partitions) > 0) {
     putchar('\n');
-    status = print_offsets(cli, group, NULL);
+    status = print_offsets(cli, group, NULL, true);
   }
   return status == EXIT_DONE ? group_print_members(cli, group) : status;
 }
@@ -113,7 +134,8 @@ int cmd_group_describe(struct cli *cli, int argc, char **argv) {
       .synopsis = "GROUP",
       .description =
           "Shows the type, state and total lag of a consumer group, the offsets and lag of each "
-          "partition, and the members with their hosts and assignments.",
+          "partition with the age of its oldest unread record, and the members with their hosts "
+          "and assignments.",
       .examples = "  pgcursus group describe billing\n",
   };
   int words, status;
@@ -143,7 +165,7 @@ int cmd_group_offsets(struct cli *cli, int argc, char **argv) {
   struct json_object *group;
   status = api_request(cli, "GET /groups/{group}", API_FIELDS({"group", argv[0]}), &group);
   if (status != EXIT_DONE) return status;
-  status = print_offsets(cli, group, words > 1 ? argv[1] : NULL);
+  status = print_offsets(cli, group, words > 1 ? argv[1] : NULL, false);
   json_object_put(group);
   return status;
 }

@@ -265,7 +265,23 @@ def test_group_describe_shows_the_lag_of_each_partition(output, filled, new_name
     output("consume", topic, "-g", group, "--until", 1)
     rows = [line.split() for line in output("group", "describe", group).decode().splitlines()]
     assert ["lag", "5"] in rows
-    assert rows[-2:] == [[topic, "0", "1", "5", "4", "-"], [topic, "1", "1", "2", "1", "-"]]
+    assert [row[:-1] for row in rows[-2:]] == [[topic, "0", "1", "5", "4", "-"], [topic, "1", "1", "2", "1", "-"]]
+
+
+def test_group_describe_shows_the_age_of_the_oldest_unread_record(broker, output, filled, new_name):
+    topic, group = filled(2, 2, 1), new_name()
+    output("consume", topic, "-g", group, "--until", 1)
+    sql(
+        broker.dsn,
+        f"""UPDATE pgcursus_internal.record_batches
+               SET appended_at = now() - CASE partition WHEN 0 THEN interval '50 hours' ELSE interval '3 hours' END
+             WHERE log_id = (SELECT log_id FROM pgcursus.topics WHERE topic = '{topic}')""",
+    )
+    ages = [line.split()[-1] for line in output("group", "describe", group).decode().splitlines()[-3:]]
+    assert (ages[0], ages[1][:3], ages[2]) == ("2d02h", "3h0", "-")
+    [described] = objects(output("group", "describe", group, "--json"))
+    seconds = [row["oldest_unread_seconds"] for row in described["partition_details"]]
+    assert (seconds[0] // 3600, seconds[1] // 3600, seconds[2]) == (50, 3, None)
 
 
 def test_offsets_are_shifted_within_their_partitions(output, fails, filled, new_name):

@@ -356,6 +356,9 @@ def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster
     sql(database, """SELECT pgcursus.alter_topic('jobs.dlq', settings => '{"retention.ms": 86400000}')""")
     sql(database, """SELECT pgcursus.configure_queue("group", max_hold => '3650 days') FROM pgcursus.queue_configs""")
     sql(database, "CREATE VIEW public.own_view AS SELECT topic, retention_hours FROM pgcursus.topics")
+    sql(database, "CREATE VIEW public.own_lag AS SELECT * FROM pgcursus.group_lag")
+    own_lag = 'SELECT "group", topic, partition, committed, lag FROM public.own_lag ORDER BY 1, 2, 3'
+    lag_before = sql(database, own_lag)
     before = populated.shown(database, columns)
     versions = "SELECT tableoid, ctid, xmin FROM pgcursus_internal.record_batches ORDER BY 1, 2"
     rows_before = sql(database, versions)
@@ -366,6 +369,7 @@ def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster
     for view, rows in before.items():
         assert after[view] == rows, f"the rows of {view} changed"
     assert sql(database, "SELECT topic FROM public.own_view WHERE retention_hours = 5") == [[topic]]
+    assert sql(database, own_lag) == lag_before
     sql(database, f"""SELECT pgcursus.alter_topic('{topic}', settings => '{{"min.insync.replicas": null}}')""")
     sql(database, "SELECT pgcursus.add_acl_entry('topic', 'plain', 'User:ANONYMOUS', 'all')")  # the changelog's step
     populated.resume_clients(start_broker(database, **populated.NO_EXPIRY))

@@ -97,6 +97,7 @@ SELECT pg_temp.alter('t', '{"local.retention.bytes": 100}'), pg_temp.tier() \g /
 SELECT is(pg_temp.tiers('t'), '0 6 8 10', 'and_then_keeps_every_local_record');
 SELECT is((SELECT lag FROM group_lag WHERE "group" = 'g'), 10::bigint, 'which_counts_as_lag');
 SELECT cmp_ok((SELECT waits_seconds FROM group_lag_stats(10) WHERE "group" = 'g'), '>', 17000::float8, 'with_its_age');
+SELECT cmp_ok((SELECT oldest_unread_age FROM group_lag WHERE "group" = 'g'), '>', '17000 s'::interval, 'also_in_the_view');
 SELECT configure_queue('q', topic => 't') \g /dev/null
 SELECT is((SELECT lag FROM group_lag WHERE "group" = 'q'), 4::bigint, 'a_queue_lags_only_behind_local_records');
 SELECT is((SELECT min("offset") FROM take('q', 't', 10)), 6::bigint, 'and_starts_there');

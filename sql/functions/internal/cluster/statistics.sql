@@ -128,11 +128,7 @@ $$;
 --            is_unattended  whether records are waiting although the group has no member and has made no progress for two
 --                           minutes. Progress and running jobs count because SQL and REST consumers are not members;
 --            is_detail      the row is among the _max_count.
--- Tables:    topic_definitions, partition_states, record_batches, transaction_states, and as the views group_lag, groups
---            and queues (read).
---
--- Many consumers never commit past a last transaction marker, so markers and aborted records do not count as unread,
--- unless they are offloaded.
+-- Tables:    topic_definitions, and as first_unread_time() and the views group_lag, groups and queues (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.group_lag_stats(_max_count int)
 RETURNS TABLE (
   "group" text, topic text, partition int, lag bigint, waits_seconds float8, total bigint, held_seconds float8,
@@ -146,9 +142,7 @@ AS $$
     SELECT e."group", e.topic, e.partition, e.taken, e.delayed, e.oldest_waiting_at FROM every_queue e WHERE e.waiting + e.taken + e.delayed > 0
   ), measured AS (
     SELECT l."group", l.topic, l.partition, l.lag,
-           coalesce(extract(epoch FROM clock_timestamp() - least(
-             (SELECT b.appended_at FROM append_time_at(t.log_id, l.partition, u.first_unread) b WHERE u.first_unread IS NOT NULL),
-             q.oldest_waiting_at))::float8, 0) AS waits_seconds,
+           coalesce(extract(epoch FROM clock_timestamp() - least(u.appended_at, q.oldest_waiting_at))::float8, 0) AS waits_seconds,
            l.total,
            coalesce((SELECT extract(epoch FROM clock_timestamp() - min(h.held_since))::float8
                        FROM queue_holds h
@@ -165,23 +159,10 @@ AS $$
               FROM every_group_lag g) l
       JOIN topic_definitions t ON t.name = l.topic
       LEFT JOIN queue_partitions q ON q."group" = l."group" AND q.topic = l.topic AND q.partition = l.partition
-     CROSS JOIN LATERAL greatest(l.committed, l.earliest_offset) AS f (from_offset)
+      LEFT JOIN LATERAL first_unread_time(
+        t.log_id, l.partition, CASE WHEN l.lag > 0 AND q."group" IS NULL THEN greatest(l.committed, l.earliest_offset) END) u ON true
      CROSS JOIN LATERAL (
-        SELECT CASE WHEN l.lag = 0 OR q."group" IS NOT NULL THEN NULL
-                    WHEN f.from_offset < (SELECT p.earliest_offset FROM partition_states p
-                                           WHERE p.log_id = t.log_id AND p.partition = l.partition) THEN f.from_offset
-                    ELSE (SELECT greatest(b.base_offset, f.from_offset)
-                            FROM record_batches b
-                           WHERE b.log_id = t.log_id AND b.partition = l.partition AND b.last_offset >= f.from_offset
-                             AND b.base_offset >= (SELECT coalesce(batch_start(t.log_id, l.partition, f.from_offset), f.from_offset))
-                             AND b.kind = batch_kind('data') AND b.record_count > 0
-                             AND (b.transaction_id IS NULL
-                                  OR (SELECT x.state <> 'aborted' FROM transaction_states x WHERE x.transaction_id = b.transaction_id))
-                           ORDER BY b.base_offset
-                           LIMIT 1) END
-        OFFSET 0) u (first_unread)
-     CROSS JOIN LATERAL (
-        SELECT (u.first_unread IS NOT NULL OR q.oldest_waiting_at IS NOT NULL)
+        SELECT (u.appended_at IS NOT NULL OR q.oldest_waiting_at IS NOT NULL)
                AND (l.active_at > clock_timestamp() - interval '2 minutes') IS NOT TRUE
         OFFSET 0) s (is_stalled)
      WHERE l.rank <= _max_count OR l.lag > 0

@@ -113,7 +113,7 @@ BEGIN
                coalesce(sum(least(p.committed, p.end_offset)) FILTER (WHERE p.committed > 0), 0)::bigint AS committed,
                min(CASE WHEN p.lag > 0 AND greatest(p.committed, p.earliest_offset) < p.end_offset  -- a queue's lag includes the outbox
                         THEN (SELECT a.appended_at
-                                FROM append_time_at(t.log_id, p.partition, greatest(p.committed, p.earliest_offset)) a) END) AS oldest_unread_at
+                                FROM first_unread_time(t.log_id, p.partition, greatest(p.committed, p.earliest_offset)) a) END) AS oldest_unread_at
           FROM every_group_lag p
           JOIN topic_definitions t ON t.name = p.topic
          WHERE p."group" = g."group") l

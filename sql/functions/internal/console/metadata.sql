@@ -134,7 +134,8 @@ $$;
 
 -- show_group: describes a consumer group for the console and the CLI; no row if it does not exist.
 --
--- Returns:   partition_details  a JSON array of the group's rows in group_lag; member_list  likewise for members.
+-- Returns:   partition_details  a JSON array of the group's rows in group_lag, with the age as oldest_unread_seconds;
+--            member_list  likewise for members.
 -- Tables:    as the views groups, group_lag and members (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_group(_group text)
 RETURNS TABLE (
@@ -148,9 +149,10 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
   SELECT g."group", g.type, g.state, g.protocol_type, g.assignor, g.generation, g.selector, g.selector_text,
          to_json(g.topics), g.last_rebalance, g.registered_at,
-         (SELECT coalesce(json_agg(to_jsonb(l) - 'group' ORDER BY l.topic, l.partition), '[]')
-            FROM every_group_lag l
-           WHERE l."group" = _group),
+         (SELECT coalesce(json_agg(to_jsonb(l) - 'group' - 'oldest_unread_age'
+                                   || jsonb_build_object('oldest_unread_seconds', round(extract(epoch FROM l.oldest_unread_age), 3))
+                                   ORDER BY l.topic, l.partition), '[]')
+            FROM (SELECT * FROM every_group_lag v WHERE v."group" = _group OFFSET 0) l),  -- OFFSET 0: one lookup of each age
          (SELECT coalesce(json_agg(to_jsonb(m) - 'group' ORDER BY m.member COLLATE "C"), '[]')
             FROM every_member m
            WHERE m."group" = _group)

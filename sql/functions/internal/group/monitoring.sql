@@ -12,7 +12,7 @@
 -- Invariants
 --   * These functions neither write nor lock a group. An expired member may therefore still have its row, and
 --     group_state() ignores such a member when it decides whether the group is empty.
---   * Readers can call visible_members() directly, so it authorizes the ticket's role itself.
+--   * Readers can call visible_members() and visible_unread_time() directly, so these authorize the ticket's role themselves.
 
 -- group_state: returns a group's state, as every protocol, view and metric reports it.
 --
@@ -353,6 +353,34 @@ BEGIN
             FROM visible_members(_ticket, _group) m,
                  jsonb_each(m.assignment) AS a (topic, partitions),
                  jsonb_array_elements_text(a.partitions) AS o (partition));
+END
+$$;
+
+-- visible_unread_time: returns first_unread_time() for the view group_lag, or NULL.
+--
+-- Arguments: _ticket  from caller_ticket().
+-- Returns:   NULL also if the ticket's role may not see the topic's rows in that view.
+-- Tables:    topic_definitions (read), and as first_unread_time().
+--
+-- Granted to readers because the view calls it.
+CREATE OR REPLACE FUNCTION pgcursus_internal.visible_unread_time(_ticket text, _topic text, _partition int, _offset bigint)
+RETURNS timestamptz
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+#print_strict_params off
+DECLARE
+  _caller     pgcursus_internal.sql_caller := verified_caller(_ticket);
+  _definition pgcursus_internal.topic_definitions;
+BEGIN
+  _caller.roles := ARRAY[substr(_ticket, 65)::name];  -- as in visible_members()
+  SELECT t.* INTO _definition FROM topic_definitions t WHERE t.name = _topic COLLATE "default";
+  IF NOT FOUND OR find_denial(_caller, 'describe_group', 'topic', _topic, _definition) IS NOT NULL THEN
+    RETURN NULL;
+  END IF;
+  RETURN (SELECT u.appended_at FROM first_unread_time(_definition.log_id, _partition, _offset) u);
 END
 $$;
 

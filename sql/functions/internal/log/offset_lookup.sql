@@ -257,6 +257,42 @@ AS $$
    WHERE NOT EXISTS (SELECT FROM offloaded)
 $$;
 
+-- first_unread_time: the append time of the first record at or after an offset.
+--
+-- Arguments: _offset  at least the log start offset; NULL gives no row, and reads nothing.
+-- Returns:   as append_time_at(); no row if there is no such record.
+-- Errors:    none.
+-- Tables:    partition_states, record_batches, transaction_states (read), and as append_time_at().
+--
+-- Many consumers never commit past a last transaction marker, so markers and aborted records do not count, unless they
+-- are offloaded. The records of an open transaction do. Compaction may have removed the rest of the offset's own batch.
+CREATE OR REPLACE FUNCTION pgcursus_internal.first_unread_time(_log_id bigint, _partition int, _offset bigint)
+RETURNS TABLE (appended_at timestamptz)
+LANGUAGE sql STABLE ROWS 1
+AS $$
+  SELECT a.appended_at
+    FROM (SELECT CASE WHEN _offset IS NULL THEN NULL
+                      WHEN _offset < (SELECT p.earliest_offset FROM pgcursus_internal.partition_states p
+                                       WHERE p.log_id = _log_id AND p.partition = _partition) THEN _offset
+                      ELSE (SELECT b.base_offset + coalesce(b.offset_deltas[r.earlier + 1], r.earlier)
+                              FROM pgcursus_internal.record_batches b
+                             CROSS JOIN LATERAL (SELECT greatest(_offset - b.base_offset, 0)::int) d (delta)
+                             CROSS JOIN LATERAL (  -- the number of the batch's records before the offset
+                                SELECT coalesce(width_bucket(d.delta - 1, b.offset_deltas), d.delta)) r (earlier)
+                             WHERE b.log_id = _log_id AND b.partition = _partition
+                               AND b.base_offset >= (SELECT coalesce(pgcursus_internal.batch_start(_log_id, _partition, _offset), _offset))
+                               AND b.kind = pgcursus_internal.batch_kind('data')
+                               AND CASE WHEN b.last_offset >= _offset THEN r.earlier < b.record_count END
+                               AND (b.transaction_id IS NULL
+                                    OR (SELECT x.state <> 'aborted' FROM pgcursus_internal.transaction_states x
+                                         WHERE x.transaction_id = b.transaction_id))
+                             ORDER BY b.base_offset
+                             LIMIT 1) END
+          OFFSET 0) u (first_unread)
+   CROSS JOIN LATERAL (SELECT t.appended_at FROM pgcursus_internal.append_time_at(_log_id, _partition, u.first_unread) t
+                        WHERE u.first_unread IS NOT NULL OFFSET 0) a
+$$;
+
 -- max_timestamp_of: the maximum record timestamp of a batch, for record_batches.max_timestamp.
 --
 -- Arguments: _timestamps  the column of record_batches; _appended_at  used for records without a timestamp.
