@@ -126,7 +126,7 @@ LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  RETURN (SELECT array_agg(e.value ORDER BY e.n) FROM unnest(_values) WITH ORDINALITY AS e (value, n) WHERE _keep[e.n]);
+  RETURN (SELECT array_agg(e.value) FROM (SELECT unnest(_values), unnest(_keep)) AS e (value, is_kept) WHERE e.is_kept);
 END
 $$;
 

@@ -55,7 +55,7 @@ AS $$
 DECLARE
   _segment     log_segments := segment_at(_cleaner.log_id, _cleaner.partition, _cleaner.pass_offset);
   _end         bigint := least(_segment.end_offset, _cleaner.pass_end);
-  _to          bigint := coalesce(chunk_end(_cleaner.log_id, _cleaner.partition, _cleaner.pass_offset, _end, 1000), _end);
+  _to          bigint := coalesce(chunk_end(_cleaner.log_id, _cleaner.partition, _cleaner.pass_offset, _end, compaction_chunk_records()), _end);
   _last        bigint := (SELECT b.base_offset + coalesce(b.offset_deltas[b.record_count], b.record_count - 1)
                             FROM record_batches b
                            WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
@@ -88,27 +88,29 @@ BEGIN
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      CROSS JOIN LATERAL (
-           SELECT array_agg(NOT r.is_removed ORDER BY r.n) AS keep,
+           SELECT array_agg(NOT r.is_removed) AS keep,
                   count(*) FILTER (WHERE NOT r.is_removed) AS kept_count,
                   count(*) FILTER (WHERE r.is_removed) AS removed_count,
                   sum(r.byte_count) FILTER (WHERE r.is_removed) AS removed_bytes,
                   array_agg(r.record_key) FILTER (WHERE r.is_removed AND r.is_newest) AS removed_keys,
                   min(r.deleted_at) FILTER (WHERE r.is_newest AND NOT r.is_last AND r.deleted_at >= _before) AS deleted_since,
                   min(r.deleted_at) FILTER (WHERE r.is_newest AND r.is_last) AS last_deleted_at
-             FROM (SELECT e.n, e.byte_count, k.record_key, k.deleted_at, k.record_offset = o.record_offset AS is_newest,
+             FROM (SELECT e.byte_count, k.record_key, k.deleted_at, k.record_offset = o.record_offset AS is_newest,
                           o.record_offset = _last AS is_last,
                           coalesce(e.key IS NOT NULL AND o.record_offset <> _last
                                    AND (k.record_offset > o.record_offset
                                         OR x.state IN ('prepare_abort', 'aborted')
                                         OR (k.record_offset = o.record_offset AND k.deleted_at < _before)), false) AS is_removed
-                     FROM unnest(record_sizes(b), b.keys, b.offset_deltas) WITH ORDINALITY AS e (byte_count, key, offset_delta, n)
+                     FROM (SELECT unnest(record_sizes(b)), unnest(b.keys), unnest(b.offset_deltas), generate_series(1, b.record_count))
+                          AS e (byte_count, key, offset_delta, n)
                     CROSS JOIN LATERAL (SELECT b.base_offset + coalesce(e.offset_delta, e.n - 1) AS record_offset) o
                      LEFT JOIN LATERAL (
                           SELECT l.record_key, l.record_offset, l.deleted_at
                             FROM latest_keys l
                            WHERE l.log_id = _cleaner.log_id AND l.partition = _cleaner.partition
                              AND l.record_key = short_key(e.key)
-                          OFFSET 0) k ON true) r) j
+                          OFFSET 0) k ON true
+                   OFFSET 0) r) j
      WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
        AND b.base_offset >= _cleaner.pass_offset AND b.base_offset < _to
        AND b.kind = batch_kind('data') AND b.keys IS NOT NULL
@@ -174,7 +176,7 @@ DECLARE
   _from    bigint := _cleaner.indexed_offset;
   _segment log_segments := segment_at(_cleaner.log_id, _cleaner.partition, _cleaner.indexed_offset);
   _end     bigint := least(_segment.end_offset, _stable);
-  _to      bigint := chunk_end(_cleaner.log_id, _cleaner.partition, _from, _end, 1000);
+  _to      bigint := chunk_end(_cleaner.log_id, _cleaner.partition, _from, _end, compaction_chunk_records());
   _seen    record;
 BEGIN
   _cleaner.indexed_offset := coalesce(_to, _end);
@@ -185,34 +187,37 @@ BEGIN
            r.payload IS NULL AS is_deletion
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
-     CROSS JOIN LATERAL unnest(record_sizes(b), b.payloads, b.keys, b.offset_deltas)
-           WITH ORDINALITY AS r (byte_count, payload, key, offset_delta, n)
+     CROSS JOIN LATERAL (
+           SELECT unnest(record_sizes(b)), unnest(b.payloads), unnest(b.keys), unnest(b.offset_deltas), generate_series(1, b.record_count))
+           AS r (byte_count, payload, key, offset_delta, n)
      WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
        AND b.base_offset >= _from AND b.base_offset < _cleaner.indexed_offset AND b.kind = batch_kind('data')
   ), newest AS MATERIALIZED (
-    SELECT DISTINCT ON (r.record_key) r.record_key, r.record_offset, r.byte_count,
-           CASE WHEN r.is_deletion THEN clock_timestamp() END AS deleted_at
-      FROM records r
-     WHERE r.record_key IS NOT NULL AND r.is_valid
-     ORDER BY r.record_key, r.record_offset DESC
-  ), superseded AS (
-    SELECT k.byte_count
-      FROM newest n
-     CROSS JOIN LATERAL (
-           SELECT l.byte_count
+    SELECT n.*, k.ctid AS old_row, k.byte_count AS old_bytes
+      FROM (SELECT DISTINCT ON (r.record_key) r.record_key, r.record_offset, r.byte_count,
+                   CASE WHEN r.is_deletion THEN clock_timestamp() END AS deleted_at
+              FROM records r
+             WHERE r.record_key IS NOT NULL AND r.is_valid
+             ORDER BY r.record_key, r.record_offset DESC) n
+      LEFT JOIN LATERAL (
+           SELECT l.ctid, l.byte_count
              FROM latest_keys l
             WHERE l.log_id = _cleaner.log_id AND l.partition = _cleaner.partition AND l.record_key = n.record_key
-           OFFSET 0) k  -- a lookup for each key, not a scan of the partition's keys
-  ), stored AS (
+           OFFSET 0) k ON true  -- a lookup for each key, not a scan of the partition's keys
+  ), replaced AS (  -- lock_cleaner_state() excludes other writers, so ON CONFLICT would only repeat the lookup
+    UPDATE latest_keys k
+       SET (byte_count, record_offset, deleted_at) = (n.byte_count, n.record_offset, n.deleted_at)
+      FROM newest n
+     WHERE k.ctid = n.old_row AND n.old_row IS NOT NULL
+  ), added AS (
     INSERT INTO latest_keys (log_id, partition, byte_count, record_offset, record_key, deleted_at)
     SELECT _cleaner.log_id, _cleaner.partition, n.byte_count, n.record_offset, n.record_key, n.deleted_at
       FROM newest n
-        ON CONFLICT (log_id, partition, record_key) DO UPDATE
-       SET (byte_count, record_offset, deleted_at) = (excluded.byte_count, excluded.record_offset, excluded.deleted_at)
+     WHERE n.old_row IS NULL
   )
   SELECT (SELECT coalesce(sum(r.byte_count), 0) FROM records r WHERE r.record_key IS NOT NULL) AS keyed,
          (SELECT coalesce(sum(n.byte_count), 0) FROM newest n) AS latest,
-         (SELECT coalesce(sum(s.byte_count), 0) FROM superseded s) AS superseded,
+         (SELECT coalesce(sum(n.old_bytes), 0) FROM newest n) AS superseded,
          (SELECT min(clock_timestamp()) FROM records r WHERE r.record_key IS NOT NULL AND r.is_valid AND r.is_deletion) AS deleted_since
     INTO _seen;
   _cleaner.deleted_since := least(_cleaner.deleted_since, _seen.deleted_since);
@@ -354,6 +359,16 @@ BEGIN
   END IF;
   RETURN _cleaner;
 END
+$$;
+
+-- compaction_chunk_records (private): the number of records that fill one step_duration().
+--
+-- In a larger chunk, more updates of a key share one write to the index.
+CREATE OR REPLACE FUNCTION pgcursus_internal.compaction_chunk_records()
+RETURNS int
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+  SELECT 5000
 $$;
 
 -- forget_compacted_jobs (private): deletes the IDs and outcomes of the records that compaction has removed in [_from, _end).
