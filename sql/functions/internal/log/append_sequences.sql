@@ -31,7 +31,8 @@ LANGUAGE sql STABLE
 AS $$
   SELECT b.producer_epoch, b.last_sequence
     FROM pgcursus_internal.newest_batches b
-   WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id AND b.idempotent
+   WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id
+     AND pgcursus_internal.is_in_producer_index(b.idempotent)
    ORDER BY b.producer_epoch DESC, b.last_sequence DESC
    LIMIT 1
 $$;
@@ -53,7 +54,8 @@ BEGIN
   IF producer_epoch IS NULL THEN
     SELECT b.producer_epoch, b.last_sequence INTO producer_epoch, last_sequence
       FROM record_batches b
-     WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id AND b.idempotent
+     WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id
+       AND is_in_producer_index(b.idempotent)
      ORDER BY b.producer_epoch DESC, b.last_sequence DESC
      LIMIT 1;
   END IF;
@@ -213,10 +215,25 @@ BEGIN
     (SELECT b.base_offset
        FROM record_batches b
       WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id
-        AND b.producer_epoch = _producer_epoch AND b.last_sequence >= _sequence AND b.idempotent
+        AND b.producer_epoch = _producer_epoch AND b.last_sequence >= _sequence
+        AND is_in_producer_index(b.idempotent)
       ORDER BY b.last_sequence
       LIMIT 1));
 END
+$$;
+
+-- is_in_producer_index: the condition of the index record_batches_producer, in a form that makes the planner use it.
+--
+-- Arguments: _idempotent  the column of record_batches.
+--
+-- Storage tables have no statistics, so the planner expects one row from the primary key too. It would choose that while
+-- its tree is the lower one, and the session would then scan a whole partition for each append. The second condition is
+-- never evaluated beyond its first operand, but it looks expensive, and only that index makes it redundant.
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_in_producer_index(_idempotent boolean)
+RETURNS boolean
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT _idempotent AND (_idempotent OR pgcursus_internal.looks_expensive(_idempotent))
 $$;
 
 -- find_sequence (private): locates a sequence number of an idempotent producer, in the log or among its last removed batches.
@@ -236,7 +253,8 @@ AS $$
     FROM ((SELECT int8range(b.first_sequence, b.last_sequence, '[]') AS sequences, b.base_offset - b.first_sequence, false
              FROM pgcursus_internal.record_batches b
             WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id
-              AND b.producer_epoch = _producer_epoch AND b.last_sequence >= _sequence AND b.idempotent
+              AND b.producer_epoch = _producer_epoch AND b.last_sequence >= _sequence
+              AND pgcursus_internal.is_in_producer_index(b.idempotent)
             ORDER BY b.last_sequence
             LIMIT 1)
           UNION ALL
@@ -246,4 +264,14 @@ AS $$
              AND r.producer_epoch = _producer_epoch) s
    WHERE s.sequences @> _sequence
    LIMIT 1
+$$;
+
+-- looks_expensive (private): returns its argument, at a high estimated cost.
+CREATE OR REPLACE FUNCTION pgcursus_internal.looks_expensive(_value boolean)
+RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE COST 10000
+AS $$
+BEGIN
+  RETURN _value;
+END
 $$;

@@ -79,7 +79,8 @@ BEGIN
        AND (s.producer_epoch, s.last_sequence) > (
              SELECT b.producer_epoch, b.last_sequence
                FROM record_batches b
-              WHERE b.log_id = s.log_id AND b.partition = s.partition AND b.producer_id = s.producer_id AND b.idempotent
+              WHERE b.log_id = s.log_id AND b.partition = s.partition AND b.producer_id = s.producer_id
+                AND is_in_producer_index(b.idempotent)
               ORDER BY b.producer_epoch DESC, b.last_sequence DESC
               LIMIT 1);
     DELETE FROM producer_states s WHERE s.ctid = ANY (_due) AND s.kept_at < _before;

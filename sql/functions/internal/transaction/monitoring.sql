@@ -111,7 +111,8 @@ BEGIN
   LOOP
     SELECT b.producer_id INTO _producer_id
       FROM newest_batches b
-     WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id > _producer_id AND b.idempotent
+     WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id > _producer_id
+       AND is_in_producer_index(b.idempotent)
      ORDER BY b.producer_id
      LIMIT 1;
     EXIT WHEN NOT FOUND;
@@ -120,7 +121,8 @@ BEGIN
            b.transaction_id
       INTO producer, epoch, last_sequence, appended_at, _transaction_id
       FROM newest_batches b
-     WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id AND b.idempotent
+     WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id
+       AND is_in_producer_index(b.idempotent)
      ORDER BY b.producer_epoch DESC, b.last_sequence DESC
      LIMIT 1;
     SELECT x.first_offset INTO first_offset
