@@ -83,7 +83,7 @@ BEGIN
   END IF;
   RAISE WARNING 'the disk is full: releasing the reserve of % to free the space of deleted records', pg_size_pretty(_bytes);
   PERFORM set_config('synchronous_commit', 'local', true);  -- as check_log_epoch()
-  DROP MATERIALIZED VIEW disk_reserve;
+  DROP MATERIALIZED VIEW disk_reserve CASCADE;  -- any role can make an object depend on its row type
   UPDATE disk_budget SET (allowance_bytes, planned_bytes, borrowed_bytes, released_at) = (_bytes / 2, 0, 0, clock_timestamp());
   RETURN true;
 END
@@ -133,7 +133,7 @@ DECLARE
   _role text;
 BEGIN
   IF NOT is_reserve_released() THEN
-    DROP MATERIALIZED VIEW disk_reserve;
+    DROP MATERIALIZED VIEW disk_reserve CASCADE;  -- any role can make an object depend on its row type
   END IF;
   EXECUTE format('CREATE MATERIALIZED VIEW disk_reserve WITH (autovacuum_enabled = off) AS'
                  ' SELECT (SELECT string_agg(sha512(int4send(r) || int4send(n)), NULL) FROM generate_series(1, 31) n) AS filler'
