@@ -259,7 +259,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.show_queues, pgcursus_internal.show_queue, pgcursus_internal.show_jobs, pgcursus_internal.find_dead_letter_topic,
   pgcursus_internal.show_dead_letters, pgcursus_internal.change_dead_letters, pgcursus_internal.show_job,
   pgcursus_internal.change_jobs, pgcursus_internal.pause_queue, pgcursus_internal.scheduled_topics, pgcursus_internal.show_schedules,
-  pgcursus_internal.check_names_exist
+  pgcursus_internal.check_names_exist, pgcursus_internal.existing_acl_names
 '),
 
 -- `pgcursus doctor`, and the warnings in the log.

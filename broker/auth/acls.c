@@ -260,8 +260,16 @@ static bool can_begin_with(const char *name, bool is_prefix, const char *start) 
   return is_prefix ? strncmp(name, start, strlen(name)) == 0 : strcmp(name, "*") == 0;
 }
 
+static bool is_among(const char *name, const struct slice *names, size_t count) {
+  for (size_t i = 0; i < count; i++) {
+    if (slice_equals_text(names[i], name)) return true;
+  }
+  return false;
+}
+
 bool acls_allow_some(const struct acls *acls, enum acl_resource resource, const char *start,
-                     enum acl_operation operation, const struct acl_client *client) {
+                     enum acl_operation operation, const struct acl_client *client,
+                     const struct slice *excluded, size_t excluded_count) {
   if (acls == NULL) return false;
   struct acl_subject *sets[] = {acls->names[resource], acls->prefixes[resource]}, *subject, *next;
   for (unsigned i = 0; i < 2; i++) {
@@ -270,6 +278,7 @@ bool acls_allow_some(const struct acls *acls, enum acl_resource resource, const 
       evaluate_subject(subject, operation, client, &allows, &denies);
       bool is_prefix = sets[i] == acls->prefixes[resource];
       if (!allows || denies || !can_begin_with(subject->name, is_prefix, start)) continue;
+      if (!is_prefix && is_among(subject->name, excluded, excluded_count)) continue;
       /* The NUL makes a longer name, to which a DENY of the same literal name does not apply. */
       struct slice name = slice_of(subject->name, strlen(subject->name) + is_prefix);
       if (acls_evaluate(acls, resource, name, operation, client) == ACL_ALLOWS) {

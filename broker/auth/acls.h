@@ -89,9 +89,10 @@ enum acl_verdict acls_evaluate(const struct acls *acls, enum acl_resource resour
 bool acls_are_empty(const struct acls *acls);
 
 /* Whether the client is allowed the operation on at least one name (KIP-679) that begins with
- * `start`. */
+ * `start`, other than the `excluded_count` names in `excluded`. */
 bool acls_allow_some(const struct acls *acls, enum acl_resource resource, const char *start,
-                     enum acl_operation operation, const struct acl_client *client);
+                     enum acl_operation operation, const struct acl_client *client,
+                     const struct slice *excluded, size_t excluded_count);
 
 /* Whether any entry other than the wildcard "*" applies to the name. */
 bool acls_name_resource(const struct acls *acls, enum acl_resource resource, struct slice name);

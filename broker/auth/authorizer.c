@@ -109,18 +109,20 @@ static bool cluster_allows(const struct actor *actor, enum acl_operation operati
 
 /* A subject can follow the entries of any topic. */
 static bool allows_some(const struct actor *actor, enum resource resource,
-                        enum acl_operation operation) {
+                        enum acl_operation operation, const struct slice *excluded,
+                        size_t excluded_count) {
   const struct resource_naming *naming = &resource_namings[resource];
   struct acl_client client = acl_client_of(actor);
   return acls_allow_some(actor->acls, naming->acl_resource,
-                         resource == ON_SUBJECT ? "" : naming->prefix, operation, &client);
+                         resource == ON_SUBJECT ? "" : naming->prefix, operation, &client, excluded,
+                         excluded_count);
 }
 
 static enum acl_verdict evaluate_right(const struct actor *actor, const struct right *right,
                                        enum acl_resource resource, struct slice name) {
   if (right->acl == ACL_NONE) return ACL_NO_ENTRY;
   if (right->or_cluster && cluster_allows(actor, right->acl)) return ACL_ALLOWS;
-  if (right->or_any_topic && allows_some(actor, ON_TOPIC, ACL_WRITE)) return ACL_ALLOWS;
+  if (right->or_any_topic && allows_some(actor, ON_TOPIC, ACL_WRITE, NULL, 0)) return ACL_ALLOWS;
   return evaluate(actor, resource, name, right->acl);
 }
 
@@ -226,13 +228,20 @@ enum verdict authorizer_decide(const struct actor *actor, enum operation operati
 
 bool authorizer_allows_some(const struct actor *actor, enum operation operation,
                             enum resource resource) {
+  return authorizer_allows_other(actor, operation, resource, NULL, 0);
+}
+
+bool authorizer_allows_other(const struct actor *actor, enum operation operation,
+                             enum resource resource, const struct slice *excluded,
+                             size_t excluded_count) {
   const struct right *right = &operations[operation].on[resource];
   if (resource == ON_CLUSTER) {
     return decide(actor, right, resource, slice_of(NULL, 0), NULL) == VERDICT_ALLOW;
   }
   if (actor->permissions & right->permissions) return true;
-  return right->acl != ACL_NONE && (allows_some(actor, resource, right->acl) ||
-                                    (right->or_cluster && cluster_allows(actor, right->acl)));
+  return right->acl != ACL_NONE &&
+         (allows_some(actor, resource, right->acl, excluded, excluded_count) ||
+          (right->or_cluster && cluster_allows(actor, right->acl)));
 }
 
 /* A restricted principal is denied by the entries of a resource, and not for a permission. */

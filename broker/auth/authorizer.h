@@ -52,6 +52,11 @@ unsigned authorizer_missing_permissions(const struct actor *actor, enum operatio
 bool authorizer_allows_some(const struct actor *actor, enum operation operation,
                             enum resource resource);
 
+/* The same, apart from the resources that ACL entries know by one of the `excluded` names. */
+bool authorizer_allows_other(const struct actor *actor, enum operation operation,
+                             enum resource resource, const struct slice *excluded,
+                             size_t excluded_count);
+
 enum verdict {
   VERDICT_DENY,
   VERDICT_ALLOW,

@@ -80,6 +80,7 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_CONNECTOR_REJECTED] = "connector_rejected",
     [DB_ERROR_USER_NOT_FOUND] = "user_not_found",
     [DB_ERROR_USER_EXISTS] = "user_exists",
+    [DB_ERROR_USER_REVISION_CONFLICT] = "user_revision_conflict",
     [DB_ERROR_USER_REJECTED] = "user_rejected",
     [DB_ERROR_LIMIT_EXCEEDED] = "limit_exceeded",
     [DB_ERROR_GROUP_FULL] = "group_full",

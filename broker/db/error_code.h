@@ -95,6 +95,7 @@ enum db_error_code {
   /* users */
   DB_ERROR_USER_NOT_FOUND,
   DB_ERROR_USER_EXISTS,
+  DB_ERROR_USER_REVISION_CONFLICT,
   DB_ERROR_USER_REJECTED, /* invalid name, permissions or credential */
   /* limits per principal */
   DB_ERROR_LIMIT_EXCEEDED,

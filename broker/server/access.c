@@ -310,6 +310,13 @@ bool access_allows_some(const struct request *request, enum resource resource) {
   return authorizer_allows_some(&actor, request->operation, resource);
 }
 
+bool access_allows_other(const struct request *request, enum resource resource,
+                         struct name_list excluded) {
+  const struct actor actor = access_actor(request);
+  return authorizer_allows_other(&actor, request->operation, resource, excluded.items,
+                                 excluded.count);
+}
+
 bool access_allows_topic(const struct request *request, const struct topic *topic) {
   return access_may_on_topic(request, request->operation, topic);
 }
@@ -362,6 +369,11 @@ void access_load_groups(struct request *request, const struct name_list *groups,
   request->policies = arena_allocate_zeroed(&request->arena, sizeof *request->policies);
   request->policies->on_done = on_done;
   request_query(request, &group_policies, &names, access_on_groups_loaded);
+}
+
+bool access_describes_groups_by_topics(const struct request *request) {
+  const struct actor actor = access_actor(request);
+  return authorizer_needs_group_topics(&actor, OPERATION_DESCRIBE_GROUP);
 }
 
 enum access_outcome access_check_group(const struct request *request, struct slice group) {

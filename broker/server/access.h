@@ -107,6 +107,10 @@ bool access_allows(const struct request *request, enum resource resource, struct
 /* Whether it may do so on at least one resource of this kind. */
 bool access_allows_some(const struct request *request, enum resource resource);
 
+/* The same, apart from the resources that ACL entries know by one of these names. */
+bool access_allows_other(const struct request *request, enum resource resource,
+                         struct name_list excluded);
+
 /* Like access_allows() for an existing topic, including its policy. */
 bool access_allows_topic(const struct request *request, const struct topic *topic);
 
@@ -126,6 +130,9 @@ bool access_shows_configs(const struct request *request, struct slice topic);
 void access_filter_topics(struct request *request, struct name_list *topics,
                           void (*on_done)(struct request *request,
                                           const struct control_result *result));
+
+/* Whether a request's client may describe a group only if it may read the group's topics. */
+bool access_describes_groups_by_topics(const struct request *request);
 
 /* Loads what access_check_group() needs for these groups (NULL: all), if anything. `on_done` is
  * called once, possibly before this returns. */

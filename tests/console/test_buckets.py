@@ -188,10 +188,15 @@ def test_a_key_is_deleted_with_its_history(browser, settings):
 
 
 def test_a_value_that_a_form_would_damage_cannot_be_edited(browser, settings):
-    for value in r"'\x89504e47'::bytea", r"E'a\r\nb'::text", "repeat('x', 200000)":
+    reasons = {
+        r"'\x89504e47'::bytea": "binary",
+        r"E'a\r\nb'::text": "carriage returns",
+        "repeat('x', 200000)": "too long",
+    }
+    for value, reason in reasons.items():
         sql(settings.dsn, f"SELECT pgcursus.kv_put('settings', 'limits', {value})")
         browser.open(settings, "buckets/settings?key=limits")
-        browser.see("Delete")
+        browser.see("Delete", "cannot be edited here", reason)
         assert "Edit" not in browser.texts(".head button")
 
 

@@ -321,6 +321,22 @@ def test_a_user_with_only_acl_entries_gets_the_buttons_that_work(browser, shop, 
     assert groups(shop) == ["billing", "secret", "watched"]
 
 
+def test_a_group_with_a_hidden_topic_is_listed_with_the_lag_of_its_other_topics(browser, shop, start_broker):
+    sql(shop.dsn, "SELECT pgcursus.create_topic('audit', 1)")
+    publish(shop.dsn, "audit", 50)
+    commit(shop.dsn, "billing", "audit", 0)
+    assert sql(shop.dsn, "SELECT sum(lag) FROM pgcursus.group_lag") == [["54"]]
+    set_user(shop.dsn, "ann", "", "password")
+    sql(shop.dsn, "SELECT pgcursus.add_acl_entry('topic', 'orders', 'User:*', 'all')")
+    sql(shop.dsn, "SELECT pgcursus.add_acl_entry('group', 'billing', 'User:*', 'all')")
+    browser.open(start_broker(shop.dsn, enable_sasl=True), "groups")
+    browser.log_in("ann", "password")
+    browser.see("1 group", "billing")
+    for query in "", "?by_name=true":
+        [row] = browser.run(f"return fetch('/api/v1/groups{query}').then((response) => response.json())")["groups"]
+        assert (row["topics"], row["partitions"], row["lag"]) == (["orders"], 2, 4)
+
+
 def test_a_queue_with_jobs_is_deleted_only_after_a_confirmation(browser, shop):
     sql(shop.dsn, "SELECT pgcursus.retry(receipt, '1 hour') FROM pgcursus.take('packers', 'orders', 2)")
     browser.open(shop, "groups")

@@ -333,6 +333,31 @@ def test_a_job_that_a_reset_runs_again_is_no_longer_dead(browser, mailers):
     assert tasks_in(mailers, "dead_letters") == {}
 
 
+def test_the_dialogs_say_what_a_reset_does_to_retried_and_discarded_jobs(browser, mailers):
+    def reset(target, *texts):
+        browser.open(mailers, "groups/mailers")
+        browser.open_dialog("Reset offsets")
+        browser.click(target)
+        browser.see(*texts)
+        browser.click("Reset 1 partition")
+        browser.see("have been reset")
+
+    reject(mailers, 3)
+    sql(mailers.dsn, f"SELECT pgcursus.redrive('mailers', 'mails', ids => '{{{FIRST_ID}}}')")
+    browser.open(mailers, "queues/mailers?state=dead")
+    select(browser, 1)
+    browser.open_dialog("Discard selected")
+    browser.see("runs again only if the queue’s offsets are reset")
+    browser.click("Discard 1 job")
+    browser.see("1 job discarded")
+    assert states(mailers, 0, 1, 2) == ["waiting", "cancelled", "dead"]
+    reset("latest offset", "retried from the dead list become dead again")
+    assert states(mailers, 0, 1, 2) == ["dead", "cancelled", "dead"]
+    reset("earliest offset", "completed, dead and discarded")
+    assert states(mailers, 0, 1, 2) == ["waiting"] * 3
+    assert tasks_in(mailers, "dead_letters") == {}
+
+
 def test_deleting_a_queue_names_its_python_worker_its_jobs_and_its_schedules(browser, mailers, tmp_path):
     with contextlib.closing(Project(tmp_path, sys.executable).connect_to(mailers.dsn)) as project:
         project.environment["PYTHONPATH"] = str(ROOT / "client/python")

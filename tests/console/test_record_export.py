@@ -88,6 +88,18 @@ def test_the_query_says_where_it_differs(browser, broker, new_name, export):
         sql(broker.dsn, browser.copied())
 
 
+def test_the_query_for_a_field_filter_says_that_jsonb_differs(browser, broker, topic, export):
+    plain, deep = '{"n":1}', '{"n":1,"s":' + "[" * 70 + "]" * 70 + "}"
+    not_jsonb, nested = [r'{"n":1,"s":"a\u0000b"}', '{"n":1,"s":1e200000}'], '[[{"n":1}]]'
+    produce(broker, topic, [plain, *not_jsonb, nested, deep, r'{"n":1,"s":"\ud800"}', '{"n":2,"n":1}', '{"n":1,"n":2}'])
+    open_records(browser, broker, topic, field="n=1")
+    assert sorted(row["offset"] for row in json_lines(export("JSON Lines"))) == [0, 1, 2, 3, 6]
+    browser.open_dialog("Copy as SQL")
+    browser.see(r"\u0000", "1e200000", "arrays within arrays", "64 levels")
+    browser.click("Copy")
+    assert sorted(int(row[1]) for row in sql(broker.dsn, browser.copied())) == [0, 4, 6]
+
+
 def test_the_query_is_shown_if_the_clipboard_is_unavailable(browser, broker, topic):
     """A browser has no clipboard for a page that it has loaded from another host without TLS."""
     produce(broker, topic, ["k|v"])

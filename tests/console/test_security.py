@@ -100,14 +100,33 @@ def test_a_new_password_does_not_undo_a_revocation(browser, site):
     site.add_user("temp", "admin,group")
     site.open("security")
     browser.open_dialog("Edit temp")
-    site.add_user("temp", "group")
+    site.sql("SELECT pgcursus.set_user('temp', '{group}', NULL, NULL, true)")
     browser.click("Generate")
     browser.click("Copy")
     password = browser.copied()
     browser.click("Save")
+    browser.see("Nothing was saved")
+    browser.click("Save")
     browser.see("Saved user temp")
     assert site.users()["temp"] == {"group"}
     assert site.kafka("temp", password)
+
+
+def test_a_new_password_does_not_replace_one_that_was_set_meanwhile(browser, site):
+    site.add_user("temp")
+    site.open("security")
+    browser.open_dialog("Edit temp")
+    set_user(site.broker.dsn, "temp", "", "first")
+    stored = "SELECT u::text FROM pgcursus_internal.users u WHERE principal = 'temp'"
+    before = site.sql(stored)
+    browser.click("group")
+    browser.fill("New password", "second\n")
+    browser.see("Nothing was saved", "may have a new password")
+    assert site.sql(stored) == before
+    browser.click("Save")
+    browser.see("Saved user temp")
+    assert site.users()["temp"] == {"group"}
+    assert site.kafka("temp", "second")
 
 
 def test_an_edit_does_not_create_a_deleted_user_again(browser, site):

@@ -244,6 +244,24 @@ def test_each_setting_can_be_edited(browser, broker, topic):
     assert (saved["auth_policy"], saved["read_acl"], saved["write_acl"]) == ("acl", ["ann", "bob"], ["*"])
 
 
+def test_editing_a_topic_keeps_its_unchanged_and_hidden_configs(browser, broker, topic):
+    """The form has no field for the last three."""
+    unchanged = {"retention.bytes": 1500001, "cleanup.policy": "compact,delete"}
+    hidden = {"max.message.bytes": 4097, "delete.retention.ms": 1234, "min.compaction.lag.ms": 77}
+    alter(broker, topic, unchanged | hidden)
+    before = Api(broker).get(f"/topics/{topic}/configs")["configs"]
+    browser.open(broker, f"topics/{topic}")
+    browser.open_dialog("Edit")
+    browser.fill("Retention time", "1h\n")
+    browser.see("Saved topic")
+    assert settings(broker, topic, "retention_ms, retention_bytes") == [[str(HOUR), "1500001"]]
+    after = Api(broker).get(f"/topics/{topic}/configs")["configs"]
+    assert len(after) == len(before)
+    assert [row["name"] for row in after if row not in before] == ["retention.ms"]
+    for name, value in hidden.items():
+        assert config(broker, topic, name) == (str(value), "topic")
+
+
 def test_two_editors_of_a_topic_keep_each_others_changes(browser, broker, topic):
     browser.open(broker, f"topics/{topic}")
     browser.open_dialog("Edit")
@@ -381,6 +399,54 @@ def test_a_user_with_only_acl_entries_gets_the_buttons_that_work(browser, start_
         ["new", "1", "", "0"],
         ["tuned", "1", "6000", "1500000"],
     ]
+
+
+def test_no_figure_has_the_lag_of_a_group_that_the_user_may_not_see(browser, start_broker, database):
+    sql(
+        database,
+        """SELECT pgcursus.create_topic('orders', 1);
+           SELECT pgcursus.publish_now('orders', 'k', 'v') FROM generate_series(1, 10);
+           SELECT pgcursus.reset_offset('secret', 'orders', NULL, '0', create_group => true);
+           SELECT pgcursus.reset_offset('own', 'orders', NULL, '7', create_group => true)""",
+    )
+    assert sql(database, "SELECT lag FROM pgcursus.group_lag ORDER BY 1") == [["3"], ["10"]]
+    allow(database, "ann", orders="read")
+    broker = start_broker(database, enable_sasl=True)
+    browser.open(broker, "topics/orders")
+    browser.log_in("ann", "secret")
+    browser.see("Max consumer lag")
+
+    def get(path):
+        return browser.run("return fetch(arguments[0]).then((response) => response.json())", f"/api/v1{path}")
+
+    def figures():
+        [row] = get("/topics")["topics"]
+        return row["groups"], row["lag"], set(wait_until(lambda: get("/topics/orders/history")["lag"], what="a point"))
+
+    assert figures() == (0, 0, {0})
+    browser.see("no groups that you may see")
+    assert "slowest group" not in browser.text()
+    sql(database, "SELECT pgcursus.add_acl_entry('group', 'own', 'User:ann', 'describe')")
+    wait_until(lambda: figures() == (1, 3, {3}), what="the lag of the user's own group")
+
+
+def test_a_right_on_existing_names_gives_no_button_to_create(browser, start_broker, database):
+    sql(database, "SELECT pgcursus.create_topic('orders', 1)")
+    api = Api(start_broker(database))
+    assert api.post("/buckets", {"bucket": "b"})[0] < 300 and api.post("/stores", {"store": "s"})[0] < 300
+    allow(database, "ann", orders="all", _kv_b="all", _obj_s="all")
+    browser.open(start_broker(database, enable_sasl=True), "topics")
+    browser.log_in("ann", "secret")
+    browser.see("orders")
+
+    def creations():
+        rights = browser.run("return fetch('/api/v1/rights').then((response) => response.json())")
+        return {name for name in rights["operations"] if name.startswith("create_")}
+
+    assert creations() == set()
+    assert "Create a topic" not in browser.text()
+    sql(database, "SELECT pgcursus.add_acl_entry('topic', 'orders', 'User:ann', 'create', pattern_type => 'prefixed')")
+    wait_until(lambda: creations() == {"create_topic"}, what="the right for a prefix")
 
 
 def test_an_outage_marks_the_list_and_the_figures_as_old(browser, make_cluster, start_broker):

@@ -148,6 +148,8 @@ static const struct {
      "settled, or its lease expired. No receipt was applied."},
     {DB_ERROR_USER_NOT_FOUND, 404, "User \"{user}\" does not exist."},
     {DB_ERROR_USER_EXISTS, 409, "User \"{user}\" already exists."},
+    {DB_ERROR_USER_REVISION_CONFLICT, 409,
+     "User \"{user}\" no longer has the expected revision. Nothing was changed."},
     {DB_ERROR_USER_REJECTED, 400, "{reason}."},
     {DB_ERROR_KEY_REVISION_CONFLICT, 409,
      "The revision of the key is {revision}, and not {expected}. Nothing was changed."},

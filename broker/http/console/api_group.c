@@ -15,8 +15,8 @@
 #include "server/rows.h"
 
 static CONTROL_STATEMENT(
-    show_groups, .base.sql = "SELECT * FROM pgcursus_internal.show_groups($1,$2,$3,$4,$5,$6,$7)",
-    .base.types = {DB_TEXT_ARRAY, DB_TEXT, DB_TEXT, DB_BOOL, DB_INT4, DB_INT4, DB_TEXT},
+    show_groups, .base.sql = "SELECT * FROM pgcursus_internal.show_groups($1,$2,$4,$5,$6,$7,$8,$3)",
+    .base.types = {DB_TEXT_ARRAY, DB_TEXT, DB_BOOL, DB_TEXT, DB_BOOL, DB_INT4, DB_INT4, DB_TEXT},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .skips_standby = true);
 static CONTROL_STATEMENT(show_group, .base.sql = "SELECT * FROM pgcursus_internal.show_group($1)",
                          .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
@@ -33,6 +33,11 @@ static CONTROL_STATEMENT(drop_group, .base.sql = "SELECT pgcursus_internal.delet
 
 /* ------------------------------------------------------------------ lists */
 
+bool api_shows_group(const void *request, const char *group) {
+  return access_bypasses_acls(request) ||
+         access_may_on(request, OPERATION_LIST_GROUPS, ON_GROUP, slice_text(group));
+}
+
 static void on_groups(struct request *request, const struct control_result *result) {
   struct api_call *call = api_call_of(request);
   struct buffer *body = &call->reply.body;
@@ -46,8 +51,10 @@ static void on_groups(struct request *request, const struct control_result *resu
 
 static void query_groups(struct api_call *call, const struct control_statement *statement,
                          struct db_value groups, struct db_value hidden_topics) {
-  struct db_value values[2 + API_MAX_PARAMETERS] = {groups, hidden_topics};
-  memcpy(values + 2, call->values, sizeof call->values);
+  bool lists_partial = !access_describes_groups_by_topics(&call->request);
+  struct db_value values[3 + API_MAX_PARAMETERS] = {groups, hidden_topics,
+                                                    db_number(lists_partial)};
+  memcpy(values + 3, call->values, sizeof call->values);
   request_query(&call->request, statement, values, on_groups);
 }
 
@@ -210,10 +217,10 @@ const struct api_route group_routes[] = {
       OPTIONAL("type", "`classic`, `consumer`, `streams`, `share`, `crs2` or `sql`")},
      .handle = list_groups,
      .list = "groups",
-     .response =
-         "`groups`, each with `type`, `state`, `topics`, `members`, `lag` and "
-         "`oldest_unread_at`, the time of its oldest unread record; and `is_end`. Groups that "
-         "the client may not describe are omitted."},
+     .response = "`groups`, each with `type`, `state`, `topics`, `members`, `lag` and "
+                 "`oldest_unread_at`, the time of its oldest unread record; and `is_end`. Groups "
+                 "and topics that "
+                 "the client may not describe are omitted."},
     {"GET",
      "/groups/{group}",
      {OPERATION_DESCRIBE_GROUP},

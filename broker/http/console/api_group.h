@@ -14,9 +14,13 @@
                .maximum = 1000, .otherwise = 200, .has_default = true)
 
 /* Responds with the rows of `statement` that the client may list, in the route's `list`. The
- * statement takes the groups that the client may describe, the topics that it may not, and then the
- * route's parameters. */
+ * statement takes the groups that the client may describe, the topics that it may not, whether to
+ * list the groups of those topics, and then the route's parameters. */
 void api_list_groups(struct api_call *call, const struct control_statement *statement);
+
+/* Whether the client of `request`, a struct request, may see a group and its lag among the
+ * consumers of a topic. */
+bool api_shows_group(const void *request, const char *group);
 
 /* Parses the result that describes one group, and removes the topics that the client may not
  * describe. Otherwise like api_parse_row(). */

@@ -13,8 +13,8 @@ enum { LISTED_JOB_CHARACTERS = 256, DEAD_LETTER_CHARACTERS = 4096, JOB_CHARACTER
 enum { MAX_IDS = 100 }; /* an audit event has room for as many */
 
 static CONTROL_STATEMENT(
-    show_queues, .base.sql = "SELECT * FROM pgcursus_internal.show_queues($1,$2,$3,$4,$5,$6)",
-    .base.types = {DB_TEXT_ARRAY, DB_TEXT, DB_TEXT, DB_BOOL, DB_INT4, DB_INT4},
+    show_queues, .base.sql = "SELECT * FROM pgcursus_internal.show_queues($1,$2,$4,$5,$6,$7,$3)",
+    .base.types = {DB_TEXT_ARRAY, DB_TEXT, DB_BOOL, DB_TEXT, DB_BOOL, DB_INT4, DB_INT4},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .skips_standby = true);
 static CONTROL_STATEMENT(show_queue, .base.sql = "SELECT * FROM pgcursus_internal.show_queue($1)",
                          .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,

@@ -1,10 +1,16 @@
 /* GET /rights: which operations of the API a client may perform on some objects. It makes the
  * checks that the requests themselves would make, so that a page shows only what would succeed. */
 #include "base/text.h"
+#include "db/health.h"
 #include "http/console/console.h"
 #include "http/console/routes.h"
 #include "server/access.h"
+#include "server/rows.h"
 #include "topic/topics.h"
+
+static CONTROL_STATEMENT(existing_acl_names,
+                         .base.sql = "SELECT * FROM pgcursus_internal.existing_acl_names()",
+                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 /* Each is a parameter under the name that resource_namings has for it. */
 static const enum resource resources[] = {ON_TOPIC, ON_GROUP, ON_BUCKET, ON_STORE, ON_SUBJECT};
@@ -13,18 +19,28 @@ struct survey {
   struct topic_load load;
   struct api_call *call;
   struct slice topic;
+  struct name_list existing; /* empty unless the client's right to create depends on it */
   bool is_undecided[OPERATIONS];
   unsigned allowed_count;
 };
 
+/* An entry for the name of an existing object lets a client create nothing. */
+static bool allows_some(const struct survey *survey, enum resource resource) {
+  const struct request *request = &survey->call->request;
+  bool creates = operations[request->operation].on[resource].acl == ACL_CREATE;
+  return creates ? access_allows_other(request, resource, survey->existing)
+                 : access_allows_some(request, resource);
+}
+
 /* Decides what access_check() leaves to a handler. */
-static bool allows_objects(const struct api_call *call) {
+static bool allows_objects(const struct survey *survey) {
+  const struct api_call *call = survey->call;
   const struct request *request = &call->request;
   for (size_t i = 0; i < sizeof resources / sizeof *resources; i++) {
     enum resource resource = resources[i];
     if (!operation_concerns(request->operation, resource)) continue;
     struct slice name = api_text(call, resource_namings[resource].name);
-    bool is_allowed = name.length == 0 ? access_allows_some(request, resource)
+    bool is_allowed = name.length == 0 ? allows_some(survey, resource)
                       : resource == ON_TOPIC && call->topic
                           ? access_allows_topic(request, call->topic)
                           : access_allows(request, resource, name);
@@ -44,7 +60,7 @@ static void on_checked(struct request *request, const struct access_result *resu
                       &(struct control_result){.status = result->status, .code = result->reason});
     return;
   }
-  if (result->outcome == ACCESS_GRANTED && allows_objects(call)) {
+  if (result->outcome == ACCESS_GRANTED && allows_objects(survey)) {
     buffer_append_format(&call->reply.body, "%s\"%s\"", survey->allowed_count++ ? "," : "",
                          operations[request->operation].name);
   }
@@ -78,6 +94,21 @@ static void on_topic(struct topic_load *load, enum control_status status, struct
   check_next(survey);
 }
 
+static void load_topic(struct survey *survey) {
+  if (survey->topic.length) {
+    topics_load(survey->call->request.front_end->services.topics, &survey->load, survey->topic);
+  } else {
+    check_next(survey);
+  }
+}
+
+/* Without these names, the entries alone decide, so that the menu works during an outage. */
+static void on_existing(struct request *request, const struct control_result *result) {
+  struct survey *survey = request->state;
+  if (result->status == CONTROL_OK) survey->existing = rows_to_names(request, result);
+  load_topic(survey);
+}
+
 static void show_rights(struct api_call *call) {
   struct request *request = &call->request;
   struct survey *survey = arena_allocate_zeroed(&request->arena, sizeof *survey);
@@ -92,10 +123,11 @@ static void show_rights(struct api_call *call) {
   survey->is_undecided[OPERATION_UNSET] = false;
   request->state = survey;
   buffer_append_text(&call->reply.body, "{\"operations\":[");
-  if (survey->topic.length) {
-    topics_load(request->front_end->services.topics, &survey->load, survey->topic);
+  if (access_permissions(request) & CONFIG_PERMISSION_ADMIN ||
+      !db_health_is_ready(request->front_end->services.health)) {
+    load_topic(survey);
   } else {
-    check_next(survey);
+    request_query(request, &existing_acl_names, NULL, on_existing);
   }
 }
 
@@ -104,7 +136,8 @@ const struct api_route right_routes[] = {
      "/rights",
      {OPERATION_CONNECT},
      "Tells which operations of this API the client may perform on the given objects. Without an "
-     "object of some kind, one of that kind must be allowed.",
+     "object of some kind, one of that kind must be allowed, and for a creation one that does not "
+     "exist.",
      {OPTIONAL("topic", "Topic name"), OPTIONAL("group", "Group or queue name"),
       OPTIONAL("bucket", "Bucket name"), OPTIONAL("store", "Store name"),
       OPTIONAL("subject", "Subject name")},

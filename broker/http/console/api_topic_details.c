@@ -1,6 +1,7 @@
 /* Endpoints for the effective configs of a topic and for its charts. */
 #include "admin/config_overrides.h"
 #include "base/text.h"
+#include "http/console/api_group.h"
 #include "http/console/console_private.h"
 #include "http/console/history.h"
 #include "http/console/routes.h"
@@ -77,7 +78,8 @@ static void respond_history(struct request *request, const struct control_result
   struct api_call *call = api_call_of(request);
   if (api_query_failed(call, result)) return;
   history_watch(console_of(call)->history);
-  history_append_topic(console_of(call)->history, &call->reply.body, api_text(call, "topic"));
+  history_append_topic(console_of(call)->history, &call->reply.body, api_text(call, "topic"),
+                       api_shows_group, request);
   api_respond(call);
 }
 
@@ -102,7 +104,8 @@ const struct api_route topic_detail_routes[] = {
      {REQUIRED("topic", "Topic name")},
      .handle = show_history,
      .response = "The arrays `times` (Unix milliseconds), `records_in` and `bytes_in` (per "
-                 "second), `bytes` (stored) and `lag` (of the slowest group), with `null` where "
+                 "second), `bytes` (stored) and `lag` (of the slowest group that the client may "
+                 "list), with `null` where "
                  "unknown. They are empty until the topic has been sampled."},
     {0},
 };

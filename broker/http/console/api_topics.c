@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "cluster/stats.h"
 #include "http/api/api.h"
+#include "http/console/api_group.h"
 #include "http/console/console_private.h"
 #include "http/console/handlers.h"
 #include "http/console/history.h"
@@ -86,7 +87,7 @@ static void add_readers(struct topic_list *list, const struct stats_results *res
     struct listed *row =
         bsearch(&(struct listed){.topic = &(struct stats_topic){.topic = first->topic}}, list->rows,
                 list->count, sizeof *list->rows, compare_names);
-    if (row == NULL) continue;
+    if (row == NULL || !api_shows_group(&list->call->request, first->group)) continue;
     row->readers++;
     if (lag > row->lag) row->lag = lag;
   }
@@ -244,7 +245,7 @@ static void hide_groups(const struct request *request, struct json_object *topic
   for (size_t i = 0; i < json_object_array_length(groups); i++) {
     struct json_object *group = json_object_array_get_idx(groups, i);
     const char *name = json_object_get_string(json_object_object_get(group, "group"));
-    if (access_may_on(request, OPERATION_LIST_GROUPS, ON_GROUP, slice_text(name))) {
+    if (api_shows_group(request, name)) {
       json_object_array_add(visible, json_object_get(group));
     }
   }
@@ -263,7 +264,7 @@ static void on_topic_shown(struct request *request, const struct control_result 
   struct api_call *call = api_call_of(request);
   struct json_object *topic = api_parse_row(call, result, "topic");
   if (topic == NULL) return;
-  if (!api_sees_all(call)) hide_groups(request, topic);
+  hide_groups(request, topic);
   if (!access_shows_configs(request, api_text(call, "topic"))) hide_configs(topic);
   json_object_object_add(topic, "defaults", describe_defaults(request->config));
   json_append_value(&call->reply.body, topic);

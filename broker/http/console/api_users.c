@@ -12,8 +12,8 @@ static CONTROL_STATEMENT(save_user,
                          .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL},
                          .audit = {"alter_user", "user", 1});
 static CONTROL_STATEMENT(amend_user,
-                         .base.sql = "SELECT pgcursus_internal.amend_user($1,$2,$3,$4,$5)",
-                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT},
+                         .base.sql = "SELECT pgcursus_internal.amend_user($1,$2,$3,$4,$5,$6)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8},
                          .isolation = CONTROL_READ_COMMITTED, .audit = {"alter_user", "user", 1});
 static CONTROL_STATEMENT(delete_user, .base.sql = "SELECT pgcursus_internal.delete_user($1)",
                          .base.types = {DB_TEXT}, .audit = {"delete_user", "user", 1});
@@ -101,8 +101,9 @@ const struct api_route user_routes[] = {
      {OPTIONAL("search", "Case-insensitive substring of the name"), PAGE_PARAMETERS},
      .is_sensitive = true,
      .handle = list_users,
-     .response = "`users`, each with `principal`, `permissions`, `source` (`database` or "
-                 "`configuration`) and `changed_at`; and `total`, their number before paging."},
+     .response =
+         "`users`, each with `principal`, `permissions`, `source` (`database` or "
+         "`configuration`), `changed_at` and `revision`; and `total`, their number before paging."},
     {"PUT",
      "/users/{principal}",
      {OPERATION_ADMINISTER},
@@ -122,7 +123,9 @@ const struct api_route user_routes[] = {
      {OPERATION_ADMINISTER},
      "Changes some permissions or the password of an existing user.",
      {REQUIRED("principal", "User name"), OPTIONAL("grant", "Comma-separated permissions to add"),
-      OPTIONAL("revoke", "Comma-separated permissions to remove"), CREDENTIALS},
+      OPTIONAL("revoke", "Comma-separated permissions to remove"), CREDENTIALS,
+      OPTIONAL("expected_revision", "Fail unless the user still has this `revision`",
+               .maximum = INT64_MAX)},
      .is_sensitive = true,
      .statement = &amend_user,
      .handle = change_user},

@@ -234,8 +234,10 @@ void history_append_group(const struct history *history, struct buffer *out, str
   buffer_append_text(out, "]}");
 }
 
-void history_append_topic(struct history *history, struct buffer *out, struct slice topic) {
-  topic_history_append(history->topics, out, topic);
+void history_append_topic(struct history *history, struct buffer *out, struct slice topic,
+                          bool (*shows)(const void *context, const char *group),
+                          const void *context) {
+  topic_history_append(history->topics, out, topic, shows, context);
 }
 
 /* ------------------------------------------------------------------ lifecycle */

@@ -32,6 +32,8 @@ void history_append_group(const struct history *history, struct buffer *out, str
                           const void *context);
 
 /* Appends the history of a topic; see topic_history.h. */
-void history_append_topic(struct history *history, struct buffer *out, struct slice topic);
+void history_append_topic(struct history *history, struct buffer *out, struct slice topic,
+                          bool (*shows)(const void *context, const char *group),
+                          const void *context);
 
 #endif

@@ -13,19 +13,28 @@
 #define uthash_malloc(size) memory_allocate(size)
 #include <uthash.h>
 
-#define MAX_TRACKS 256u /* about 2 MiB */
+#define MAX_TRACKS 256u /* about 2 MiB, and 2 KiB for each of their groups */
 
 enum series { RECORDS_IN, BYTES_IN, BYTES, LAG, SERIES_COUNT };
 
 static const char *const series_names[SERIES_COUNT] = {
     [RECORDS_IN] = "records_in", [BYTES_IN] = "bytes_in", [BYTES] = "bytes", [LAG] = "lag"};
 
+/* The lag of one group in a topic. It is kept by group, because a client may see only some. */
+struct reader {
+  char *group;
+  uint64_t seen; /* last point that included it */
+  double lag[HISTORY_POINTS];
+  UT_hash_handle hh;
+};
+
 struct track {
   char *topic;
-  uint64_t first, end;  /* it has the points [first, end) */
-  int64_t appended;     /* at the last point */
-  int64_t requested_us; /* monotonic; 0: never */
-  double values[HISTORY_POINTS][SERIES_COUNT];
+  uint64_t first, end;                         /* it has the points [first, end) */
+  int64_t appended;                            /* at the last point */
+  int64_t requested_us;                        /* monotonic; 0: never */
+  double values[HISTORY_POINTS][SERIES_COUNT]; /* LAG is that without any reader: 0, or NAN */
+  struct reader *readers;
   UT_hash_handle hh;
 };
 
@@ -49,7 +58,25 @@ static struct track *add_track(struct topic_history *history, struct slice topic
   return track;
 }
 
+static struct reader *find_or_add_reader(struct track *track, const char *group) {
+  struct reader *reader;
+  HASH_FIND_STR(track->readers, group, reader);
+  if (reader) return reader;
+  reader = memory_allocate_zeroed(1, sizeof *reader);
+  reader->group = memory_copy_slice(slice_text(group));
+  HASH_ADD_KEYPTR(hh, track->readers, reader->group, strlen(group), reader);
+  return reader;
+}
+
+static void free_reader(struct track *track, struct reader *reader) {
+  HASH_DEL(track->readers, reader);
+  free(reader->group);
+  free(reader);
+}
+
 static void free_track(struct topic_history *history, struct track *track) {
+  struct reader *reader, *next;
+  HASH_ITER(hh, track->readers, reader, next) free_reader(track, reader);
   HASH_DEL(history->tracks, track);
   free(track->topic);
   free(track);
@@ -67,22 +94,21 @@ static void add_topic(struct topic_history *history, const struct stats_topic *t
   values[BYTES_IN] = topic->bytes_per_second;
   values[BYTES] = (double)topic->bytes;
   values[LAG] = 0;
+  struct reader *reader, *next;
+  HASH_ITER(hh, track->readers, reader, next) {
+    reader->lag[history->count % HISTORY_POINTS] = 0;
+    if (history->count - reader->seen >= HISTORY_POINTS) free_reader(track, reader);
+  }
 }
 
-/* A topic's lag is that of its slowest group. Rows of the same group and topic are adjacent. */
 static void add_lags(struct topic_history *history, const struct stats_results *results) {
-  double lag = 0;
   for (size_t i = 0; i < results->group_count; i++) {
-    const struct stats_group *row = &results->groups[i], *next = row + 1;
-    lag += (double)row->lag;
-    if (i + 1 < results->group_count && strcmp(row->group, next->group) == 0 &&
-        strcmp(row->topic, next->topic) == 0) {
-      continue;
-    }
+    const struct stats_group *row = &results->groups[i];
     struct track *track = find_track(history, slice_text(row->topic));
-    double *highest = track ? &track->values[history->count % HISTORY_POINTS][LAG] : NULL;
-    if (highest && lag > *highest) *highest = lag;
-    lag = 0;
+    if (track == NULL) continue;
+    struct reader *reader = find_or_add_reader(track, row->group);
+    reader->seen = history->count;
+    reader->lag[history->count % HISTORY_POINTS] += (double)row->lag;
   }
 }
 
@@ -119,8 +145,24 @@ static struct track *request_track(struct topic_history *history, struct slice t
   return track;
 }
 
-void topic_history_append(struct topic_history *history, struct buffer *out, struct slice topic) {
+static void find_highest_lags(const struct track *track, double lags[HISTORY_POINTS],
+                              bool (*shows)(const void *context, const char *group),
+                              const void *context) {
+  for (unsigned slot = 0; slot < HISTORY_POINTS; slot++) lags[slot] = track->values[slot][LAG];
+  for (const struct reader *reader = track->readers; reader; reader = reader->hh.next) {
+    if (!shows(context, reader->group)) continue;
+    for (unsigned slot = 0; slot < HISTORY_POINTS; slot++) {
+      if (reader->lag[slot] > lags[slot]) lags[slot] = reader->lag[slot]; /* a gap stays NAN */
+    }
+  }
+}
+
+void topic_history_append(struct topic_history *history, struct buffer *out, struct slice topic,
+                          bool (*shows)(const void *context, const char *group),
+                          const void *context) {
   const struct track *track = request_track(history, topic);
+  double lags[HISTORY_POINTS];
+  find_highest_lags(track, lags, shows, context);
   uint64_t first =
       track->end - track->first > HISTORY_POINTS ? track->end - HISTORY_POINTS : track->first;
   buffer_append_text(out, "{\"times\":[");
@@ -132,7 +174,8 @@ void topic_history_append(struct topic_history *history, struct buffer *out, str
     buffer_append_format(out, "],\"%s\":[", series_names[series]);
     for (uint64_t i = first; i < track->end; i++) {
       if (i > first) buffer_append_u8(out, ',');
-      json_append_number(out, track->values[i % HISTORY_POINTS][series]);
+      uint64_t slot = i % HISTORY_POINTS;
+      json_append_number(out, series == LAG ? lags[slot] : track->values[slot][series]);
     }
   }
   buffer_append_text(out, "]}");

@@ -3,6 +3,8 @@
 #ifndef PGCURSUS_HTTP_CONSOLE_TOPIC_HISTORY_H
 #define PGCURSUS_HTTP_CONSOLE_TOPIC_HISTORY_H
 
+#include <stdbool.h>
+
 #include "base/buffer.h"
 
 struct stats_results;
@@ -18,7 +20,10 @@ void topic_history_add(struct topic_history *history, const struct stats_results
 void topic_history_add_gap(struct topic_history *history);
 
 /* Appends a JSON object with `times` (Unix milliseconds) and one array per series. They are empty
- * until the next point if the topic has not been sampled yet. */
-void topic_history_append(struct topic_history *history, struct buffer *out, struct slice topic);
+ * until the next point if the topic has not been sampled yet. The lag is the highest among the
+ * groups that `shows` accepts. */
+void topic_history_append(struct topic_history *history, struct buffer *out, struct slice topic,
+                          bool (*shows)(const void *context, const char *group),
+                          const void *context);
 
 #endif

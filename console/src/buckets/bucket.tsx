@@ -50,12 +50,19 @@ function Revision({ entry }: { entry: Entry }): ReactNode {
   );
 }
 
+// Why a form would damage the value, if it would.
+function obstacleToEditing(entry: Entry): string | undefined {
+  if (typeof entry.value !== 'string') return 'it is binary';
+  if (!isWhole(entry)) return 'it is too long';
+  if (entry.value.includes('\r')) return 'a browser would change its carriage returns';
+}
+
 function KeyPage({ bucket, name, may }: { bucket: string; name: string; may: May }): ReactNode {
   const load = useLoader({ bucket, name }, 5, (signal) => readEntries(bucket, name, signal));
   const entry = load.data && currentOf(load.data);
   const hasValues = load.data?.some(({ value }) => value !== null);
   const text = entry && isWhole(entry) && typeof entry.value === 'string' ? entry.value : undefined;
-  const isEditable = text !== undefined && !text.includes('\r'); // a textarea would change the line ends
+  const obstacle = entry && obstacleToEditing(entry);
   return (
     <>
       <Head
@@ -66,7 +73,7 @@ function KeyPage({ bucket, name, may }: { bucket: string; name: string; may: May
         crumb={[`Bucket ${bucket}`, bucketPage(bucket)]}
       >
         {text !== undefined && <CopyButton text={text}>Copy the value</CopyButton>}
-        {entry && isEditable && may('write_bucket') && (
+        {entry && !obstacle && may('write_bucket') && (
           <Opener dialog={<PutKey bucket={bucket} edited={{ key: name, entry }} />}>Edit</Opener>
         )}
         {(entry || hasValues) && may('write_bucket') && (
@@ -75,6 +82,11 @@ function KeyPage({ bucket, name, may }: { bucket: string; name: string; may: May
           </Opener>
         )}
       </Head>
+      {obstacle && may('write_bucket') && (
+        <p className="muted">
+          This value cannot be edited here, because {obstacle}. Use <code>pgcursus kv put</code>.
+        </p>
+      )}
       <Loaded load={load}>
         {(entries) =>
           entries.length ? (

@@ -55,6 +55,17 @@ function Preview({ partitions }: { partitions: Reset[] }): ReactNode {
   );
 }
 
+// Follows reset_queue_partition(). A reset to the earliest offset skips no job.
+function EffectOnJobs({ skips }: { skips: boolean }): ReactNode {
+  return (
+    <p>
+      This group is a queue. Every job from the new offset on runs at once, including completed, dead and discarded
+      jobs, but not cancelled ones. The dead ones leave the dead list.
+      {skips && ' Earlier jobs are skipped, and those that were retried from the dead list become dead again.'}
+    </p>
+  );
+}
+
 type Kind = '' | 'earliest' | 'latest' | 'time' | 'offset';
 
 // `topics` are those that the user may reset.
@@ -138,6 +149,7 @@ export function ResetOffsets({ seen, topics }: { seen: Group; topics: string[] }
         />
       )}
       {request && <Loaded load={preview}>{({ partitions }) => <Preview partitions={partitions} />}</Loaded>}
+      {group.type === 'share' && <EffectOnJobs skips={form.kind !== 'earliest'} />}
       {members > 0 && (
         <Checkbox {...bind('force')}>
           {`The group has ${plural(members, 'member')}. ${

@@ -57,7 +57,8 @@ const actions: Action[] = [
     states: ['dead'],
     route: 'discard',
     isDangerous: true,
-    consequence: 'A discarded job can no longer be retried. This cannot be undone.',
+    consequence:
+      'A discarded job leaves the dead list and can no longer be retried. It runs again only if the queue’s offsets are reset to its record or an earlier one.',
     outcome: 'discarded',
     whyNot: 'no longer dead',
   },

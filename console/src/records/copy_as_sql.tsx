@@ -12,6 +12,11 @@ import { recordsSql } from './records_sql';
 
 const copied = 'Copied a query for all records of this search. Run it in psql.';
 
+// Any record of the topic can be such a payload, so the listed ones do not tell whether this applies.
+const jsonbDifference =
+  'SQL compares fields as jsonb, so it lacks the payloads that jsonb cannot hold, such as those with \\u0000 or 1e200000. ' +
+  'It can also differ for arrays within arrays, and for JSON of more than 64 levels.';
+
 interface CopyProps {
   search: Search;
   topic: Topic;
@@ -27,6 +32,7 @@ function differencesOf({ search, topic, listed }: CopyProps, isPacked: boolean):
     isPacked && 'SQL cannot read packed batches that are compressed with gzip, snappy or zstd, and fails at one.',
     partitions.some((row) => row.stable_offset < row.end_offset) &&
       'SQL also returns the committed records that follow an open transaction.',
+    search.field !== '' && jsonbDifference,
     headerNames.some((name) => /^__(key|value)_schema_id$/.test(name)) &&
       'SQL does not decode a key or payload whose schema ID is in a header.',
     /,\s*"/.test(search.contains) &&

@@ -10,6 +10,7 @@ export interface User {
   permissions: string[];
   source: 'database' | 'configuration';
   changed_at: string | null;
+  revision: number | null;
 }
 
 export interface UserList {

@@ -1,7 +1,7 @@
 // The list of users, and the dialogs that create, edit and delete them.
 
-import type { ReactNode } from 'react';
-import { part, queryString, send } from '../core/api';
+import { type ReactNode, useState } from 'react';
+import { get, hasCode, part, queryString, send } from '../core/api';
 import { plural } from '../core/format';
 import { useApi } from '../core/loader';
 import { useQuery } from '../core/router';
@@ -76,6 +76,7 @@ function CreateUser(): ReactNode {
 }
 
 // It sends only the permissions that were ticked or unticked, and so undoes no change of another administrator.
+// Two passwords cannot be merged, so a password is sent with the revision that was read.
 function EditUser({ user }: { user: User }): ReactNode {
   const name = user.principal;
   const seen = permissionNames.filter((each) => hasPermission(user, each));
@@ -83,13 +84,23 @@ function EditUser({ user }: { user: User }): ReactNode {
   const grant = permissions.filter((each) => !seen.includes(each));
   const revoke = seen.filter((each) => !permissions.includes(each));
   const isOwn = useSession().principal === name;
+  const [revision, setRevision] = useState(user.revision);
   async function save() {
     if (!password && !grant.length && !revoke.length) return nothingChanged;
-    await send('PATCH', userPath(name), {
-      grant: grant.join(','),
-      revoke: revoke.join(','),
-      ...(password && (await credentialsOf(password))),
-    });
+    try {
+      await send('PATCH', userPath(name), {
+        grant: grant.join(','),
+        revoke: revoke.join(','),
+        ...(password && { ...(await credentialsOf(password)), expected_revision: revision }),
+      });
+    } catch (failure) {
+      if (!hasCode(failure, 'user_revision_conflict')) throw failure;
+      const { users } = await get<UserList>('/users', { search: name, limit: 1000 });
+      setRevision(users.find((each) => each.principal === name)?.revision ?? revision);
+      throw new Error(
+        `Nothing was saved, because ${name} was changed in the meantime and may have a new password. Save again to replace it.`,
+      );
+    }
     return `Saved user ${name}.`;
   }
   return (

@@ -27,7 +27,7 @@ function Figures({ topic, history, isCurrent }: { topic: Topic; history: History
   const hasGroups = topic.groups.length > 0;
   const lag = Math.max(...topic.groups.map((row) => row.lag));
   // The last point is the current lag, as in the tile and the table.
-  const lags = hasGroups ? history.lag.map((value, i) => (i === history.lag.length - 1 ? lag : value)) : history.lag;
+  const lags = history.lag.map((value, i) => (i === history.lag.length - 1 ? lag : value));
   const { times } = history;
   return (
     <>
@@ -45,7 +45,7 @@ function Figures({ topic, history, isCurrent }: { topic: Topic; history: History
           [
             'Max consumer lag',
             hasGroups ? number(lag) : '–',
-            hasGroups ? `across ${plural(topic.groups.length, 'group')}` : 'no consumer groups',
+            hasGroups ? `across ${plural(topic.groups.length, 'group')}` : 'no groups that you may see',
           ],
           held > 0 && ['Not yet readable', number(held), 'past the last stable offset'],
         ]}
@@ -58,7 +58,7 @@ function Figures({ topic, history, isCurrent }: { topic: Topic; history: History
           format={size}
           lines={[{ name: 'stored', values: history.bytes }]}
         />
-        <Chart title="Consumer lag" times={times} lines={[{ name: 'slowest group', values: lags }]} />
+        {hasGroups && <Chart title="Consumer lag" times={times} lines={[{ name: 'slowest group', values: lags }]} />}
       </div>
     </>
   );

@@ -78,7 +78,7 @@ function TopicTable({ list, sort, isCurrent }: { list: TopicList; sort: string; 
         {
           ...sortable('Lag', 'lag'),
           kind: optional,
-          cell: (row) => (row.groups ? number(row.lag) : muted('no consumers')),
+          cell: (row) => (row.groups ? number(row.lag) : muted('no visible groups')),
         },
         { title: 'Oldest', kind: optional, cell: (row) => (row.records ? ago(row.oldest_at) : muted('empty')) },
         { title: 'Retention', kind: optional, cell: (row) => describeRetention(row, list.defaults) },

@@ -17,14 +17,16 @@
 -- show_groups: lists consumer groups.
 --
 -- Arguments: _names   only these groups, or NULL;
---            _hidden  comma-separated topics whose groups are omitted, or NULL;
+--            _hidden  comma-separated topics that are left out of all columns, or NULL;
+--            _lists_partial  whether groups that have such a topic are listed;
 --            _search  a substring of the name, or NULL; _type  as in the view groups, or NULL;
 --            _by_name  sort by name instead of by descending lag; _skip, _max_count  the page.
 -- Returns:   lag to committed_at  as in the type group_figures;
 --            total  the number of groups on all pages.
 -- Tables:    as page_of_groups() and the view groups.
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_groups(
-  _names text[], _hidden text, _search text, _by_name boolean, _skip int, _max_count int, _type text)
+  _names text[], _hidden text, _search text, _by_name boolean, _skip int, _max_count int, _type text,
+  _lists_partial boolean DEFAULT false)
 RETURNS TABLE (
   "group" text, type text, state text, protocol_type text, members bigint, topics json, partitions bigint, lag bigint,
   oldest_unread_at timestamptz, committed bigint, committed_at timestamptz, total bigint)
@@ -33,9 +35,13 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
-  SELECT g."group", g.type, g.state, g.protocol_type, g.members, to_json(g.topics), g.partitions, f.lag,
-         f.oldest_unread_at, f.committed, f.committed_at, p.total
-    FROM page_of_groups(_names, _hidden, _search, _by_name, _skip, _max_count, _type) p
+  SELECT g."group", g.type, g.state, g.protocol_type, g.members, visible_topics(g.topics, _hidden),
+         CASE WHEN g.topics && string_to_array(_hidden, ',')
+              THEN (SELECT count(*) FROM every_group_lag l
+                     WHERE l."group" = g."group" AND l.topic <> ALL (string_to_array(_hidden, ',')))
+              ELSE g.partitions END,
+         f.lag, f.oldest_unread_at, f.committed, f.committed_at, p.total
+    FROM page_of_groups(_names, _hidden, _search, _by_name, _skip, _max_count, _type, _lists_partial) p
    CROSS JOIN LATERAL unnest(p.page) WITH ORDINALITY f
     JOIN every_group g ON g."group" = f.name
    ORDER BY f.ordinality
@@ -47,7 +53,7 @@ $$;
 -- Returns:   as show_groups(), and the sums of queue_backlog() over the queue's topics, also as job_counts().
 -- Tables:    as show_groups() and queue_policy().
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_queues(
-  _names text[], _hidden text, _search text, _by_name boolean, _skip int, _max_count int)
+  _names text[], _hidden text, _search text, _by_name boolean, _skip int, _max_count int, _lists_partial boolean DEFAULT false)
 RETURNS TABLE (
   "group" text, members bigint, topics json, waiting bigint, in_flight bigint, delayed bigint, scheduled bigint,
   dead_letters bigint, has_more_dead_letters boolean, states json, is_paused boolean, is_ordered boolean,
@@ -57,14 +63,23 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
-  SELECT g."group", g.members, to_json(g.topics), f.available, f.running, f.delayed, f.scheduled, f.dead_letters, f.has_more_dead_letters,
+  SELECT g."group", g.members, visible_topics(g.topics, _hidden),
+         f.available, f.running, f.delayed, f.scheduled, f.dead_letters, f.has_more_dead_letters,
          job_counts(f.scheduled, f.waiting, f.running, f.retrying), q.is_paused, q.is_ordered,
          f.oldest_unread_at, f.oldest_waiting_at, p.total
-    FROM page_of_groups(_names, _hidden, _search, _by_name, _skip, _max_count, 'share') p
+    FROM page_of_groups(_names, _hidden, _search, _by_name, _skip, _max_count, 'share', _lists_partial) p
    CROSS JOIN LATERAL unnest(p.page) WITH ORDINALITY f
     JOIN every_group g ON g."group" = f.name
    CROSS JOIN LATERAL queue_policy(g."group") q
    ORDER BY f.ordinality
+$$;
+
+-- visible_topics (private): returns _topics without the comma-separated _hidden, as a JSON array.
+CREATE OR REPLACE FUNCTION pgcursus_internal.visible_topics(_topics text[], _hidden text)
+RETURNS json
+LANGUAGE sql STABLE
+AS $$
+  SELECT to_json(ARRAY(SELECT t FROM unnest(_topics) t WHERE _hidden IS NULL OR t <> ALL (string_to_array(_hidden, ','))))
 $$;
 
 -- page_of_groups (private): returns the figures of the groups on a page, in order.
@@ -72,34 +87,41 @@ $$;
 -- Arguments: as show_groups().
 -- Tables:    group_definitions (read), and as measure_groups() and figures_for_sorting().
 CREATE OR REPLACE FUNCTION pgcursus_internal.page_of_groups(
-  _names text[], _hidden text, _search text, _by_name boolean, _skip int, _max_count int, _type text,
+  _names text[], _hidden text, _search text, _by_name boolean, _skip int, _max_count int, _type text, _lists_partial boolean,
   OUT page pgcursus_internal.group_figures[], OUT total bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _hidden_topics CONSTANT text[] := string_to_array(_hidden, ',');
+  _hidden_topics CONSTANT text[] := coalesce(string_to_array(_hidden, ','), '{}');
   _groups        CONSTANT text[] := ARRAY(
     SELECT g."group"
       FROM every_group g
      WHERE (_names IS NULL OR g."group" IN (SELECT unnest(_names)))
        AND (_search IS NULL OR position(lower(_search COLLATE "C") IN lower(g."group" COLLATE "C")) > 0)
        AND (_type IS NULL OR g.type = _type)
-       AND (_hidden IS NULL OR NOT g.topics && _hidden_topics)
+       AND (_hidden IS NULL OR _lists_partial OR NOT g.topics && _hidden_topics)
      ORDER BY g."group");
+  _partial       text[] := '{}';
 BEGIN
   total := cardinality(_groups)::bigint;
   IF _by_name THEN
-    page := measure_groups(ARRAY(SELECT unnest(_groups) OFFSET _skip LIMIT _max_count));
+    page := measure_groups(ARRAY(SELECT unnest(_groups) OFFSET _skip LIMIT _max_count), _hidden_topics);
   ELSE
-    page := ARRAY(SELECT f FROM unnest(figures_for_sorting(_groups)) f ORDER BY f.lag DESC, f.name OFFSET _skip LIMIT _max_count);
+    IF _lists_partial AND _hidden_topics <> '{}' THEN  -- recent_figures include all topics, so these groups cannot use them
+      _partial := ARRAY(SELECT g."group" FROM every_group g WHERE g."group" IN (SELECT unnest(_groups)) AND g.topics && _hidden_topics);
+    END IF;
+    page := ARRAY(SELECT f
+                    FROM unnest(figures_for_sorting(ARRAY(SELECT unnest(_groups) EXCEPT SELECT unnest(_partial)))
+                                || measure_groups(_partial, _hidden_topics)) f
+                   ORDER BY f.lag DESC, f.name OFFSET _skip LIMIT _max_count);
   END IF;
 END
 $$;
 
--- measure_groups (private): returns the current figures of groups, by name.
+-- measure_groups (private): returns the current figures of groups without _hidden_topics, by name.
 --
 -- Tables:    topic_definitions, record_batches, and as the views groups and group_lag and as queue_backlog() (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.measure_groups(_groups text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.measure_groups(_groups text[], _hidden_topics text[] DEFAULT '{}')
 RETURNS pgcursus_internal.group_figures[]
 LANGUAGE plpgsql STABLE
 AS $$
@@ -116,7 +138,7 @@ BEGIN
                                 FROM first_unread_time(t.log_id, p.partition, greatest(p.committed, p.earliest_offset)) a) END) AS oldest_unread_at
           FROM every_group_lag p
           JOIN topic_definitions t ON t.name = p.topic
-         WHERE p."group" = g."group") l
+         WHERE p."group" = g."group" AND p.topic <> ALL (_hidden_topics)) l
      CROSS JOIN LATERAL (
         SELECT coalesce(sum(t.scheduled), 0)::bigint AS scheduled, coalesce(sum(t.waiting), 0)::bigint AS waiting,
                coalesce(sum(t.running), 0)::bigint AS running, coalesce(sum(t.retrying), 0)::bigint AS retrying,
@@ -124,7 +146,7 @@ BEGIN
                coalesce(sum(t.dead_letters), 0)::bigint AS dead_letters, coalesce(bool_or(t.has_more_dead_letters), false) AS has_more,
                min(t.oldest_waiting_at) AS oldest_waiting_at
           FROM queue_backlog(g."group") t
-         WHERE g.type = 'share') b
+         WHERE g.type = 'share' AND t.topic <> ALL (_hidden_topics)) b
      WHERE g."group" = ANY (_groups)
      ORDER BY g."group");
 END

@@ -230,6 +230,23 @@ BEGIN
 END
 $$;
 
+-- existing_acl_names: returns the names in ACL entries that belong to an existing topic, bucket or object store.
+--
+-- Tables:    acl_entries, topic_definitions, kv_buckets, object_stores (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.existing_acl_names()
+RETURNS SETOF text
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+  SELECT e.resource_name FROM acl_entries e WHERE e.resource_type = 'topic'
+  INTERSECT
+  (SELECT t.name FROM topic_definitions t
+   UNION ALL SELECT '_kv_' || b.name FROM kv_buckets b
+   UNION ALL SELECT '_obj_' || s.name FROM object_stores s)
+$$;
+
 -- scheduled_topics: returns the names of the topics that have schedules, so that a broker can authorize show_schedules().
 --
 -- Arguments: _topic  only this one; NULL: all.

@@ -85,11 +85,12 @@ AS $$
   WITH found AS (
     SELECT *
       FROM (SELECT u.principal, to_jsonb(u.permissions) AS permissions, 'database' AS source,
-                   to_char(u.changed_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"') AS changed_at
+                   to_char(u.changed_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"') AS changed_at,
+                   user_revision(u.changed_at) AS revision
               FROM pgcursus_internal.users u
              WHERE NOT _configured ? u.principal
             UNION ALL
-            SELECT c.key, c.value, 'configuration', NULL FROM jsonb_each(_configured) c) a
+            SELECT c.key, c.value, 'configuration', NULL, NULL FROM jsonb_each(_configured) c) a
      WHERE strpos(lower(a.principal COLLATE "C"), lower(coalesce(_search, '') COLLATE "C")) > 0)
   SELECT (SELECT coalesce(json_agg(p ORDER BY p.principal), '[]')
             FROM (SELECT * FROM found f ORDER BY f.principal LIMIT _limit OFFSET greatest(_skip, 0)) p),
@@ -131,11 +132,12 @@ $$;
 
 -- amend_user: changes only the given permissions and credentials of a user, so that it undoes no concurrent change.
 --
--- Arguments: _granted, _revoked  comma-separated permissions, or NULL; the others as in save_user().
--- Errors:    PC001 user_not_found {user}, and as save_user().
+-- Arguments: _granted, _revoked  comma-separated permissions, or NULL;
+--            _expected  the revision that the user must have, as in show_users(), or NULL; the others as in save_user().
+-- Errors:    PC001 user_not_found {user}, user_revision_conflict {user}, and as save_user().
 -- Tables:    as save_user().
 CREATE OR REPLACE FUNCTION pgcursus_internal.amend_user(
-  _principal text, _granted text, _revoked text, _scram_sha256 text, _scram_sha512 text)
+  _principal text, _granted text, _revoked text, _scram_sha256 text, _scram_sha512 text, _expected bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -147,10 +149,14 @@ DECLARE
   _all     CONSTANT pg_catalog.text[] := permission_names();
   _removed CONSTANT pg_catalog.text[] := string_to_array(replace(coalesce(_revoked, ''), ' ', ''), ',');
   _held    pg_catalog.text[];
+  _current bigint;
 BEGIN
-  SELECT u.permissions INTO _held FROM pgcursus_internal.users u WHERE u.principal = _principal FOR UPDATE;
+  SELECT u.permissions, user_revision(u.changed_at) INTO _held, _current
+    FROM pgcursus_internal.users u WHERE u.principal = _principal FOR UPDATE;
   IF NOT FOUND THEN
     PERFORM raise_error('user_not_found', jsonb_build_object('user', _principal));
+  ELSIF _current <> _expected THEN
+    PERFORM raise_error('user_revision_conflict', jsonb_build_object('user', _principal));
   ELSIF NOT _removed <@ _all THEN
     PERFORM raise_error('user_rejected', jsonb_build_object(
       'reason', format('invalid permissions %s: expected %s', left(_revoked, 200), array_to_string(_all, ', '))));
@@ -222,4 +228,12 @@ BEGIN
     older := NULL;
   END IF;
 END
+$$;
+
+-- user_revision (private): returns a number that changes with every change of a user, and reveals nothing of its credentials.
+CREATE OR REPLACE FUNCTION pgcursus_internal.user_revision(_changed_at timestamptz)
+RETURNS bigint
+LANGUAGE sql STABLE
+AS $$
+  SELECT (extract(epoch FROM _changed_at) * 1000000)::bigint
 $$;
