@@ -419,8 +419,8 @@ for route in ("topics/{topic}/effects/delete", "topics/{topic}/effects/truncate"
     console(f"GET /{route}")
 console("GET /topics/{topic}/records", shows=SECRET)
 console("POST /topics/{topic}/records", dict(records=[{"value": 1}]))
-console("GET /groups", path="/groups?search={prefix}", shows=GROUP, uses=[TOPIC])
-console("GET /queues", path="/queues?search={prefix}", shows=SHARE_GROUP, uses=[TOPIC])
+console("GET /groups", path="/groups?search={prefix}", shows=TOPIC, uses=[GROUP])
+console("GET /queues", path="/queues?search={prefix}", shows=TOPIC, uses=[SHARE_GROUP])
 queue = "/queues/{share_group}"
 console("GET /queues/{group}", path=queue)
 console("GET /queues/{group}", path=queue, operation="describe_group_configs", also=["describe_group"], shows="policy")
