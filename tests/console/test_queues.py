@@ -105,7 +105,7 @@ def test_dead_letters_are_on_the_overview_until_they_are_retried_or_discarded(br
     browser.see("Waiting jobs", "retried")
     browser.click("Overview")
     browser.see("fsync is off")
-    assert "dead letters" not in browser.text()
+    wait_until(lambda: "dead letters" not in browser.text(), what="new statistics")
 
 
 @pytest.mark.parametrize("state, verb, shown", [("dead", "Discard", 25), ("waiting", "Cancel", 40)])
