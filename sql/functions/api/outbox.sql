@@ -16,7 +16,7 @@
 --   * The first argument of every outbox trigger is the topic. drop_outbox() finds the triggers of a topic by that
 --     argument.
 --   * PostgreSQL fires triggers in the order of their names, and the names that outbox() chooses put collect_rows()
---     before publish_rows().
+--     before publish_rows(), except in the statement triggers for INSERT.
 --   * maintain() takes or renews the lease only after finding no live broker, and only under the relay's advisory lock,
 --     for which it never waits.
 --   * maintain() and relay_status() are SECURITY DEFINER and take no ticket, so they lock schema_gate themselves,
@@ -43,7 +43,10 @@
 -- outbox's only definition, so it follows the table through RENAME, SET SCHEMA, DROP and pg_dump:
 --   collect, publish       fire in this order for each row. Arguments: the topic, the events, and which of key,
 --                          payload and headers are named columns;
---   truncate_collect, ...  the same pair for TRUNCATE, which PostgreSQL does not copy to partitions;
+--   insert_open,           with events => '{insert}', fire once for each statement instead, unless the table is
+--   insert_send            partitioned. PostgreSQL fires no statement triggers for rows that are routed to a partition or
+--                          applied by logical replication, so partitions and replicas keep using the first pair;
+--   truncate_collect, ...  the first pair for TRUNCATE, which PostgreSQL does not copy to partitions;
 --   key, payload, headers  never fire. Their UPDATE OF clause is a column reference that PostgreSQL maintains.
 CREATE OR REPLACE FUNCTION pgcursus.outbox(
   source regclass, topic text, key text DEFAULT NULL, payload text DEFAULT NULL, headers text DEFAULT NULL,
@@ -61,6 +64,7 @@ DECLARE
   _column pg_catalog.text;
   _step   pg_catalog.text;
   _table  pg_catalog.regclass;
+  _by_row pg_catalog.text;  -- the condition for the row triggers; NULL: there are no statement triggers
 BEGIN
   IF outbox.source IS NULL OR _events = '{}' OR NOT _events <@ ARRAY['insert', 'update', 'delete'] THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
@@ -86,9 +90,19 @@ BEGIN
       _prefix || _role, _column, outbox.source, outbox.topic, _role);
     _roles := _roles || _role;
   END LOOP;
+  IF _events = '{insert}' AND (SELECT c.relkind FROM pg_class c WHERE c.oid = outbox.source) = 'r' THEN
+    _by_row := format('pg_partition_root(%L) IS NOT NULL OR current_setting(''session_replication_role'') = ''replica''', outbox.source);
+    FOREACH _step IN ARRAY ARRAY['publish', 'collect'] LOOP
+      EXECUTE format('CREATE TRIGGER %I AFTER INSERT ON %s REFERENCING NEW TABLE AS inserted WHEN (NOT (%s))'
+                     ' EXECUTE FUNCTION pgcursus_internal.%s_rows(%L, %L, %L)',
+                     _prefix || CASE _step WHEN 'publish' THEN 'insert_open' ELSE 'insert_send' END, outbox.source, _by_row,
+                     _step, outbox.topic, _events, _roles);
+    END LOOP;
+  END IF;
   FOREACH _step IN ARRAY ARRAY['collect', 'publish'] LOOP
-    EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s FOR EACH ROW EXECUTE FUNCTION pgcursus_internal.%s_rows(%L, %L, %L)',
-                   _prefix || _step, array_to_string(_events, ' OR '), outbox.source, _step, outbox.topic, _events, _roles);
+    EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s FOR EACH ROW %s EXECUTE FUNCTION pgcursus_internal.%s_rows(%L, %L, %L)',
+                   _prefix || _step, array_to_string(_events, ' OR '), outbox.source, 'WHEN (' || _by_row || ')', _step,
+                   outbox.topic, _events, _roles);
     CONTINUE WHEN 'delete' <> ALL (_events);
     FOR _table IN
       SELECT outbox.source

@@ -155,7 +155,7 @@ ALTER TABLE pg_temp.part OWNER TO shop;
 SELECT pg_temp.published('u'), outbox('pg_temp.part', 'u'), drop_outbox('pg_temp.parts') \g /dev/null
 INSERT INTO pg_temp.parts VALUES (3);
 SELECT is(pg_temp.published('u'), '3={"id": 3}', 'removing_the_outbox_of_a_table_keeps_that_of_its_partition');
-SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.part'::regclass), 2::bigint, 'the_partition_keeps_only_its_own_triggers');
+SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.part'::regclass), 4::bigint, 'the_partition_keeps_only_its_own_triggers');
 DROP TABLE pg_temp.parts;
 
 -- Changes of the topic that would make the application's writes fail.

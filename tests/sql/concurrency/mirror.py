@@ -237,6 +237,16 @@ with Session() as one, Session() as two, Session() as reader:
     )
     equal(replay(reader, "c").get("key"), 5, "a_renamed_column_keeps_its_role")
 
+    psql(create_topic("news") + "; CREATE TABLE news (id int PRIMARY KEY); SELECT pgcursus.outbox('news', 'news')")
+    for trigger in psql("SELECT tgname FROM pg_trigger WHERE tgrelid = 'news'::regclass AND tgname ~ 'insert'").split():
+        one.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+        two.run(f"ALTER TABLE news DISABLE TRIGGER {trigger}")
+        ok("after the snapshot" in one.run("INSERT INTO news VALUES (1); ROLLBACK"), f"disabling_{trigger}_is_noticed")
+        two.run(f"ALTER TABLE news ENABLE TRIGGER {trigger}")
+    one.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+    two.run("BEGIN; SELECT drop_outbox('news'); ROLLBACK")
+    equal(one.run("INSERT INTO news VALUES (1); COMMIT"), "", "an_aborted_change_of_the_outbox_is_no_failure")
+
     psql(create_topic("new"))
     one.run("BEGIN; SELECT outbox('owners', 'new')")
     ok(
@@ -246,8 +256,9 @@ with Session() as one, Session() as two, Session() as reader:
     one.run("ROLLBACK")
 
 # Restored tables have new OIDs, and new column numbers where a column was dropped.
-dump = subprocess.run(["pg_dump", "-t", "c", "-t", "parted*", URI], check=True, capture_output=True, text=True).stdout
-psql("DROP TABLE c, parted;" + dump)
+tables = ["-t", "c", "-t", "parted*", "-t", "news"]
+dump = subprocess.run(["pg_dump", *tables, URI], check=True, capture_output=True, text=True).stdout
+psql("DROP TABLE c, parted, news;" + dump)
 with Session() as restored:
     restored.run(
         "SET TimeZone = UTC; UPDATE c SET v = 'moved', code = '6' WHERE id = 5; UPDATE parted SET id = 7 - id, action = 30"
@@ -258,4 +269,6 @@ with Session() as restored:
         "columns_are_followed_through_a_dump",
     )
     equal(replay(restored, "parted"), rows(restored, "parted"), "partitions_are_followed_through_a_dump")
+    restored.run("INSERT INTO news VALUES (2), (3)")
+    equal([key for key, _ in records(restored, "news")], ["1", "2", "3"], "inserts_are_published_once_after_a_dump")
 finish()

@@ -61,8 +61,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_topic(_source regclass, _top
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
   _owner name;
+  _open  topic_definitions;
 BEGIN
   IF pg_partition_root(_source) <> _source THEN
     _source := coalesce((SELECT a.relid
@@ -72,11 +74,17 @@ BEGIN
                           ORDER BY a.height DESC
                           LIMIT 1), _source);
   END IF;
-  _owner := (SELECT r.rolname FROM pg_class c JOIN pg_roles r ON r.oid = c.relowner WHERE c.oid = _source);
-  IF NOT has_function_privilege(_owner, 'pgcursus_internal.publish_rows()', 'EXECUTE') THEN
+  SELECT pg_get_userbyid(c.relowner) INTO _owner FROM pg_class c WHERE c.oid = _source;
+  IF NOT has_function_privilege(_owner, 'pgcursus_internal.publish_rows()'::regprocedure, 'EXECUTE') THEN
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
       MESSAGE = format('role %s, which owns table %s, may not publish', _owner, _source),
       HINT = 'Grant role pgcursus_writer to the owner.';
+  END IF;
+  SELECT t.* INTO _open  -- as in publish(), a topic that is open to every writer needs no authorizer
+    FROM topic_definitions t, open_to_all(t.name, t.auth_policy, false)
+   WHERE t.name = _topic AND is_publishable(t);
+  IF FOUND THEN
+    RETURN _open;
   END IF;
   RETURN publishable_topic(caller_with_roles(CASE WHEN _is_approved THEN ARRAY[_owner] ELSE outbox_roles(_source, _topic) END),
                            _topic, NULL);
@@ -84,13 +92,11 @@ END
 $$;
 
 -- outbox_approval: returns the comment by which a table's owner approves the triggers of an outbox; see outbox_roles().
+-- The body is parsed when the function is created, so it needs no SET clause, and can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_approval(_topic text)
 RETURNS text
 LANGUAGE sql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-  SELECT 'Publishes to topic "' || _topic || '" with the rights of the table''s owner.'
-$$;
+RETURN 'Publishes to topic "' || _topic || '" with the rights of the table''s owner.';
 
 -- audit_outbox: records that the outboxes of a table have just been created or are about to be removed.
 --

@@ -8,24 +8,36 @@
 --   The last record of each key must also match the table's row, or compaction keeps the wrong one. PostgreSQL does not fire
 --   AFTER triggers in the order of the changes, if statements are nested or rows swap their keys.
 --
+--   Each firing reads the outbox's definition and checks its rights, which costs far more than a record. Caching both between
+--   row triggers leaves a row of a large INSERT three times as expensive as with statement triggers.
+--
 -- Design
 --   There are two triggers. collect_rows() converts the row as the role that writes it, and leaves text in a setting.
 --   publish_rows() reads that setting as the owner of pgcursus. enqueue_row_change() tracks the row versions of each key within
 --   the transaction, and corrects the order. outbox/table_rights.sql decides who may publish.
 --
+--   An outbox that publishes only inserts has a second pair of triggers, which fires once for each statement. A large COPY does
+--   not fit into one setting, and collect_rows() has no privilege to call a function for each chunk of rows. In this pair,
+--   publish_rows() therefore fires first, and opens a cursor that publishes the setting whenever collect_rows() fetches from
+--   it; see open_chunk_cursor().
+--
 -- Invariants
 --   * collect_rows() calls nothing in the schema, and publish_rows() runs no code of the application.
---   * publish_rows() trusts the setting only if the first trigger is enabled, because any role can write a setting.
+--   * publish_rows() trusts the setting, or opens the cursor, only if its collect_rows() trigger is enabled, because any role
+--     can write a setting.
+--   * An inserted row fires either the row triggers or the statement triggers, whose conditions are complementary (outbox()).
 --   * All records of a key go to one partition (enqueue_trigger_record()).
 
--- collect_rows: the first trigger function of outbox(): converts the changed row, or all rows before TRUNCATE, to text.
+-- collect_rows: a trigger function of outbox(): converts the changed row, or all rows of an INSERT or TRUNCATE, to text.
 --
 -- Arguments: the trigger arguments that outbox() sets.
 -- Returns:   NULL. It leaves a two-dimensional text array for publish_rows() in a setting. Each change has six
 --            elements: old version, old key, new version, new key, payload, headers. A version identifies a tuple as
 --            table/filenode/ctid/xmin. Keys and payloads have the form that column_bytes() takes; headers are JSON.
--- Errors:    serialization_failure if the outbox or the primary key is newer than the transaction's snapshot. For
---            TRUNCATE: insufficient_privilege or feature_not_supported if the transaction cannot read every row.
+--            The rows of an INSERT have no versions, and go to the cursor of open_chunk_cursor() instead.
+-- Errors:    serialization_failure if the outbox or the primary key has changed since the transaction's snapshot. For
+--            TRUNCATE: insufficient_privilege or feature_not_supported if the transaction cannot read every row. For INSERT:
+--            object_not_in_prerequisite_state if a cast has replaced the cursor.
 -- Tables:    the source (read, for TRUNCATE).
 --
 -- Conversion to JSON calls the casts of the columns' types, which can be any user's code. This part therefore runs with
@@ -46,96 +58,174 @@ SET client_min_messages = warning SET debug_print_plan = off  -- the role may no
 AS $$
 #print_strict_params off
 DECLARE
-  _roles   CONSTANT pg_catalog.text[] := TG_ARGV[2]::text[];
-  _outbox  pg_catalog.record;
-  _column  pg_catalog.record;
+  _chunk_bytes CONSTANT int := 1048576;  -- bounds the memory of an INSERT, and makes the cost of the checks negligible
+  -- The setting's name includes the trigger depth, so a statement that another trigger runs between the two triggers cannot
+  -- overwrite it.
+  _setting CONSTANT pg_catalog.text := format('pgcursus.rows_%s_%s', pg_trigger_depth(), md5(TG_ARGV[0]));
+  _is_bulk CONSTANT boolean := TG_LEVEL = 'STATEMENT' AND TG_OP = 'INSERT';
+  _named   CONSTANT pg_catalog.text[] := TG_ARGV[2]::text[];
+  _is_partition boolean;
+  _is_detached  boolean;
+  _index   pg_catalog.oid;
+  _indkey  pg_catalog.int2vector;
+  _count   int;
+  _roles   pg_catalog.text[];  -- for each of _attnums: key, payload or headers
+  _attnums smallint[];
+  _kind         pg_catalog.text;  -- as in column_bytes()
+  _key_kind     pg_catalog.text;
+  _payload_kind pg_catalog.text;
   -- Expressions in which %1$s stands for the row.
-  _sql     pg_catalog.text;
-  _keys    pg_catalog.text[];
+  _column  pg_catalog.text;
   _key     pg_catalog.text;
   _payload pg_catalog.text;
   _headers pg_catalog.text;
+  -- Their values.
+  _old_key_json pg_catalog.text;
+  _new_key_json pg_catalog.text;
+  _payload_json pg_catalog.text;
+  _headers_json pg_catalog.text;
   _table   pg_catalog.regclass;
   _part    pg_catalog.text[];
   _changes pg_catalog.text[];
+  _ignored pg_catalog.text;  -- an assignment does not start the executor, as PERFORM does
+  -- For the rows of an INSERT.
+  _secrets   pg_catalog.text[];  -- the result of open_chunk_cursor()
+  _publisher pg_catalog.refcursor;
+  _response  pg_catalog.text;
+  _inserted  pg_catalog.refcursor;
+  _has_row   boolean;
+  _bytes     int;
 BEGIN
-  SELECT r.oid AS row_trigger, r.tgparentid <> 0 AS is_partition,
-         current_setting('transaction_isolation') <> 'read committed' AND pg_get_triggerdef(t.oid) IS NULL AS is_stale,
-         EXISTS (SELECT
-                   FROM pg_trigger o
-                  WHERE (o.tgrelid, o.tgtype, o.tgargs) = (t.tgrelid, t.tgtype, t.tgargs) AND o.tgname > t.tgname
-                    AND o.tgenabled IN ('A', CASE current_setting('session_replication_role')
-                                             WHEN 'replica' THEN 'R' ELSE 'O' END::"char")) AS has_publisher
-    INTO _outbox
+  IF _is_bulk THEN  -- before any cast can read the secrets
+    _secrets := string_to_array(current_setting(_setting, true), ',');
+    _publisher := _secrets[3];
+    _ignored := set_config(_setting, '', true);
+  END IF;
+  -- PostgreSQL fires the current triggers, which an old snapshot does not show.
+  IF current_setting('transaction_isolation') <> 'read committed' THEN
+    PERFORM FROM pg_trigger t JOIN pg_trigger o ON (o.tgrelid, o.tgargs) = (TG_RELID, t.tgargs)
+      WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME
+     HAVING count(*) > 0 AND bool_or(CASE WHEN o.xmax <> 0 THEN pg_xact_status(  -- the xid8 of the transaction that changed it
+              (pg_current_xact_id()::text::bigint + age(pg_current_xact_id()::xid) - age(o.xmax))::text::xid8) END = 'committed') IS NOT TRUE;
+    IF NOT FOUND THEN
+      RAISE EXCEPTION USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.',
+        MESSAGE = format('the outbox of table %s was changed after the snapshot of this transaction', TG_RELID::regclass);
+    END IF;
+  END IF;
+  SELECT t.tgparentid <> 0 INTO _is_partition
     FROM pg_trigger t
-    LEFT JOIN pg_trigger r ON (r.tgrelid, r.tgargs) = (TG_RELID, t.tgargs) AND r.tgtype & 1 = 1
-   WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME
+    JOIN pg_trigger o ON (o.tgrelid, o.tgtype, o.tgargs) = (TG_RELID, t.tgtype, t.tgargs)
+   WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME AND CASE WHEN _is_bulk THEN o.tgname < t.tgname ELSE o.tgname > t.tgname END
+     AND o.tgenabled IN ('A', CASE current_setting('session_replication_role') WHEN 'replica' THEN 'R' ELSE 'O' END::"char")
    LIMIT 1;
-  IF NOT FOUND OR _outbox.is_stale THEN
-    RAISE EXCEPTION USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.',
-      MESSAGE = format('the outbox of table %s was created after the snapshot of this transaction', TG_RELID::regclass);
-  ELSIF NOT _outbox.has_publisher THEN
-    RETURN NULL;  -- the rows would stay in the setting, visible to a role that may not be allowed to read the table
+  IF NOT FOUND THEN
+    RETURN NULL;  -- without a publisher, the rows would be visible to a role that may not be allowed to read the table
+  ELSIF TG_OP = 'TRUNCATE' THEN  -- only row triggers are inherited from a partitioned table
+    SELECT r.tgparentid <> 0 INTO _is_partition
+      FROM pg_trigger t
+      JOIN pg_trigger r ON (r.tgrelid, r.tgargs) = (TG_RELID, t.tgargs) AND r.tgtype & 1 = 1
+     WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME
+     LIMIT 1;
+    _is_detached := NOT FOUND;
   END IF;
 
-  FOR _column IN
-    SELECT c.role, c.is_stale,
-           -- The current name, which a query of pg_attribute would not give above READ COMMITTED.
-           CASE WHEN NOT c.is_stale
-                THEN (pg_identify_object_as_address('pg_class'::regclass, TG_RELID, c.attnum)).object_names[3] END AS name,
-           -- A domain has the output function of its base type.
-           (SELECT CASE WHEN y.typoutput = 'byteaout'::regproc THEN 'b'
-                        WHEN y.typoutput IN ('json_out'::regproc, 'jsonb_out'::regproc) THEN 'j' ELSE 't' END
-              FROM pg_attribute a
-              JOIN pg_type y ON y.oid = a.atttypid
-             WHERE a.attrelid = TG_RELID AND a.attnum = c.attnum) AS kind
-      FROM (SELECT r.role, t.tgattr[0] AS attnum, 0 AS priority, false AS is_stale
-              FROM unnest(_roles) AS r (role)
-              JOIN pg_trigger t ON t.tgrelid = TG_RELID
-               AND t.tgargs = decode(TG_ARGV[0] || E'\\000' || r.role || E'\\000', 'escape')
-             UNION ALL
-            SELECT 'key', i.indkey[n], n, pg_index_has_property(i.indexrelid, 'index_scan') IS NULL
-              FROM pg_index i, generate_series(0, i.indnkeyatts - 1) n
-             WHERE 'key' <> ALL (_roles) AND i.indrelid = TG_RELID AND i.indisprimary
-               -- A primary key that only this partition has does not identify a row of the whole table.
-               AND (NOT _outbox.is_partition OR EXISTS (SELECT FROM pg_inherits h WHERE h.inhrelid = i.indexrelid))) c
-     ORDER BY c.priority
-  LOOP
-    IF _column.is_stale THEN
-      RAISE EXCEPTION USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.',
-        MESSAGE = format('the primary key of table %s was changed after the snapshot of this transaction', TG_RELID::regclass);
+  IF _named <> '{}' THEN
+    SELECT array_agg(r.role), array_agg(t.tgattr[0]) INTO _roles, _attnums
+      FROM unnest(_named) AS r (role)
+      JOIN pg_trigger t ON t.tgrelid = TG_RELID AND t.tgargs = decode(TG_ARGV[0] || E'\\000' || r.role || E'\\000', 'escape');
+  END IF;
+  IF 'key' <> ALL (_named) THEN
+    SELECT i.indexrelid, i.indkey, i.indnkeyatts INTO _index, _indkey, _count FROM pg_index i WHERE i.indrelid = TG_RELID AND i.indisprimary;
+    IF _is_partition THEN  -- a primary key that only this partition has does not identify a row of the whole table
+      PERFORM FROM pg_inherits h WHERE h.inhrelid = _index;
     END IF;
-    _sql := 'to_json((%1$s).' || replace(quote_ident(_column.name), '%', '%%') || ')';
-    IF _column.role = 'key' THEN
-      _keys := _keys || _sql;
-      _key := CASE WHEN cardinality(_keys) = 1 THEN format('%L || %s::text', _column.kind, _sql)
-                   ELSE format('''j'' || json_build_array(%s)::text', array_to_string(_keys, ', ')) END;
-    ELSIF _column.role = 'payload' THEN
-      _payload := format('%L || %s::text', _column.kind, _sql);
+    IF FOUND THEN
+      IF pg_index_has_property(_index, 'index_scan') IS NULL THEN
+        RAISE EXCEPTION USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.',
+          MESSAGE = format('the primary key of table %s was changed after the snapshot of this transaction', TG_RELID::regclass);
+      END IF;
+      _roles := _roles || array_fill('key'::text, ARRAY[_count]);
+      _attnums := _attnums || _indkey[:_count - 1];
+    END IF;
+  END IF;
+  FOR _n IN 1 .. coalesce(cardinality(_attnums), 0) LOOP
+    -- The current name, which a query of pg_attribute would not give above READ COMMITTED.
+    _column := '(%1$s).' || replace(quote_ident(
+      (pg_identify_object_as_address('pg_class'::regclass, TG_RELID, _attnums[_n])).object_names[3]), '%', '%%');
+    IF _roles[_n] = 'headers' THEN
+      _headers := 'to_json(' || _column || ')';
+    ELSIF _roles[_n] = 'key' AND _count > 1 THEN
+      _key := concat_ws(', ', _key, _column);
     ELSE
-      _headers := _sql || '::text';
+      -- A domain has the output function of its base type.
+      SELECT CASE y.typoutput WHEN 'byteaout'::regproc THEN 'b' WHEN 'json_out'::regproc THEN 'j'
+                              WHEN 'jsonb_out'::regproc THEN 'j' ELSE 't' END
+        INTO _kind
+        FROM pg_attribute a
+        JOIN pg_type y ON y.oid = a.atttypid
+       WHERE a.attrelid = TG_RELID AND a.attnum = _attnums[_n];
+      IF _roles[_n] = 'key' THEN
+        _key := 'to_json(' || _column || ')';
+        _key_kind := _kind;
+      ELSE
+        _payload := 'to_json(' || _column || ')';
+        _payload_kind := _kind;
+      END IF;
     END IF;
   END LOOP;
+  IF _count > 1 THEN
+    _key := 'json_build_array(' || _key || ')';
+    _key_kind := 'j';
+  END IF;
+  IF 'payload' <> ALL (_named) THEN
+    _payload := 'to_json(%1$s)';
+    _payload_kind := 'r';
+  END IF;
 
-  IF _outbox.row_trigger IS NULL THEN
+  IF _is_detached THEN
     NULL;  -- a detached partition keeps its TRUNCATE triggers
-  ELSIF (_key IS NULL AND ('key' = ANY (_roles) OR TG_OP IN ('DELETE', 'TRUNCATE')))
-        OR (_payload IS NULL AND 'payload' = ANY (_roles)) THEN
+  ELSIF _payload IS NULL OR (_key IS NULL AND ('key' = ANY (_named) OR TG_OP IN ('DELETE', 'TRUNCATE'))) THEN
     RAISE WARNING USING HINT = 'Call pgcursus.outbox() or pgcursus.drop_outbox() for the table.',
       MESSAGE = format('%s on table %s is not published to topic "%s" because the key or payload column was dropped',
                        TG_OP, TG_RELID::regclass, TG_ARGV[0]);
+  ELSIF _is_bulk THEN
+    -- The profiler of plpgsql_check analyzes the text again after OPEN, and would fail to find the transition table.
+    OPEN _inserted NO SCROLL FOR EXECUTE CASE WHEN _inserted IS NOT NULL THEN 'SELECT' ELSE
+      format(concat('SELECT ', coalesce(_key, 'NULL'), ', ', _payload, ', ', coalesce(_headers, 'NULL'), ' FROM inserted r'), 'r.*') END;
+    FETCH _inserted INTO _new_key_json, _payload_json, _headers_json;
+    _has_row := FOUND;
+    WHILE _has_row LOOP
+      _part := '{}';
+      _bytes := 0;
+      WHILE _has_row AND _bytes < _chunk_bytes LOOP
+        _part := array_append(_part, ARRAY[NULL, NULL, NULL, _key_kind || _new_key_json, _payload_kind || _payload_json, _headers_json]::text);
+        _bytes := _bytes + octet_length(_part[cardinality(_part)]);
+        FETCH _inserted INTO _new_key_json, _payload_json, _headers_json;
+        _has_row := FOUND;
+      END LOOP;
+      _ignored := set_config(_setting, _secrets[1], true);
+      FETCH _publisher INTO _response;
+      IF (_response = _secrets[2]) IS NOT TRUE THEN
+        RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
+          MESSAGE = format('the cursor of the outbox of table %s was replaced', TG_RELID::regclass);
+      END IF;
+      _ignored := set_config(_setting, concat(_secrets[1], '{', array_to_string(_part, ','), '}'), true);
+      FETCH _publisher INTO _response;
+      _ignored := set_config(_setting, '', true);
+    END LOOP;
+    CLOSE _inserted;
   ELSIF TG_OP <> 'TRUNCATE' THEN
-    _sql := coalesce(_payload, '''r'' || to_json(%1$s)::text');
-    EXECUTE format('SELECT ARRAY[%s, %s, %s, %s]::text[]',
+    EXECUTE format('SELECT %s, %s, %s, %s',
                    coalesce(CASE WHEN TG_OP <> 'INSERT' THEN format(_key, '$1') END, 'NULL'),
                    coalesce(CASE WHEN TG_OP <> 'DELETE' THEN format(_key, '$2') END, 'NULL'),
-                   coalesce(CASE WHEN TG_OP <> 'DELETE' THEN format(_sql, '$2') END, 'NULL'),
+                   coalesce(CASE WHEN TG_OP <> 'DELETE' THEN format(_payload, '$2') END, 'NULL'),
                    coalesce(format(_headers, CASE TG_OP WHEN 'DELETE' THEN '$1' ELSE '$2' END), 'NULL'))
-       INTO _part USING OLD, NEW;
+       INTO _old_key_json, _new_key_json, _payload_json, _headers_json USING OLD, NEW;
     _changes := ARRAY[ARRAY[
-      CASE WHEN TG_OP <> 'INSERT' THEN format('%s/%s/%s/%s', TG_RELID, pg_relation_filenode(TG_RELID), OLD.ctid, OLD.xmin) END, _part[1],
-      CASE WHEN TG_OP <> 'DELETE' THEN format('%s/%s/%s/%s', TG_RELID, pg_relation_filenode(TG_RELID), NEW.ctid, NEW.xmin) END, _part[2],
-      _part[3], _part[4]]];
+      CASE WHEN TG_OP <> 'INSERT' THEN format('%s/%s/%s/%s', TG_RELID, pg_relation_filenode(TG_RELID), OLD.ctid, OLD.xmin) END,
+      _key_kind || _old_key_json,
+      CASE WHEN TG_OP <> 'DELETE' THEN format('%s/%s/%s/%s', TG_RELID, pg_relation_filenode(TG_RELID), NEW.ctid, NEW.xmin) END,
+      _key_kind || _new_key_json, _payload_kind || _payload_json, _headers_json]];
   ELSIF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
     RAISE EXCEPTION USING ERRCODE = 'feature_not_supported', HINT = 'Use READ COMMITTED, or DELETE.',
       MESSAGE = format('cannot truncate table %s at isolation level %s because it has an outbox', TG_RELID::regclass,
@@ -155,29 +245,29 @@ BEGIN
           MESSAGE = format('cannot truncate table %s because it has an outbox and role %s cannot read all its rows',
                            _table, current_user);
       END IF;
-      EXECUTE format('SELECT array_agg(ARRAY[format(''%%s/%%s/%%s/%%s'', $1, pg_relation_filenode($1), r.ctid, r.xmin), %s,'
-                     ' NULL, NULL, NULL, %s]) FROM ONLY %s r',
+      EXECUTE format('SELECT array_agg(ARRAY[format(''%%s/%%s/%%s/%%s'', $1, pg_relation_filenode($1), r.ctid, r.xmin),'
+                     ' $2 || %s::text, NULL, NULL, NULL, %s::text]) FROM ONLY %s r',
                      format(_key, 'r.*'), coalesce(format(_headers, 'r.*'), 'NULL'), _table)
-         INTO _part USING _table::oid;
+         INTO _part USING _table::oid, _key_kind;
       _changes := _changes || _part;
     END LOOP;
   END IF;
-  -- The setting's name includes the trigger depth, so a statement that another trigger runs before publish_rows()
-  -- cannot overwrite it.
-  PERFORM set_config(format('pgcursus.rows_%s_%s', pg_trigger_depth(), md5(TG_ARGV[0])), coalesce(_changes::text, '{}'), true);
+  IF _is_bulk THEN
+    CLOSE _publisher;
+  ELSE
+    _ignored := set_config(_setting, coalesce(_changes::text, '{}'), true);
+  END IF;
   RETURN NULL;
 END
 $$;
 
--- publish_rows: the second trigger function of outbox(): publishes the changes that collect_rows() has left.
+-- publish_rows: a trigger function of outbox(): publishes the changes that collect_rows() converts.
 --
 -- Arguments: the trigger arguments that outbox() sets.
 -- Returns:   NULL.
--- Errors:    insufficient_privilege when the table's owner may not publish; object_not_in_prerequisite_state without
---            the first trigger; and as publish().
--- Tables:    as enqueue_row_change().
---
--- It publishes with the rights of the table's owner, regardless of the role that writes the rows.
+-- Errors:    object_not_in_prerequisite_state without the trigger of collect_rows(); serialization_failure if that trigger
+--            has changed since the transaction's snapshot; as publish_changes().
+-- Tables:    as publish_changes().
 CREATE OR REPLACE FUNCTION pgcursus_internal.publish_rows()
 RETURNS trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -186,35 +276,124 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 SET array_nulls = on
 AS $$
+#print_strict_params off
 DECLARE
   _setting CONSTANT pg_catalog.text := format('pgcursus.rows_%s_%s', pg_trigger_depth(), md5(TG_ARGV[0]));
-  _changes CONSTANT pg_catalog.text[] := nullif(current_setting(_setting, true), '')::text[];
-  _events  CONSTANT pg_catalog.text[] := TG_ARGV[1]::text[];
-  _topic   pgcursus_internal.topic_definitions;
-  _change  pg_catalog.text[];
-  _old_key pg_catalog.bytea;
-  _new_key pg_catalog.bytea;
-  _headers pg_catalog.bytea;
+  _is_bulk CONSTANT boolean := TG_LEVEL = 'STATEMENT' AND TG_OP = 'INSERT';
+  _changes CONSTANT pg_catalog.text := nullif(current_setting(_setting, true), '');
+  _collector  pg_catalog.oid;
+  _changed_by pg_catalog.xid;
+  _ignored    pg_catalog.text;
 BEGIN
   LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
-  -- Any role can write the setting, so trust it only if the first trigger has run.
-  IF _changes IS NULL OR NOT EXISTS (
-    SELECT
-      FROM pg_trigger t
-      JOIN pg_trigger o ON (o.tgrelid, o.tgtype, o.tgargs) = (TG_RELID, t.tgtype, t.tgargs) AND o.tgname < t.tgname
-                       AND o.tgfoid = 'collect_rows()'::regprocedure
-     WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME
-       AND o.tgenabled IN ('A', CASE current_setting('session_replication_role') WHEN 'replica' THEN 'R' ELSE 'O' END::"char")) THEN
+  SELECT o.oid, o.xmax INTO _collector, _changed_by
+    FROM pg_trigger t
+    LEFT JOIN pg_trigger o
+      ON (o.tgrelid, o.tgtype, o.tgargs) = (TG_RELID, t.tgtype, t.tgargs) AND o.tgfoid = 'collect_rows()'::regprocedure
+     AND CASE WHEN _is_bulk THEN o.tgname > t.tgname ELSE o.tgname < t.tgname END
+     AND o.tgenabled IN ('A', CASE current_setting('session_replication_role') WHEN 'replica' THEN 'R' ELSE 'O' END::"char")
+   WHERE t.tgrelid = TG_RELID AND t.tgname = TG_NAME
+   LIMIT 1;
+  IF current_setting('transaction_isolation') <> 'read committed' THEN  -- as in collect_rows(), which may not have fired
+    IF NOT FOUND OR (CASE WHEN _changed_by <> 0 THEN pg_xact_status(
+         (pg_current_xact_id()::text::bigint + age(pg_current_xact_id()::xid) - age(_changed_by))::text::xid8) END) = 'committed' THEN
+      RAISE EXCEPTION USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.',
+        MESSAGE = format('the outbox of table %s was changed after the snapshot of this transaction', TG_RELID::regclass);
+    END IF;
+  END IF;
+  -- Any role can write the setting, so trust it only if collect_rows() does.
+  IF _collector IS NULL OR (_changes IS NULL AND NOT _is_bulk) THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
       MESSAGE = format('an outbox trigger of table %s is missing or disabled', TG_RELID::regclass),
       HINT = 'Call pgcursus.outbox() for the table again.';
+  ELSIF _is_bulk THEN
+    _ignored := set_config(_setting, open_chunk_cursor(TG_RELID, TG_ARGV[0], _setting), true);
+  ELSE
+    _ignored := set_config(_setting, '', true);
+    _ignored := publish_changes(TG_RELID, TG_ARGV[0], TG_ARGV[1]::text[], _changes::text[]);
   END IF;
-  PERFORM set_config(_setting, '', true);
+  RETURN NULL;
+END
+$$;
+
+-- open_chunk_cursor (private): opens the cursor through which collect_rows() publishes the rows of one INSERT.
+--
+-- Arguments: _table; _topic; _setting  the name of the setting that each FETCH reads.
+-- Returns:   two random secrets, the request and the response, and the cursor's name, separated by commas.
+-- Errors:    none.
+-- Tables:    none.
+--
+-- PostgreSQL checks the privilege EXECUTE when it starts a query (ExecInitFunc()), so any role can fetch from the cursor.
+-- That includes the casts that collect_rows() calls, and they could also replace the cursor. They do not know the secrets:
+--   * If the setting is the request, FETCH returns the response. This proves to collect_rows() that the cursor is genuine.
+--   * If the setting is the request followed by changes, FETCH publishes those. This proves that collect_rows() has set it.
+CREATE OR REPLACE FUNCTION pgcursus_internal.open_chunk_cursor(_table regclass, _topic text, _setting text)
+RETURNS text
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _random   CONSTANT text := gen_random_uuid()::text;
+  _request  CONSTANT text := left(_random, 18);
+  _response CONSTANT text := right(_random, 18);
+  _cursor   refcursor;
+BEGIN
+  OPEN _cursor NO SCROLL FOR
+  SELECT CASE WHEN current_setting(_setting) = _request THEN _response ELSE publish_chunk(_table, _topic, _setting, _request)::text END
+    FROM (SELECT generate_series(1, 2147483647)) fetches;  -- in FROM, generate_series() would store all its rows first
+  RETURN concat_ws(',', _request, _response, _cursor);
+END
+$$;
+
+-- publish_chunk (private): publishes the inserted rows in a setting, for a FETCH from the cursor of open_chunk_cursor().
+--
+-- Arguments: _table, _topic, _setting; _request  the secret that must precede the rows.
+-- Returns:   as publish_changes().
+-- Errors:    insufficient_privilege without the secret; as publish_changes().
+-- Tables:    as publish_changes().
+CREATE OR REPLACE FUNCTION pgcursus_internal.publish_chunk(_table regclass, _topic text, _setting text, _request text)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+SET array_nulls = on
+AS $$
+DECLARE
+  _chunk CONSTANT pg_catalog.text := current_setting(_setting);
+BEGIN
+  IF NOT starts_with(_chunk, _request) THEN
+    RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
+      MESSAGE = format('only the outbox triggers of table %s may fetch from this cursor', _table);
+  END IF;
+  RETURN publish_changes(_table, _topic, '{insert}', substr(_chunk, length(_request) + 1)::text[]);
+END
+$$;
+
+-- publish_changes (private): publishes changes with the rights of the table's owner, regardless of the role that has made them.
+--
+-- Arguments: _table  the table or partition; _topic_name, _events  those of the outbox; _changes  from collect_rows().
+-- Returns:   the id of the last record of the last change, or NULL. Callers assign it, which is cheaper than PERFORM.
+-- Errors:    insufficient_privilege when the table's owner may not publish; and as publish().
+-- Tables:    as enqueue_row_change().
+CREATE OR REPLACE FUNCTION pgcursus_internal.publish_changes(_table regclass, _topic_name text, _events text[], _changes text[])
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _topic   topic_definitions;
+  _change  text[];
+  _old_key bytea;
+  _new_key bytea;
+  _headers bytea;
+  _id      bigint;
+BEGIN
   IF _changes = '{}' THEN
     RETURN NULL;
   END IF;
-  _topic := outbox_topic(TG_RELID, TG_ARGV[0]);
-  PERFORM check_log_not_removed(_topic.log_id, _topic.name);
+  _topic := outbox_topic(_table, _topic_name);
+  IF current_setting('transaction_isolation') <> 'read committed' THEN
+    PERFORM check_log_not_removed(_topic.log_id, _topic.name);
+  END IF;
   -- A rejection fails the application's own statement, so triggers are stopped later than other publishers.
   IF pg_sequence_last_value('storage_over_limit') > 0 THEN
     PERFORM check_storage_limit(_percent => 125);
@@ -224,19 +403,19 @@ BEGIN
     _new_key := column_bytes(_change[4]);
     _headers := column_headers(_change[6]);
     IF _old_key IS DISTINCT FROM _new_key AND _old_key IS NOT NULL AND 'delete' = ANY (_events) THEN
-      PERFORM enqueue_row_change(_topic, TG_RELID, _events, _old_key, _change[1], NULL, NULL, _headers);
+      _id := enqueue_row_change(_topic, _table, _events, _old_key, _change[1], NULL, NULL, _headers);
     END IF;
-    IF _change[3] IS NOT NULL AND (_new_key IS NULL OR _events = '{insert}') THEN
-      PERFORM enqueue_trigger_record(_topic, NULL, _new_key, column_bytes(_change[5]), _headers, NULL);
+    IF _events = '{insert}' OR (_change[3] IS NOT NULL AND _new_key IS NULL) THEN
+      _id := enqueue_trigger_record(_topic, NULL, _new_key, column_bytes(_change[5]), _headers, NULL);
     ELSIF _change[3] IS NOT NULL THEN
-      PERFORM enqueue_row_change(_topic, TG_RELID, _events, _new_key, CASE WHEN _old_key = _new_key THEN _change[1] END,
-                                 _change[3], column_bytes(_change[5]), _headers);
+      _id := enqueue_row_change(_topic, _table, _events, _new_key, CASE WHEN _old_key = _new_key THEN _change[1] END,
+                                _change[3], column_bytes(_change[5]), _headers);
     END IF;
   END LOOP;
   IF pg_sequence_last_value('outbox_relay_idle') = 1 THEN
     PERFORM notify_relay();
   END IF;
-  RETURN NULL;
+  RETURN _id;
 END
 $$;
 
@@ -298,7 +477,7 @@ $$;
 --            _old  the row version with this key that was removed, or NULL;
 --            _new  the row version with this key that was added, or NULL; both in the format of collect_rows();
 --            _payload  the new version's payload; _headers.
--- Returns:   nothing.
+-- Returns:   the id of the key's last record.
 -- Errors:    as enqueue_trigger_record().
 -- Tables:    outbox_key_states, outbox_records (written).
 --
@@ -317,7 +496,7 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_row_change(
   _topic pgcursus_internal.topic_definitions, _table regclass, _events text[], _key bytea, _old text, _new text, _payload bytea,
   _headers bytea)
-RETURNS void
+RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
@@ -339,8 +518,7 @@ BEGIN
        INTO _ctid, _versions, _last_id, _is_tombstone, _repeat_id;
   IF NOT FOUND THEN
     -- Many rows share this key, so it does not identify a row. Tracking them all would take quadratic time.
-    PERFORM enqueue_trigger_record(_topic, NULL, _key, _payload, _headers, _state_id);
-    RETURN;
+    RETURN enqueue_trigger_record(_topic, NULL, _key, _payload, _headers, _state_id);
   END IF;
 
   IF _repeat_id IS NOT NULL THEN  -- this change supersedes the repeated record
@@ -390,6 +568,7 @@ BEGIN
   UPDATE outbox_key_states k
      SET (versions, last_id, is_tombstone, repeat_id) = (_versions, _last_id, _is_tombstone, _repeat_id)
    WHERE k.ctid = _ctid;
+  RETURN _last_id;
 END
 $$;
 
@@ -409,12 +588,12 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _bytes     CONSTANT int := record_size(_key, _payload, _headers);
+  _bytes     CONSTANT int := admit_record(_topic.name, _topic.max_batch_bytes, record_size(_key, _payload, _headers),
+                                          int_at(_headers, 1), _min_in_sync => _topic.min_in_sync_replicas);
   _partition CONSTANT int := choose_partition(
     _topic.partitioner, _topic.partition_count,
     CASE WHEN _topic.partitioner <> 'murmur2' THEN partition_of_key(_key, _topic.partition_count) END, _key);
 BEGIN
-  PERFORM admit_record(_topic.name, _topic.max_batch_bytes, _bytes, int_at(_headers, 1), _min_in_sync => _topic.min_in_sync_replicas);
   _id := coalesce(_id, nextval('outbox_records_id_seq'));
   INSERT INTO outbox_records (id, xid, log_id, partition, byte_count, key, payload, headers, topic, key_state_id)
   OVERRIDING SYSTEM VALUE
