@@ -348,7 +348,7 @@ WITH administrative (names) AS (VALUES ('
 
 -- consume() and take() also require the privilege to call read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
-  pgcursus.publish, pgcursus.publish_batch, pgcursus.publish_now, pgcursus.publish_batch_now,
+  pgcursus.publish, pgcursus.publish_batch, pgcursus.publish_many, pgcursus.publish_now, pgcursus.publish_batch_now,
   pgcursus.outbox, pgcursus.drop_outbox,
   pgcursus.commit_offset, pgcursus.append_stream, pgcursus.lock_streams, pgcursus.consume, pgcursus.project,
   pgcursus.take, pgcursus.queues_with_work, pgcursus.acknowledge, pgcursus.release, pgcursus.reject, pgcursus.extend
@@ -358,7 +358,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.bytes_of, pgcursus_internal.bytes_of_each, pgcursus_internal.enqueue_record, pgcursus_internal.enqueue_record_batch, pgcursus_internal.append_now,
   pgcursus_internal.append_batch_now, pgcursus_internal.append_to_stream, pgcursus_internal.lock_stream_partitions, pgcursus_internal.change_key,
   pgcursus_internal.check_outbox, pgcursus_internal.outbox_approval, pgcursus_internal.collect_rows, pgcursus_internal.publish_rows,
-  pgcursus_internal.fail_unnamed_payload, pgcursus_internal.kv_operation
+  pgcursus_internal.fail_unnamed_payload, pgcursus_internal.kv_operation, pgcursus_internal.publish_many_as
 ')
 ), schemas AS (
   SELECT n.oid, n.nspname, n.nspowner, n.nspacl, pg_get_userbyid(n.nspowner) AS owner,

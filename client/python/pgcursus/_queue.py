@@ -24,19 +24,32 @@ R = TypeVar("R")
 
 LARGE_PAYLOAD_BYTES = 1024 * 1024
 MAX_TAKEN_BYTES = 16 * 1024 * 1024  # the default of take()
+MIN_BATCH_JOBS = 8  # for fewer jobs, a call of publish() for each costs less than one of publish_many()
 
-PUBLISH = """
-    SELECT pgcursus.publish(%s, key => j.key, payload => j.payload, event_type => j.task, headers => j.headers,
-                            idempotency_key => j.idempotency_key,
-                            deliver_at => coalesce(j.at, clock_timestamp() + make_interval(secs => j.delay)))
+NEW_JOBS = """(
+    SELECT j.*, coalesce(j.at, clock_timestamp() + make_interval(secs => j.delay)) AS deliver_at
       FROM json_to_recordset(%s::text::json)
-           AS j (task text, payload text, headers jsonb, key text, idempotency_key text, at timestamptz, delay float8)"""
+           AS j (task text, payload text, headers jsonb, key text, idempotency_key text, at timestamptz, delay float8)) j"""
+PUBLISH = f"""
+    SELECT pgcursus.publish(%s, key => j.key, payload => j.payload, event_type => j.task, headers => j.headers,
+                            idempotency_key => j.idempotency_key, deliver_at => j.deliver_at)
+      FROM {NEW_JOBS}"""
+PUBLISH_MANY = f"""
+    SELECT unnest(pgcursus.publish_many(
+             %s, keys => array_agg(j.key), payloads => array_agg(j.payload), event_types => array_agg(j.task),
+             headers => array_agg(j.headers), idempotency_keys => array_agg(j.idempotency_key),
+             deliver_at => array_agg(j.deliver_at)))
+      FROM {NEW_JOBS}"""
 TAKE = """
     SELECT id, event_type, delivery, max_attempts, key, CASE WHEN NOT is_omitted THEN payload END AS payload,
            headers::text, receipt, is_omitted,
            abs(date_part('epoch', now()) - date_part('epoch', "timestamp")) AS age
       FROM pgcursus.take(%s, %s, %s::int, %s::interval, %s::bigint, concurrent => %s),
            coalesce(octet_length(payload) > %s::int, false) AS is_omitted"""
+
+
+def publish_statement(jobs: list[NewJob]) -> str:
+    return PUBLISH if len(jobs) < MIN_BATCH_JOBS else PUBLISH_MANY
 
 
 def text_of(value: object) -> str:
@@ -172,12 +185,13 @@ class Queue:
         """Adds jobs from Task.prepare() with one statement, in this order and in the current transaction of `db`."""
         jobs = list(jobs)
         with self.around_enqueue(jobs):
-            return [self.job(id) for (id,) in query(db, PUBLISH, self.name, self._encode(jobs))]
+            return [self.job(id) for (id,) in query(db, publish_statement(jobs), self.name, self._encode(jobs))]
 
     async def enqueue_many_async(self, db: AsyncDatabase, jobs: Iterable[NewJob]) -> list[Job]:
         jobs = list(jobs)
         with self.around_enqueue(jobs):
-            return [self.job(id) for (id,) in await query_async(db, PUBLISH, self.name, self._encode(jobs))]
+            rows = await query_async(db, publish_statement(jobs), self.name, self._encode(jobs))
+            return [self.job(id) for (id,) in rows]
 
     def job(self, id: int) -> Job:
         """Returns the handle for a stored `Job.id`."""
@@ -190,7 +204,7 @@ class Queue:
     # ---- jobs in the database
 
     def _encode(self, jobs: list[NewJob]) -> str:
-        """The JSON array that PUBLISH reads."""
+        """The JSON array that NEW_JOBS reads."""
         records = []
         for job in jobs:
             if job.topic != self.name:

@@ -6,7 +6,7 @@
 --   producer of the partition.
 --
 -- Design
---   publish() and publish_batch() insert into the outbox, from which the relay appends the records after the commit.
+--   publish(), publish_batch() and publish_many() insert into the outbox, from which the relay appends after the commit.
 --   publish_now() and publish_batch_now() append directly, for callers that need the offset and accept the lock.
 --   publish_status() reports the fate of a record, cancel_delayed() withdraws a delayed one, and schedule() publishes a
 --   record at the times of a cron expression.
@@ -144,6 +144,29 @@ BEGIN
 END
 $$;
 
+-- publish_many: publishes an array of records as publish_batch() does, with optional delays, and returns their IDs.
+--
+-- Arguments: as publish_batch();
+--            deliver_at  an optional array of that argument of publish(), one element per record.
+-- Returns:   the IDs that publish() would return, in array order.
+-- Example:   SELECT pgcursus.publish_many('reminders', keys => ARRAY[7, 8], payloads => ARRAY['{}', '{}'],
+--                                         deliver_at => ARRAY[NULL, now() + interval '1 hour']);
+-- Errors:    as publish() and publish_batch().
+-- Tables:    as enqueue_records().
+CREATE OR REPLACE FUNCTION pgcursus.publish_many(
+  topic text, keys anycompatiblearray, payloads anyarray, partition int DEFAULT NULL, event_types text[] DEFAULT NULL,
+  metadata text[] DEFAULT NULL, created_at timestamptz[] DEFAULT NULL, headers jsonb[] DEFAULT NULL,
+  idempotency_keys text[] DEFAULT NULL, deliver_at timestamptz[] DEFAULT NULL)
+RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  RETURN pgcursus_internal.publish_many_as(
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of_each(keys), pgcursus_internal.bytes_of_each(payloads),
+    partition, event_types, metadata, created_at, headers, idempotency_keys, deliver_at);
+END
+$$;
+
 -- publish_status: tells what has become of a record that publish() accepted.
 --
 -- Arguments: topic; id  the result of publish().
@@ -267,7 +290,7 @@ $$;
 -- Returns:   the partition and offset of each record, in array order. They are final when the caller commits.
 -- Example:   SELECT * FROM pgcursus.publish_batch_now('orders', keys => ARRAY[7, 8], payloads => ARRAY['{}', '{}']);
 -- Errors:    as publish_now() and publish_batch().
--- Tables:    outbox_records, partition_states (locked, above READ COMMITTED), and as append() (written).
+-- Tables:    as flush_outbox(), append() and store_record_ids().
 --
 -- Partitions are locked in the global lock order, so concurrent calls cannot deadlock unless their transactions already
 -- hold other partition locks.

@@ -264,6 +264,13 @@ def test_many_jobs_keep_their_order_and_their_own_options(db, run_jobs):
     assert (done[7].key, done[7].headers) == (b"7", {"n": "7", "raw": b"\xff", "none": None})
 
 
+@pytest.mark.parametrize("count", [4, 40])
+def test_a_batch_applies_delays_and_idempotency_keys_as_single_jobs_do(db, run_jobs, count):
+    options = [{}, {"delay": 3600}, {"idempotency_key": "once"}, {"idempotency_key": "once"}]
+    jobs = queue.enqueue_many(db, [send.using(**options[n % 4]).prepare("ann") for n in range(count)])
+    assert [job.id for job in run_jobs()] == [job.id for n, job in enumerate(jobs) if n % 4 == 0 or n == 2]
+
+
 def test_the_key_of_a_running_job_can_be_passed_on(db, run_jobs):
     send.using(key="é").enqueue(db, "ann")
     send.using(key=run_jobs()[0].key).enqueue(db, "bob")

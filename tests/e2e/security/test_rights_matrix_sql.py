@@ -52,6 +52,7 @@ CALLS = {
     "publish": ("produce", "'NAME', 'k'::text, 'v'::text"),
     "publish_now": ("produce", "'NAME', 'k'::text, 'v'::text"),
     "publish_batch": ("produce", "'NAME', '{k}'::text[], '{v}'::text[]"),
+    "publish_many": ("produce", "'NAME', '{k}'::text[], '{v}'::text[]"),
     "publish_batch_now": ("produce", "'NAME', '{k}'::text[], '{v}'::text[]"),
     "append_stream": ("produce", "'NAME-events', 'new'::text, 1, 'type', 'v'::text"),
     "lock_streams": ("produce", "'NAME-events', ARRAY['new']"),

@@ -20,6 +20,7 @@ CALLS = {
     "alter_topic": "'new', 2, '{\"retention.ms\": 3600000}'",
     "publish": "'t', 'k', 'v', deliver_at => now() + interval '1 day', idempotency_key => 'later'",
     "publish_batch": "'t', ARRAY['k'], ARRAY['v']",
+    "publish_many": "'t', ARRAY['k'], ARRAY['v']",
     "pending_records": "",
     "cancel_delayed": "'t', idempotency_key => 'later'",
     "relay_outbox": "",

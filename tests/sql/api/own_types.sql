@@ -16,13 +16,14 @@ INSERT INTO pg_temp.traps VALUES ('x');
 SELECT pgcursus.publish('t', x, x), pgcursus.publish('t', x, 'mallory'),
        pgcursus.publish_now('t', x, x), pgcursus.publish_now('t', x, 'mallory'),
        pgcursus.publish_batch('t', ARRAY[x], ARRAY[x]),
+       pgcursus.publish_many('t', ARRAY[x], ARRAY[x]),
        pgcursus.append_stream('s', x, 1, 'e', x), pgcursus.append_stream('s', x, 2, 'e', 'mallory'),
        pgcursus.kv_put('b', 'k', x)
   FROM pg_temp.traps, pgcursus.publish_batch_now('t', ARRAY[x], ARRAY[x]) \g /dev/null
 RESET ROLE;
 SET search_path = pgcursus_internal, pgcursus, public;
 SELECT pg_temp.relay() \g /dev/null
-SELECT is(array_agg(text_of(r.key) || ' ' || r.payload_text), array_fill('mallory mallory'::text, '{9}'),
+SELECT is(array_agg(text_of(r.key) || ' ' || r.payload_text), array_fill('mallory mallory'::text, '{10}'),
           'casts_run_as_the_publishing_role')
   FROM records r;
 SELECT is(text_of(e.value), 'mallory', 'or_puts') FROM kv_entries e;

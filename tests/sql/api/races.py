@@ -141,6 +141,7 @@ SCENES = {
             "SELECT publish('$name', 'k', '$me', idempotency_key => 'i')",
             "SELECT publish('$name', 'k', '$me'::bytea)",
             "SELECT publish_batch('$name', '{k}'::text[], '{$me}'::text[], idempotency_keys => '{i}')",
+            "SELECT publish_many('$name', '{k}'::text[], '{$me}'::text[], idempotency_keys => '{i}')",
             "SELECT relay_outbox()",
             "SELECT maintain('worker')",
             "CALL drain_outbox()",

@@ -15,6 +15,7 @@ SELECT throws_ok('SELECT * FROM ' || call, c.sqlstate, NULL, call)
   FROM (VALUES
     ('42704', $$
       alter_topic('x', 2); drop_topic('x'); publish('x', 'k', 'v'); publish_now('x', 'k', 'v'); publish_status('x', 1);
+      publish_many('x', '{}'::text[], '{}'::text[]);
       publish_batch('x', '{}'::text[], '{}'::text[]); cancel_delayed('x', 1); pending_records('x'); schedule('s', 'x', '@daily');
       unschedule('x'); outbox('public.orders', 'x'); drop_outbox('public.orders', 'x'); read('x', 0); records('x'); listen('x');
       offset_at('x', 0, now()); consume('g', 'x'); commit_offset('g', 'x', 0, 0); reset_offset('x', 't', 0, 'earliest');

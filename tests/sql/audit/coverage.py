@@ -28,7 +28,8 @@ DATA_PLANE = set(
     find_unreplicated finish_object hold_high_watermarks isolate join_group keep_group_offsets kv_delete kv_purge kv_put
     leave_group maintain_storage_tables nack_record notify_brokers object_append object_append_as object_begin
     object_begin_as object_delete object_delete_as object_finish object_finish_as object_put object_put_as postpone
-    publish publish_batch publish_batch_now publish_now publish_rows put_object queue_worker_acquire queue_worker_settle
+    publish publish_batch publish_batch_now publish_many publish_many_as publish_now publish_rows put_object
+    queue_worker_acquire queue_worker_settle
     record_audit_events record_heartbeats register_broker register_configured_group register_group reject
     relay_held_records relay_outbox relay_outbox_records run_relay release remove_objects remove_old_logs retain_logs retry
     run_connector_step save_object_part save_snapshot settle_receipts share_member_acknowledge share_member_acquire

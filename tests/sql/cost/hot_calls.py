@@ -96,6 +96,7 @@ APPLICATION_CALLS = {
     ),
     "publish_for_later": Call(LATER, after=CANCEL_LATER),
     "publish_batch": Call("publish_batch('records', '{a,b}'::text[], '{v,v}'::text[])", after=RELAY),
+    "publish_many": Call("publish_many('records', '{a,b}'::text[], '{v,v}'::text[])", after=RELAY),
     "publish_now": Call("publish_now('records', 'key'::text, 'v'::text)"),
     "publish_batch_now": Call("* FROM publish_batch_now('records', '{a,b}'::text[], '{v,v}'::text[])"),
     "publish_status": Call("publish_status('records', $1)", "CALL add_job('records')"),

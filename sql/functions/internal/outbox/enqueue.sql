@@ -45,7 +45,6 @@ DECLARE
   _max_bytes   int;
   _min_in_sync int;
   _id          bigint;
-  _limit       bigint;
 BEGIN
   LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
   IF _ticket IS NULL THEN
@@ -78,12 +77,6 @@ BEGIN
                          octet_length(_idempotency_key), _is_keyless_tombstone => coalesce(_key, _payload) IS NULL, _min_in_sync => _min_in_sync);
   _partition := choose_partition(_partitioner, _partitions, _partition, _key);
   IF is_delayed(_deliver_at) THEN
-    _limit := exceeded_delay_limit(_log_id, 1);
-    IF _limit IS NOT NULL THEN
-      RAISE EXCEPTION USING ERRCODE = 'configuration_limit_exceeded',
-        MESSAGE = format('topic "%s" has reached the limit of %s delayed records', _topic, _limit),
-        HINT = 'Cancel delayed records, or raise the broker setting max_delayed_records_per_topic.';
-    END IF;
     INSERT INTO delayed_records (
       deliver_at, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key,
       topic)
@@ -91,7 +84,7 @@ BEGIN
       _deliver_at, _log_id, _partition, _bytes, _timestamp, _key, _payload,
       _event_type, _metadata, _block, _idempotency_key, _topic)
     RETURNING id INTO _id;
-    PERFORM count_delayed_records(_log_id, 1, _deliver_at);
+    PERFORM admit_delayed_records(_log_id, _topic, 1, _deliver_at);
     RETURN _id;
   END IF;
   INSERT INTO outbox_records (
@@ -132,31 +125,96 @@ BEGIN
 END
 $$;
 
+-- publish_many_as: the implementation of publish_many() for bytea keys and payloads.
+--
+-- Errors:    as publish_many().
+-- Tables:    outbox_relay_idle (read), and as enqueue_records().
+CREATE OR REPLACE FUNCTION pgcursus_internal.publish_many_as(
+  _ticket text, _topic text, _keys bytea[], _payloads bytea[], _partition int, _event_types text[], _metadata text[],
+  _created_at timestamptz[], _headers jsonb[], _idempotency_keys text[], _deliver_at timestamptz[])
+RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+DECLARE
+  _ids bigint[] := enqueue_records(publishable_topic(verified_caller(_ticket), _topic, _partition), _keys, _payloads, _partition,
+                                   _event_types, _metadata, _created_at, _headers, _idempotency_keys, _deliver_at);
+BEGIN
+  IF pg_sequence_last_value('outbox_relay_idle') = 1 THEN
+    PERFORM notify_relay();
+  END IF;
+  RETURN coalesce(_ids, '{}');
+END
+$$;
+
 -- enqueue_records: inserts several records into the outbox.
 --
--- Arguments: _found  the topic's definition; _partition  the partition of all records; NULL: use choose_partition();
---            the rest  one element per record, or NULL if no record has a value;
---            _is_transient  the caller deletes the rows before it returns.
--- Returns:   the ids in outbox_records, in array order; NULL without records.
--- Errors:    invalid_parameter_value for arrays that differ in length, and as publish().
--- Tables:    outbox_records (written).
---
--- Transient rows get a transaction ID that precedes all real ones, so that no search for unrelayed records passes their dead index
--- entries. Each call of publish_batch_now() would otherwise read the rows of all earlier calls in its transaction.
+-- Arguments: as batch_to_records().
+-- Returns:   the ids in outbox_records or delayed_records, in array order; NULL without records.
+-- Errors:    as check_batch() and publish().
+-- Tables:    outbox_records, delayed_records (written), and as admit_delayed_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_records(
   _found pgcursus_internal.topic_definitions, _keys bytea[], _payloads bytea[], _partition int, _event_types text[],
-  _metadata text[], _created_at timestamptz[], _headers jsonb[], _idempotency_keys text[], _is_transient boolean DEFAULT false)
+  _metadata text[], _created_at timestamptz[], _headers jsonb[], _idempotency_keys text[], _deliver_at timestamptz[] DEFAULT NULL)
 RETURNS bigint[]
 LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _count  CONSTANT int := coalesce(cardinality(_payloads), 0);
   _staged record;
 BEGIN
-  IF EXISTS (SELECT FROM unnest(ARRAY[
-               cardinality(_keys), cardinality(_event_types), cardinality(_metadata), cardinality(_created_at),
-               cardinality(_headers), cardinality(_idempotency_keys)]) l WHERE l <> _count) THEN
+  PERFORM check_batch(_found, _keys, _payloads, ARRAY[
+    cardinality(_event_types), cardinality(_metadata), cardinality(_created_at), cardinality(_headers),
+    cardinality(_idempotency_keys), cardinality(_deliver_at)]);
+  WITH prepared AS (
+    SELECT r.*, is_delayed(r.deliver_at) IS TRUE AS is_delayed
+      FROM batch_to_records(_found, _keys, _payloads, _partition, _event_types, _metadata, _created_at, _headers,
+                            _idempotency_keys, _deliver_at) r
+  ), for_now AS (
+    INSERT INTO outbox_records (
+      id, xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key, topic)
+    OVERRIDING SYSTEM VALUE
+    SELECT p.id, pg_current_xact_id(), _found.log_id, p.partition, p.byte_count, p.created_at, p.key, p.payload, p.event_type,
+           p.metadata, p.headers, p.idempotency_key, _found.name
+      FROM prepared p
+     WHERE NOT p.is_delayed
+  ), for_later AS (
+    INSERT INTO delayed_records (
+      id, deliver_at, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key, topic)
+    SELECT p.id, p.deliver_at, _found.log_id, p.partition, p.byte_count, p.created_at, p.key, p.payload, p.event_type,
+           p.metadata, p.headers, p.idempotency_key, _found.name
+      FROM prepared p
+     WHERE p.is_delayed
+  )
+  SELECT array_agg(p.id ORDER BY p.id) AS ids, count(*) FILTER (WHERE p.is_delayed)::int AS delayed_count,
+         min(p.deliver_at) FILTER (WHERE p.is_delayed) AS due_at,
+         admit_record(_found.name, _found.max_batch_bytes, max(p.byte_count), max(int_at(p.headers, 1)),
+                      max(octet_length(p.idempotency_key)), bool_or(coalesce(p.key, p.payload) IS NULL), _found.min_in_sync_replicas)
+    INTO _staged
+    FROM prepared p;
+  IF _staged.delayed_count > 0 THEN
+    PERFORM admit_delayed_records(_found.log_id, _found.name, _staged.delayed_count, _staged.due_at);
+  END IF;
+  RETURN _staged.ids;
+END
+$$;
+
+-- check_batch: applies the checks that precede the publication of arrays of records.
+--
+-- Arguments: _found  the topic's definition; _keys, _payloads; _lengths  the lengths of the other arrays.
+-- Errors:    invalid_parameter_value for arrays that differ in length; as check_storage_limit() and check_log_not_removed().
+-- Tables:    as those.
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_batch(
+  _found pgcursus_internal.topic_definitions, _keys bytea[], _payloads bytea[], _lengths int[])
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _count CONSTANT int := coalesce(cardinality(_payloads), 0);
+BEGIN
+  IF _count <> ANY (_lengths || cardinality(_keys)) THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('each array must be null or have the same length as payloads (%s)', _count);
   END IF;
@@ -164,28 +222,34 @@ BEGIN
     PERFORM check_storage_limit() WHERE NOT is_exempt_from_storage_limit(_found.log_id, _keys, _payloads);
   END IF;
   PERFORM check_log_not_removed(_found.log_id, _found.name);
-  WITH staged AS (
-    INSERT INTO outbox_records (
-      xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key, topic)
-    SELECT CASE WHEN _is_transient THEN xid8 '0' ELSE pg_current_xact_id() END, _found.log_id,
-           choose_partition(_found.partitioner, _found.partition_count, _partition, r.key),
-           record_size(r.key, r.payload, r.block, r.event_type, r.metadata),
-           floor(extract(epoch FROM r.created_at) * 1000)::bigint, r.key, r.payload, r.event_type, r.metadata, r.block,
-           r.idempotency_key, _found.name
-      FROM (SELECT u.*, header_block(u.headers) AS block
-              FROM unnest(_keys, _payloads, _event_types, _metadata, _created_at, _headers, _idempotency_keys)
-                   WITH ORDINALITY AS u (key, payload, event_type, metadata, created_at, headers, idempotency_key, ordinal)
-             ORDER BY u.ordinal) r
-    RETURNING id, byte_count, int_at(headers, 1) AS header_count, octet_length(idempotency_key) AS key_bytes,
-              coalesce(key, payload) IS NULL AS is_keyless_tombstone
-  )
-  SELECT array_agg(s.id ORDER BY s.id) AS ids,
-         admit_record(_found.name, _found.max_batch_bytes, max(s.byte_count), max(s.header_count), max(s.key_bytes),
-                      bool_or(s.is_keyless_tombstone), _found.min_in_sync_replicas)
-    INTO _staged
-    FROM staged s;
-  RETURN _staged.ids;
 END
+$$;
+
+-- batch_to_records: turns the arrays of a batch into rows, each with a new ID and its partition.
+--
+-- Arguments: _found  the topic's definition; _partition  the partition of all records; NULL: use choose_partition();
+--            the rest  one element per record, or NULL if no record has a value.
+-- Returns:   the records in array order, with ascending IDs, and with the columns of outbox_records and delayed_records.
+-- Errors:    as header_block().
+-- Tables:    none.
+--
+-- It is declared STABLE and has no SET clause, so that it can be inlined; the planner then sees its volatile calls. In FROM,
+-- unnest() would first copy each array into a tuplestore. OFFSET 0 prevents a call of header_block() for each use of its result.
+CREATE OR REPLACE FUNCTION pgcursus_internal.batch_to_records(
+  _found pgcursus_internal.topic_definitions, _keys bytea[], _payloads bytea[], _partition int, _event_types text[],
+  _metadata text[], _created_at timestamptz[], _headers jsonb[], _idempotency_keys text[] DEFAULT NULL,
+  _deliver_at timestamptz[] DEFAULT NULL)
+RETURNS TABLE (id bigint, partition int, byte_count int, created_at bigint, key bytea, payload bytea, event_type text,
+               metadata text, headers bytea, idempotency_key text, deliver_at timestamptz)
+LANGUAGE sql STABLE
+AS $$
+  SELECT nextval('outbox_records_id_seq'), choose_partition(_found.partitioner, _found.partition_count, _partition, r.key),
+         record_size(r.key, r.payload, r.headers, r.event_type, r.metadata), floor(extract(epoch FROM r.created_at) * 1000)::bigint, r.key,
+         r.payload, r.event_type, r.metadata, r.headers, r.idempotency_key, r.deliver_at
+    FROM (SELECT unnest(_keys) AS key, unnest(_payloads) AS payload, unnest(_event_types) AS event_type,
+                 unnest(_metadata) AS metadata, unnest(_created_at) AS created_at, header_block(unnest(_headers)) AS headers,
+                 unnest(_idempotency_keys) AS idempotency_key, unnest(_deliver_at) AS deliver_at
+          OFFSET 0) r
 $$;
 
 -- check_log_not_removed: above READ COMMITTED, rejects a log that was removed after the transaction's snapshot.
@@ -221,5 +285,26 @@ BEGIN
         MESSAGE = format('could not publish to topic "%s" because of a concurrent truncation, deletion or change', _topic),
         HINT = 'Run the transaction again.';
   END;
+END
+$$;
+
+-- admit_delayed_records (private): applies max_delayed_records_per_topic to records that were just inserted, and counts them.
+--
+-- Arguments: _log_id, _topic; _count; _due_at  the earliest due time.
+-- Errors:    configuration_limit_exceeded.
+-- Tables:    as exceeded_delay_limit() and count_delayed_records().
+CREATE OR REPLACE FUNCTION pgcursus_internal.admit_delayed_records(_log_id bigint, _topic text, _count int, _due_at timestamptz)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _limit CONSTANT bigint := exceeded_delay_limit(_log_id, _count);
+BEGIN
+  IF _limit IS NOT NULL THEN
+    RAISE EXCEPTION USING ERRCODE = 'configuration_limit_exceeded',
+      MESSAGE = format('topic "%s" has reached the limit of %s delayed records', _topic, _limit),
+      HINT = 'Cancel delayed records, or raise the broker setting max_delayed_records_per_topic.';
+  END IF;
+  PERFORM count_delayed_records(_log_id, _count, _due_at);
 END
 $$;

@@ -7,7 +7,7 @@
 --
 -- Design
 --   append_now() validates one record, and append_record() appends it after flush_outbox() has locked the partition and
---   appended its outbox records. append_batch_now() inserts its records into the outbox, and appends them from there,
+--   appended its outbox records. append_batch_now() groups its records into batches as the relay does, and appends them
 --   one partition at a time.
 --
 --   Above READ COMMITTED, flush_outbox() calls check_snapshot(), which detects a stale snapshot with row locks and a
@@ -77,38 +77,55 @@ AS $$
 #print_strict_params off
 DECLARE
   _found   CONSTANT pgcursus_internal.topic_definitions := publishable_topic(verified_caller(_ticket), _topic, _partition);
-  _ids     CONSTANT bigint[] := enqueue_records(_found, _keys, _payloads, _partition, _event_types, _metadata, _created_at,
-                                              _headers, NULL, _is_transient => true);
-  _part    pg_catalog.record;
-  _end     bigint;
-  _reason  pg_catalog.text;
-  _moved   bigint[];
+  _batch   pg_catalog.record;
+  _result  pgcursus_internal.append_result;
+  _ids     bigint[];
   _parts   int[];
   _offsets bigint[];
 BEGIN
+  PERFORM check_batch(_found, _keys, _payloads, ARRAY[
+    cardinality(_event_types), cardinality(_metadata), cardinality(_created_at), cardinality(_headers)]);
   PERFORM FROM batch_storage_guard;
-  FOR _part IN
-    SELECT s.partition, count(*)::int AS size, array_agg(s.id ORDER BY s.id) AS ids
-      FROM outbox_records s
-     WHERE s.id = ANY (_ids)
-     GROUP BY s.partition
-     ORDER BY s.partition
+  FOR _batch IN
+    -- The aggregates use the order of the subquery, which saves a sort for each.
+    SELECT r.partition, r.batch = 0 AS is_first, count(*)::int AS record_count, sum(r.byte_count)::int AS byte_count,
+           array_agg(r.id) AS ids, array_agg(r.payload) AS payloads,
+           CASE WHEN count(r.key) > 0 THEN array_agg(r.key) END AS keys,
+           CASE WHEN count(r.created_at) > 0 THEN array_agg(r.created_at) END AS timestamps,
+           CASE WHEN count(r.event_type) > 0 THEN array_agg(r.event_type) END AS event_types,
+           CASE WHEN count(r.metadata) > 0 THEN array_agg(r.metadata) END AS metadata,
+           CASE WHEN count(r.headers) > 0 THEN array_agg(r.headers) END AS headers,
+           admit_record(_found.name, _found.max_batch_bytes, max(r.byte_count), max(int_at(r.headers, 1)),
+                        _is_keyless_tombstone => bool_or(coalesce(r.key, r.payload) IS NULL), _min_in_sync => _found.min_in_sync_replicas)
+      FROM (SELECT u.*, (sum(u.byte_count) OVER (PARTITION BY u.partition ORDER BY u.id ROWS UNBOUNDED PRECEDING) - u.byte_count)
+                        / sql_batch_bytes() AS batch
+              FROM batch_to_records(_found, _keys, _payloads, _partition, _event_types, _metadata, _created_at, _headers) u
+             ORDER BY u.partition, batch, u.id) r
+     GROUP BY r.partition, r.batch
+     ORDER BY r.partition, r.batch
   LOOP
-    PERFORM flush_outbox(_found.log_id, _part.partition, _part.ids[1]);
-    SELECT max(m.end_offset), max(m.rejection) INTO _end, _reason FROM append_outbox_records(_part.ids) m;
-    IF _reason IS NOT NULL THEN
-      PERFORM fail_append(_found.log_id, _part.partition, _reason);
-    ELSIF _end IS NULL THEN
+    IF _batch.is_first THEN
+      PERFORM flush_outbox(_found.log_id, _batch.partition, _batch.ids[1]);
+    END IF;
+    _result := append(
+      _found.log_id, NULL, _batch.partition, _batch.record_count, _batch.byte_count, _payloads => _batch.payloads,
+      _keys => _batch.keys, _timestamps => _batch.timestamps,
+      _event_types => _batch.event_types, _metadata => _batch.metadata,
+      _headers => _batch.headers);
+    IF _result.status = 'stale_topic' THEN
       RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
         MESSAGE = format('topic "%s" was truncated or deleted concurrently', _found.name), HINT = 'Retry the transaction.';
+    ELSIF _result.status <> 'appended' THEN
+      PERFORM fail_append(_found.log_id, _batch.partition, describe_rejection(_result));
     END IF;
-    _moved := _moved || _part.ids;
-    _parts := _parts || array_fill(_part.partition, ARRAY[_part.size]);
-    _offsets := _offsets || ARRAY(SELECT generate_series(_end - _part.size, _end - 1));
+    PERFORM store_record_ids(_found.log_id, _batch.partition, _result.base_offset, _batch.ids);
+    _ids := _ids || _batch.ids;
+    _parts := _parts || array_fill(_batch.partition, ARRAY[_batch.record_count]);
+    _offsets := _offsets || ARRAY(SELECT generate_series(_result.base_offset, _result.last_offset));
   END LOOP;
   RETURN QUERY
   SELECT m.record_partition, m.record_offset
-    FROM unnest(_moved, _parts, _offsets) AS m (id, record_partition, record_offset)
+    FROM (SELECT unnest(_ids), unnest(_parts), unnest(_offsets)) AS m (id, record_partition, record_offset)
    ORDER BY m.id;
 END
 $$;

@@ -81,6 +81,11 @@ LANGUAGE plpgsql STABLE STRICT
 SET debug_print_plan = off
 AS $$
 BEGIN
+  -- The text of these common keys is their JSON, under any settings, and much cheaper than a call of bytes_of(anyelement).
+  IF pg_catalog.pg_typeof(_values) OPERATOR(pg_catalog.=) ANY (ARRAY[
+       pg_catalog.pg_typeof(NULL::int[]), pg_catalog.pg_typeof(NULL::bigint[]), pg_catalog.pg_typeof(NULL::pg_catalog.uuid[])]) THEN
+    RETURN pgcursus_internal.bytes_of_each(_values::pg_catalog.text[]);
+  END IF;
   -- In FROM, unnest() would expand composite values into columns.
   RETURN ARRAY(SELECT pgcursus_internal.bytes_of(v.value) FROM (SELECT pg_catalog.unnest(_values) AS value) v);
 END
@@ -168,40 +173,36 @@ RETURNS int
 LANGUAGE sql VOLATILE
 AS $$
   SELECT coalesce(_partition,
-                  CASE WHEN _partitioner = 'hash_key' AND _key <> '' THEN pgcursus_internal.partition_of_key(_key, _partition_count)
+                  CASE WHEN _partition_count = 1 THEN 0
+                       WHEN _partitioner = 'hash_key' AND _key <> '' THEN pgcursus_internal.partition_of_key(_key, _partition_count)
                        WHEN _partitioner = 'murmur2' THEN (pgcursus_internal.murmur2(_key) % _partition_count)::int END,
                   floor(random() * _partition_count)::int)
 $$;
 
 -- murmur2: computes the 32-bit MurmurHash2 of a key without its sign bit, as Kafka's default partitioner does.
 --
--- The products have at most 63 bits and fit in a bigint.
+-- The products have at most 63 bits and fit in a bigint. A batch calls it for each record, so it has no SET clause, and few
+-- statements. 1540483477 is the algorithm's multiplier 0x5bd1e995, and 4294967295 keeps 32 bits.
 CREATE OR REPLACE FUNCTION pgcursus_internal.murmur2(_key bytea)
 RETURNS bigint
 LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _mask       CONSTANT bigint := x'ffffffff'::bigint;
-  _multiplier CONSTANT bigint := x'5bd1e995'::bigint;
-  _length     int    := octet_length(_key);
-  _hash       bigint := x'9747b28c'::bigint # _length;
-  _word       bigint;
+  _tail CONSTANT int := octet_length(_key) % 4;  -- the bytes after the last whole word
+  _hash bigint := x'9747b28c'::bigint # octet_length(_key);
+  _word bigint;
 BEGIN
-  FOR _i IN 0 .. _length / 4 - 1 LOOP
-    _word := get_byte(_key, 4 * _i) + get_byte(_key, 4 * _i + 1) * 256 + get_byte(_key, 4 * _i + 2) * 65536
-             + get_byte(_key, 4 * _i + 3) * 16777216::bigint;
-    _word := (_word * _multiplier) & _mask;
-    _word := _word # (_word >> 24);
-    _hash := ((_hash * _multiplier) & _mask) # ((_word * _multiplier) & _mask);
+  FOR _i IN 0 .. octet_length(_key) - 4 BY 4 LOOP
+    _word := ((get_byte(_key, _i) + get_byte(_key, _i + 1) * 256 + get_byte(_key, _i + 2) * 65536
+               + get_byte(_key, _i + 3) * 16777216::bigint) * 1540483477) & 4294967295;
+    _hash := ((_hash * 1540483477) # ((_word # (_word >> 24)) * 1540483477)) & 4294967295;
   END LOOP;
-  IF _length % 4 > 0 THEN
-    FOR _i IN 0 .. _length % 4 - 1 LOOP
-      _hash := _hash # (get_byte(_key, _length - _length % 4 + _i) << (8 * _i));
-    END LOOP;
-    _hash := (_hash * _multiplier) & _mask;
+  IF _tail > 0 THEN
+    _hash := ((_hash # get_byte(_key, octet_length(_key) - _tail)
+                     # CASE WHEN _tail > 1 THEN get_byte(_key, octet_length(_key) - _tail + 1) * 256 ELSE 0 END
+                     # CASE WHEN _tail > 2 THEN get_byte(_key, octet_length(_key) - 1) * 65536 ELSE 0 END) * 1540483477) & 4294967295;
   END IF;
-  _hash := ((_hash # (_hash >> 13)) * _multiplier) & _mask;
+  _hash := ((_hash # (_hash >> 13)) * 1540483477) & 4294967295;
   RETURN (_hash # (_hash >> 15)) & 2147483647;
 END
 $$;

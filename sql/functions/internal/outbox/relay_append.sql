@@ -39,7 +39,6 @@ RETURNS SETOF pgcursus_internal.relay_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _batch_bytes CONSTANT int := 262144;  -- like a broker's batches
   _batch      record;
   _result     append_result;
   _moved      relay_result;
@@ -68,7 +67,7 @@ BEGIN
            CASE WHEN count(t.event_id) > 0 THEN array_agg(t.event_id) END AS event_ids,
            CASE WHEN count(t.payload_digest) > 0 THEN array_agg(t.payload_digest) END AS payload_digests
       FROM (SELECT u.*, (sum(u.byte_count) OVER (PARTITION BY u.log_id, u.partition ORDER BY u.id) - u.byte_count)
-                        / _batch_bytes AS batch
+                        / sql_batch_bytes() AS batch
               FROM taken u
              WHERE u.idempotency_key IS NULL
                 OR coalesce(u.delayed_id, u.id) = (SELECT k.record_id FROM published_keys k
@@ -211,7 +210,15 @@ AS $$
              _dropped_count, _duplicate_count, _rejection)::pgcursus_internal.relay_result
 $$;
 
--- store_record_ids (private): stores the IDs of records that have just been appended from the outbox.
+-- sql_batch_bytes: the size at which records from SQL begin a new batch. A broker's batches have the same.
+CREATE OR REPLACE FUNCTION pgcursus_internal.sql_batch_bytes()
+RETURNS int
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT 262144
+$$;
+
+-- store_record_ids: stores the IDs of records from SQL that have just been appended.
 --
 -- Arguments: _ids  as publish() returned them, for the offsets from _base_offset on.
 -- Tables:    record_ids, job_outcomes (written).
