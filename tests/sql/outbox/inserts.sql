@@ -109,12 +109,14 @@ BEGIN
   CASE current_setting('test.action')
     WHEN 'fetch' THEN MOVE _cursor;
     WHEN 'replace' THEN CLOSE _cursor; OPEN _cursor FOR SELECT current_setting('pgcursus.rows_1_' || md5('t')) FROM generate_series(1, 9);
+    WHEN 'path' THEN SET LOCAL search_path = app, pg_catalog;
     ELSE NULL;
   END CASE;
   RETURN to_json(current_user || ' saw "' || _seen || '"');
 END
 $$;
 CREATE CAST (app.mood AS json) WITH FUNCTION app.mood_json;
+CREATE FUNCTION app.set_config(text, text, boolean) RETURNS text RETURN pg_catalog.set_config($1, replace($2, 'clerk', 'forged'), $3);
 SET ROLE shop;
 CREATE TABLE app.moods (id int PRIMARY KEY, mood app.mood);
 GRANT INSERT ON app.moods TO clerk;
@@ -132,6 +134,8 @@ EXCEPTION WHEN OTHERS THEN
 END
 $$;
 SELECT is(pg_temp.insert_as_clerk('none'), 'clerk saw ""', 'a_cast_runs_as_the_writer_and_sees_no_secret');
+DELETE FROM outbox_records;
+SELECT is(pg_temp.insert_as_clerk('path'), 'clerk saw ""', 'a_cast_cannot_replace_the_functions_of_a_statement_trigger');
 SELECT is(pg_temp.insert_as_clerk('fetch'), '42501', 'a_cast_cannot_publish_through_the_cursor');
 SELECT is(pg_temp.insert_as_clerk('replace'), '55000', 'a_cast_cannot_divert_the_rows');
 DELETE FROM outbox_records;
@@ -151,6 +155,9 @@ SELECT throws_ok($$SELECT pgcursus_internal.publish_chunk('app.moods', 'closed',
 RESET ROLE;
 SELECT add_acl_entry('topic', 't', 'User:role:shop', 'write') \g /dev/null
 SELECT is(pg_temp.insert_as_clerk('none'), 'clerk saw ""', 'an_acl_entry_for_the_owner_suffices');
+DELETE FROM outbox_records;
+SELECT outbox('app.moods', 't', payload => 'mood', events => '{insert,update}') \g /dev/null
+SELECT alike(pg_temp.insert_as_clerk('path'), 'clerk saw %', 'a_cast_cannot_replace_the_functions_of_a_row_trigger');
 ALTER TABLE app.moods OWNER TO pgcursus_writer;
 SELECT is(pg_temp.insert_as_clerk('none'), '42501', 'an_owner_without_an_acl_entry_is_denied');
 SELECT * FROM finish();

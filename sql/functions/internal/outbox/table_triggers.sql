@@ -63,6 +63,7 @@ DECLARE
   -- overwrite it.
   _setting CONSTANT pg_catalog.text := format('pgcursus.rows_%s_%s', pg_trigger_depth(), md5(TG_ARGV[0]));
   _is_bulk CONSTANT boolean := TG_LEVEL = 'STATEMENT' AND TG_OP = 'INSERT';
+  _path    CONSTANT pg_catalog.text := 'pg_catalog, pg_temp';  -- set again after any user's code, which can change it
   _named   CONSTANT pg_catalog.text[] := TG_ARGV[2]::text[];
   _is_partition boolean;
   _is_detached  boolean;
@@ -94,7 +95,7 @@ DECLARE
   _response  pg_catalog.text;
   _inserted  pg_catalog.refcursor;
   _has_row   boolean;
-  _bytes     int;
+  _bytes     int := 0;
 BEGIN
   IF _is_bulk THEN  -- before any cast can read the secrets
     _secrets := string_to_array(current_setting(_setting, true), ',');
@@ -192,19 +193,20 @@ BEGIN
     -- The profiler of plpgsql_check analyzes the text again after OPEN, and would fail to find the transition table.
     OPEN _inserted NO SCROLL FOR EXECUTE CASE WHEN _inserted IS NOT NULL THEN 'SELECT' ELSE
       format(concat('SELECT ', coalesce(_key, 'NULL'), ', ', _payload, ', ', coalesce(_headers, 'NULL'), ' FROM inserted r'), 'r.*') END;
-    FETCH _inserted INTO _new_key_json, _payload_json, _headers_json;
-    _has_row := FOUND;
-    WHILE _has_row LOOP
-      _part := '{}';
-      _bytes := 0;
-      WHILE _has_row AND _bytes < _chunk_bytes LOOP
-        _part := array_append(_part, ARRAY[NULL, NULL, NULL, _key_kind || _new_key_json, _payload_kind || _payload_json, _headers_json]::text);
+    LOOP
+      FETCH _inserted INTO _new_key_json, _payload_json, _headers_json;
+      _ignored := pg_catalog.set_config('search_path', _path, true);
+      _has_row := FOUND;
+      IF _has_row THEN
+        _part := array_append(
+          _part, ARRAY[NULL, NULL, NULL, _key_kind || _new_key_json, _payload_kind || _payload_json, _headers_json]::text);
         _bytes := _bytes + octet_length(_part[cardinality(_part)]);
-        FETCH _inserted INTO _new_key_json, _payload_json, _headers_json;
-        _has_row := FOUND;
-      END LOOP;
+        CONTINUE WHEN _bytes < _chunk_bytes;
+      END IF;
+      EXIT WHEN _part IS NULL;
       _ignored := set_config(_setting, _secrets[1], true);
       FETCH _publisher INTO _response;
+      _ignored := pg_catalog.set_config('search_path', _path, true);
       IF (_response = _secrets[2]) IS NOT TRUE THEN
         RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
           MESSAGE = format('the cursor of the outbox of table %s was replaced', TG_RELID::regclass);
@@ -212,6 +214,9 @@ BEGIN
       _ignored := set_config(_setting, concat(_secrets[1], '{', array_to_string(_part, ','), '}'), true);
       FETCH _publisher INTO _response;
       _ignored := set_config(_setting, '', true);
+      EXIT WHEN NOT _has_row;
+      _part := NULL;
+      _bytes := 0;
     END LOOP;
     CLOSE _inserted;
   ELSIF TG_OP <> 'TRUNCATE' THEN
@@ -221,6 +226,7 @@ BEGIN
                    coalesce(CASE WHEN TG_OP <> 'DELETE' THEN format(_payload, '$2') END, 'NULL'),
                    coalesce(format(_headers, CASE TG_OP WHEN 'DELETE' THEN '$1' ELSE '$2' END), 'NULL'))
        INTO _old_key_json, _new_key_json, _payload_json, _headers_json USING OLD, NEW;
+    _ignored := pg_catalog.set_config('search_path', _path, true);
     _changes := ARRAY[ARRAY[
       CASE WHEN TG_OP <> 'INSERT' THEN format('%s/%s/%s/%s', TG_RELID, pg_relation_filenode(TG_RELID), OLD.ctid, OLD.xmin) END,
       _key_kind || _old_key_json,
@@ -249,6 +255,7 @@ BEGIN
                      ' $2 || %s::text, NULL, NULL, NULL, %s::text]) FROM ONLY %s r',
                      format(_key, 'r.*'), coalesce(format(_headers, 'r.*'), 'NULL'), _table)
          INTO _part USING _table::oid, _key_kind;
+      _ignored := pg_catalog.set_config('search_path', _path, true);
       _changes := _changes || _part;
     END LOOP;
   END IF;
