@@ -39,7 +39,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.record_ranges_as, pgcursus_internal.next_batches_as, pgcursus_internal.batch_records_as,
   pgcursus_internal.read_stream_as, pgcursus_internal.decode_payload_as, pgcursus_internal.kv_changes_as,
   pgcursus_internal.kv_get_as, pgcursus_internal.kv_history_as, pgcursus_internal.kv_listen_as,
-  pgcursus_internal.object_get_as, pgcursus_internal.object_parts_as
+  pgcursus_internal.object_get_as, pgcursus_internal.object_parts_as, pgcursus_internal.read_snapshot_as
 '),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.settle_receipts, pgcursus_internal.accept_deliveries,
@@ -89,8 +89,8 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.check_group_topic, pgcursus_internal.group_topics, pgcursus_internal.describe_group, pgcursus_internal.list_groups, pgcursus_internal.record_heartbeats,
   pgcursus_internal.check_clock,
   pgcursus_internal.commit_offsets, pgcursus_internal.validate_commit, pgcursus_internal.committed_offsets, pgcursus_internal.fetch_offset,
-  pgcursus_internal.append_events, pgcursus_internal.read_stream_page, pgcursus_internal.stream_version, pgcursus_internal.save_snapshot,
-  pgcursus_internal.read_snapshot, pgcursus_internal.aggregate_proof, pgcursus_internal.aggregate_range
+  pgcursus_internal.append_events, pgcursus_internal.read_stream_page, pgcursus_internal.stream_version, pgcursus_internal.store_snapshot,
+  pgcursus_internal.stream_snapshot, pgcursus_internal.aggregate_proof, pgcursus_internal.aggregate_range
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
@@ -334,7 +334,7 @@ WITH administrative (names) AS (VALUES ('
 '),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus.read, pgcursus.read_text, pgcursus.read_json, pgcursus.offset_at, pgcursus.read_stream, pgcursus.listen,
-  pgcursus.records, pgcursus.text_of, pgcursus.json_of, pgcursus.version
+  pgcursus.read_snapshot, pgcursus.records, pgcursus.text_of, pgcursus.json_of, pgcursus.version
 '),
 -- Called by the public views.
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
@@ -349,7 +349,7 @@ WITH administrative (names) AS (VALUES ('
 -- consume() and take() also require the privilege to call read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus.publish, pgcursus.publish_batch, pgcursus.publish_many, pgcursus.publish_now, pgcursus.publish_batch_now,
-  pgcursus.outbox, pgcursus.drop_outbox,
+  pgcursus.outbox, pgcursus.drop_outbox, pgcursus.append_stream_batch, pgcursus.save_snapshot,
   pgcursus.commit_offset, pgcursus.append_stream, pgcursus.lock_streams, pgcursus.consume, pgcursus.project,
   pgcursus.take, pgcursus.queues_with_work, pgcursus.acknowledge, pgcursus.release, pgcursus.reject, pgcursus.extend
 '),
@@ -358,6 +358,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.bytes_of, pgcursus_internal.bytes_of_each, pgcursus_internal.enqueue_record, pgcursus_internal.enqueue_record_batch, pgcursus_internal.append_now,
   pgcursus_internal.append_batch_now, pgcursus_internal.append_to_stream, pgcursus_internal.lock_stream_partitions, pgcursus_internal.change_key,
   pgcursus_internal.check_outbox, pgcursus_internal.outbox_approval, pgcursus_internal.collect_rows, pgcursus_internal.publish_rows,
+  pgcursus_internal.append_batch_to_stream, pgcursus_internal.save_snapshot_as,
   pgcursus_internal.fail_unnamed_payload, pgcursus_internal.kv_operation, pgcursus_internal.publish_many_as
 ')
 ), schemas AS (

@@ -41,7 +41,7 @@ bool event_stream_page(struct request *request, const struct control_result *res
 /* ------------------------------------------------------------------ snapshots */
 
 static CONTROL_STATEMENT(save_snapshot,
-                         .base.sql = "SELECT pgcursus_internal.save_snapshot($1,$2,$3,$4,$5)",
+                         .base.sql = "SELECT pgcursus_internal.store_snapshot($1,$2,$3,$4,$5)",
                          .base.types = {DB_INT8, DB_BYTEA, DB_INT8, DB_BYTEA, DB_INT8});
 
 void event_stream_save_snapshot(struct request *request, const struct event_stream *stream,
@@ -62,7 +62,7 @@ int32_t event_stream_saved_partition(const struct event_stream *stream,
 
 static CONTROL_STATEMENT(
     read_snapshot,
-    .base.sql = "SELECT version, payload FROM pgcursus_internal.read_snapshot($1,$2)",
+    .base.sql = "SELECT version, payload FROM pgcursus_internal.stream_snapshot($1,$2)",
     .base.types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true,
     .returns_values = true);
 enum snapshot_column { SNAPSHOT_VERSION, SNAPSHOT_PAYLOAD };

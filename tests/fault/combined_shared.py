@@ -467,9 +467,19 @@ class SqlEvents(Sql):
 
     def append(self, versions):
         key = self.random.choice(AGGREGATES)
+        if self.random.random() < 0.3:
+            return self.append_batch(key, versions[key] + 1)
         event = self.begin("EVENT", stream=key, version=versions[key] + 1)
         call = "SELECT pgcursus.append_stream(%s, %s::text, %s::bigint, 'Paid', 'm'::text)"
         return [self.record(event, offset=self.execute(call, EVENT_TOPIC, key, event.version)[0][0])]
+
+    def append_batch(self, key, version):
+        events = [self.begin("EVENT", stream=key, version=version + n) for n in range(3)]
+        call = "SELECT pgcursus.append_stream_batch(%s, %s::text, %s::bigint, '{Paid,Paid,Paid}', '{m,m,m}'::text[])"
+        self.execute(call, EVENT_TOPIC, key, version)
+        offsets = 'SELECT "offset" FROM pgcursus.read_stream(%s, %s::text, %s::bigint)'
+        rows = self.execute(offsets, EVENT_TOPIC, key, version)
+        return [self.record(event, offset=offset) for event, (offset,) in zip(events, rows)]
 
     def read(self, key, version):
         with contextlib.suppress(psycopg.errors.ObjectNotInPrerequisiteState):

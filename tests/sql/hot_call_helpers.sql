@@ -245,7 +245,7 @@ BEGIN
   PERFORM end_transaction_and_bump('kafka', t.producer, t.epoch, true, NULL, 200) FROM open_kafka_transaction('kafka') t;
   PERFORM end_transaction('crs2', t.producer, t.epoch, true, NULL, 200) FROM open_crs2_transaction('crs2') t;
   PERFORM commit_srwv_transaction(open_srwv_transaction(), NULL, 1);
-  PERFORM save_snapshot(log('events'), 'reserved', stream_version(log('events'), 'reserved'), 'state');
+  PERFORM store_snapshot(log('events'), 'reserved', stream_version(log('events'), 'reserved'), 'state');
   PERFORM kv_put('bucket', 'key', 'v'::text), kv_put('expiring', unique_name(), 'v'::text);
   PERFORM object_put('store', _name, 'v'), object_put('store', _name, 'v'), object_delete('store', _name);
   PERFORM clean_transactions();

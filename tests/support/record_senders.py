@@ -233,6 +233,11 @@ class Senders(contextlib.ExitStack):
         fields = ", ".join(map(sql_text, (r.event_type, r.value, r.metadata)))
         self._select(f"append_stream('{topic}', {sql_text(r.key)}, 1, {fields}{identity})")
 
+    def sql_append_stream_batch(self, topic, records):
+        [r] = records
+        fields = ", ".join(f"ARRAY[{sql_text(field)}]" for field in (r.event_type, r.value, r.metadata))
+        self._select(f"append_stream_batch('{topic}', {sql_text(r.key)}, 1, {fields})")
+
     def sql_append_identified_event(self, topic, records):
         producer_id = sql_text(records[0].producer_id or unique_name().encode())
         self.sql_append_stream(topic, records, f", 1, '{unique_name()}', {producer_id}, 1")

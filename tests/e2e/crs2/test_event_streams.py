@@ -596,3 +596,18 @@ def test_the_envelope_and_the_batch_are_both_compressed(broker, events, compress
     with broker.client([compression]) as connection:
         append(connection, events, "k", 1, message="x" * 3_000_000)
         assert [len(r.payload) for r in frames(connection, topic=events, key="k")[1]] == [3_000_000]
+
+
+def test_sql_and_crs2_share_batches_and_snapshots(broker, client, events):
+    batch = f"pgcursus.append_stream_batch('{events}', 'k', 1, NULL, array_agg(n ORDER BY n))"
+    assert sql(broker.dsn, f"SELECT {batch} FROM generate_series(1, 600) n") == [["600"]]
+    append(client, events, "k", 601, "601")
+    records = frames(client, topic=events, key="k")[1]
+    assert [(r.aggregate_version, r.offset + 1, int(r.payload)) for r in records] == [(n, n, n) for n in range(1, 602)]
+
+    sql(broker.dsn, f"SELECT pgcursus.save_snapshot('{events}', 'k', 598, 'from SQL')")
+    assert client.call("READ_SNAPSHOT", topic=events, key="k").text.endswith('{"version":598,"payload":"from SQL"}')
+    assert versions(client, events, "k") == [599, 600, 601]
+    client.call("SAVE_SNAPSHOT", topic=events, key="k", version=600, message="from CRS2")
+    snapshot = f"SELECT version, pgcursus.text_of(payload) FROM pgcursus.read_snapshot('{events}', 'k')"
+    assert sql(broker.dsn, snapshot) == [["600", "from CRS2"]]

@@ -190,6 +190,8 @@ def test_the_event_stream_examples_work(checkout):
     run_lines(checkout, ["build/" + line for line in lines if line.startswith("pgcursus ")])
     sql(checkout.dsn, "\n".join(line for line in lines if not line.startswith("pgcursus ")))
     assert sql(checkout.dsn, "SELECT max(version) FROM pgcursus.read_stream('order-events', 'order-123')") == [["3"]]
+    load = re.search(r"(?s)WITH snapshot .*?;", "\n".join(lines))[0]
+    assert sql(checkout.dsn, load) == [["3", "12"]]
 
 
 @pytest.mark.parametrize("page", ["guides/topics.md", "guides/groups.md", "guides/transactions.md"])

@@ -193,7 +193,7 @@ def test_the_streams_keys_and_objects_of_other_features_are_erased(db):
     db.run("""SELECT create_topic('events', 1, '{"event_sourcing": true}')""")
     db.run("SELECT append_stream('events', 'key-of-stream'::text, 1, 'created', '{}'::text)")
     db.run(
-        "SELECT save_snapshot(log_id, 'key-of-stream', 1, 'snapshot-of-stream') FROM topic_definitions WHERE name = 'events'"
+        "SELECT store_snapshot(log_id, 'key-of-stream', 1, 'snapshot-of-stream') FROM topic_definitions WHERE name = 'events'"
     )
     for bucket, ttl in ("dropped", None), ("purged", None), ("expired", "1 minute"):
         db.run("SELECT create_bucket(%s, max_history => 5, ttl => %s::interval)", bucket, ttl)

@@ -45,6 +45,7 @@ INTERFACES = [
         ("sql_publish_batch_now", "SQL", f"batch headers timestamp {TEXTS}"),
         ("sql_schedule", "SQL", "headers event_type"),
         ("sql_append_stream", "SQL", f"event {TEXTS}"),
+        ("sql_append_stream_batch", "SQL", f"event {TEXTS}"),
         ("sql_append_identified_event", "SQL", f"event identified {TEXTS} producer_id"),
     ]
 ]

@@ -18,14 +18,16 @@ SELECT pgcursus.publish('t', x, x), pgcursus.publish('t', x, 'mallory'),
        pgcursus.publish_batch('t', ARRAY[x], ARRAY[x]),
        pgcursus.publish_many('t', ARRAY[x], ARRAY[x]),
        pgcursus.append_stream('s', x, 1, 'e', x), pgcursus.append_stream('s', x, 2, 'e', 'mallory'),
+       pgcursus.append_stream_batch('s', x, 3, NULL, ARRAY[x]), pgcursus.save_snapshot('s', x, 1, x),
        pgcursus.kv_put('b', 'k', x)
   FROM pg_temp.traps, pgcursus.publish_batch_now('t', ARRAY[x], ARRAY[x]) \g /dev/null
 RESET ROLE;
 SET search_path = pgcursus_internal, pgcursus, public;
 SELECT pg_temp.relay() \g /dev/null
-SELECT is(array_agg(text_of(r.key) || ' ' || r.payload_text), array_fill('mallory mallory'::text, '{10}'),
+SELECT is(array_agg(text_of(r.key) || ' ' || r.payload_text), array_fill('mallory mallory'::text, '{11}'),
           'casts_run_as_the_publishing_role')
   FROM records r;
+SELECT is(text_of(s.payload), 'mallory', 'or_saves_a_snapshot') FROM read_snapshot('s', 'mallory') s;
 SELECT is(text_of(e.value), 'mallory', 'or_puts') FROM kv_entries e;
 
 SELECT FROM pg_temp.create_topic('u', 1) \g /dev/null

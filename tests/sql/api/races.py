@@ -154,6 +154,7 @@ SCENES = {
                  SELECT append_stream('$name', 'old', 1, 'e', 'v')""",
         calls=[
             Call("SELECT append_stream('$name', 'old', 2, 'e', '$me'::bytea)", IS_IN_LOG),
+            Call("SELECT append_stream_batch('$name', 'old', 2, NULL, ARRAY['v', '$me'])", IS_IN_LOG),
             Call(
                 "SELECT lock_streams('$name', '{new}'::text[]); SELECT append_stream('$name', 'new', 1, 'e', '$me')",
                 IS_IN_LOG,
@@ -161,6 +162,15 @@ SCENES = {
         ],
         rivals=["SELECT append_stream('$name', 'neighbour', 1, 'e', 'v')", *LOG_WRITERS],
         invariant=OFFSETS_ARE_UNIQUE,
+    ),
+    "a_snapshot": Scene(
+        setup="""SELECT create_topic('$name', 1, '{"event_sourcing": true}');
+                 SELECT append_stream_batch('$name', 'old', 1, NULL, ARRAY['v', 'w'])""",
+        calls=[
+            "SELECT save_snapshot('$name', 'old', 1, '$me'::bytea)",
+            "SELECT append_stream('$name', 'old', 3, 'e', 'v'); SELECT save_snapshot('$name', 'old', 3, '$me')",
+        ],
+        rivals=["SELECT save_snapshot('$name', 'old', 2, 'later')", DROP_TOPIC, TRUNCATE_TOPIC, ADD_PARTITION],
     ),
     "a_stream_with_event_ids": Scene(
         setup="""SELECT create_topic('$name', 1, '{"event_sourcing": true, "aggregate_replay": true, "idempotent": true}')""",

@@ -58,7 +58,7 @@ SELECT is((SELECT status FROM aggregate_proof((SELECT log_id FROM topic_definiti
 
 SELECT count(*) FROM pg_temp.create_topic('t', 9) \g /dev/null
 SELECT is(append_stream('t', 'order-123', 3, NULL, 'three'), 2::bigint, 'a_stream_keeps_its_partition');
-SELECT save_snapshot((SELECT log_id FROM topic_definition('t')), 'order-123', 2, 's') \g /dev/null
+SELECT store_snapshot((SELECT log_id FROM topic_definition('t')), 'order-123', 2, 's') \g /dev/null
 SELECT is((SELECT (s.topic, s.aggregate, s.version, s.partition, s.last_event_at = r.appended_at,
                    s.snapshot_version)::text
              FROM streams s JOIN records r ON r.topic = 't' AND r.aggregate_version = 3

@@ -25,14 +25,16 @@ SELECT throws_ok('SELECT * FROM ' || call, c.sqlstate, NULL, call)
       redrive('x', 'new'); discard('x', 'new', '{1}'); kv_get('x', 'k'); kv_put('x', 'k', 'v'::text); kv_delete('x', 'k');
       kv_purge('x', 'k'); kv_history('x', 'k'); kv_changes('x'); kv_listen('x'); object_get('x', 'o'); object_put('x', 'o', '');
       object_parts('s', 'x'); pause_connector('x'); alter_connector('x', '{}'); drop_connector('x'); drop_user('x');
-      drop_acl_entry('topic', 't', 'User:x', 'read'); configure_queue('x', paused => true)$$),
+      drop_acl_entry('topic', 't', 'User:x', 'read'); configure_queue('x', paused => true);
+      append_stream_batch('x', 'k', 1, NULL, ARRAY['v']); save_snapshot('x', 'k', 0, 'v'); read_snapshot('x', 'k')$$),
     ('22023', $$
       alter_topic('t', settings => '{"x": 1}'); alter_topic('t', settings => '{"x": null}'); publish('t', 'k', 'v', 2); read('t', 2);
       records('t', 2); commit_offset('g', 'new', 0, 0); reset_offset('g', 'new', 0, 'earliest');
       take('g', 't'); configure_queue('g', paused => true)$$),
     ('55000', $$
       read_stream('t', 'k'); lock_streams('t', '{k}'::text[]); append_stream('t', 'k'::text, 1, 'e', 'v'::text); consume('q', 't');
-      commit_offset('q', 't', 0, 0)$$)
+      commit_offset('q', 't', 0, 0); append_stream_batch('t', 'k', 1, NULL, ARRAY['v']); save_snapshot('t', 'k', 0, 'v');
+      read_snapshot('t', 'k')$$)
   ) AS c (sqlstate, calls), regexp_split_to_table(trim(c.calls, E' \n'), E';\\s+') AS call;
 
 SELECT * FROM finish();

@@ -12,6 +12,7 @@ DATA_PLANE = set(
     abort_overdue_transactions abort_srwv_transaction acknowledge add_crs2_transaction_offsets
     add_srwv_transaction_write add_transaction_offsets advance_high_watermarks append append_batch_now append_events
     append_in_transactions append_many append_now append_stream append_to_object append_to_stream append_transactional
+    append_batch_to_stream append_stream_batch save_snapshot_as store_snapshot
     begin_console_session begin_next_transaction begin_object begin_srwv_transaction begin_transaction broker_number
     begin_deletions begin_transfer check_remote_store compare_remote_objects finish_deletions finish_offload finish_upload
     accept_deliveries cancel_job cancel_jobs cancel_jobs_as change_job_as clean_queues expire_job_states run_job_now

@@ -123,6 +123,9 @@ APPLICATION_CALLS = {
         "text_of('v'), json_of('1'), schema_id_of('v'), decode_payload('\\x000000000100'), pgcursus.version()"
     ),
     "append_stream": Call("append_stream('events', 'long'::text, $1, 'changed', 'v'::text)", NEXT_VERSION),
+    "append_stream_batch": Call("append_stream_batch('events', 'long'::text, $1, NULL, '{v,w}'::text[])", NEXT_VERSION),
+    "save_snapshot": Call("save_snapshot('events', 'short'::text, 1, 'state'::text)"),
+    "read_snapshot": Call("* FROM read_snapshot('events', 'reserved'::text)"),
     "lock_streams": Call("lock_streams('events', '{reserved}'::text[])"),
     "read_stream": Call("* FROM read_stream('events', 'short'::text)"),
     "kv_put": Call("kv_put('bucket', 'key', 'v'::text)"),
@@ -216,10 +219,10 @@ BROKER_CALLS = {
     "topic_definition": Call("* FROM topic_definition('records')"),
     "read_stream_page": Call("* FROM read_stream_page(:events, 'short', 1, NULL, true, 100, 1000000, 10)"),
     "stream_version": Call("stream_version(:events, 'reserved')"),
-    "save_snapshot": Call(
-        "save_snapshot(:events, 'reserved', $1, 'state')", "SELECT stream_version(:events, 'reserved')"
+    "store_snapshot": Call(
+        "store_snapshot(:events, 'reserved', $1, 'state')", "SELECT stream_version(:events, 'reserved')"
     ),
-    "read_snapshot": Call("* FROM read_snapshot(:events, 'reserved')"),
+    "stream_snapshot": Call("* FROM stream_snapshot(:events, 'reserved')"),
     # Groups.
     "record_heartbeats": Call(
         "* FROM record_heartbeats('{$1}', '{$2}', '{0}')",

@@ -31,10 +31,10 @@ SELECT is(pg_temp.append_with_ids('{a}', '{3}', '{13}', ARRAY[:lost]), '{history
           'an_equal_event_at_the_same_offset_does_not_replace_a_lost_one');
 SELECT is(pg_temp.error_of(format($$SELECT read_stream_page(%s, 'a', 3, NULL, true, 9, 999, 1, %s)$$, :log_id, :lost)),
           '{"code": "history_changed", "version": 2}', 'a_lost_state_is_not_continued');
-SELECT is(pg_temp.error_of(format($$SELECT save_snapshot(%s, 'a', 2, 'lost', %s)$$, :log_id, :lost)),
+SELECT is(pg_temp.error_of(format($$SELECT store_snapshot(%s, 'a', 2, 'lost', %s)$$, :log_id, :lost)),
           '{"code": "history_changed", "version": 2}', 'a_lost_state_is_not_saved');
 
-SELECT save_snapshot(:log_id, 'a', 2, 'state', 0) \g /dev/null
+SELECT store_snapshot(:log_id, 'a', 2, 'state', 0) \g /dev/null
 SELECT append_id AS last FROM read_stream_page(:log_id, 'a', 2, NULL, true, 9, 999, 1, 999) \gset
 SELECT is(pg_temp.append_with_ids('{a}', '{3}', '{13}', ARRAY[:last]), 'appended', 'a_snapshot_replaces_any_state');
 

@@ -41,7 +41,7 @@ SELECT is(pg_temp.page('a', 2, _bytes => 258), 'head 5, 2 to 1: 0, next 259 byte
 SELECT is(pg_temp.page('a', 5, _bytes => 67, _overhead => 64), 'head 5, 5 to 5: 5:a5@8',
           'the_overhead_is_the_callers');
 
-SELECT save_snapshot((SELECT log_id FROM topic_definition('t')), 'a', 3, 'snap') \g /dev/null
+SELECT store_snapshot((SELECT log_id FROM topic_definition('t')), 'a', 3, 'snap') \g /dev/null
 SELECT is(pg_temp.page('a'), 'head 5, snapshot 3 snap, 4 to 5: 4:a4@6 5:a5@8',
           'a_snapshot_comes_first');
 SELECT is(pg_temp.page('a', 3), 'head 5, snapshot 3 snap, 4 to 5: 4:a4@6 5:a5@8',
@@ -117,7 +117,7 @@ SELECT is((SELECT string_agg(convert_from(d, 'UTF8'), ' ' ORDER BY v)
                   unnest(expand_run(p.versions, p.event_count), p.payloads) e (v, d)),
           (SELECT string_agg('long' || n, ' ' ORDER BY n) FROM generate_series(2, 2000) n),
           'they_hold_every_event_once');
-SELECT save_snapshot((SELECT log_id FROM topic_definition('t')), 'long', 1998, 's') \g /dev/null
+SELECT store_snapshot((SELECT log_id FROM topic_definition('t')), 'long', 1998, 's') \g /dev/null
 CREATE FUNCTION pg_temp.cost(_from bigint) RETURNS int LANGUAGE sql AS $$
   SELECT pg_temp.buffers(format('SELECT * FROM read_stream_page(%s, ''long'', %s, NULL, true, 10000, 9999999, 256)',
                                 (SELECT log_id FROM topic_definition('t')), _from))

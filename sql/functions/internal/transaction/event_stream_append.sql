@@ -14,28 +14,29 @@
 --   Each event therefore has an append ID. A writer that chooses it can repeat its append, and one that names the ID of
 --   the previous event learns whether its state is from this history of the stream (check_append_ids()).
 --
---   Brokers call append_events() directly. append_to_stream() implements append_stream(): it chooses the partition with
---   stream_partition(), appends that partition's outbox records first, and turns a rejection into an error.
+--   Brokers call append_events() directly, with one event each of several streams. append_to_stream() and
+--   append_batch_to_stream() implement the SQL functions. They validate the events (admit_events()), choose the partition
+--   with stream_partition(), and append its outbox records first. append_event_run() then appends a run, which is a series
+--   of consecutive events of one stream, and turns a rejection into an error.
 --
 -- Invariants
 --   * A stream's versions are consecutive from 1. They are checked under the partition's lock, and the primary key of
 --     stream_versions rejects a concurrent append in another partition.
 --   * A stream stays in the partition of its first event (stream_partition() and the status other_partition).
---   * A batch has at most one event of a stream, because the callers of append_events() pass each key once.
---     transaction/event_stream_read.sql depends on that.
 --   * On a topic with aggregate_replay, an event ID is unique among a partition's retained events (check_replay_event()
 --     and the index stream_versions_event_key).
 
 -- append_events: appends events of several streams to one partition, checking each stream's version.
 --
 -- Arguments: _log_id, _revision, _partition, _require_isr, _min_insync  as append();
---            _keys      the streams, each at most once;
+--            _keys      the streams, each at most once unless _is_run;
 --            _versions  the new version of each stream; 0 or NULL is always a conflict;
 --            _payloads, _event_types, _schema_versions, _metadata  the events;
 --            _event_ids, _payload_digests, _producer_id, _producer_epoch, _sequence  only for a topic with
---              aggregate_replay, where a call takes one event; else NULL;
+--              aggregate_replay, where a call takes one event or a run; else NULL. _sequence is that of the first event;
 --            _timestamps  as append();
---            _append_ids, _follows  both or neither; as check_append_ids().
+--            _append_ids, _follows  both or neither; as check_append_ids();
+--            _is_run    the events have one key and consecutive versions, and no _append_ids.
 -- Returns:   status  appended: see event_statuses; original_unknown: the producer has used the sequence for another
 --              event; else as append();
 --            base_offset, last_offset, appended_count, appended_at  describe the appended events, whose offsets are
@@ -56,14 +57,15 @@
 --            partition count: retry; invalid_parameter_value if the array lengths differ, or log or partition is NULL.
 -- Tables:    stream_reservations (read), stream_versions (read, written); as append().
 --
--- A rejected event does not affect the others. Versions are checked under the partition lock. Conflicts between two
--- partitions are caught by the primary key of stream_versions.
+-- A rejected event does not affect the others, except that it rejects its whole run. Only the first version of a run is
+-- checked, so event_statuses may describe only that event. Versions are checked under the partition lock. Conflicts between
+-- two partitions are caught by the primary key of stream_versions.
 CREATE OR REPLACE FUNCTION pgcursus_internal.append_events(
   _log_id bigint, _revision bigint, _partition int, _require_isr boolean,
   _min_insync int, _keys bytea[], _versions bigint[], _payloads bytea[], _event_types text[],
   _schema_versions bigint[], _metadata text[], _event_ids text[], _payload_digests text[],
   _producer_id text, _producer_epoch bigint, _sequence bigint, _timestamps bigint[] DEFAULT NULL,
-  _append_ids bigint[] DEFAULT NULL, _follows bigint[] DEFAULT NULL)
+  _append_ids bigint[] DEFAULT NULL, _follows bigint[] DEFAULT NULL, _is_run boolean DEFAULT false)
 RETURNS pgcursus_internal.append_events_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -83,7 +85,7 @@ DECLARE
   _original bigint;
 BEGIN
   IF _count IS NULL OR _count < 1 OR cardinality(_payloads) IS DISTINCT FROM _count
-     OR cardinality(_event_ids) <> 1 OR (_event_ids IS NOT NULL AND _count <> 1) THEN
+     OR cardinality(_event_ids) <> _count OR (_event_ids IS NOT NULL AND _count <> 1 AND NOT _is_run) THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('payload count %s does not match key count %s', cardinality(_payloads), _count);
   END IF;
@@ -97,7 +99,7 @@ BEGIN
 
   IF _event_ids IS NULL THEN
     SELECT array_agg(d.status ORDER BY d.n), array_agg(d.value ORDER BY d.n),
-           (count(*) FILTER (WHERE d.status = 'appended'))::int
+           (count(*) FILTER (WHERE d.status = 'appended'))::int * CASE WHEN _is_run THEN _count ELSE 1 END
       INTO _statuses, _values, _accepted
       FROM (SELECT CASE WHEN r.transaction_id IS NOT NULL THEN 'stream_reserved'
                         WHEN h.partition <> _partition THEN 'other_partition'
@@ -120,12 +122,16 @@ BEGIN
                 SELECT s.*
                   FROM stream_reservations s
                  WHERE s.log_id = _log_id AND s.stream_key = short_key(e.key) AND s.version > coalesce(h.version, 0)
-                 LIMIT 1) r ON true) d;
+                 LIMIT 1) r ON true
+             WHERE e.n = 1 OR NOT _is_run) d;
   ELSE
-    SELECT ARRAY[c.status], ARRAY[c.value], CASE WHEN c.status = 'appended' THEN 1 ELSE 0 END
+    SELECT array_agg(d.status), array_agg(d.value),
+           CASE WHEN bool_and(d.status IN ('appended', 'duplicate')) THEN count(*) FILTER (WHERE d.status = 'appended') ELSE 0 END::int
       INTO _statuses, _values, _accepted
-      FROM check_replay_event(_log_id, _partition, _keys[1], _versions[1], _event_ids[1],
-                              _payload_digests[1]) c;
+      FROM (SELECT CASE WHEN e.n > 1 AND c.status = 'version_conflict' THEN 'appended' ELSE c.status END AS status, c.value
+              FROM unnest(_versions, _event_ids, _payload_digests) WITH ORDINALITY AS e (version, event_id, digest, n)
+             CROSS JOIN LATERAL check_replay_event(_log_id, _partition, _keys[1], e.version, e.event_id, e.digest) c
+             ORDER BY e.n) d;
   END IF;
   IF _append_ids IS NOT NULL THEN
     SELECT c.statuses, c.event_values, cardinality(array_positions(c.statuses, 'appended')), c.original_id
@@ -154,12 +160,15 @@ BEGIN
     _metadata := keep_elements(_metadata, _keep);
     _timestamps := keep_elements(_timestamps, _keep);
     _append_ids := keep_elements(_append_ids, _keep);
+    _event_ids := keep_elements(_event_ids, _keep);
+    _payload_digests := keep_elements(_payload_digests, _keep);
+    _sequence := _sequence + (_count - _accepted);  -- the duplicates of a run precede its new events
   END IF;
 
   _result := append(
     _log_id, _revision, _partition, _accepted, NULL, _idempotent => _event_ids IS NOT NULL,
     _require_isr => _require_isr, _min_insync => _min_insync, _producer_id => _producer_id, _producer_epoch => _producer_epoch,
-    _first_sequence => _sequence, _last_sequence => _sequence, _payloads => _payloads, _keys => _keys,
+    _first_sequence => _sequence, _last_sequence => _sequence + (_accepted - 1), _payloads => _payloads, _keys => _keys,
     _event_types => _event_types, _schema_versions => _schema_versions, _aggregate_versions => _versions,
     _metadata => _metadata, _event_ids => _event_ids, _payload_digests => _payload_digests, _timestamps => _timestamps);
   IF _result.status <> 'appended' THEN
@@ -167,6 +176,9 @@ BEGIN
     _result.status := CASE _result.status WHEN 'duplicate' THEN 'original_unknown' ELSE _result.status END;
     RETURN append_events_result_of(_result.status, _current_value => _result.current_value,
                                    _expected_value => _result.expected_value, _reason => _result.reason);
+  ELSIF _result.appended_count < _accepted THEN
+    -- append() has skipped the start of a run because of its sequences. Only an error can undo the rest.
+    PERFORM fail_append_stream(append_events_result_of('original_unknown'), _versions[1], topic_of_log(_log_id));
   END IF;
 
   INSERT INTO stream_versions (
@@ -207,54 +219,90 @@ AS $$
 DECLARE
   _topic     pgcursus_internal.topic_definitions;
   _partition int;
-  _digest    pg_catalog.text;
-  _result    pgcursus_internal.append_events_result;
 BEGIN
   PERFORM FROM batch_storage_guard;
   _topic := stream_topic(writable_topic(verified_caller(_ticket), _topic_name, NULL));
-  IF coalesce(octet_length(_key), 0) NOT BETWEEN 1 AND 65535
-     OR coalesce(octet_length(_payload), 0) = 0
-     OR _expected_version IS NULL
-     OR coalesce(_schema_version, -1) NOT BETWEEN 0 AND 4294967295 THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'key, expected_version and payload must be given, and schema_version must be 0 to 4294967295',
-      HINT = 'The key must have 1 to 65535 bytes, and the payload must not be empty.';
-  END IF;
-  _digest := CASE WHEN _topic.aggregate_replay THEN encode(sha256(_payload), 'hex') END;
-  PERFORM admit_record(_topic.name, _topic.max_batch_bytes,
-                       record_size(_key, _payload, NULL, _event_type, _metadata, _event_id, _digest, _producer_id), NULL,
-                       _min_in_sync => _topic.min_in_sync_replicas);
-  IF _topic.aggregate_replay
-     AND (coalesce(octet_length(_event_id), 0) NOT BETWEEN 1 AND 65535
-          OR coalesce(_producer_id, '') = '' OR coalesce(_sequence, 0) < 1
-          OR coalesce(_producer_epoch, -1) < 0) THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('topic "%s" requires event_id, producer_id, a sequence of 1 or more and a'
-                       ' producer_epoch of 0 or more', _topic.name);
-  END IF;
-
+  PERFORM admit_events(_topic, _key, _expected_version, ARRAY[_event_type], ARRAY[_payload], ARRAY[_metadata],
+                       ARRAY[_schema_version], ARRAY[_event_id], _producer_id, _sequence, _producer_epoch);
   _partition := stream_partition(_topic, _key);
   PERFORM flush_outbox(_topic.log_id, _partition);
-  _result := append_events(
-    _topic.log_id, _topic.revision, _partition, false, 1, ARRAY[_key],
-    ARRAY[_expected_version], ARRAY[_payload],
-    CASE WHEN _event_type <> '' THEN ARRAY[_event_type] END,
-    ARRAY[_schema_version],
-    CASE WHEN _metadata <> '' THEN ARRAY[_metadata] END,
-    CASE WHEN _topic.aggregate_replay THEN ARRAY[_event_id] END,
-    CASE WHEN _topic.aggregate_replay THEN ARRAY[_digest] END,
-    CASE WHEN _topic.aggregate_replay THEN _producer_id END,
-    CASE WHEN _topic.aggregate_replay THEN _producer_epoch END,
-    CASE WHEN _topic.aggregate_replay THEN _sequence END);
-  IF _result.status = 'appended' AND _result.event_statuses IS NULL THEN
-    RETURN _result.base_offset;
-  ELSIF _result.event_statuses[1] = 'duplicate' THEN
-    PERFORM force_synchronous_commit();
-    RETURN _result.event_values[1];
-  ELSIF _result.status = 'storage_limit' THEN
-    PERFORM check_storage_limit();
+  RETURN append_event_run(
+    _topic, _partition, _key, ARRAY[_expected_version], _event_types => array_of(nullif(_event_type, '')),
+    _payloads => ARRAY[_payload], _metadata => array_of(nullif(_metadata, '')), _schema_versions => ARRAY[_schema_version],
+    _event_ids => ARRAY[_event_id], _producer_id => _producer_id, _sequence => _sequence, _producer_epoch => _producer_epoch);
+END
+$$;
+
+-- append_batch_to_stream: implements append_stream_batch() for a key and payloads that are already bytea.
+--
+-- Errors:    as append_stream_batch().
+-- Tables:    as append_stream_batch().
+--
+-- The events are not stored in one row. A reader of a stream picks each event from its row's arrays, which PostgreSQL
+-- decompresses anew every time, so reading a row would take quadratic time. The rows therefore have about _row_bytes,
+-- and a larger event has a row of its own.
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_batch_to_stream(
+  _ticket text, _topic_name text, _key bytea, _expected_version bigint, _event_types text[], _payloads bytea[],
+  _metadata text[], _schema_versions bigint[], _event_ids text[], _producer_id text, _sequence bigint, _producer_epoch bigint)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+DECLARE
+  _row_bytes   CONSTANT int := 4096;  -- decompressing this much costs less than the index lookup that finds the row
+  _event_bytes CONSTANT int := 32;    -- an event's version, schema version and array overhead
+  _count       CONSTANT int := coalesce(cardinality(_payloads), 0);
+  _topic       pgcursus_internal.topic_definitions;
+  _partition   int;
+  _current     bigint;
+  _run         pg_catalog.record;
+BEGIN
+  PERFORM FROM batch_storage_guard;
+  _topic := stream_topic(writable_topic(verified_caller(_ticket), _topic_name, NULL));
+  PERFORM check_batch(_topic, NULL, _payloads, ARRAY[
+    cardinality(_event_types), cardinality(_metadata), cardinality(_schema_versions), cardinality(_event_ids)]);
+  _schema_versions := coalesce(_schema_versions, array_fill(1::bigint, ARRAY[_count]));
+  PERFORM admit_events(_topic, _key, _expected_version, _event_types, _payloads, _metadata, _schema_versions, _event_ids,
+                       _producer_id, _sequence, _producer_epoch);
+  IF NOT _topic.aggregate_replay THEN
+    _sequence := NULL;
   END IF;
-  PERFORM fail_append_stream(_result, _expected_version, _topic.name);
+  _partition := stream_partition(_topic, _key);
+  PERFORM flush_outbox(_topic.log_id, _partition);
+  IF _count = 0 THEN
+    _current := stream_version(_topic.log_id, _key);
+    IF _expected_version <> _current + 1 THEN
+      PERFORM fail_append_stream(append_events_result_of('version_conflict', _event_values => ARRAY[_current]),
+                                 _expected_version, _topic.name);
+    END IF;
+    RETURN _current;
+  END IF;
+
+  FOR _run IN
+    -- The aggregates use the order of the subquery, which saves a sort for each.
+    SELECT array_agg(_expected_version + r.preceding) AS versions, _sequence + min(r.preceding) AS sequence,
+           array_agg(r.payload) AS payloads, array_agg(r.schema_version) AS schema_versions, array_agg(r.event_id) AS event_ids,
+           CASE WHEN count(r.event_type) > 0 THEN array_agg(r.event_type) END AS event_types,
+           CASE WHEN count(r.metadata) > 0 THEN array_agg(r.metadata) END AS metadata
+      FROM (SELECT e.n - 1 AS preceding, nullif(e.event_type, '') AS event_type, e.payload, nullif(e.metadata, '') AS metadata,
+                   e.schema_version, e.event_id, s.bytes > _row_bytes AS is_large,
+                   (sum(s.bytes) OVER (ORDER BY e.n ROWS UNBOUNDED PRECEDING) - s.bytes) / _row_bytes AS row_number
+              FROM unnest(_event_types, _payloads, _metadata, _schema_versions, _event_ids)
+                   WITH ORDINALITY AS e (event_type, payload, metadata, schema_version, event_id, n)
+             CROSS JOIN LATERAL (
+               SELECT record_size(_key, e.payload, NULL, e.event_type, e.metadata, e.event_id) + _event_bytes) AS s (bytes)
+             ORDER BY row_number, is_large, e.n) r
+     GROUP BY r.row_number, r.is_large
+     ORDER BY r.row_number, r.is_large
+  LOOP
+    PERFORM append_event_run(
+      _topic, _partition, _key, _run.versions, _event_types => _run.event_types, _payloads => _run.payloads,
+      _metadata => _run.metadata, _schema_versions => _run.schema_versions, _event_ids => _run.event_ids,
+      _producer_id => _producer_id, _sequence => _run.sequence, _producer_epoch => _producer_epoch);
+  END LOOP;
+  RETURN _expected_version + (_count - 1);
 END
 $$;
 
@@ -420,6 +468,55 @@ BEGIN
 END
 $$;
 
+-- admit_events (private): validates the arguments of append_stream() or append_stream_batch().
+--
+-- Arguments: as append_batch_to_stream(). The arrays are NULL or have the same length.
+-- Errors:    invalid_parameter_value; unique_violation if an event ID is repeated; as admit_record().
+-- Tables:    as admit_record().
+CREATE OR REPLACE FUNCTION pgcursus_internal.admit_events(
+  _topic pgcursus_internal.topic_definitions, _key bytea, _expected_version bigint, _event_types text[], _payloads bytea[],
+  _metadata text[], _schema_versions bigint[], _event_ids text[], _producer_id text, _sequence bigint, _producer_epoch bigint)
+RETURNS void
+LANGUAGE plpgsql STABLE
+AS $$
+#print_strict_params off
+DECLARE
+  _count     CONSTANT int := coalesce(cardinality(_payloads), 0);
+  _max_first CONSTANT bigint := 9223372036854775807 - greatest(_count - 1, 0);  -- of versions or sequences that fit a bigint
+  _digest    CONSTANT text := CASE WHEN _topic.aggregate_replay THEN repeat('0', 64) END;  -- only its length matters
+  _is_valid  boolean;
+  _has_ids   boolean;
+  _max_bytes int;
+BEGIN
+  SELECT bool_and(coalesce(octet_length(e.payload), 0) > 0 AND coalesce(e.schema_version, -1) BETWEEN 0 AND 4294967295),
+         bool_and(coalesce(octet_length(e.event_id), 0) BETWEEN 1 AND 65535),
+         max(record_size(_key, e.payload, NULL, e.event_type, e.metadata, e.event_id, _digest, _producer_id))
+    INTO _is_valid, _has_ids, _max_bytes
+    FROM (SELECT unnest(_event_types), unnest(_payloads), unnest(_metadata), unnest(_schema_versions), unnest(_event_ids))
+         AS e (event_type, payload, metadata, schema_version, event_id);
+  IF coalesce(octet_length(_key), 0) NOT BETWEEN 1 AND 65535 OR _expected_version IS NULL OR NOT _is_valid THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = 'key, expected_version and payload must be given, and schema_version must be 0 to 4294967295',
+      HINT = 'The key must have 1 to 65535 bytes, and the payload must not be empty.';
+  ELSIF _expected_version > _max_first OR (_topic.aggregate_replay AND _sequence > _max_first) THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('expected_version and sequence must not exceed %s for %s events', _max_first, _count);
+  END IF;
+  PERFORM admit_record(_topic.name, _topic.max_batch_bytes, _max_bytes, NULL, _min_in_sync => _topic.min_in_sync_replicas);
+  IF NOT _topic.aggregate_replay THEN
+    RETURN;
+  ELSIF NOT _has_ids OR coalesce(_producer_id, '') = '' OR coalesce(_sequence, 0) < 1 OR coalesce(_producer_epoch, -1) < 0 THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('topic "%s" requires event_id, producer_id, a sequence of 1 or more and a'
+                       ' producer_epoch of 0 or more', _topic.name);
+  ELSIF _count > 1 THEN
+    IF (SELECT count(DISTINCT i.id COLLATE "C") FROM unnest(_event_ids) AS i (id)) < _count THEN
+      RAISE EXCEPTION USING ERRCODE = 'unique_violation', MESSAGE = 'event_ids contains an event ID more than once';
+    END IF;
+  END IF;
+END
+$$;
+
 -- stream_partition (private): the partition of an aggregate's stream. An existing stream stays in its partition.
 --
 -- Tables:    stream_versions (read).
@@ -439,17 +536,64 @@ BEGIN
 END
 $$;
 
+-- append_event_run (private): appends consecutive events of one stream as one row, or raises an error.
+--
+-- Arguments: _topic, _partition, _key; the rest  as append_events(). The event IDs and the producer are ignored unless the
+--            topic has aggregate_replay.
+-- Returns:   the offset of the first event. For a duplicate, that is the offset of the original.
+-- Errors:    as append_stream().
+-- Tables:    as append_events().
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_event_run(
+  _topic pgcursus_internal.topic_definitions, _partition int, _key bytea, _versions bigint[], _event_types text[],
+  _payloads bytea[], _metadata text[], _schema_versions bigint[], _event_ids text[], _producer_id text, _sequence bigint,
+  _producer_epoch bigint)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _digests text[];
+  _result  append_events_result;
+BEGIN
+  IF _topic.aggregate_replay THEN
+    _digests := ARRAY(SELECT encode(sha256(unnest(_payloads)), 'hex'));
+  END IF;
+  _result := append_events(
+    _topic.log_id, _topic.revision, _partition, _require_isr => false, _min_insync => 1, _is_run => true,
+    _keys => array_fill(_key, ARRAY[cardinality(_versions)]), _versions => _versions, _payloads => _payloads,
+    _event_types => _event_types, _schema_versions => _schema_versions, _metadata => _metadata, _payload_digests => _digests,
+    _event_ids => CASE WHEN _topic.aggregate_replay THEN _event_ids END,
+    _producer_id => CASE WHEN _topic.aggregate_replay THEN _producer_id END,
+    _producer_epoch => CASE WHEN _topic.aggregate_replay THEN _producer_epoch END,
+    _sequence => CASE WHEN _topic.aggregate_replay THEN _sequence END);
+  IF _result.status = 'appended' AND _result.event_statuses IS NULL THEN
+    RETURN _result.base_offset;
+  ELSIF _result.event_statuses <@ '{duplicate,appended}' THEN
+    PERFORM force_synchronous_commit();
+    RETURN _result.event_values[1];
+  ELSIF _result.status = 'storage_limit' THEN
+    PERFORM check_storage_limit();
+  END IF;
+  PERFORM fail_append_stream(_result, _versions[1], _topic.name);
+END
+$$;
+
 -- fail_append_stream (private): raises the append_stream() error for a rejected result of append_events().
 --
+-- Arguments: _result; _first_version  of the run, whose first rejected event is reported; _topic.
 -- Errors:    as append_stream().
 CREATE OR REPLACE FUNCTION pgcursus_internal.fail_append_stream(
-  _result pgcursus_internal.append_events_result, _expected_version bigint, _topic text)
+  _result pgcursus_internal.append_events_result, _first_version bigint, _topic text)
 RETURNS void
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+DECLARE
+  _n                CONSTANT int := (SELECT coalesce(min(s.n), 1)::int
+                                       FROM unnest(_result.event_statuses) WITH ORDINALITY AS s (status, n)
+                                      WHERE s.status NOT IN ('appended', 'duplicate'));
+  _expected_version CONSTANT bigint := _first_version + (_n - 1);
 BEGIN
-  CASE coalesce(_result.event_statuses[1], _result.status)
+  CASE coalesce(_result.event_statuses[_n], _result.status)
     WHEN 'version_conflict' THEN
       RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
         MESSAGE = format('version_conflict: the stream is at version %s, so version %s cannot be appended',

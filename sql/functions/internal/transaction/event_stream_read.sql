@@ -6,14 +6,14 @@
 --
 -- Design
 --   read_stream_page() determines a page from the sizes in stream_versions, and reads it in parts of 512 events. For
---   each part, find_stream_events() chooses a range scan of the log, a merge join (stream_events_dense()), or a lookup
---   per event (stream_events()). read_stream_as() implements read_stream(), and raises an error if retention has
---   removed a requested event. save_snapshot() keeps one snapshot per stream in stream_snapshots.
+--   each part, find_stream_events() chooses a range scan of the log or a lookup per event (stream_events()).
+--   read_stream_as() implements read_stream(), and raises an error if retention has removed a requested event.
+--   store_snapshot() keeps one snapshot per stream in stream_snapshots, for brokers and for save_snapshot().
 --
 -- Invariants
 --   * The readers are STABLE, so the version, the stream's snapshot and the events come from one database snapshot.
 --   * Events of open transactions are never returned, because they enter stream_versions only at the commit.
---   * save_snapshot() never stores a version beyond the stream's, and never replaces a later snapshot.
+--   * store_snapshot() never stores a version beyond the stream's, and never replaces a later snapshot.
 --   * A function that brokers call with a log ID first calls check_current_log(), so a stream of a truncated or deleted
 --     topic is not mistaken for a current one.
 
@@ -133,7 +133,7 @@ BEGIN
 END
 $$;
 
--- stream_events: reads a range of a sparse stream's events, with one index lookup each.
+-- stream_events: reads a range of a stream's events, with one index lookup each.
 --
 -- Arguments: _log_id, _partition; _stream_key  from short_key(); _first_version, _last_version;
 --            _earliest_offset  the log start offset.
@@ -256,7 +256,67 @@ BEGIN
 END
 $$;
 
--- save_snapshot: saves a stream's snapshot, replacing the previous one.
+-- save_snapshot_as: implements save_snapshot() for the role that _ticket proves; see verified_caller().
+--
+-- The lock on the topic keeps its log from being removed before the commit, which would leave the snapshot behind.
+CREATE OR REPLACE FUNCTION pgcursus_internal.save_snapshot_as(
+  _ticket text, _topic_name text, _key bytea, _version bigint, _payload bytea)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+DECLARE
+  _max_bytes CONSTANT int := 66060288;  -- FRAME_SAFE_PAYLOAD, because CRS2 returns a snapshot in one frame
+  _topic     CONSTANT pgcursus_internal.topic_definitions := stream_topic(writable_topic(verified_caller(_ticket), _topic_name, NULL));
+  _detail    pg_catalog.text;
+BEGIN
+  IF (_key <> '' AND _version >= 0 AND _payload <> '') IS NOT TRUE THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = 'key and payload must not be null or empty, and version must be 0 or more';
+  ELSIF octet_length(_payload) >= _max_bytes / 6 THEN
+    IF octet_length(_payload) > _max_bytes OR json_string_bytes(_payload) > _max_bytes THEN
+      RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+        MESSAGE = format('snapshot of %s bytes is too large: the maximum is %s bytes as a JSON string',
+                         octet_length(_payload), _max_bytes);
+    END IF;
+  END IF;
+  PERFORM FROM topic_definitions t WHERE t.log_id = _topic.log_id FOR KEY SHARE;
+  BEGIN
+    PERFORM store_snapshot(_topic.log_id, _key, _version, _payload);
+  EXCEPTION WHEN SQLSTATE 'PC001' THEN
+    GET STACKED DIAGNOSTICS _detail = PG_EXCEPTION_DETAIL;
+    CASE SQLERRM
+      WHEN 'snapshot_version_exceeds_stream' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+          MESSAGE = format('snapshot version %s exceeds the version of the stream (%s)', _version, _detail::jsonb ->> 'current');
+      WHEN 'snapshot_outdated' THEN
+        RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = _detail::jsonb ->> 'reason';
+      WHEN 'stale_log' THEN
+        RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
+          MESSAGE = format('topic "%s" was truncated or deleted concurrently', _topic.name), HINT = 'Retry the transaction.';
+    END CASE;
+  END;
+END
+$$;
+
+-- read_snapshot_as: implements read_snapshot() for the role that _ticket proves; see verified_caller().
+CREATE OR REPLACE FUNCTION pgcursus_internal.read_snapshot_as(_ticket text, _topic_name text, _key bytea)
+RETURNS TABLE (version bigint, payload bytea)
+LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+DECLARE
+  _log_id CONSTANT bigint := (stream_topic(readable_topic(verified_caller(_ticket), 'fetch', _topic_name, NULL))).log_id;
+BEGIN
+  RETURN QUERY SELECT s.version, s.payload FROM stream_snapshot(_log_id, _key) s;
+END
+$$;
+
+-- store_snapshot: saves a stream's snapshot, replacing the previous one.
 --
 -- Arguments: _log_id, _key, _payload; _version  the last event that the snapshot covers;
 --            _follows  as check_stream_history(), for that event.
@@ -266,7 +326,7 @@ $$;
 -- Tables:    stream_versions (read), stream_snapshots (written).
 --
 -- One statement compares and replaces the row, so the later version wins between concurrent callers.
-CREATE OR REPLACE FUNCTION pgcursus_internal.save_snapshot(
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_snapshot(
   _log_id bigint, _key bytea, _version bigint, _payload bytea, _follows bigint DEFAULT NULL)
 RETURNS int
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -310,13 +370,13 @@ BEGIN
 END
 $$;
 
--- read_snapshot: the snapshot of a stream.
+-- stream_snapshot: the snapshot of a stream.
 --
 -- Arguments: _log_id, _key.
 -- Returns:   version and payload; no row when there is none.
 -- Errors:    PC001 stale_log.
 -- Tables:    stream_snapshots (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.read_snapshot(_log_id bigint, _key bytea)
+CREATE OR REPLACE FUNCTION pgcursus_internal.stream_snapshot(_log_id bigint, _key bytea)
 RETURNS TABLE (version bigint, payload bytea)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -351,6 +411,17 @@ BEGIN
 END
 $$;
 
+-- json_string_bytes (private): the length of a value as text_append_json_string() in the broker writes it.
+--
+-- For a value that is not text, it is the upper bound of six bytes for each. Unlike to_json(), the broker escapes DEL.
+CREATE OR REPLACE FUNCTION pgcursus_internal.json_string_bytes(_value bytea)
+RETURNS bigint
+LANGUAGE sql STABLE
+AS $$
+  SELECT coalesce(octet_length(convert_to(to_json(replace(pgcursus.text_of(_value), chr(127), chr(1)))::text, 'UTF8')),
+                  6 * octet_length(_value)::bigint + 2)
+$$;
+
 -- check_stream_history (private): raises an error unless the stream has the last event of a client's state.
 --
 -- Arguments: _log_id, _key, _version  the event; _follows  its append ID; 0: any; NULL: no check;
@@ -377,8 +448,8 @@ $$;
 -- Errors:    none.
 -- Tables:    stream_versions, record_batches (read).
 --
--- A row has at most one event of a stream (append_events()). So if the range has as many events as offsets, each is a
--- row of its own and the version index need not be read, which halves the work.
+-- If the range has as many events as offsets and as rows, each event is a row of its own. The version index then need not
+-- be read, which halves the work.
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_stream_events(
   _log_id bigint, _partition int, _stream_key bytea, _first_version bigint, _last_version bigint,
   _earliest_offset bigint)
@@ -401,7 +472,8 @@ BEGIN
    WHERE v.log_id = _log_id AND v.stream_key = _stream_key AND v.version = _last_version;
 
   IF _last.record_offset - _first.record_offset + 1 = _count
-     AND _first.record_offset = _first.base_offset AND _first.record_offset >= _earliest_offset THEN
+     AND _first.record_offset = _first.base_offset AND _last.record_offset = _last.base_offset
+     AND _first.record_offset >= _earliest_offset THEN
     SELECT count(*)::int, NULL::bigint[], ARRAY[_first.record_offset], array_agg(e.payloads[1]),
            array_agg(e.producer_id) FILTER (WHERE e.producer_id IS NOT NULL),
            array_agg(e.producer_epoch) FILTER (WHERE e.producer_id IS NOT NULL),
@@ -418,57 +490,13 @@ BEGIN
                AND b.base_offset BETWEEN _first.record_offset AND _last.record_offset
              ORDER BY b.base_offset) e;
   END IF;
-  -- Other streams are interleaved, an event is missing, or only some events have a producer.
+  -- Other streams are interleaved, events share a row, an event is missing, or only some events have a producer.
   IF _events.event_count IS DISTINCT FROM _count OR cardinality(_events.producer_ids) <> _count THEN
-    IF _last.base_offset - _first.base_offset <= 8 * _count THEN
-      _events := stream_events_dense(_log_id, _partition, _stream_key, _first_version, _last_version,
-                                     _earliest_offset, _first.base_offset, _last.base_offset);
-    ELSE
-      _events := stream_events(_log_id, _partition, _stream_key, _first_version, _last_version,
-                               _earliest_offset);
-    END IF;
+    _events := stream_events(_log_id, _partition, _stream_key, _first_version, _last_version, _earliest_offset);
   END IF;
   IF _events.event_count = _count THEN
     _events.versions := ARRAY[_first_version];
   END IF;
-  RETURN _events;
-END
-$$;
-
--- stream_events_dense (private): reads a range of a stream's events that are close together in the log.
---
--- Arguments: as stream_events(); _first_base, _last_base  the base offsets of the first and last event's rows.
--- Returns:   as stream_events().
--- Errors:    none.
--- Tables:    stream_versions, record_batches (read).
---
--- A merge join of index and log takes less than half the time of a lookup per event. A row has at most one event of a
--- stream (append_events()), so offset order is version order. The function exists for that plan, and is the only helper
--- with planner options of its own.
-CREATE OR REPLACE FUNCTION pgcursus_internal.stream_events_dense(
-  _log_id bigint, _partition int, _stream_key bytea, _first_version bigint, _last_version bigint,
-  _earliest_offset bigint, _first_base bigint, _last_base bigint)
-RETURNS pgcursus_internal.stream_events
-LANGUAGE plpgsql STABLE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_mergejoin = on SET enable_nestloop = off SET enable_sort = on
-AS $$
-#print_strict_params off
-DECLARE
-  _events stream_events;
-BEGIN
-  SELECT count(*)::int, array_agg(e.version), array_agg(e.record_offset), array_agg(e.payload),
-         array_agg(e.producer_id), array_agg(e.producer_epoch), array_agg(e.sequence),
-         array_agg(e.event_type), array_agg(e.schema_version), array_agg(e.metadata),
-         array_agg(e.event_id), array_agg(e.payload_digest), array_agg(e.unix_ms)
-    INTO _events
-    FROM (SELECT *
-            FROM stream_event_rows r
-           WHERE r.log_id = _log_id AND r.stream_key = _stream_key AND r.partition = _partition
-             AND r.version BETWEEN _first_version AND _last_version
-             AND r.record_offset >= _earliest_offset
-             AND r.base_offset BETWEEN _first_base AND _last_base
-           ORDER BY r.base_offset) e;
   RETURN _events;
 END
 $$;
