@@ -308,6 +308,11 @@ def read_partition(fetch, offset, end):
     return records
 
 
+def common_fields(line):
+    """Releases up to 0.5.0 print no is_event, and omit some timestamps. The other protocols show those."""
+    return json.loads(line) | {"timestamp": None, "is_event": None}
+
+
 def read_records(site):
     """Returns the records of every partition without ACL entries, as each protocol delivers them."""
     shown = {}
@@ -330,8 +335,7 @@ def read_records(site):
             if topic != "in-transactions":  # the others would wait for the open transactions
                 shown[f"{topic}-{partition} by SRWV"] = read_partition(by_srwv, start, end)
                 lines = site.cli("consume", topic, "-p", partition, "-e", "--json")
-                # Releases up to 0.5.0 omit some timestamps here. The other protocols show them.
-                shown[f"{topic}-{partition} by CRS2"] = [json.loads(line) | {"timestamp": None} for line in lines]
+                shown[f"{topic}-{partition} by CRS2"] = [common_fields(line) for line in lines]
         shown["offsets"] = [kafka.committed(group) for group in ("classic", "without-members", "of-crs2")]
     return shown
 
@@ -362,7 +366,8 @@ def read_everything(site, clients, queries):
         site.sql(f"SELECT '{name}', state, attempts, error FROM job_status('workers', 'jobs', {job})")
         for name, job in clients.job_ids.items()
     ]
-    for command in "quota list", "stream read events order-1", "stream prove proved m":
+    shown["events"] = [common_fields(line) for line in site.cli("stream", "read", "events", "order-1", "--json")]
+    for command in "quota list", "stream prove proved m":
         shown[command] = site.cli(*command.split(), "--json")
     paths = ["/subjects?deleted=true", "/config/crates", *(f"/schemas/ids/{n}" for n in clients.schema_ids)]
     shown["registry"] = [Registry(site.broker).get(path) for path in paths]

@@ -101,7 +101,7 @@ DECLARE
        AND (_type IS NULL OR g.type = _type)
        AND (_hidden IS NULL OR _lists_partial OR NOT g.topics && _hidden_topics)
      ORDER BY g."group");
-  _partial       text[] := '{}';
+  _partial       text[] := ARRAY[]::text[];
 BEGIN
   total := cardinality(_groups)::bigint;
   IF _by_name THEN
