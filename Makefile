@@ -511,7 +511,13 @@ coverage: deps deps-test ## line coverage of C and SQL by `make test` and the su
 	  PGCURSUS_BUILD=build-coverage python3 -B tests/support/line_coverage.py; exit $$status
 
 .PHONY: bench
-bench: deps deps-test ## the raw-SQL floor and the broker under the same load, as ratios
+bench: deps deps-test ## each feature's CPU time against plain SQL, worst first; without BENCH_OPTIONS, then bench-throughput
+	@$(MAKE) --no-print-directory build
+	@bench/features $(BENCH_OPTIONS)
+	@$(if $(BENCH_OPTIONS),,$(MAKE) --no-print-directory bench-throughput)
+
+.PHONY: bench-throughput
+bench-throughput: deps deps-test ## the raw-SQL floor and the broker under the same load, as ratios
 	@$(MAKE) --no-print-directory build $(BUILD)/pgcursus-bench $(BUILD)/pgcursus-floor $(BUILD)/kafka-load
 	@bench/run $(BENCH_OPTIONS)
 	@$(if $(BENCH_OPTIONS),,bench/scale)

@@ -1,8 +1,11 @@
-"""The database, brokers and CPU meter that a part of bench/scale gets as the argument of its measure()."""
+"""The database, brokers and CPU meter of bench/scale and bench/features."""
 
 import contextlib
 import pathlib
+import signal
 import statistics
+import tempfile
+from collections.abc import Callable, Iterator
 
 import harness
 import kafka_wire
@@ -11,6 +14,25 @@ import psycopg
 
 class Cluster(harness.Cluster):
     settings = (*harness.Cluster.settings, "--conf", "fsync=off")
+
+
+@contextlib.contextmanager
+def private_cluster() -> Iterator[Cluster]:
+    """A cluster in a temporary directory. It is also removed after SIGTERM."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with tempfile.TemporaryDirectory(prefix="pgcursus-bench-") as folder:
+        pathlib.Path(folder).chmod(0o755)
+        cluster = Cluster(pathlib.Path(folder) / "postgres")
+        try:
+            yield cluster
+        finally:
+            cluster.crash()
+
+
+def alternate(case: Callable[[], float], reference: Callable[[], float], rounds: int) -> list[float]:
+    """Returns the median cost of each. One more round warms up."""
+    pairs = [(case(), reference()) for _ in range(rounds + 1)][1:]
+    return [statistics.median(side) for side in zip(*pairs)]
 
 
 def cpu_of(pid):
@@ -42,21 +64,24 @@ class Rig(contextlib.ExitStack):
         query = "SELECT pid FROM pg_stat_activity WHERE datname = %s AND backend_type <> 'autovacuum worker'"
         return {pid: cpu_of(pid) for [pid] in self.observer.execute(query, [self.session.info.dbname])}
 
-    def cost(self, action, calls=1, units=1):
-        """Returns a function that calls `action`, and returns the database's CPU microseconds per call and unit."""
+    def cost(self, action, calls=1, units=1, meter=None):
+        """Returns a function that calls `action`, and returns the database's CPU microseconds per call and unit.
+
+        `meter` replaces backend_cpu(), to count other processes.
+        """
+        meter = meter or self.backend_cpu
 
         def measure():
-            before = self.backend_cpu()
+            before = meter()
             for _ in range(calls):
                 action()
-            return sum(max(used - before.get(pid, 0), 0) for pid, used in self.backend_cpu().items()) / calls / units
+            return sum(max(used - before.get(pid, 0), 0) for pid, used in meter().items()) / calls / units
 
         return measure
 
     def compare(self, case, reference, target, rounds=5):
-        """Prints a row. `case` and `reference` are pairs of a name and a result of cost(). One round warms up."""
-        pairs = [(case[1](), reference[1]()) for _ in range(rounds + 1)][1:]
-        costs = [statistics.median(side) for side in zip(*pairs)]
+        """Prints a row. `case` and `reference` are pairs of a name and a result of cost()."""
+        costs = alternate(case[1], reference[1], rounds)
         ratio = costs[0] / costs[1]
         verdict = "" if target is None else f"{target}{'' if ratio <= target else ' miss'}"
         print(
