@@ -8,6 +8,7 @@ from record_senders import Record
 
 from .installation import Installation, Parameters, Work
 
+SRWV_FRAMING_BYTES = 28  # a record's offset, timestamp and three lengths
 LOG_COLUMNS = "id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, key bytea, payload bytea"
 LARGE_BYTEA = "bytea COMPRESSION lz4"  # the default, pglz, would make a reference several times slower
 ARRAYS = "%(keys)b::bytea[], %(payloads)b::bytea[]"  # takes the result of arrays()
@@ -32,6 +33,11 @@ def order(number: int) -> dict[str, Any]:
 def orders(count: int) -> list[Record]:
     """All have the same size."""
     return [Record(f"order-{number:06}".encode(), json.dumps(order(number)).encode()) for number in range(count)]
+
+
+def batch_bytes(count: int) -> int:
+    """The size of `count` orders in an SRWV fetch. Kafka's framing is smaller."""
+    return (orders(1)[0].size + SRWV_FRAMING_BYTES) * count
 
 
 def text(size: int) -> bytes:

@@ -53,7 +53,8 @@ class Installation(rig.Rig):
     `session` is a superuser's and is never measured.
     """
 
-    total_calls: int  # of each side of the current row
+    calls_per_round: int  # of each side of the current row
+    total_calls: int  # in all of its rounds
     row_cleanup: contextlib.ExitStack  # ends with the current row
 
     def __init__(self, cluster: rig.Cluster, has_acls: bool) -> None:

@@ -112,6 +112,7 @@ class Side:
 
 def measure(installation: Installation, row: Row, rounds: int) -> Result:
     """Raises AssertionError unless both sides have the same outcome, and it is not empty."""
+    installation.calls_per_round = row.calls_per_round
     installation.total_calls = (rounds + 1) * row.calls_per_round
     with contextlib.ExitStack() as installation.row_cleanup:
         pair = row.setup(installation, row.size)

@@ -1,15 +1,18 @@
 """Reading a backlog, one stored batch per call. In a group, each call also commits its offset."""
 
+import functools
 from collections.abc import Callable
 
 from crs2_consumer import Consumer
 
-from ..inputs import append, filled_table, filled_topic, next_page, orders
+from ..inputs import append, batch_bytes, filled_table, filled_topic, next_page, orders
 from ..installation import Installation, Rows, Work
 from ..table import Pair, row
 
 SIZES = (10, 1000)
 Fetch = Callable[[str, int], Rows]  # returns the keys and payloads of a topic from an offset
+Reader = Callable[[int], Rows]  # likewise, for one topic
+Commit = Callable[[int], object]
 
 
 def select(site: Installation, size: int) -> Work:
@@ -23,30 +26,37 @@ def select_with_cursor(site: Installation, size: int) -> Work:
     return site.sql(f"{page} SELECT key, payload FROM page", name="SELECT with a cursor row")
 
 
+def read_backlogs(site: Installation, size: int, open_topic: Callable[[str], Reader]) -> Work:
+    """A broker reads ahead. Each round therefore has its own topic, or one round would pay for the others."""
+    calls = site.calls_per_round
+    readers = [open_topic(filled_topic(site, size, calls)) for _ in range(site.total_calls // calls)]
+    return site.through_broker(lambda n: readers[n // calls](n % calls * size))
+
+
 def plain(site: Installation, size: int, fetch: Fetch) -> Pair:
-    topic = filled_topic(site, size, site.total_calls)
-    return site.through_broker(lambda n: fetch(topic, n * size)), select(site, size)
+    return read_backlogs(site, size, lambda topic: functools.partial(fetch, topic)), select(site, size)
 
 
-def in_group(site: Installation, size: int, topic: str, fetch: Fetch, commit: Callable[[int], object]) -> Pair:
-    """The group has the name of the topic."""
+def in_group(site: Installation, size: int, join: Callable[[str], tuple[Fetch, Commit]]) -> Pair:
+    """`join` gets the name of a topic, which is also that of its group."""
 
-    def call(n: int) -> Rows:
-        records = fetch(topic, n * size)
-        commit((n + 1) * size)
-        return records
+    def check_lag(group: str) -> None:
+        found = site.session.execute('SELECT lag FROM pgcursus.group_lag WHERE "group" = %s', [group]).fetchall()
+        assert found == [(0,)], f"the lag is {found}"
 
-    def check_commits() -> None:
-        found = site.session.execute('SELECT committed FROM pgcursus.group_lag WHERE "group" = %s', [topic]).fetchall()
-        assert found == [(site.total_calls * size,)], found
+    def open_topic(topic: str) -> Reader:
+        fetch, commit = join(topic)
+        commit(0)  # registers the group
+        site.row_cleanup.callback(check_lag, topic)
 
-    site.row_cleanup.callback(check_commits)
-    return site.through_broker(call), select_with_cursor(site, size)
+        def read(offset: int) -> Rows:
+            records = fetch(topic, offset)
+            commit(offset + size)
+            return records
 
+        return read
 
-def batch_bytes(size: int) -> int:
-    """Fetch limits records by their bytes. This is enough for one batch with any protocol's framing, but not for two."""
-    return (orders(1)[0].size + 32) * size
+    return read_backlogs(site, size, open_topic), select_with_cursor(site, size)
 
 
 def fetch_kafka(site: Installation, size: int) -> Fetch:
@@ -132,21 +142,26 @@ def sql_group_from_large_batches(site: Installation, size: int) -> Pair:
 
 @row("consume in a group", "CRS2", SIZES)
 def crs2_group(site: Installation, size: int) -> Pair:
-    topic = filled_topic(site, size, site.total_calls)
-    member = Consumer(site.clients.crs2, topic, topic)
-    fetch = fetch_crs2(site, size, member=member.member, group=topic, generation=member.generation)
-    return in_group(site, size, topic, fetch, lambda offset: member.commit(0, offset))
+    def join(topic: str) -> tuple[Fetch, Commit]:
+        member = Consumer(site.clients.crs2, topic, topic)
+        fetch = fetch_crs2(site, size, member=member.member, group=topic, generation=member.generation)
+        return fetch, lambda offset: member.commit(0, offset)
+
+    return in_group(site, size, join)
 
 
 @row("consume in a group", "Kafka", SIZES)
 def kafka_group(site: Installation, size: int) -> Pair:
-    topic = filled_topic(site, size, site.total_calls)
-    commit = lambda offset: site.clients.kafka.commit(topic, topic, {0: offset})
-    return in_group(site, size, topic, fetch_kafka(site, size), commit)
+    def join(topic: str) -> tuple[Fetch, Commit]:
+        return fetch_kafka(site, size), lambda offset: site.clients.kafka.commit(topic, topic, {0: offset})
+
+    return in_group(site, size, join)
 
 
 @row("consume in a group", "SRWV", SIZES)
 def srwv_group(site: Installation, size: int) -> Pair:
-    topic = filled_topic(site, size, site.total_calls)
-    commit = lambda offset: site.clients.srwv.call("commit_offset", group_id=topic, topic=topic, offset=offset)
-    return in_group(site, size, topic, fetch_srwv(site, size), commit)
+    def join(topic: str) -> tuple[Fetch, Commit]:
+        commit = lambda offset: site.clients.srwv.call("commit_offset", group_id=topic, topic=topic, offset=offset)
+        return fetch_srwv(site, size), commit
+
+    return in_group(site, size, join)

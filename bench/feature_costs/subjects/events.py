@@ -35,6 +35,15 @@ def append_sql(site: Installation, size: int) -> Pair:
     return append_events(site, payloads, create_topic(site)), insert_events(site, payloads)
 
 
+@row("append_stream_batch()", "SQL", (10, 10_000), "events")
+def append_batch_sql(site: Installation, size: int) -> Pair:
+    topic, payloads = create_topic(site), arrays(orders(size))["payloads"]
+    query = f"""SELECT pgcursus.append_stream_batch('{topic}', 'cart', %(n)s::bigint * {size} + 1,
+                                                    array_fill('Added'::text, ARRAY[{size}]), %(payloads)b::bytea[])"""
+    ours = site.sql(query, {"payloads": payloads}, outcome=site.topic_contents(topic, COMPARED))
+    return ours, insert_events(site, payloads)
+
+
 @row("append an event", "CRS2", PAYLOAD_SIZES, "bytes")
 def append_crs2(site: Installation, size: int) -> Pair:
     topic, payload = create_topic(site), text(size)
@@ -77,6 +86,15 @@ def snapshots(site: Installation, payload: bytes) -> tuple[str, Work]:
                DO UPDATE SET version = excluded.version, payload = excluded.payload WHERE s.version <= excluded.version"""
     read = f"SELECT version, payload FROM {table} WHERE key = 'cart'"
     return topic, in_sequence(site.sql(save, {"payload": payload}), site.sql(read), name="a table of snapshots")
+
+
+@row("save and read a snapshot", "SQL", PAYLOAD_SIZES, "bytes")
+def snapshot_sql(site: Installation, size: int) -> Pair:
+    payload = text(size)
+    topic, reference = snapshots(site, payload)
+    save = f"SELECT FROM pgcursus.save_snapshot('{topic}', 'cart', %(n)s::int + 1, %(payload)b::bytea)"
+    read = f"SELECT version, payload FROM pgcursus.read_snapshot('{topic}', 'cart')"
+    return in_sequence(site.sql(save, {"payload": payload}), site.sql(read)), reference
 
 
 @row("save and read a snapshot", "CRS2", PAYLOAD_SIZES, "bytes")

@@ -7,7 +7,7 @@ import pgcursus
 import share_consumer
 import srwv_worker
 
-from ..inputs import LOG_COLUMNS, filled_table, filled_topic, order, orders
+from ..inputs import LOG_COLUMNS, batch_bytes, filled_table, filled_topic, order
 from ..installation import Installation, Meter, Rows, Work
 from ..table import Pair, row
 
@@ -89,10 +89,8 @@ def kafka(site: Installation, size: int) -> Pair:
 @row("take and acknowledge", "SRWV", SIZES, "jobs")
 def srwv(site: Installation, size: int) -> Pair:
     topic = backlog(site, size)
-    site.execute(
-        f"SELECT pgcursus.take('{topic}', '{topic}', 0)"
-    )  # a queue that a share group creates starts at the end
-    worker, max_bytes = srwv_worker.Worker(site.clients.srwv, topic, topic), orders(1)[0].size * size
+    share_consumer.set_start(site.clients.kafka, topic, "earliest")
+    worker, max_bytes = srwv_worker.Worker(site.clients.srwv, topic, topic), batch_bytes(size)
 
     def call(n: int) -> Rows:
         jobs = worker.fetch(max_bytes=max_bytes)
