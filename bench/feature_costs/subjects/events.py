@@ -35,7 +35,7 @@ def append_sql(site: Installation, size: int) -> Pair:
     return append_events(site, payloads, create_topic(site)), insert_events(site, payloads)
 
 
-@row("append_stream_batch()", "SQL", (10, 10_000), "events")
+@row("append_stream_batch()", "SQL", (10, 10_000), "events", targets={10_000: 38})
 def append_batch_sql(site: Installation, size: int) -> Pair:
     topic, payloads = create_topic(site), arrays(orders(size))["payloads"]
     query = f"""SELECT pgcursus.append_stream_batch('{topic}', 'cart', %(n)s::bigint * {size} + 1,

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from crs2client import encode_request
 from kafka_requests import produce_request
 from record_senders import Record, kafka_batch
 
@@ -51,22 +52,33 @@ def publish_now(site: Installation, size: int) -> Pair:
     return site.sql(query, arrays(records), outcome=site.topic_contents(topic)), insert(site, records)
 
 
-@row("publish_batch_now()", "SQL", sizes=(1, 10_000))
+@row("publish_batch_now()", "SQL", sizes=(1, 10_000), targets={10_000: 2.4})
 def publish_batch_now(site: Installation, size: int) -> Pair:
     records = orders(size)
     return append(site, records, site.create_topic()), insert(site, records)
 
 
-@row("one record from each idempotent producer", "CRS2", sizes=(1, 12), unit="producers")
+@row(
+    "one record from each idempotent producer",
+    "CRS2",
+    sizes=(1, 12),
+    unit="producers",
+    targets={12: 2},
+    calls_per_round=100,
+)
 def idempotent_producers(site: Installation, size: int) -> Pair:
     topic, records = site.create_topic(4), orders(size)
     clients = [site.row_cleanup.enter_context(site.broker.client()) for _ in records]
 
+    def encode(n: int, index: int) -> bytes:
+        producer = dict(producerId=f"{topic}-{index}", isIdempotent="true", acks="all", seqNum=n + 1)
+        record = dict(topic=topic, partition=index % 4, key=records[index].key, message=records[index].value)
+        return bytes(encode_request(producer | record))
+
     def send(n: int) -> None:
-        common = dict(topic=topic, isIdempotent="true", acks="all", seqNum=n + 1)
-        for index, (client, record) in enumerate(zip(clients, records)):
-            fields = dict(producerId=f"{topic}-{index}", partition=index % 4, key=record.key, message=record.value)
-            client.send("PUBLISH", common | fields)
+        """The broker merges requests that arrive together, so all are encoded before the first is sent."""
+        for client, request in zip(clients, [encode(n, index) for index in range(size)]):
+            client.send_payload("PUBLISH", request)
         for client in clients:
             client.response()
 

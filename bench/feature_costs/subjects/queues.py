@@ -144,6 +144,6 @@ def enqueue_many_and_relay(site: Installation, size: int) -> Pair:
     return enqueue(site, size, site.total_cpu)
 
 
-@row("enqueue_many()", "Python", (10, 10_000), "jobs")
+@row("enqueue_many()", "Python", (10, 10_000), "jobs", targets={10_000: 7})
 def enqueue_many(site: Installation, size: int) -> Pair:
     return enqueue(site, size, site.application_cpu)
