@@ -276,11 +276,12 @@ BEGIN
         FROM record_rows r
        WHERE r.log_id = _log_id AND r.partition = _partition AND r.base_offset = b.base_offset
          AND (_raw OR r.is_committed)
-         AND (r.base_offset >= _from AND r.last_offset < _end OR r."offset" >= _from AND r."offset" < _end)
-         AND (_key IS NULL OR r.key = _key OR r.unsupported_codec IS NOT NULL)
-         AND (_timestamp_since IS NULL OR r."timestamp" >= _timestamp_since)
-         AND (_timestamp_until IS NULL OR r."timestamp" < _timestamp_until)
-         AND (_contains IS NULL OR r.unsupported_codec IS NOT NULL OR json_contains(r.payload, _contains, _patterns))
+         -- A search discards most records, so it comes first.
+         AND CASE WHEN _contains IS NULL OR r.unsupported_codec IS NOT NULL OR json_contains(r.payload, _contains, _patterns)
+                  THEN (r.base_offset >= _from AND r.last_offset < _end OR r."offset" >= _from AND r."offset" < _end)
+                   AND (_key IS NULL OR r.key = _key OR r.unsupported_codec IS NOT NULL)
+                   AND (_timestamp_since IS NULL OR r."timestamp" >= _timestamp_since)
+                   AND (_timestamp_until IS NULL OR r."timestamp" < _timestamp_until) END
       OFFSET 0) found;
 END
 $$;
