@@ -270,7 +270,8 @@ BEGIN
     SELECT sum(record_size(r.key, r.payload, r.headers, r.event_type, r.metadata, r.event_id, r.digest,
                            coalesce(r.producer_id, _producer_id)))::int
       INTO _byte_count
-      FROM unnest(_keys, _payloads, _headers, _event_types, _metadata, _event_ids, _payload_digests, _producer_ids)
+      FROM (SELECT unnest(_keys), unnest(_payloads), unnest(_headers), unnest(_event_types), unnest(_metadata),
+                   unnest(_event_ids), unnest(_payload_digests), unnest(_producer_ids))
            AS r (key, payload, headers, event_type, metadata, event_id, digest, producer_id);
   END IF;
   _is_above := prepare_append(_log_id, _partition, _base_offset, _earliest_offset, _last_at);

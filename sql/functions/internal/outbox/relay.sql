@@ -339,16 +339,7 @@ AS $$
   SELECT r.*
     FROM (SELECT coalesce(p.backlog_since, p.seen) AS covered, p.holds FROM pgcursus_internal.relay_position() p OFFSET 0) p
    CROSS JOIN LATERAL (
-      SELECT s.*
-        FROM (SELECT pg_snapshot_xmax(p.covered), '9223372036854775807'::xid8
-               UNION ALL
-              SELECT x, x FROM pg_snapshot_xip(p.covered) x) AS t (first_xid, last_xid)
-       CROSS JOIN LATERAL (
-          SELECT s.*
-            FROM pgcursus_internal.outbox_records s
-           WHERE s.log_id = _log_id AND s.partition = _partition AND s.xid BETWEEN t.first_xid AND t.last_xid
-             AND s.partition >= 0  -- selects the index
-          OFFSET 0) s
+      SELECT s.* FROM pgcursus_internal.uncovered_outbox_records(_log_id, _partition, p.covered) s
        UNION ALL
       SELECT s.*
         FROM unnest(p.holds) h
@@ -363,6 +354,26 @@ AS $$
              AND s.is_held IS FALSE) s
        WHERE h.log_id = _log_id AND h.partition = _partition AND pg_visible_in_snapshot(s.xid, p.covered)
       OFFSET 0) r
+$$;
+
+-- may_have_unrelayed_records: returns false only if unrelayed_records() would return no row.
+--
+-- Tables:    outbox_records (read), and as relay_position().
+--
+-- PostgreSQL starts every scan of a plan, even one that it never runs. Most scans of unrelayed_records() are for holds,
+-- which are rare. This function is STABLE, so it reads the position and the rows in one snapshot.
+CREATE OR REPLACE FUNCTION pgcursus_internal.may_have_unrelayed_records(_log_id bigint, _partition int)
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _from CONSTANT outbox_progress := relay_position();
+BEGIN
+  IF cardinality(_from.holds) > 0 THEN
+    RETURN true;
+  END IF;
+  RETURN EXISTS (SELECT FROM uncovered_outbox_records(_log_id, _partition, coalesce(_from.backlog_since, _from.seen)));
+END
 $$;
 
 -- relay_position: the position from which the outbox relay continues.
@@ -524,6 +535,27 @@ BEGIN
   INSERT INTO outbox_progress (server_started_at, seen, position, backlog_since, holds)
   VALUES (pg_postmaster_start_time(), _position.seen, _position.position, _position.backlog_since, _position.holds);
 END
+$$;
+
+-- uncovered_outbox_records (private): a partition's outbox records of the transactions that a snapshot does not show.
+--
+-- Tables:    outbox_records (read).
+--
+-- There is no SET clause, so that it can be inlined.
+CREATE OR REPLACE FUNCTION pgcursus_internal.uncovered_outbox_records(_log_id bigint, _partition int, _covered pg_snapshot)
+RETURNS SETOF pgcursus_internal.outbox_records
+LANGUAGE sql STABLE
+AS $$
+  SELECT s.*
+    FROM (SELECT pg_snapshot_xmax(_covered), '9223372036854775807'::xid8
+           UNION ALL
+          SELECT x, x FROM pg_snapshot_xip(_covered) x) AS t (first_xid, last_xid)
+   CROSS JOIN LATERAL (
+      SELECT s.*
+        FROM pgcursus_internal.outbox_records s
+       WHERE s.log_id = _log_id AND s.partition = _partition AND s.xid BETWEEN t.first_xid AND t.last_xid
+         AND s.partition >= 0  -- selects the index
+      OFFSET 0) s
 $$;
 
 -- held_outbox_records (private): the first _limit held records of a partition, in id order; NULL: all.

@@ -151,6 +151,9 @@ BEGIN
   ELSE
     PERFORM check_snapshot(_log_id, _partition);
   END IF;
+  IF NOT may_have_unrelayed_records(_log_id, _partition) THEN
+    RETURN;
+  END IF;
   _ids := ARRAY(SELECT o.id
                   FROM unrelayed_records(_log_id, _partition) o
                  WHERE o.id < _before_id
