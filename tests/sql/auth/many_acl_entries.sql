@@ -28,5 +28,14 @@ SELECT string_agg(topic, ' ' ORDER BY topic) AS visible FROM pgcursus.topics \gs
 RESET SESSION AUTHORIZATION;
 SELECT is(:'visible'::text, 'open team.a', 'literal_and_prefixed_entries_apply');
 SELECT cmp_ok(total - :before, '<', 50::bigint, 'other_entries_are_not_read') FROM reads;
+
+-- Each query costs one lookup for the nearest entry, one for *, and one for each prefix that this entry shares.
+CREATE TEMP VIEW lookups AS SELECT pg_stat_get_xact_numscans('acl_entries_pkey'::regclass) AS total;
+CREATE TEMP VIEW denial AS
+SELECT find_denial(caller_with_roles('{pgcursus_reader}'), 'fetch', 'topic', 'telemetry.' || repeat('x', 100));
+SELECT FROM denial WHERE find_denial IS NULL \g /dev/null
+SELECT total AS before FROM lookups \gset
+SELECT is(find_denial, NULL, 'a_short_prefix_applies_although_other_entries_sort_between') FROM denial;
+SELECT cmp_ok(total - :before, '<=', 4::bigint, 'a_decision_looks_up_only_prefixes_that_can_have_entries_and_only_once') FROM lookups;
 SELECT * FROM finish();
 ROLLBACK;

@@ -45,7 +45,7 @@ DECLARE
   _type          text;
   _acl_name      text;
   _access        text;  -- what the topic's policy must allow
-  _has_entries   boolean;
+  _entries       acl_entries[];
   _is_restricted boolean;
   _role          name;
   _is_admin      boolean;
@@ -67,22 +67,22 @@ BEGIN
       _access := NULL;
     END IF;
   END IF;
-  SELECT s.requires_acls AND s.requires_authentication, EXISTS (SELECT FROM matching_acl_entries(_type, _acl_name))
-    INTO _is_restricted, _has_entries
+  SELECT s.requires_acls AND s.requires_authentication, ARRAY(SELECT e FROM matching_acl_entries(_type, _acl_name) e)
+    INTO _is_restricted, _entries
     FROM cluster_settings s
    WHERE s.is_only;
   IF NOT FOUND THEN
     PERFORM check_initial_rows();
     RAISE no_data_found;
   END IF;
-  IF _is_open AND NOT (_is_restricted OR _has_entries) THEN
+  IF _is_open AND NOT _is_restricted AND cardinality(_entries) = 0 THEN
     RETURN NULL;
   END IF;
   FOREACH _role IN ARRAY _caller.roles LOOP
     _is_admin := pg_has_role(_role, current_user, 'USAGE');
     CONTINUE WHEN _is_admin AND _access IS DISTINCT FROM 'write';
-    IF (_is_restricted OR _has_entries) AND NOT _is_admin THEN
-      IF NOT entries_allow(_type, _acl_name, _right ->> 'acl_operation', _role => _role) THEN
+    IF (_is_restricted OR cardinality(_entries) > 0) AND NOT _is_admin THEN
+      IF NOT entries_allow(_entries, _right ->> 'acl_operation', _role => _role) THEN
         RETURN ARRAY[format('the ACL of %s "%s" denies %s access to role "%s"', replace(_resource, 'store', 'object store'),
                             _name, _right ->> 'acl_operation', _role),
                      format('Principal "User:role:%s" needs an allow entry on %s "%s", and no deny entry. See add_acl_entry().',
@@ -214,19 +214,20 @@ $$;
 -- Returns:   the entries; those for every resource appear twice if the name begins with an asterisk.
 -- Tables:    acl_entries (read).
 -- There is no SET clause, so that it can be inlined. Each prefix of the name costs one index lookup, however many
--- entries there are. OFFSET 0 keeps those lookups if the table has no statistics. All prefixes sort between the first
--- character and the name, so one lookup can often exclude them. That subquery also hides the length from the planner,
--- which would otherwise plan every call again.
+-- entries there are. OFFSET 0 keeps those lookups if the table has no statistics. If a prefix has an entry, the last
+-- entry that does not sort after the name begins with that prefix too, so one lookup excludes all longer prefixes. That
+-- subquery also hides the length from the planner, which would otherwise plan every call again.
 CREATE OR REPLACE FUNCTION pgcursus_internal.matching_acl_entries(_type text, _name text)
 RETURNS SETOF pgcursus_internal.acl_entries
 LANGUAGE sql STABLE
 AS $$
   SELECT e.*
     FROM (SELECT generate_series(0, coalesce((
-            SELECT least(length(_name), 1000)
+            SELECT pgcursus_internal.common_prefix_length(a.resource_name, _name COLLATE "C")
               FROM pgcursus_internal.acl_entries a
              WHERE a.resource_type = _type COLLATE "default"
                AND a.resource_name >= left(_name, 1) COLLATE "C" AND a.resource_name <= _name COLLATE "C"
+             ORDER BY a.resource_name DESC
              LIMIT 1), 0))) AS n (length)
    CROSS JOIN LATERAL (
      SELECT a.*
@@ -301,27 +302,37 @@ AS $$
 $$;
 
 -- entries_allow: tests whether the ACL entries of a resource allow an ACL operation to a database role or to a broker's user.
--- Arguments: _role  role NAME is the principal `User:role:NAME`; _user, _address  a broker's client instead.
--- Tables:    acl_entries (read).
+-- Arguments: _entries  from matching_acl_entries(); _operation;
+--            _role  role NAME is the principal `User:role:NAME`; _user, _address  a broker's client instead.
 -- The rules are those of broker/auth/acls.c. For a role, an entry with a host can only deny, because the address may be that of a
--- pooler. A Unix-domain socket counts as 127.0.0.1.
+-- pooler. A Unix-domain socket counts as 127.0.0.1. Starting a query would take longer than this loop over a few entries.
 CREATE OR REPLACE FUNCTION pgcursus_internal.entries_allow(
-  _type text, _name text, _operation text, _role name DEFAULT NULL, _user text DEFAULT NULL, _address inet DEFAULT NULL)
+  _entries pgcursus_internal.acl_entries[], _operation text, _role name DEFAULT NULL, _user text DEFAULT NULL,
+  _address inet DEFAULT NULL)
 RETURNS boolean
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
   _implied_by CONSTANT text[] := CASE _operation WHEN 'describe' THEN '{read,write,delete,alter}'
                                                  WHEN 'describe_configs' THEN '{alter_configs}' END::text[];
+  _entry      acl_entries;
+  _is_allowed boolean := false;
 BEGIN
-  RETURN (SELECT coalesce(bool_and(e.permission = 'allow'), false)
-            FROM matching_acl_entries(_type, _name) e
-           WHERE e.principal LIKE 'User:%'
-             AND (e.operation IN ('all', _operation) OR (e.permission = 'allow' AND e.operation = ANY (_implied_by)))
-             AND (substr(e.principal, 6) = _user OR is_principal_of(substr(e.principal, 6), _role))
-             AND CASE WHEN e.host = '*' THEN true
-                      WHEN _role IS NULL THEN acl_host_range(e.host) >>= _address
-                      WHEN e.permission = 'deny' THEN acl_host_range(e.host) >>= coalesce(inet_client_addr(), '127.0.0.1') END);
+  FOREACH _entry IN ARRAY _entries LOOP
+    IF _entry.principal LIKE 'User:%'
+       AND (_entry.operation IN ('all', _operation) OR (_entry.permission = 'allow' AND _entry.operation = ANY (_implied_by)))
+       AND (substr(_entry.principal, 6) = _user OR is_principal_of(substr(_entry.principal, 6), _role))
+       AND (CASE WHEN _entry.host = '*' THEN true
+                 WHEN _role IS NULL THEN acl_host_range(_entry.host) >>= _address
+                 WHEN _entry.permission = 'deny' THEN acl_host_range(_entry.host) >>= coalesce(inet_client_addr(), '127.0.0.1') END)
+    THEN
+      IF _entry.permission <> 'allow' THEN
+        RETURN false;
+      END IF;
+      _is_allowed := true;
+    END IF;
+  END LOOP;
+  RETURN _is_allowed;
 END
 $$;
 
@@ -347,6 +358,21 @@ AS $$
   SELECT _name = '*'
       OR (CASE WHEN _name LIKE 'role:_%' AND octet_length(_name) <= 68  -- to_regrole() would truncate a longer one
                THEN pg_has_role(_role, to_regrole(quote_ident(substr(_name, 6)))::oid, 'USAGE') END) IS TRUE
+$$;
+
+-- common_prefix_length (private): returns the number of characters with which two strings both begin.
+CREATE OR REPLACE FUNCTION pgcursus_internal.common_prefix_length(_a text, _b text)
+RETURNS int
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
+AS $$
+DECLARE
+  _length int := 0;
+BEGIN
+  WHILE _length < length(_a) AND starts_with(_b, left(_a, _length + 1)) LOOP
+    _length := _length + 1;
+  END LOOP;
+  RETURN _length;
+END
 $$;
 
 -- policy_allows (private): tests whether a topic's auth_policy allows a database role to read or to write.

@@ -23,8 +23,9 @@ LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
   _needed        CONSTANT text := CASE _type WHEN 'topic' THEN 'topic.' || _operation WHEN 'group' THEN 'group' ELSE 'transaction' END;
-  _has_entries   CONSTANT boolean := EXISTS (SELECT FROM matching_acl_entries(_type, _name));
-  _entries_allow CONSTANT boolean := entries_allow(_type, _name, _operation, _user => coalesce(_user, 'ANONYMOUS'), _address => _address);
+  _entries       CONSTANT acl_entries[] := ARRAY(SELECT e FROM matching_acl_entries(_type, _name) e);
+  _has_entries   CONSTANT boolean := cardinality(_entries) > 0;
+  _entries_allow CONSTANT boolean := entries_allow(_entries, _operation, _user => coalesce(_user, 'ANONYMOUS'), _address => _address);
   _policy_allows CONSTANT boolean := NOT EXISTS (
     SELECT FROM topic_definitions t
      WHERE _type = 'topic' AND t.name = _name

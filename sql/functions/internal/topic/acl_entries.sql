@@ -194,7 +194,8 @@ DECLARE
 BEGIN
   IF _client IS NOT NULL AND NOT (SELECT s.requires_authentication FROM cluster_settings s)
      AND EXISTS (SELECT FROM matching_acl_entries('cluster', 'kafka-cluster'))
-     AND NOT entries_allow('cluster', 'kafka-cluster', 'alter', _user => 'ANONYMOUS', _address => acl_host_range(_client ->> 'address')) THEN
+     AND NOT entries_allow(ARRAY(SELECT e FROM matching_acl_entries('cluster', 'kafka-cluster') e), 'alter',
+                           _user => 'ANONYMOUS', _address => acl_host_range(_client ->> 'address')) THEN
     PERFORM raise_error('user_rejected', jsonb_build_object('reason',
       'no client could manage ACLs afterwards; while authentication is disabled, the entries of the cluster must allow alter to ANONYMOUS'));
   END IF;
