@@ -21,7 +21,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.set_client_quota_as, pgcursus_internal.set_quota_config_as, pgcursus_internal.waive_acls_as,
   pgcursus_internal.waive_authentication_as, pgcursus_internal.set_audit_retention_as, pgcursus_internal.after_restore_as,
   pgcursus_internal.claim_remote_storage_as, pgcursus_internal.set_remote_delete_delay_as,
-  pgcursus_internal.set_test_database_as
+  pgcursus_internal.set_test_database_as, pgcursus_internal.erase_as
 ')), wanted (role, privilege, kind, names) AS (VALUES
 -- Readers and writers use pgcursus_internal through the views and the SECURITY INVOKER functions.
 ('pgcursus_broker', 'USAGE', 'SCHEMA', 'pgcursus, pgcursus_internal'),
@@ -143,7 +143,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.append_many, pgcursus_internal.append_in_transactions, pgcursus_internal.add_transaction_offsets,
   pgcursus_internal.list_transactional_ids, pgcursus_internal.describe_transactional_ids, pgcursus_internal.find_partition_transaction, pgcursus_internal.abort_for_operator,
   pgcursus_internal.partition_producers,
-  pgcursus_internal.expire_groups, pgcursus_internal.trim_partitions, pgcursus_internal.partition_sizes
+  pgcursus_internal.expire_groups, pgcursus_internal.trim_partitions, pgcursus_internal.erase_records, pgcursus_internal.partition_sizes
 '),
 
 -- These run with the privileges of the broker's role.

@@ -1466,9 +1466,10 @@ CREATE TABLE partition_states (
   log_start_offset bigint NOT NULL GENERATED ALWAYS AS (COALESCE(remote_start_offset, earliest_offset)) STORED,
   -- A lower bound of the last row's end_position, which survives the deletion of the rows.
   end_position bigint NOT NULL DEFAULT 0,
-  -- producer_states may have a later epoch than a producer's newest batch, so every idempotent append must read
-  -- that table.
+  -- producer_states may be ahead of a producer's newest batch, so every idempotent append must read that table.
   has_delayed_epoch boolean NOT NULL DEFAULT false,
+  -- How often erase() has rewritten rows of the partition.
+  erasure_count bigint NOT NULL DEFAULT 0,
   CONSTRAINT partition_states_pkey PRIMARY KEY (log_id, partition),
   CONSTRAINT offloaded_records_are_stored CHECK (remote_start_offset IS NULL OR (remote_start_offset < earliest_offset AND earliest_offset <= remote_end_offset) IS TRUE),
   CONSTRAINT partition_states_earliest_offset_check CHECK (earliest_offset >= 0),
@@ -3086,6 +3087,30 @@ CREATE TYPE effect AS (
   message text,
   -- The operation is refused unless the caller insists.
   needs_force boolean
+);
+
+-- The selected records of one row of record_batches; see find_erased_batches().
+CREATE TYPE erased_batch AS (
+  base_offset bigint,
+  offsets int8multirange,
+  -- no record stays
+  is_whole boolean,
+  is_packed boolean,
+  -- the view records shows them
+  is_visible boolean
+);
+
+-- The records that a call of erase() selects in one topic; see erasure_of().
+CREATE TYPE erasure AS (
+  log_id bigint,
+  -- NULL: any
+  key bytea,
+  -- of append times
+  period tstzrange,
+  -- for each partition, the offsets that the other arguments admit
+  scopes int8multirange[],
+  -- a partition or offsets were given
+  is_by_offset boolean
 );
 
 -- The lag of a group. The jobs are the sums of queue_backlog() for a queue, and 0 otherwise.

@@ -12,7 +12,7 @@ SELECT v.log_id,
        b.appended_at,
        b.producer_id,
        b.producer_epoch,
-       b.first_sequence + (i.i - 1) AS sequence,
+       b.first_sequence + (v.record_offset - v.base_offset) AS sequence,
        b.payloads[i.i] AS payload,
        b.event_types[i.i] AS event_type,
        b.schema_versions[i.i] AS schema_version,
@@ -28,4 +28,4 @@ SELECT v.log_id,
          FROM pgcursus_internal.record_batches r
         WHERE r.log_id = v.log_id AND r.partition = v.partition AND r.base_offset = v.base_offset
        OFFSET 0) b
- CROSS JOIN LATERAL (SELECT (v.record_offset - v.base_offset)::int + 1) AS i (i);
+ CROSS JOIN LATERAL (SELECT pgcursus_internal.record_index(b.offset_deltas, v.record_offset - v.base_offset)) AS i (i);

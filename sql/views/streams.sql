@@ -31,7 +31,7 @@ SELECT t.name AS topic,
        pgcursus.text_of(k.aggregate) AS aggregate_text
   FROM pgcursus_internal.topic_definitions t
  -- The LIMIT keeps the caller's conditions from being applied before the access check, and hides the statistics of the
- -- keys. Together with the range, it selects the index and keeps the estimate low; see raw_records.
+ -- keys. Together with the range, it selects the index and keeps the estimate low; see permitted_records.
  CROSS JOIN LATERAL (
     SELECT DISTINCT ON (l.stream_key) l.stream_key, l.version, l.partition, l.base_offset, l.record_offset
       FROM pgcursus_internal.stream_versions l
@@ -45,7 +45,8 @@ SELECT t.name AS topic,
              WHERE p.log_id = t.log_id AND p.partition = v.partition AND p.earliest_offset <= v.base_offset) AS base_offset) r
  CROSS JOIN LATERAL (  -- short_key() has shortened a long key
     SELECT CASE WHEN octet_length(v.stream_key) < 1000 THEN v.stream_key
-                ELSE coalesce((SELECT b.keys[v.record_offset - v.base_offset + 1]
+                ELSE coalesce((SELECT b.keys[coalesce(array_position(b.offset_deltas, (v.record_offset - v.base_offset)::int),
+                                                      v.record_offset - v.base_offset + 1)]  -- record_index(), which readers cannot call
                                  FROM pgcursus_internal.record_batches b
                                 WHERE b.log_id = t.log_id AND b.partition = v.partition AND b.base_offset = r.base_offset
                                   AND b.record_count > 0

@@ -94,6 +94,37 @@ BEGIN
 END
 $$;
 
+-- erase: removes chosen records of a topic, with their copies. All other records keep their offsets.
+--
+-- Arguments: topic;
+--            key           only the records with this key, of any type as in publish(). In a topic with event streams, it is
+--              the aggregate, and must be the only selection;
+--            partition, offsets  only these records;
+--            since, until  the range of append times, excluding until;
+--            preview       only count.
+--            NULL means no restriction, but one of key, offsets, since and until is required.
+-- Returns:   one row: records  those that the view records had, or was about to get from the outbox;
+--            delayed  the delayed records of the key; dead_letters.
+-- Example:   SELECT * FROM pgcursus.erase('orders', key => 'customer-7', preview => true);
+-- Errors:    undefined_object for an unknown topic; insufficient_privilege if an ACL denies deleting its records;
+--            invalid_parameter_value; invalid_transaction_state above READ COMMITTED;
+--            object_not_in_prerequisite_state if a selected record may be in tiered storage, in an open transaction or in a
+--            packed batch that SQL cannot read, or if a schedule has the key.
+-- Tables:    as erase_records().
+--
+-- It also removes the records' jobs, dead letters and snapshots. Administrators can grant it to other roles. It waits for the
+-- open transactions of the topic's workers, which then wait for the caller's. Producers do not wait, except in the partition of
+-- an aggregate or of a selected record that was still in the outbox.
+CREATE OR REPLACE FUNCTION pgcursus.erase(
+  topic text, key anycompatible DEFAULT NULL::text, partition int DEFAULT NULL, offsets bigint[] DEFAULT NULL,
+  since timestamptz DEFAULT NULL, until timestamptz DEFAULT NULL, preview boolean DEFAULT false,
+  OUT records bigint, OUT delayed bigint, OUT dead_letters bigint)
+LANGUAGE sql VOLATILE
+AS $$
+  SELECT * FROM pgcursus_internal.erase_as(
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key), partition, offsets, since, until, preview)
+$$;
+
 -- after_restore: starts a new leader epoch on every partition after a restore from backup.
 --
 -- Arguments: none.

@@ -26,6 +26,8 @@ AS $$
       "topic": {"acl_resource": "topic", "acl_name_prefix": "", "acl_operation": "describe", "policy": "either"}},
     "inspect_topic": {
       "topic": {"acl_resource": "topic", "acl_name_prefix": "", "acl_operation": "describe", "policy": "read"}},
+    "delete_records": {
+      "topic": {"acl_resource": "topic", "acl_name_prefix": "", "acl_operation": "delete", "policy": "none"}},
     "consume": {
       "group": {"acl_resource": "group", "acl_name_prefix": "", "acl_operation": "read", "policy": "none"},
       "topic": {"acl_resource": "topic", "acl_name_prefix": "", "acl_operation": "read", "policy": "read"}},

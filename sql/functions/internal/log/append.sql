@@ -133,6 +133,10 @@ BEGIN
     RETURN not_appended('partition_locked');
   END IF;
 
+  IF _idempotent THEN  -- before has_delayed_epoch, which delete_batches() sets as it deletes the producer's last row
+    SELECT s.producer_epoch, s.last_sequence INTO _known_epoch, _known_sequence
+      FROM newest_sequence(_log_id, _partition, _producer_id) s;
+  END IF;
   SELECT t.revision, t.partition_count, coalesce(t.min_in_sync_replicas, _min_insync),
          t.stamps_on_append, append_rejection(t), l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset,
          l.log_start_offset, l.first_epoch, l.end_position, l.has_delayed_epoch
@@ -162,9 +166,7 @@ BEGIN
   END IF;
 
   IF _idempotent AND _status = 'appended' THEN
-    SELECT s.producer_epoch, s.last_sequence INTO _known_epoch, _known_sequence
-      FROM newest_sequence(_log_id, _partition, _producer_id) s;
-    IF NOT FOUND OR _known_sequence <> _first_sequence - 1 OR _known_epoch <> _producer_epoch
+    IF _known_epoch IS NULL OR _known_sequence <> _first_sequence - 1 OR _known_epoch <> _producer_epoch
        OR _deliver_times IS NOT NULL OR _may_be_fenced THEN
       SELECT s.producer_epoch,
              preceding_sequence(s.producer_epoch, s.last_sequence, _producer_epoch, _first_sequence,

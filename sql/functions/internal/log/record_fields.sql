@@ -164,6 +164,14 @@ AS $$
          + CASE WHEN octet_length(_producer_id) > 64 THEN octet_length(_producer_id) ELSE 0 END
 $$;
 
+-- record_index: returns the position of a record in the arrays of its row, given its offset minus the base offset.
+CREATE OR REPLACE FUNCTION pgcursus_internal.record_index(_offset_deltas int[], _delta bigint)
+RETURNS int
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+  SELECT CASE WHEN _offset_deltas IS NULL THEN _delta::int + 1 ELSE array_position(_offset_deltas, _delta::int) END
+$$;
+
 -- record_sizes: what each record of a row of arrays contributes to its byte_count, in order.
 CREATE OR REPLACE FUNCTION pgcursus_internal.record_sizes(_b pgcursus_internal.record_batches)
 RETURNS int[]

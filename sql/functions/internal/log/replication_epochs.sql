@@ -277,12 +277,12 @@ $$;
 -- Returns:   epoch_began_at  the start of the current log epoch. Unlike a WAL position or the epoch's number, it differs
 --              between the branches of a failover. NULL if the partition has records from after the end of that epoch
 --              (record_epoch_end());
---            revision        of the topic's definition; NULL if no topic has this log;
+--            revision        rises when the topic's definition changes or records are erased; NULL if no topic has this log;
 --            is_compacted    whether housekeeping rewrites its records: it is compacted, or has dead letters;
 --            is_standby      false on a primary, and so after a promotion;
 --            database_oid    differs in a copy made with CREATE DATABASE, which inherits the epoch.
 -- Errors:    none.
--- Tables:    log_epochs, log_epoch_ends, topic_definitions (read).
+-- Tables:    log_epochs, log_epoch_ends, topic_definitions, partition_states (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.log_version(
   _log_id bigint, _partition int,
   OUT epoch_began_at timestamptz, OUT revision bigint, OUT is_compacted boolean, OUT is_standby boolean,
@@ -297,7 +297,8 @@ BEGIN
   SELECT CASE WHEN NOT EXISTS (SELECT FROM log_epoch_ends n
                                 WHERE n.log_id = _log_id AND n.partition = _partition AND n.epoch = e.epoch)
               THEN e.began_at END,
-         t.revision, t.cleanup_policy LIKE '%compact' OR t.dead_letters_of IS NOT NULL, pg_is_in_recovery(),
+         t.revision + coalesce((SELECT p.erasure_count FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition), 0),
+         t.cleanup_policy LIKE '%compact' OR t.dead_letters_of IS NOT NULL, pg_is_in_recovery(),
          (SELECT d.oid::bigint FROM pg_database d WHERE d.datname = current_database())
     INTO epoch_began_at, revision, is_compacted, is_standby, database_oid
     FROM (SELECT l.epoch, l.began_at FROM log_epochs l ORDER BY l.epoch DESC LIMIT 1) e

@@ -163,17 +163,33 @@ BEGIN
                    WHERE d.log_id = _log_id AND d.idempotency_key = cancel_delayed_as.idempotency_key
                      AND d.deliver_at >= (SELECT earliest_due_time()));
   END IF;
+  IF drop_delayed_records(_log_id, _ids) = 0 THEN
+    PERFORM force_synchronous_commit();
+    RETURN false;
+  END IF;
+  RETURN true;
+END
+$$;
+
+-- drop_delayed_records: deletes those of some records that are still delayed, and returns their number.
+--
+-- Tables:    delayed_records (written), and as count_delayed_records() and record_dropped().
+CREATE OR REPLACE FUNCTION pgcursus_internal.drop_delayed_records(_log_id bigint, _ids bigint[])
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE
+AS $$
+#print_strict_params off
+BEGIN
   WITH cancelled AS (
     DELETE FROM delayed_records d WHERE d.log_id = _log_id AND d.id = ANY (_ids) RETURNING d.id
   )
   SELECT array_agg(c.id) INTO _ids FROM cancelled c;
   IF _ids IS NULL THEN
-    PERFORM force_synchronous_commit();
-    RETURN false;
+    RETURN 0;
   END IF;
   PERFORM count_delayed_records(_log_id, -cardinality(_ids)),
           record_dropped(array_fill(_log_id, ARRAY[cardinality(_ids)]), _ids, NULL);
-  RETURN true;
+  RETURN cardinality(_ids);
 END
 $$;
 

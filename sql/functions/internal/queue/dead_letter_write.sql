@@ -56,7 +56,8 @@ BEGIN
           OR n >= (SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _row.log_id AND p.partition = _row.partition))
       ON CONFLICT (log_id, job_id, group_id) DO UPDATE
      SET (outcome, attempts, error) = ('dead', excluded.attempts, excluded.error),
-         letter_from = CASE o.outcome WHEN 'dead' THEN least(o.letter_from, excluded.letter_from) ELSE excluded.letter_from END;
+         letter_from = CASE o.outcome WHEN 'dead' THEN least(o.letter_from, excluded.letter_from) ELSE excluded.letter_from END
+   WHERE o.outcome <> 'cancelled';  -- erased while it ran
   PERFORM copy_dead_letters(
     _row.log_id, _row.partition, _offsets, '.dlq',
     header_block(jsonb_build_object(
@@ -164,6 +165,7 @@ BEGIN
     IF NOT EXISTS (SELECT FROM topic_definitions t WHERE t.name = _target) THEN
       PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as save_topic(), for the limits
     END IF;
+    PERFORM FROM topic_definitions t WHERE t.log_id = _log_id FOR SHARE;  -- see lock_for_erasure()
     PERFORM set_config('pgcursus.ends_soon', 'on', true);
     PERFORM copy_dead_letters(_log_id, _partition, int8multirange(int8range(_offset, _offset + 1)), _suffix, _headers);
     is_routed := true;

@@ -52,20 +52,23 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.next_jobs(
   _uncommitted boolean DEFAULT false, OUT offsets int8multirange, OUT next_offset bigint, OUT byte_count bigint)
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
-  _stop bigint;  -- the next cancelled job, or _end
-  _seen record;
+  _stop      bigint;  -- the next cancelled job, or _end
+  _is_erased boolean;
+  _seen      record;
 BEGIN
   offsets := '{}';
   next_offset := _from;
   byte_count := 0;
   WHILE next_offset < _end AND _max_count > 0 AND byte_count < _max_bytes LOOP
-    _stop := coalesce((SELECT o.record_offset
-                         FROM job_outcomes o
-                        WHERE o.log_id = _log_id AND o.partition = _partition AND o.record_offset >= next_offset
-                          AND o.record_offset < _end AND o.group_id = _group_id AND o.outcome = 'cancelled'
-                        ORDER BY o.record_offset
-                        LIMIT 1), _end);
+    SELECT o.record_offset, o.error = erased_job_error() INTO _stop, _is_erased
+      FROM job_outcomes o
+     WHERE o.log_id = _log_id AND o.partition = _partition AND o.record_offset >= next_offset
+       AND o.record_offset < _end AND o.group_id = _group_id AND o.outcome = 'cancelled'
+     ORDER BY o.record_offset
+     LIMIT 1;
+    _stop := coalesce(_stop, _end);
     IF next_offset < _stop THEN
       _seen := visible_offsets(_log_id, _partition, next_offset, _stop, _max_count, _max_bytes - byte_count, _uncommitted);
       offsets := offsets + _seen.offsets;
@@ -75,8 +78,20 @@ BEGIN
       _max_count := _max_count - count_offsets(_seen.offsets);
     END IF;
     next_offset := _stop + 1;
+    IF _is_erased THEN  -- passes a whole erased range at once
+      _seen := visible_offsets(_log_id, _partition, next_offset, _end, 1, 1, _uncommitted);
+      next_offset := coalesce(lower(_seen.offsets), _seen.next_offset);
+    END IF;
   END LOOP;
 END
+$$;
+
+-- erased_job_error: returns the error that job_status() gives for an erased job.
+CREATE OR REPLACE FUNCTION pgcursus_internal.erased_job_error()
+RETURNS text
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT 'the record was erased'
 $$;
 
 -- visible_offsets: returns the next offsets in [_from, _end) that a queue may deliver.

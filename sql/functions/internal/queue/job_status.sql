@@ -73,7 +73,8 @@ BEGIN
                             WHERE r.log_id = _log_id AND r.partition = _job.partition AND r.group_id = _group_id
                               AND r.record_offset = _job."offset" AND r.job_id = _id) END;
 
-  IF FOUND THEN
+  -- A job that was erased while it ran keeps its row until a worker drops it.
+  IF FOUND AND (_outcome.outcome IS DISTINCT FROM 'cancelled' OR _delivery.leased_until > _now) THEN
     SELECT s.* INTO _job.state, _job.attempts, _job.error, _job.until FROM delivery_state(_delivery, _now) s;
   ELSIF _outcome.outcome = 'cancelled' THEN
     SELECT 'cancelled', _outcome.attempts, _outcome.error INTO _job.state, _job.attempts, _job.error;

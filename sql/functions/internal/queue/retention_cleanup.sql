@@ -184,6 +184,34 @@ BEGIN
 END
 $$;
 
+-- drop_from_delivery: removes the jobs whose records are gone from a row of queue_deliveries that the caller has locked.
+--
+-- Arguments: _offsets  include those jobs.
+-- Returns:   the number of jobs removed.
+-- Tables:    queue_deliveries (written), and as remove_delivery() and insert_delivery().
+--
+-- A running job keeps its row without the copy of its record, so that its worker can settle it and its key stays blocked.
+CREATE OR REPLACE FUNCTION pgcursus_internal.drop_from_delivery(_row pgcursus_internal.queue_deliveries, _offsets int8multirange)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _count CONSTANT bigint := count_offsets(_row.offsets * _offsets);
+BEGIN
+  IF _row.leased_until > clock_timestamp() THEN
+    UPDATE queue_deliveries d
+       SET (key, payload, event_type, metadata, headers, last_error) = (NULL, NULL, NULL, NULL, NULL, NULL)
+     WHERE d.log_id = _row.log_id AND d.partition = _row.partition AND d.group_id = _row.group_id AND d.first_offset = _row.first_offset;
+    RETURN 0;
+  END IF;
+  PERFORM remove_delivery(_row);
+  _row.offsets := _row.offsets - _offsets;
+  _row.first_offset := lower(_row.offsets);
+  PERFORM insert_delivery(_row) WHERE NOT isempty(_row.offsets);
+  RETURN _count;
+END
+$$;
+
 -- deleted_deliveries (private): returns a queue's rows of queue_deliveries that drop_deleted_jobs() must change, in offset order.
 --
 -- Arguments: _position  the queue's position; _earliest  the log start offset.
@@ -211,9 +239,7 @@ $$;
 --            _is_idle  no worker has polled the partition lately, so its changes are applied even if no job is dropped.
 -- Returns:   the number of rows changed, including the position; 0 if the queue or the partition is locked.
 -- Errors:    none.
--- Tables:    queue_deliveries, queue_positions (written), and as remove_delivery() and apply_queue_changes().
---
--- A running job keeps its row without the copy of its record, so that its worker can settle it and its key stays blocked.
+-- Tables:    queue_deliveries, queue_positions (written), and as drop_from_delivery() and apply_queue_changes().
 CREATE OR REPLACE FUNCTION pgcursus_internal.drop_deleted_jobs(
   _group_id bigint, _group text, _log_id bigint, _partition int, _earliest bigint, _is_idle boolean)
 RETURNS bigint
@@ -242,17 +268,7 @@ BEGIN
       FROM lock_deliveries(_position, ARRAY(SELECT o.first_offset FROM deleted_deliveries(_position, _earliest) o LIMIT 500)) d
   LOOP
     _changed := _changed + 1;
-    IF _row.leased_until > clock_timestamp() THEN
-      UPDATE queue_deliveries d
-         SET (key, payload, event_type, metadata, headers, last_error) = (NULL, NULL, NULL, NULL, NULL, NULL)
-       WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.first_offset = _row.first_offset;
-      CONTINUE;
-    END IF;
-    PERFORM remove_delivery(_row);
-    _dropped := _dropped + count_offsets(_row.offsets * _deleted);
-    _row.offsets := _row.offsets - _deleted;
-    _row.first_offset := lower(_row.offsets);
-    PERFORM insert_delivery(_row) WHERE NOT isempty(_row.offsets);
+    _dropped := _dropped + drop_from_delivery(_row, _deleted);
   END LOOP;
   IF _dropped > 0 THEN
     RAISE WARNING 'dropped % jobs of queue "%" that were deleted from partition % of topic "%"',

@@ -315,22 +315,39 @@ $$;
 
 -- delete_batches: deletes rows of record_batches that have lost all their records.
 --
--- Tables:    record_batches (written), and as save_producer_states().
+-- Tables:    record_batches, partition_states (written), producer_states (read), and as save_producer_states().
+--
+-- If an earlier row becomes a producer's newest, a retry of the deleted one would seem to continue it. Appends must then
+-- read producer_states.
 CREATE OR REPLACE FUNCTION pgcursus_internal.delete_batches(_log_id bigint, _partition int, _base_offsets bigint[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
+#print_strict_params off
+DECLARE
+  _producers text[];
 BEGIN
   IF cardinality(_base_offsets) > 0 THEN
     PERFORM save_producer_states(_log_id, _partition, _base_offsets);
-    DELETE FROM record_batches b WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = ANY (_base_offsets);
+    WITH deleted AS (
+      DELETE FROM record_batches b WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = ANY (_base_offsets)
+      RETURNING b.producer_id, b.idempotent)
+    SELECT array_agg(DISTINCT d.producer_id) INTO _producers FROM deleted d WHERE d.idempotent;
+    UPDATE partition_states p
+       SET has_delayed_epoch = true
+     WHERE p.log_id = _log_id AND p.partition = _partition AND NOT p.has_delayed_epoch
+       AND EXISTS (SELECT
+                     FROM producer_states s, newest_sequence(_log_id, _partition, s.producer_id) n
+                    WHERE s.log_id = _log_id AND s.partition = _partition AND s.producer_id = ANY (_producers)
+                      AND (s.producer_epoch, s.last_sequence) > (n.producer_epoch, n.last_sequence));
   END IF;
 END
 $$;
 
 -- finish_chunk: accounts for the records that were removed from the rows of a segment below _to, and notifies the brokers.
 --
--- Arguments: _cleaner  from lock_cleaner_state(); _bytes, _keyed_bytes  the amounts removed, as in log_segments.
+-- Arguments: _cleaner  from lock_cleaner_state(); _segment  NULL: the active one;
+--            _bytes, _keyed_bytes  the amounts removed, as in log_segments.
 -- Returns:   the new state, for store_cleaner_state().
 -- Tables:    log_segments, partition_states (written), and as merge_empty_segments().
 CREATE OR REPLACE FUNCTION pgcursus_internal.finish_chunk(
@@ -346,14 +363,16 @@ BEGIN
        SET end_offset = greatest(p.end_offset, _to)
      WHERE p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition;
   END IF;
-  IF _is_changed THEN
+  IF _is_changed AND _segment.base_offset IS NULL THEN
+    _cleaner.active_bytes := _cleaner.active_bytes - _bytes;
+  ELSIF _is_changed THEN
     UPDATE log_segments s
        SET (byte_count, keyed_bytes) = (s.byte_count - _bytes, s.keyed_bytes - _keyed_bytes)
      WHERE s.log_id = _cleaner.log_id AND s.partition = _cleaner.partition AND s.base_offset = _segment.base_offset;
     _cleaner.closed_bytes := _cleaner.closed_bytes - _bytes;
     _cleaner.keyed_bytes := _cleaner.keyed_bytes - _keyed_bytes;
-    PERFORM notify_trimmed(_cleaner.log_id, _cleaner.partition, _to);
   END IF;
+  PERFORM notify_trimmed(_cleaner.log_id, _cleaner.partition, _to) WHERE _is_changed;
   IF _to = _segment.end_offset THEN
     PERFORM merge_empty_segments(_cleaner.log_id, _cleaner.partition, _segment.base_offset);
   END IF;

@@ -439,7 +439,7 @@ $$;
 -- Errors:    none.
 -- Tables:    record_batches (read).
 --
--- The positions of the first and last row give the answer, unless compaction has removed records between them.
+-- The positions of the first and last row give the answer, unless compaction or erase() has removed records between them.
 CREATE OR REPLACE FUNCTION pgcursus_internal.bytes_between(_cleaner pgcursus_internal.cleaner_states, _from bigint, _to bigint)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
@@ -451,6 +451,8 @@ BEGIN
         FROM record_batches b
        WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition AND b.base_offset >= _from AND b.base_offset < _to)
     SELECT coalesce(CASE WHEN (_cleaner.cleaned_offset > _from) IS NOT TRUE
+                              AND (SELECT p.erasure_count = 0 FROM partition_states p
+                                    WHERE p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition)
                          THEN (SELECT b.end_position FROM batches b ORDER BY b.base_offset DESC LIMIT 1)
                               - (SELECT b.end_position - b.byte_count FROM batches b ORDER BY b.base_offset LIMIT 1) END,
                     (SELECT sum(b.byte_count) FROM batches b), 0));

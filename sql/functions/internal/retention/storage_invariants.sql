@@ -65,15 +65,15 @@ BEGIN
       ('an empty storage table has no rows', b.table_number <> _newest, b.state <> 'empty'),
       ('an expired or released storage table has no retained rows', b.is_retained, b.state NOT IN ('expired', 'released')),
       ('no two rows of a log overlap', b.is_retained, b.base_offset >= b.expected_offset),
-      ('a log has no gap, unless it is compacted or imported', b.is_retained AND NOT b.may_have_gaps, b.base_offset <= b.expected_offset),
-      ('a log has rows up to its end, unless it is compacted or imported', b.is_retained AND b.is_last AND NOT b.may_have_gaps,
+      ('a log has no gap, unless it is compacted, imported or erased', b.is_retained AND NOT b.may_have_gaps, b.base_offset <= b.expected_offset),
+      ('a log has rows up to its end, unless it is compacted, imported or erased', b.is_retained AND b.is_last AND NOT b.may_have_gaps,
        b.last_offset + 1 >= b.end_offset),
       ('the newest storage table has the end of each of its logs', b.is_retained AND b.previous_table = _newest, b.table_number = _newest)
     ) AS r (invariant, applies, holds)
    WHERE r.applies AND r.holds IS NOT TRUE;
 
   RETURN QUERY
-  SELECT 'a log has rows up to its end, unless it is compacted or imported', format('partition %s of topic "%s"', p.partition, t.name)
+  SELECT 'a log has rows up to its end, unless it is compacted, imported or erased', format('partition %s of topic "%s"', p.partition, t.name)
     FROM topic_definitions t
     JOIN partition_states p USING (log_id)
     LEFT JOIN partitions_with_gaps() g USING (log_id, partition)

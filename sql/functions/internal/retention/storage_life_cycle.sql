@@ -351,7 +351,7 @@ RETURN 256;
 --                             earliest_offset, and may have to update an index for them;
 --            is_permanent     only an administrator removes records;
 --            is_worth_merging merge_batches() applies, and the records are kept for more than a week;
---            compaction       changes whenever compaction or sweep_dead_letters() removes records.
+--            compaction       changes whenever compaction, sweep_dead_letters() or erase() removes records.
 -- Errors:    none.
 -- Tables:    topic_definitions, partition_states, cleaner_states, housekeeping_settings (read).
 --
@@ -364,6 +364,7 @@ AS $$
          k.is_limited_by_time_only AND r.period = pgcursus_internal.bounded_interval(NULL),
          k.is_limited_by_time_only AND NOT t.event_sourcing AND r.period > interval '7 days',
          CASE WHEN u.indexed_offset IS NOT NULL OR u.swept_offset IS NOT NULL THEN ARRAY[u.cleaned_offset, u.closed_bytes] END
+           || CASE WHEN p.erasure_count > 0 THEN ARRAY[p.erasure_count] END
     FROM pgcursus_internal.topic_definitions t
     JOIN pgcursus_internal.partition_states p ON p.log_id = _log_id AND p.partition = _partition
    CROSS JOIN pgcursus_internal.housekeeping_settings s

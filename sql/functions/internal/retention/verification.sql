@@ -80,7 +80,8 @@ BEGIN
 END
 $$;
 
--- partitions_with_gaps: the partitions whose offsets need not be consecutive, because of compaction, a sweep of dead letters or an import.
+-- partitions_with_gaps: the partitions whose offsets need not be consecutive, because of compaction, a sweep of dead letters,
+-- an import or an erasure.
 --
 -- Tables:    partition_states, cleaner_states, topic_definitions, topic_imports (read).
 --
@@ -94,7 +95,7 @@ AS $$
     JOIN pgcursus_internal.topic_definitions t USING (log_id)
     LEFT JOIN pgcursus_internal.cleaner_states u USING (log_id, partition)
     LEFT JOIN pgcursus_internal.topic_imports i USING (topic_id)
-   WHERE u.indexed_offset IS NOT NULL OR u.swept_offset IS NOT NULL OR i.topic_id IS NOT NULL
+   WHERE u.indexed_offset IS NOT NULL OR u.swept_offset IS NOT NULL OR i.topic_id IS NOT NULL OR p.erasure_count > 0
 $$;
 
 -- corrupt_batches (private): finds the corrupt rows in a range of a partition.

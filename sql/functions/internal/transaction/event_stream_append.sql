@@ -329,6 +329,25 @@ BEGIN
 END
 $$;
 
+-- stream_partition: the partition of an aggregate's stream. An existing stream stays in its partition.
+--
+-- Tables:    stream_versions (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.stream_partition(_topic pgcursus_internal.topic_definitions, _key bytea)
+RETURNS int
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN coalesce(
+    (SELECT v.partition
+       FROM stream_versions v
+      WHERE v.log_id = _topic.log_id AND v.stream_key = short_key(_key)
+      ORDER BY v.version DESC
+      LIMIT 1),
+    CASE _topic.partitioner WHEN 'murmur2' THEN (murmur2(_key) % _topic.partition_count)::int
+                            ELSE partition_of_key(_key, _topic.partition_count) END);
+END
+$$;
+
 -- append_events_result_of (private): builds an append_events_result from named fields.
 CREATE OR REPLACE FUNCTION pgcursus_internal.append_events_result_of(
   _status pgcursus_internal.append_status, _base_offset bigint DEFAULT NULL, _last_offset bigint DEFAULT NULL,
@@ -378,8 +397,8 @@ BEGIN
    WHERE p.log_id = _log_id AND p.partition = _partition;
 
   IF _version BETWEEN 1 AND _current THEN
-    SELECT v.record_offset, b.event_ids[v.record_offset - b.base_offset + 1] AS event_id,
-           b.payload_digests[v.record_offset - b.base_offset + 1] AS payload_digest
+    SELECT v.record_offset, b.event_ids[record_index(b.offset_deltas, v.record_offset - b.base_offset)] AS event_id,
+           b.payload_digests[record_index(b.offset_deltas, v.record_offset - b.base_offset)] AS payload_digest
       INTO _stored
       FROM stream_versions v
       JOIN record_batches b
@@ -514,25 +533,6 @@ BEGIN
       RAISE EXCEPTION USING ERRCODE = 'unique_violation', MESSAGE = 'event_ids contains an event ID more than once';
     END IF;
   END IF;
-END
-$$;
-
--- stream_partition (private): the partition of an aggregate's stream. An existing stream stays in its partition.
---
--- Tables:    stream_versions (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.stream_partition(_topic pgcursus_internal.topic_definitions, _key bytea)
-RETURNS int
-LANGUAGE plpgsql STABLE
-AS $$
-BEGIN
-  RETURN coalesce(
-    (SELECT v.partition
-       FROM stream_versions v
-      WHERE v.log_id = _topic.log_id AND v.stream_key = short_key(_key)
-      ORDER BY v.version DESC
-      LIMIT 1),
-    CASE _topic.partitioner WHEN 'murmur2' THEN (murmur2(_key) % _topic.partition_count)::int
-                            ELSE partition_of_key(_key, _topic.partition_count) END);
 END
 $$;
 

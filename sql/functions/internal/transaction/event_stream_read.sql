@@ -345,7 +345,8 @@ BEGIN
     FROM stream_versions v
    WHERE v.log_id = _log_id AND v.stream_key = short_key(_key)
    ORDER BY v.version DESC
-   LIMIT 1;
+   LIMIT 1
+     FOR KEY SHARE;  -- or the snapshot could outlive an erasure of the stream
   _current := coalesce(_current, 0);
   PERFORM check_stream_history(_log_id, _key, _version, _follows, _current);
   IF _version > _current THEN

@@ -1,0 +1,97 @@
+-- Removing erased records from work queues.
+--
+-- Problem
+--   A queue has copies of records in queue_deliveries and redriven_records, and a job's error may quote its record. A job
+--   that only lost its record would look completed or unknown. A worker may be running the job.
+--
+-- Design
+--   erase_jobs() deletes the copies, and cancels the unsettled jobs with an error that gives the reason. A running job
+--   keeps its row, so that its worker can settle it. If it returns, lease_returned_jobs() finds no record and drops it.
+--
+-- Invariants
+--   * The caller holds the queue's lock exclusively, so no row changes meanwhile.
+--   * A cancellation does not release the job's idempotency key, so a repeated publish() does not restore the record.
+
+-- erase_jobs: removes the selected records from one partition of a queue.
+--
+-- Arguments: _offsets  the selected records that are in record_batches.
+-- Tables:    queue_deliveries, redriven_records, job_outcomes (written), and as drop_from_delivery().
+CREATE OR REPLACE FUNCTION pgcursus_internal.erase_jobs(
+  _group_id bigint, _partition int, _erasure pgcursus_internal.erasure, _offsets int8multirange)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+#print_strict_params off
+DECLARE
+  _log_id    CONSTANT bigint := _erasure.log_id;
+  _earliest  CONSTANT bigint := (SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition);
+  _next      CONSTANT bigint := greatest(_earliest, (SELECT q.next_offset FROM queue_position(_group_id, _log_id, _partition) q));
+  _unsettled int8multirange := _offsets * int8multirange(int8range(_next, NULL));
+  _copied    int8multirange;
+  _erased    int8multirange;
+  _row       queue_deliveries;
+BEGIN
+  WITH copies AS (
+    DELETE FROM redriven_records r
+     WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
+       AND is_erased_copy(_erasure, r.partition, r.record_offset, r.key, r.payload, record_timestamp(r.unix_ms))
+    RETURNING r.record_offset, r.job_id
+  ), cancelled AS (
+    SELECT cancel_erased_jobs(_group_id, _log_id, _partition, array_agg(c.record_offset), array_agg(c.job_id)) FROM copies c
+  )
+  SELECT (SELECT coalesce(range_agg(int8range(c.record_offset, c.record_offset + 1)), '{}') FROM copies c) INTO _copied FROM cancelled;
+
+  FOR _row IN SELECT d.* FROM current_deliveries(_group_id, _log_id, _partition) d LOOP
+    IF _row.is_redriven THEN
+      _erased := _row.offsets * _copied;
+    ELSE  -- the row of a trimmed job is due for clean_queues(), and may no longer show whose it is
+      _erased := _row.offsets * (_offsets + int8multirange(int8range(NULL, _earliest)));
+      _unsettled := _unsettled + _row.offsets * _offsets;
+    END IF;
+    IF NOT isempty(_erased) THEN
+      _row.last_error := NULL;
+      PERFORM drop_from_delivery(_row, _erased);
+    END IF;
+  END LOOP;
+
+  PERFORM erase_job_outcomes(_log_id, ARRAY(
+    SELECT o.job_id
+      FROM unnest(_offsets) AS u (r), job_outcomes o
+     WHERE o.log_id = _log_id AND o.partition = _partition AND o.record_offset >= lower(u.r) AND o.record_offset < upper(u.r)
+       AND o.group_id = _group_id));
+  PERFORM cancel_erased_jobs(_group_id, _log_id, _partition, array_agg(n), array_agg(j.id))
+     FROM unnest(_unsettled) AS u (r), generate_series(lower(u.r), upper(u.r) - 1) n, job_id_at(_log_id, _partition, n) j;
+END
+$$;
+
+-- erase_job_outcomes: removes the errors of some jobs in all queues, and cancels those that are dead.
+--
+-- Tables:    job_outcomes (written).
+CREATE OR REPLACE FUNCTION pgcursus_internal.erase_job_outcomes(_log_id bigint, _job_ids bigint[])
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  UPDATE job_outcomes o
+     SET outcome = CASE o.outcome WHEN 'dead' THEN 'cancelled' ELSE o.outcome END, error = erased_job_error(), letter_from = NULL
+   WHERE o.log_id = _log_id AND o.job_id = ANY (_job_ids);
+END
+$$;
+
+-- cancel_erased_jobs (private): records that some unsettled jobs of a queue will not run.
+--
+-- Arguments: _offsets, _job_ids  parallel arrays; NULL: none.
+-- Tables:    job_outcomes (written).
+CREATE OR REPLACE FUNCTION pgcursus_internal.cancel_erased_jobs(
+  _group_id bigint, _log_id bigint, _partition int, _offsets bigint[], _job_ids bigint[])
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  INSERT INTO job_outcomes (log_id, job_id, group_id, partition, record_offset, outcome, attempts, error)
+  SELECT _log_id, j.id, _group_id, _partition, j.record_offset, 'cancelled', 0, erased_job_error()
+    FROM unnest(_offsets, _job_ids) AS j (record_offset, id)
+   WHERE j.id IS NOT NULL
+      ON CONFLICT (log_id, job_id, group_id) DO UPDATE SET (outcome, error) = (excluded.outcome, excluded.error);
+END
+$$;
