@@ -483,6 +483,29 @@ class Storage(stateful.RuleBasedStateMachine):
         assert result.earliest_offset == log.earliest
         self.changed = [log]
 
+    @stateful.rule(name=logs, key=st.sampled_from([b"a", b"b", None]), places=st.lists(choices, min_size=1, max_size=4))
+    def erase(self, name, key, places):
+        """Erases a key, or else some records near the end. SQL cannot read the model's packed rows."""
+        log = self.logs[name]
+        data = [r for r in log.records if not r.is_marker]
+        if log.topic == "packed" or not data:
+            return
+        offsets = [data[-1 - place % len(data)].offset for place in places] if key is None else None
+        selected = [r for r in data if (r.key == key if offsets is None else r.offset in offsets)]
+        call = "SELECT records FROM erase(%s, %s::bytea, %s, %s::bigint[])", log.topic, key, log.partition, offsets
+        if any(r.state == "open" for r in selected):
+            with pytest.raises(psycopg.Error, match="open transaction"), self.connection.transaction():
+                self.row(*call)
+            return
+        assert self.row(*call).records == sum(r.is_committed for r in selected)
+        self.counts["erased"] += len(selected)
+        log.records = [r for r in log.records if r not in selected]
+        is_marker = "SELECT 1 FROM record_batches WHERE (log_id, partition, base_offset, kind) = (%s, %s, %s, 1)"
+        if selected and not (log.records and log.records[-1].offset == log.end - 1):
+            if self.rows(is_marker, log.log_id, log.partition, log.end - 1):
+                log.records.append(Record(log.end - 1, is_marker=True))
+        self.changed = [log]
+
     @stateful.rule(limit=st.sampled_from(["time", "none", "size"]), segment_bytes=segment_sizes)
     def retain(self, limit, segment_bytes):
         hours, size, roll_ms = {"none": (168, -1, HUGE), "time": (0, -1, 0), "size": (168, 40, HUGE)}[limit]
@@ -706,7 +729,7 @@ def test_storage_behaves_like_an_in_memory_log(connection):
         if time.monotonic() > deadline and not Storage.has_failed:
             if Storage.counts["operations"] >= 500 and all(
                 Storage.counts[kind]
-                for kind in ("truncations", "merges", "expired", "compacted", "cuts of packed rows")
+                for kind in ("truncations", "merges", "expired", "compacted", "erased", "cuts of packed rows")
             ):
                 raise TimeIsUp
             if time.monotonic() > deadline + 300:

@@ -481,6 +481,22 @@ def test_deleted_records_do_not_come_back_from_a_late_standby(site, servers, sta
 
 
 @pytest.mark.slow
+def test_erased_records_do_not_come_back_from_a_late_standby(site, open_site, servers, standby):
+    remaining = values(0, 5) + values(6, 30)
+    with servers.paused(standby):
+        assert site.read() == values(0, 30)
+        with notifications_handled(site):
+            site.sql(f"SELECT pgcursus.erase('{site.topic}', offsets => '{{5}}')")
+        assert site.read() == remaining
+        later = open_site(servers, [standby])  # its broker has not had the notification
+        later.topic = site.topic
+        assert [later.read() for _ in range(3)] == [remaining] * 3
+        assert not later.results()["served"]
+    servers.catch_up()
+    wait_until(lambda: later.read() == remaining and later.results()["served"], what="a read on the standby")
+
+
+@pytest.mark.slow
 def test_a_waiting_consumer_is_told_of_a_deletion_that_the_standby_lacks(site, servers, standby):
     """Its fetches do not query the primary, so the broker depends on the notification."""
     waiting = dict(max_bytes=1, min_bytes=1, max_wait_ms=NEVER)

@@ -18,18 +18,29 @@
 -- erase_batches: removes records from a partition's rows.
 --
 -- Arguments: _batches  from find_erased_batches().
--- Tables:    partition_states (written), and as erase_from_batch(), delete_batches(), add_marker() and finish_chunk().
-CREATE OR REPLACE FUNCTION pgcursus_internal.erase_batches(_log_id bigint, _partition int, _batches pgcursus_internal.erased_batch[])
+-- Tables:    partition_states (written), record_batches (read), and as measure_segments(), erase_from_batch(),
+--            delete_batches(), add_marker() and finish_chunk().
+CREATE OR REPLACE FUNCTION pgcursus_internal.erase_batches(
+  _topic pgcursus_internal.topic_definitions, _partition int, _batches pgcursus_internal.erased_batch[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
+  _log_id  CONSTANT bigint := _topic.log_id;
   _locked  CONSTANT record := lock_cleaner_state(_log_id, _partition);
   _cleaner cleaner_states := _locked.cleaner;
   _final   record;
+  _step    record;
   _chunk   record;
 BEGIN
+  LOOP  -- the size of unmeasured rows is derived from their end_position, which does not shrink
+    SELECT m.* INTO _step
+      FROM housekeeping_settings s, measure_segments(_topic, _cleaner, s.log_segment_bytes, segment_roll_ms(s)) m;
+    _cleaner := _step.cleaner;
+    EXIT WHEN _step.is_complete;
+  END LOOP;
+  PERFORM schedule_retention(_log_id, _partition);
   SELECT b.tableoid AS table_id, b AS batch INTO _final
     FROM record_batches b
    WHERE b.log_id = _log_id AND b.partition = _partition
@@ -37,7 +48,7 @@ BEGIN
   FOR _chunk IN
     SELECT s.segment, max(e.end_offset) AS end_offset, bool_or(b.is_whole) AS has_deleted_rows,
            array_agg(b.base_offset) FILTER (WHERE b.is_whole) AS emptied, sum(e.latest_bytes) AS latest_bytes,
-           coalesce(sum(e.bytes) FILTER (WHERE b.base_offset >= _locked.earliest AND b.base_offset < _cleaner.measured_offset), 0) AS bytes,
+           coalesce(sum(e.bytes) FILTER (WHERE b.base_offset >= _locked.earliest), 0) AS bytes,
            coalesce(sum(e.keyed_bytes) FILTER (WHERE b.base_offset >= _locked.earliest), 0) AS keyed_bytes
       FROM unnest(_batches) b
      CROSS JOIN LATERAL erase_from_batch(_locked.cleaner, b) e

@@ -194,7 +194,7 @@ BEGIN
       FROM unnest(_batches) b;
     IF NOT _is_preview THEN
       PERFORM erase_jobs(g.group_id, _partition, _erasure, _offsets) FROM queues_of_topic(_topic.name) g;
-      PERFORM erase_batches(_topic.log_id, _partition, _batches) WHERE _batches <> '{}';
+      PERFORM erase_batches(_topic, _partition, _batches) WHERE _batches <> '{}';
     END IF;
   END LOOP;
 END
