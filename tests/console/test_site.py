@@ -14,6 +14,7 @@ from harness import ROOT, wait_until
 SEARCHES = {
     "change retention": "guides/topics",
     "delete a record GDPR": "guides/topics",
+    "erase customer data": "guides/topics",
     "add partitions": "guides/topics",
     "reset consumer offset": "guides/groups",
     "consumer lag": "guides/groups",

@@ -27,6 +27,7 @@ import combined_access
 import combined_connect
 import combined_crowd
 import combined_delay
+import combined_erasure
 import combined_faults
 import combined_idle
 import combined_jobs
@@ -76,6 +77,7 @@ REQUIRED_COVERAGE = [
     *storage.REQUIRED_COVERAGE,
     *combined_shared.REQUIRED_COVERAGE,
     *combined_jobs.REQUIRED_COVERAGE,
+    *combined_erasure.REQUIRED_COVERAGE,
 ]
 
 
@@ -365,7 +367,7 @@ class Run:
         self.required_coverage = list(REQUIRED_COVERAGE)
         # Each module has producers() and consumers().
         self.modules = [workloads, combined_connect, combined_delay, combined_packed, combined_shared, combined_streams]
-        self.modules += [combined_crowd, combined_idle, combined_jobs, combined_library, storage]
+        self.modules += [combined_crowd, combined_erasure, combined_idle, combined_jobs, combined_library, storage]
         if options.streams_application:
             # Kafka Streams initializes its producer before it restores its state. If the ID expires meanwhile, it starts again.
             self.cluster.settings = self.cluster.settings | {"transactional_id_expiration_ms": 60000}
@@ -462,6 +464,7 @@ class Run:
                 )
         workloads.configure_queues(self.cluster)
         combined_jobs.create(self.cluster)
+        combined_erasure.create(self.cluster)
         combined_connect.create(self.cluster)
         wait_for("the event topic is created", lambda: combined_shared.create_event_topic(self.cluster))
         if self.options.streams_application:

@@ -1,4 +1,4 @@
-"""The invariants of combined.py (C1 to C47). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C48). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
@@ -51,6 +51,8 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     LOSSES      lost [(key, (log ID, number), start, end)]: the offloaded ranges whose object is missing or changed, and the
                 local_starts {(log ID, number): offset} when objects were destroyed, if the operator has not restored them yet
     TOTALS      counts {stage: objects, fault: the records that its copy of the database has read} of the whole run
+    ERASE       record_key; the `traces` that the tables then had, and whether the record beside it stayed (keeps_neighbour)
+    SEE_CUSTOMERS  keys that a worker or a broker's consumer has received; the second may come from a cache (is_cached)
     ERROR       a response that no fault explains
     BASELINE, AUDIT   the state before and after the round: logs {partition: Log}, registers {register: value},
                 dead_letters {value}, append_times {value: Unix ms} of delayed records,
@@ -855,6 +857,20 @@ def check_members_do_not_expire_early(history):
             assert not (rejected.outcome == "failed" and is_early), f"{rejected}\nwas rejected soon after {last}"
 
 
+def check_erasures(history):
+    """C48: an erased key is in no table, runs as no job, and leaves the brokers' caches; the records beside it stay"""
+    notification_delay = 5  # seconds, without a fault
+    erased = {}
+    for erasure in history.of("ERASE"):
+        assert erasure.keeps_neighbour and not erasure.traces, erasure
+        erased[erasure.record_key] = erasure.ended
+    for read in history.of("SEE_CUSTOMERS"):
+        since = read.began - notification_delay * read.is_cached
+        if read.is_cached and any(fault.began < read.ended and fault.ended > since for fault in history.of("FAULT")):
+            continue
+        assert not [key for key in read.keys if erased.get(key, math.inf) < since], read
+
+
 ALWAYS = [
     check_last_copy_is_kept,
     check_intruders_are_denied,
@@ -870,6 +886,7 @@ ALWAYS = [
     check_members_do_not_expire_early,
 ]
 AFTER_DRAIN = [
+    check_erasures,
     check_registers,
     check_nothing_is_lost,
     check_removal_is_justified,

@@ -256,6 +256,18 @@ def both(*doctors):
 
 
 DOCTORED = {
+    rules.check_erasures: {
+        "a trace": tell("ERASE", record_key="k", traces=[("k", 7)], keeps_neighbour=True),
+        "a lost neighbour": tell("ERASE", record_key="k", traces=[], keeps_neighbour=False),
+        "an erased job runs": lambda story: [
+            story.tell("ERASE", record_key="k", traces=[], keeps_neighbour=True),
+            story.tell("SEE_CUSTOMERS", keys=["k"], is_cached=False),
+        ],
+        "a cache keeps the key": lambda story: [
+            story.tell("ERASE", record_key="k", traces=[], keeps_neighbour=True),
+            story.tell("SEE_CUSTOMERS", at=story.now + 60, keys=["k"], is_cached=True),
+        ],
+    },
     rules.check_members_do_not_expire_early: {
         "a live member": lambda story: [
             story.tell("HEARTBEAT", member="m", timeout=6, outcome=outcome) for outcome in ("OK", "failed")

@@ -484,7 +484,7 @@ class Storage(stateful.RuleBasedStateMachine):
         self.changed = [log]
 
     @stateful.rule(name=logs, key=st.sampled_from([b"a", b"b", None]), places=st.lists(choices, min_size=1, max_size=4))
-    def erase(self, name, key, places):
+    def erase_records(self, name, key, places):
         """Erases a key, or else some records near the end. SQL cannot read the model's packed rows."""
         log = self.logs[name]
         data = [r for r in log.records if not r.is_marker]
