@@ -143,7 +143,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.append_many, pgcursus_internal.append_in_transactions, pgcursus_internal.add_transaction_offsets,
   pgcursus_internal.list_transactional_ids, pgcursus_internal.describe_transactional_ids, pgcursus_internal.find_partition_transaction, pgcursus_internal.abort_for_operator,
   pgcursus_internal.partition_producers,
-  pgcursus_internal.expire_groups, pgcursus_internal.trim_partitions, pgcursus_internal.erase_records, pgcursus_internal.partition_sizes
+  pgcursus_internal.expire_groups, pgcursus_internal.trim_partitions, pgcursus_internal.erase_for_client, pgcursus_internal.partition_sizes
 '),
 
 -- These run with the privileges of the broker's role.

@@ -223,6 +223,7 @@ int cmd_topic_list(struct cli *cli, int argc, char **argv);
 int cmd_topic_delete(struct cli *cli, int argc, char **argv);
 int cmd_topic_truncate(struct cli *cli, int argc, char **argv);
 int cmd_topic_trim(struct cli *cli, int argc, char **argv);
+int cmd_topic_erase(struct cli *cli, int argc, char **argv);
 int cmd_produce(struct cli *cli, int argc, char **argv);
 int cmd_consume(struct cli *cli, int argc, char **argv);
 int cmd_group_list(struct cli *cli, int argc, char **argv);

@@ -18,6 +18,7 @@ const struct cli_command cli_commands[] = {
     {"topic", "truncate", "delete a topic's records and keep its configuration",
      cmd_topic_truncate},
     {"topic", "trim", "delete the records before an offset or a time", cmd_topic_trim},
+    {"topic", "erase", "erase the records of a key, or other chosen records", cmd_topic_erase},
     {"group", "list", "list the consumer groups", cmd_group_list},
     {"group", "describe", "show a group's state, lag and members", cmd_group_describe},
     {"group", "offsets", "show a group's committed offsets and lag", cmd_group_offsets},

@@ -414,6 +414,8 @@ console("PATCH /topics/{topic}", dict(partitions=2), operation="add_partitions",
 console("PATCH /topics/{topic}", dict(auth_policy="deny_write"), operation="set_topic_policy")
 console("POST /topics/{topic}/truncate", dict(expected_revision=1))
 console("POST /topics/{topic}/trim", dict(partition=0, before=1))
+console("POST /topics/{topic}/erase", dict(partition=0, offsets="0"))
+console("POST /topics/{topic}/erase", dict(key="k", preview=True))
 console("GET /topics/{topic}/effects/trim", path="/topics/{topic}/effects/trim?partition=0&before=1")
 for route in ("topics/{topic}/effects/delete", "topics/{topic}/effects/truncate", "groups/{group}/effects/delete"):
     console(f"GET /{route}")

@@ -190,9 +190,10 @@ static const struct api_route api_routes[] = {
 
 static const struct api_route *const tables[] = {
     api_routes, /* sessions, the overview and topics */
-    topic_detail_routes, remote_routes, group_routes,  queue_routes,     schedule_routes,
-    check_routes,        schema_routes, bucket_routes, connector_routes, user_routes,
-    acl_routes,          quota_routes,  effect_routes, right_routes,     NULL,
+    topic_detail_routes, remote_routes,  group_routes,  queue_routes,
+    schedule_routes,     check_routes,   schema_routes, bucket_routes,
+    connector_routes,    user_routes,    acl_routes,    quota_routes,
+    effect_routes,       erasure_routes, right_routes,  NULL,
 };
 
 const struct api console_api = {.path = API_PATH,

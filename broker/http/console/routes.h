@@ -13,6 +13,7 @@
 extern const struct api_route check_routes[];        /* api_checks.c */
 extern const struct api_route group_routes[];        /* api_group.c */
 extern const struct api_route effect_routes[];       /* api_effects.c */
+extern const struct api_route erasure_routes[];      /* api_erasure.c */
 extern const struct api_route queue_routes[];        /* api_queue.c */
 extern const struct api_route schedule_routes[];     /* api_schedules.c */
 extern const struct api_route bucket_routes[];       /* api_buckets.c */

@@ -124,7 +124,7 @@ int cmd_topic_trim(struct cli *cli, int argc, char **argv) {
           "not processed them. The other records keep their offsets. Names the jobs and aggregates "
           "that this affects, and prints each partition's new "
           "first offset and the number of deleted offsets. A topic whose cleanup.policy is only "
-          "compact cannot be trimmed.",
+          "compact cannot be trimmed. To delete only some records, use topic erase.",
       .examples =
           "  pgcursus topic trim orders -p 0 --before 4711\n"
           "  pgcursus topic trim orders --before @7d --dry-run\n",

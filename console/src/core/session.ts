@@ -23,6 +23,7 @@ export type Operation =
   | 'alter_subject_configs'
   | 'consume'
   | 'delete_group'
+  | 'delete_records'
   | 'fetch'
   | 'list_buckets'
   | 'list_groups'

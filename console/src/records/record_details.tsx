@@ -10,6 +10,7 @@ import { Facts } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { CopyButton } from '../parts/messages';
 import { typeNames } from '../schemas/schema';
+import { EraseButton } from './erase';
 import { type Contents, type Decoded, type LogRecord, headersOf, readWhole } from './record';
 
 const maxHexBytes = 65536;
@@ -156,6 +157,7 @@ export function RecordDetails({ topic, listed }: { topic: string; listed: LogRec
             record.in_transaction && ['Transaction', 'committed'],
           ]}
         />
+        <EraseButton record={listed} />
       </section>
     </div>
   );

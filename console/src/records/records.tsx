@@ -14,6 +14,7 @@ import { Table, Truncation } from '../parts/table';
 import { type Topic, topicPath } from '../topics/settings';
 import type { TopicList } from '../topics/topics';
 import { CopyAsSql } from './copy_as_sql';
+import { ErasureContext } from './erase';
 import { ExportDialog } from './export';
 import { type Intent, type Listing, countOf, keptWhileLive, needsMore, pageSize, step } from './listing';
 import { PublishDialog } from './publish';
@@ -233,6 +234,8 @@ function Browser({ search }: { search: Search }): ReactNode {
   const { refresh } = load;
   useEffect(refresh, [refresh, wish.goal, wish.isLive]);
   const onIntent = (intent: Intent) => setWish({ ...intent, question });
+  const searchAgain = () => setRound((old) => old + 1);
+  const erasure = topic && may('delete_records') ? { topic, onErased: searchAgain } : null;
   const canCopy = topic && may('fetch') && !problem;
   return (
     <>
@@ -242,9 +245,7 @@ function Browser({ search }: { search: Search }): ReactNode {
         crumb={[`Topic ${search.topic}`, topicPage(search.topic)]}
       >
         {topic && may('produce') && (
-          <Opener
-            dialog={<PublishDialog topic={topic} onPublished={() => wish.isLive || setRound((old) => old + 1)} />}
-          >
+          <Opener dialog={<PublishDialog topic={topic} onPublished={() => wish.isLive || searchAgain()} />}>
             Publish a record
           </Opener>
         )}
@@ -271,13 +272,15 @@ function Browser({ search }: { search: Search }): ReactNode {
       ) : (
         <Loaded load={load}>
           {(listing) => (
-            <Result
-              search={search}
-              listing={listing}
-              intent={wish}
-              isFailing={Boolean(load.failure)}
-              onIntent={onIntent}
-            />
+            <ErasureContext.Provider value={erasure}>
+              <Result
+                search={search}
+                listing={listing}
+                intent={wish}
+                isFailing={Boolean(load.failure)}
+                onIntent={onIntent}
+              />
+            </ErasureContext.Provider>
           )}
         </Loaded>
       )}

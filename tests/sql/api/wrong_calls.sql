@@ -17,7 +17,7 @@ EXCEPTION WHEN invalid_parameter_value OR feature_not_supported THEN
   RETURN _hint;
 END
 $$;
-SELECT alike(pg_temp.hint_of(format(s, v)), 'Add a record with pgcursus.publish(). Delete records with "pgcursus topic trim"%',
+SELECT alike(pg_temp.hint_of(format(s, v)), 'Add a record with pgcursus.publish(). Delete records with pgcursus.erase()%',
              format(s, v))
   FROM unnest('{records,raw_records}'::text[]) v,
        unnest(ARRAY['INSERT INTO %s (topic) VALUES (''a'')', 'UPDATE %s SET payload = NULL', 'DELETE FROM %s']) s;

@@ -107,7 +107,7 @@ AS $$
 BEGIN
   RAISE feature_not_supported USING
     MESSAGE = format('%s is not supported on view "%s"', _command, _view),
-    HINT = 'Add a record with pgcursus.publish(). Delete records with "pgcursus topic trim", or with a tombstone in a compacted topic.';
+    HINT = 'Add a record with pgcursus.publish(). Delete records with pgcursus.erase(), or the oldest with "pgcursus topic trim".';
 END
 $$;
 
