@@ -64,7 +64,7 @@ def test_binary_long_and_empty_keys_select_only_their_records(browser, broker, t
 
 def test_an_event_sourced_topic_offers_only_the_aggregate(browser, broker, make_topic):
     topic = make_topic(event_sourcing=True)
-    for key, version in ("a", 0), ("b", 0), ("a", 1):
+    for key, version in ("a", 1), ("b", 1), ("a", 2):
         sql(broker.dsn, f"SELECT pgcursus.append_stream('{topic}', '{key}', {version}, 'e', 'v')")
     open_records(browser, broker, topic)
     open_erasure(browser, 0)

@@ -83,8 +83,10 @@ function EraseDialog({
       ) : (
         <fieldset>
           <legend>Records to erase</legend>
-          <Radio<Scope> {...choice} choice="record">{`Only this record, at ${place}`}</Radio>
-          <Radio<Scope> {...choice} choice="key">{`All records with the key “${shownKey}”`}</Radio>
+          <div className="choices">
+            <Radio<Scope> {...choice} choice="record">{`Only this record, at ${place}`}</Radio>
+            <Radio<Scope> {...choice} choice="key">{`All records with the key “${shownKey}”`}</Radio>
+          </div>
         </fieldset>
       )}
       <Loaded load={preview}>

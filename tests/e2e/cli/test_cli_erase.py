@@ -120,8 +120,9 @@ def test_the_key_is_in_no_log_and_no_audit_event(database, start_broker):
         sql(database, f"SELECT pgcursus.add_acl_entry('topic', 't', 'User:{user}', '{operation}')")
     broker = start_broker(database, enable_sasl=True, log_level="debug")
     for user, words, expected in ("bob", [], 1), ("ann", ["-p", 7], 1), ("ann", ["-n"], 0), ("ann", [], 0):
-        login = "--user", user, "--password-file", "-"
-        assert run(broker, "topic", "erase", "t", "--key", SECRET, *login, *words, data=b"secret\n")[0] == expected
+        login = "--user", user, "--password", "secret"
+        status, _, errors = run(broker, "topic", "erase", "t", "--key", SECRET, *login, *words)
+        assert status == expected, errors
     query = "SELECT principal, outcome FROM pgcursus.audit_log a WHERE a::text ~ 'erase' ORDER BY 1, 2"
     wait_until(lambda: len(sql(database, query)) >= 3, what="the audit events")
     assert sql(database, query) == [["ann", "ok"], ["ann", "rejected"], ["bob", "denied"]]
@@ -148,7 +149,7 @@ def test_waiting_erasures_leave_connections_for_other_requests(database, start_b
         wait_until(lambda: sql(database, waiting) != [["0"]], what="an erasure that waits")
         with contextlib.closing(Kafka(broker.listen)) as kafka:
             kafka.create_topics("other")
-            kafka.produce("t0", b"v")
+            kafka.produce("t0", "v")
             kafka.delete_topic("other")  # needs a connection of the erasures' pool
         assert sql(database, waiting) == [["1"]]
         worker.run("COMMIT")
