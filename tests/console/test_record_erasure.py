@@ -1,7 +1,9 @@
 """Erasing records on the records page."""
 
+import pytest
+
 from harness import sql, wait_until
-from record_pages import allow, open_records, see_offsets
+from record_pages import allow, open_records, produce_batch, see_offsets
 
 IS_READY = "return !document.querySelector('dialog button.main').disabled"
 
@@ -49,6 +51,20 @@ def test_one_record_or_all_of_its_key_are_erased(browser, broker, topic):
     browser.see("The record at offset 4 of partition 0 is erased.")
     browser.click("Erase")
     see_remaining(browser, broker, topic, [1])
+
+
+@pytest.mark.parametrize("pgcursus.storage.format", ["rows", "packed"])
+def test_a_record_is_erased_from_the_middle_of_a_batch(browser, broker, new_name, storage_format):
+    topic = new_name()
+    sql(
+        broker.dsn,
+        f"""SELECT pgcursus.create_topic('{topic}', 1, '{{"pgcursus.storage.format": "{storage_format}"}}')""",
+    )
+    produce_batch(broker, topic, [("k", "v")] * 3)
+    open_records(browser, broker, topic)
+    open_erasure(browser, 1)
+    browser.click("Erase")
+    see_remaining(browser, broker, topic, [2, 0])
 
 
 def test_binary_long_and_empty_keys_select_only_their_records(browser, broker, topic):

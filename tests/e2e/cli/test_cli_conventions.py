@@ -56,7 +56,7 @@ def test_every_listing_prints_json_lines_without_the_database(commands, broker, 
 def test_every_command_and_option_is_completed(commands):
     for command in commands:
         assert command[-1] in output_of("completion", "--words", *command[:-1], command[-1][:-1]).split()
-        documented = re.findall(r"(?m)^ {2,6}(?:-\w, )?(--[a-z-]+)", output_of(*command, "--help"))
+        documented = re.findall(r"(?m)^ {2,6}(?:-\w, )?(--[a-z0-9-]+)", output_of(*command, "--help"))
         completed = output_of("completion", "--words", *command, "--").split()
         assert {"--json", *documented} - {"--help"} <= set(completed), command
 

@@ -49,6 +49,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.parse_offsets(_topic text, _list te
 RETURNS bigint[]
 LANGUAGE plpgsql STABLE STRICT
 AS $$
+#print_strict_params off
 DECLARE
   _max_offsets CONSTANT int := 1000000;  -- bounds the memory of the array
   _ranges      int8multirange;
