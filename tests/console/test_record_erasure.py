@@ -53,7 +53,7 @@ def test_one_record_or_all_of_its_key_are_erased(browser, broker, topic):
     see_remaining(browser, broker, topic, [1])
 
 
-@pytest.mark.parametrize("pgcursus.storage.format", ["rows", "packed"])
+@pytest.mark.parametrize("storage_format", ["arrays", "packed"])
 def test_a_record_is_erased_from_the_middle_of_a_batch(browser, broker, new_name, storage_format):
     topic = new_name()
     sql(
