@@ -13,6 +13,7 @@ STORED = """
     SELECT pgcursus.text_of(key), NULL FROM pgcursus_internal.queue_deliveries
      UNION ALL
     SELECT pgcursus.text_of(record_key), NULL FROM pgcursus_internal.latest_keys"""
+DISCARD_ALL = "SELECT pgcursus.discard(%s, %s, ARRAY(SELECT id FROM pgcursus.dead_letters WHERE topic = %s))"
 
 
 def create(cluster):
@@ -76,7 +77,7 @@ class Worker(Sql):
                     f"SELECT pgcursus.{'reject' if key.startswith('erased') else 'acknowledge'}(%s::text)", receipt
                 )
             if self.random.random() < 0.1:  # the round ends only without dead jobs
-                self.execute("SELECT pgcursus.discard(%s, %s)", CUSTOMERS, CUSTOMERS)
+                self.execute(DISCARD_ALL, CUSTOMERS, CUSTOMERS, CUSTOMERS)
             return dict(keys=[key for key, _ in jobs])
 
         self.perform(self.begin("SEE_CUSTOMERS", is_cached=False), request)

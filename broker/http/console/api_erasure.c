@@ -56,10 +56,9 @@ static void on_erased(struct request *request, const struct control_result *resu
     }
   }
   if (result->status == CONTROL_TIMED_OUT) {
-    api_reject(
-        call, MHD_HTTP_SERVICE_UNAVAILABLE, "timed_out",
-        "The erasure timed out, and nothing was erased. It waits for other erasures, and for "
-        "the open transactions of the topic's workers.");
+    api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "timed_out",
+               "The erasure timed out: repeat it. It waits for other erasures, and for "
+               "the open transactions of the topic's workers.");
     return;
   }
   if (!call->values[PREVIEW].number) console_of(call)->changed_us = clock_monotonic_us();

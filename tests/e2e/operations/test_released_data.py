@@ -270,7 +270,9 @@ def test_an_application_s_view_of_records_survives_the_new_argument(start_releas
     )
     old.broker.stop()
     migrate(dsn)
-    query = """SET ROLE viewer; SELECT count(*) FROM of_k JOIN records('t', contains => '{"a": 1}') USING (payload_text)"""
+    query = (
+        """SET ROLE viewer; SELECT count(*) FROM of_k JOIN records('t', contains => '{"a": 1}') USING (payload_text)"""
+    )
     assert old.sql(query) == ["1"]
 
 

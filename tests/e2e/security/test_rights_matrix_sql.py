@@ -83,6 +83,7 @@ CALLS = {
 ADMINISTRATIVE_CALLS = {
     "create_topic": "'open-new'",
     "alter_topic": "'open', 9",
+    "erase": "'open', 'k'::text",
     "drop_topic": "'open'",
     "reset_offset": "'workers', 'open', 0, 'earliest'",
     "create_bucket": "'open-new'",

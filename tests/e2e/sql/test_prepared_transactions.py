@@ -79,6 +79,7 @@ CALLS = {
     "set_audit_retention": "'100 days'",
     "set_remote_delete_delay": "'7 days'",
     "reset_topics": "'t'",
+    "erase": "'new', 'k'::text",
     "drop_topic": "'new'",
     **dict.fromkeys(["list_users", "list_acl_entries", "waive_acls", "waive_authentication"], ""),
     **dict.fromkeys(["after_restore", "claim_remote_storage", "relay_status", "version"], ""),

@@ -10,7 +10,7 @@ CREATE FUNCTION public.handle(log_record) RETURNS void LANGUAGE sql AS '';
 \set connector '{"connector.class": "pgcursus.FunctionSink", "topics": "t", "function": "public.sink"}'
 \o /dev/null
 SELECT set_test_database(), pgcursus.create_topic('t', 1, '{"event_sourcing": true}'), create_bucket('b'), create_object_store('s');
-SELECT grant_connector_sink('sink'), create_connector('n', :'connector'), object_put('s', 'n', 'v');
+SELECT pgcursus.create_topic('plain', 1), grant_connector_sink('sink'), create_connector('n', :'connector'), object_put('s', 'n', 'v');
 SELECT configure_queue('g', topic => 't', lease => '1 hour'), publish_now('t', 'k', 'v');
 SELECT schedule('n', 't', '@daily'), set_user('old', '{}', pg_temp.credential(256, 1), NULL), add_acl_entry('topic', 'other', 'User:a', 'read');
 \o
@@ -29,7 +29,7 @@ CREATE TEMP TABLE valid_values (name, value) AS VALUES
   ('bucket', 'b'), ('create_bucket.bucket', 'new'), ('value', 'v'), ('store', 's'), ('data', 'v'),
   ('upload', object_begin('s', 'n')::text), ('resource_type', 'topic'), ('resource_name', 'other'), ('principal', 'User:a'),
   ('drop_user.principal', 'old'), ('operation', 'read'), ('permissions', '{}'), ('scram_sha256', pg_temp.credential(256, 1)), ('scram_sha512', NULL),
-  ('append_stream_batch.event_types', '{e}'), ('version', '0'),
+  ('append_stream_batch.event_types', '{e}'), ('version', '0'), ('erase.topic', 'plain'),
   ('groups', '{g}'), ('topics', '{t}'), ('client_id', ''), ('rates', '{"request_rate": 1}'), ('enforces', 'true'), ('retention', '1 day');
 
 -- Every argument is also tried with NULL. The long text cannot be compressed into an index entry.

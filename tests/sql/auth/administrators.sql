@@ -16,7 +16,7 @@ UPDATE cluster_settings SET requires_authentication = true, requires_acls = true
 CREATE TEMP TABLE calls (n serial, name text, arguments text);
 INSERT INTO calls (name, arguments) VALUES
   ('waive_acls', ''), ('waive_authentication', ''), ('create_topic', $$'new'$$), ('alter_topic', $$'new', 9$$),
-  ('reset_offset', $$'g', 't', 0, 'earliest', create_group => true$$), ('drop_topic', $$'new'$$),
+  ('reset_offset', $$'g', 't', 0, 'earliest', create_group => true$$), ('erase', $$'new', 'k'$$), ('drop_topic', $$'new'$$),
   ('create_bucket', $$'b'$$), ('drop_bucket', $$'b'$$), ('create_object_store', $$'s'$$),
   ('set_user', format($$'u', '{}', 'SCRAM-SHA-256$4096:c2FsdA==$%1$s=:%1$s=', NULL$$, repeat('A', 43))), ('drop_user', $$'u'$$),
   ('add_acl_entry', $$'topic', 'x', 'User:u', 'read'$$), ('drop_acl_entry', $$'topic', 'x', 'User:u', 'read'$$),

@@ -170,7 +170,7 @@ APPLICATION_CALLS = {
 ADMINISTRATIVE = """
     add_acl_entry after_restore alter_connector alter_topic claim_remote_storage configure_queue create_bucket
     create_connector create_object_store create_topic discard drain_outbox drop_acl_entry drop_bucket drop_connector
-    drop_outbox drop_topic drop_user grant_connector_sink grant_connector_source list_acl_entries list_users outbox
+    drop_outbox drop_topic drop_user erase grant_connector_sink grant_connector_source list_acl_entries list_users outbox
     pause_connector redrive reset_offset restart_connector resume_connector revoke_connector_sink
     revoke_connector_source schedule set_audit_retention set_client_quota set_quota_config set_remote_delete_delay
     set_user unschedule waive_acls waive_authentication

@@ -57,7 +57,7 @@ BEGIN
   LOOP
     PERFORM delete_batches(_log_id, _partition, _chunk.emptied);
     PERFORM add_marker(_final.table_id, _final.batch) WHERE (_final.batch).base_offset = ANY (_chunk.emptied);
-    _cleaner.latest_bytes := _cleaner.latest_bytes - _chunk.latest_bytes;
+    _cleaner.latest_bytes := _cleaner.latest_bytes - _chunk.latest_bytes::bigint;
     _cleaner := finish_chunk(_cleaner, _chunk.segment, _chunk.end_offset, _is_changed => true, _bytes => _chunk.bytes::bigint,
                              _keyed_bytes => _chunk.keyed_bytes::bigint, _has_deleted_rows => _chunk.has_deleted_rows);
   END LOOP;
@@ -85,7 +85,7 @@ BEGIN
     FROM record_batches b
    WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition AND b.base_offset = _batch.base_offset;
   end_offset := _row.last_offset + 1;
-  bytes := _row.byte_count;
+  bytes := _row.byte_count::bigint;
   keyed_bytes := 0;
   latest_bytes := 0;
   IF _batch.is_whole AND NOT _is_indexed THEN

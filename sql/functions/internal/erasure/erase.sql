@@ -51,17 +51,14 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus_internal.erase_records(
   _topic text, _key bytea, _partition int, _offsets bigint[], _since timestamptz, _until timestamptz, _is_preview boolean,
   OUT records bigint, OUT delayed bigint, OUT dead_letters bigint)
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET client_min_messages = warning SET debug_print_plan = off
-SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _found   pgcursus_internal.topic_definitions;
-  _letters pgcursus_internal.topic_definitions;
-  _erasure pgcursus_internal.erasure;
-  _copies  pg_catalog.record;
+  _found   topic_definitions;
+  _letters topic_definitions;
+  _erasure erasure;
+  _copies  record;
 BEGIN
   PERFORM FROM batch_storage_guard;
   IF _is_preview IS FALSE THEN
@@ -189,7 +186,7 @@ BEGIN
       PERFORM FROM partition_states p WHERE p.log_id = _topic.log_id AND p.partition = _partition FOR NO KEY UPDATE;
     END IF;
     _batches := find_erased_batches(_topic, _partition, _erasure);
-    SELECT records + coalesce(sum(count_offsets(b.offsets)) FILTER (WHERE b.is_visible), 0), coalesce(range_agg(b.offsets), '{}')
+    SELECT records + coalesce(sum(count_offsets(b.offsets)) FILTER (WHERE b.is_visible), 0)::bigint, coalesce(range_agg(b.offsets), '{}')
       INTO records, _offsets
       FROM unnest(_batches) b;
     IF NOT _is_preview THEN
@@ -230,7 +227,7 @@ BEGIN
   _ids := ARRAY(SELECT d.id FROM delayed_records d
                  WHERE d.log_id = _topic.log_id AND d.key IS NOT NULL AND sha256(d.key) = sha256(_erasure.key)
                    AND d.partition = ANY (_partitions) AND _erasure.period @> greatest(d.deliver_at, clock_timestamp()));
-  delayed := CASE WHEN _is_preview THEN cardinality(_ids) ELSE drop_delayed_records(_topic.log_id, _ids) END;
+  delayed := CASE WHEN _is_preview THEN cardinality(_ids) ELSE drop_delayed_records(_topic.log_id, _ids) END::bigint;
 
   pending := 0;
   FOR _waiting IN

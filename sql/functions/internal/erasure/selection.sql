@@ -72,10 +72,11 @@ DECLARE
   _period   CONSTANT tstzrange := _erasure.period;
   _scope    CONSTANT int8multirange := _erasure.scopes[_partition + 1];
   _earliest CONSTANT bigint := (SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition);
-  _first    CONSTANT bigint := coalesce(batch_start(_log_id, _partition, lower(_scope)), 0);
-  _last     CONSTANT bigint := greatest(coalesce(upper(_scope), 9223372036854775807), _earliest);
+  _span     CONSTANT int8range := range_merge(_scope);
+  _first    CONSTANT bigint := coalesce(batch_start(_log_id, _partition, lower(_span)), 0);
+  _last     CONSTANT bigint := greatest(coalesce(upper(_span), 9223372036854775807), _earliest);
   _batch    record;
-  _batches  erased_batch[] := '{}';
+  _batches  erased_batch[] := ARRAY[]::erased_batch[];
 BEGIN
   FOR _batch IN
     SELECT b.base_offset, b.last_offset, b.packed IS NOT NULL AS is_packed, m.*, m.match_count = b.record_count AS is_whole

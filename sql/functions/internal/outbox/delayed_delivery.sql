@@ -175,7 +175,7 @@ $$;
 --
 -- Tables:    delayed_records (written), and as count_delayed_records() and record_dropped().
 CREATE OR REPLACE FUNCTION pgcursus_internal.drop_delayed_records(_log_id bigint, _ids bigint[])
-RETURNS bigint
+RETURNS int
 LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
