@@ -258,7 +258,8 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.show_queues, pgcursus_internal.show_queue, pgcursus_internal.show_jobs, pgcursus_internal.find_dead_letter_topic,
   pgcursus_internal.show_dead_letters, pgcursus_internal.change_dead_letters, pgcursus_internal.show_job,
-  pgcursus_internal.change_jobs, pgcursus_internal.pause_queue, pgcursus_internal.scheduled_topics, pgcursus_internal.show_schedules,
+  pgcursus_internal.change_jobs, pgcursus_internal.pause_queue, pgcursus_internal.limit_queue,
+  pgcursus_internal.scheduled_topics, pgcursus_internal.show_schedules,
   pgcursus_internal.check_names_exist, pgcursus_internal.existing_acl_names
 '),
 
@@ -281,7 +282,8 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.store_housekeeping_settings,
   pgcursus_internal.expire_transactional_ids, pgcursus_internal.expire_dead_brokers, pgcursus_internal.retain_logs,
   pgcursus_internal.compact_logs, pgcursus_internal.expire_producers, pgcursus_internal.expire_published_keys,
-  pgcursus_internal.maintain_storage_tables, pgcursus_internal.expire_job_states, pgcursus_internal.clean_queues
+  pgcursus_internal.maintain_storage_tables, pgcursus_internal.expire_job_states, pgcursus_internal.clean_queues,
+  pgcursus_internal.wake_limited_queues
 '),
 -- Key-value buckets.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '

@@ -213,11 +213,11 @@ const struct config_setting config_settings[] = {
            "or SRWV client has 5 seconds to read its last responses."),
     TUNING(wait_poll_interval_ms, "500", 1, MAX_MS,
            "Interval at which waiting fetches poll PostgreSQL in case a notification was lost."),
-    TUNING(
-        sql_listen_interval_ms, "200", 1, MAX_MS,
-        "Interval between checks for new records in topics that SQL sessions listen() to. If "
-        "max_prepared_transactions is above 0, brokers also learn of changes made in SQL at this "
-        "interval."),
+    TUNING(sql_listen_interval_ms, "200", 1, MAX_MS,
+           "Interval between checks for new records in topics that SQL sessions listen() to, and "
+           "for free slots in queues with max_running. If max_prepared_transactions is above 0, "
+           "brokers also learn of changes made in SQL at this "
+           "interval."),
     TUNING(high_watermark_check_interval_ms, "1000", 1, MAX_MS,
            "Interval between checks for high watermarks that a synchronous standby has caught up "
            "with."),

@@ -241,6 +241,7 @@ int cmd_queue_dead_letters(struct cli *cli, int argc, char **argv);
 int cmd_queue_discard(struct cli *cli, int argc, char **argv);
 int cmd_queue_pause(struct cli *cli, int argc, char **argv);
 int cmd_queue_resume(struct cli *cli, int argc, char **argv);
+int cmd_queue_limit(struct cli *cli, int argc, char **argv);
 int cmd_queue_schedules(struct cli *cli, int argc, char **argv);
 int cmd_schema_list(struct cli *cli, int argc, char **argv);
 int cmd_schema_describe(struct cli *cli, int argc, char **argv);

@@ -35,6 +35,7 @@ const struct cli_command cli_commands[] = {
     {"queue", "discard", "discard dead jobs", cmd_queue_discard},
     {"queue", "pause", "stop delivering a queue's jobs", cmd_queue_pause},
     {"queue", "resume", "resume a paused queue", cmd_queue_resume},
+    {"queue", "limit", "limit the jobs of a queue that run at once", cmd_queue_limit},
     {"queue", "schedules", "list the recurring jobs", cmd_queue_schedules},
     {"schema", "list", "list the subjects of the schema registry", cmd_schema_list},
     {"schema", "describe", "list the versions of a subject", cmd_schema_describe},

@@ -9,5 +9,6 @@
 --   max_hold      how long a job may outlive the topic's retention before it is dead-lettered; NULL: no limit
 --   ordered       whether the jobs of one key run one at a time and in order
 --   paused        whether deliveries are suspended
+--   max_running   number of jobs that can be leased at once; NULL: no limit
 CREATE OR REPLACE VIEW pgcursus.queue_configs AS
 SELECT c.* FROM pgcursus_internal.show_queue_configs(pgcursus_internal.caller_ticket()) c;

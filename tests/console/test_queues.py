@@ -452,6 +452,19 @@ def test_a_queue_can_be_paused_and_resumed(browser, mailers):
     assert sql(mailers.dsn, f"SELECT count(*) {TAKE.format(1)}") == [["1"]]
 
 
+def test_the_running_jobs_of_a_queue_can_be_limited(browser, mailers):
+    stored = """SELECT coalesce(max_running, -1) FROM pgcursus.queue_configs WHERE "group" = 'mailers'"""
+    browser.open(mailers, "queues/mailers")
+    browser.see("Max running jobs\nno limit")
+    for text, shown in ("3", "3"), ("", "no limit"):
+        browser.click("Limit")
+        browser.fill("Max running jobs", text)
+        browser.check_page("queue-limit")
+        browser.click("Save the limit")
+        browser.see(f"Max running jobs\n{shown}")
+        assert sql(mailers.dsn, stored) == [[text or "-1"]]
+
+
 def test_the_retry_policy_is_exact(browser, mailers):
     sql(mailers.dsn, "SELECT pgcursus.configure_queue('mailers', backoff => '90 s', max_backoff => '80 minutes')")
     browser.open(mailers, "queues/mailers")

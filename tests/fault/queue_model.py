@@ -5,6 +5,7 @@ It has only committed state, and knows nothing about positions, windows or the b
 
 import dataclasses
 import enum
+import math
 import time
 
 LEASE_CHECK_INTERVAL = 1.1  # seconds; an expired lease may be noticed that much later
@@ -82,6 +83,7 @@ class Queue:
         self.offsets = {}  # by ID, of the jobs that are in the log
         self.is_ordered = False
         self.is_paused = False
+        self.max_running = math.inf
 
     def store(self, jobs):
         self.jobs.update((job.id, job) for job in jobs)
@@ -113,6 +115,11 @@ class Queue:
                 if other.key == job.key and other.id != job.id:
                     assert self.offsets[other.id] > self.offsets[job.id], f"{job} has overtaken {other}"
                     assert not self.is_running(other), f"{job} runs together with {other}"
+
+    def check_limit(self, uncommitted):
+        """`uncommitted` has the jobs that open transactions have leased, including those of the newest delivery."""
+        running = {job.id for job in self.jobs.values() if self.is_running(job)} | {job.id for job in uncommitted}
+        assert len(running) <= self.max_running, f"{sorted(running)} run at once, but the limit is {self.max_running}"
 
     def available(self, leases_expired_by):
         """The jobs that a worker must receive if no transaction is open."""

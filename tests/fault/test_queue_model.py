@@ -43,6 +43,7 @@ REQUIRED_COVERAGE = [
     "drain of an ordered queue",
     "drain of an unordered queue",
     "step back",
+    "full queue",
 ]
 # A statement that waits for an open transaction is cancelled, because this thread would have to end that transaction.
 BLOCKED = (psycopg.errors.LockNotAvailable, psycopg.errors.QueryCanceled)
@@ -272,6 +273,9 @@ class Driver:
             assert job_id not in jobs, f"job {job_id} is twice in one delivery"
             self.queue.check_delivery(self.queue.jobs[job_id], attempt)
             jobs[job_id] = self.queue.jobs[job_id].changed(State.LEASED, attempts=attempt, **fields)
+        if jobs:
+            takes = [each for each in self.open if each.step in ("take", "take_one", "acquire")]
+            self.queue.check_limit([*jobs.values(), *(job for each in takes for job in each.changes)])
         return list(jobs.values())
 
     def report(self, transaction):
@@ -439,6 +443,38 @@ class Driver:
         for step in self.take, self.report, self.acquire:
             self.at_any_time(step)
         self.configure(self.queue.is_ordered, is_paused=False)
+
+    def limit_briefly(self):
+        """Each delivery is checked against max_running. In the end, no job waits while a slot is free."""
+        while self.open:
+            self.end_open_transaction()
+        self.queue.max_running = sum(map(self.queue.is_running, self.queue.jobs.values())) + self.random.randint(1, 5)
+        self.note(f"max_running is {self.queue.max_running}")
+        self.query("SELECT configure_queue('q', max_running => %s::int)", self.queue.max_running)
+        self.at_once(self.publish_burst)
+        self.relay()
+        for _ in range(8):
+            self.at_any_time(self.random.choice((self.take, self.take_one, self.acquire)), open_chance=0.4)
+            self.at_any_time(self.random.choice((self.report, self.report, self.acknowledge_some)), open_chance=0.3)
+            self.random.choice((self.step_clock, self.end_open_transaction, self.relay))()
+        while self.open:
+            self.end_open_transaction()
+
+        def fill(transaction):
+            jobs = self.take(transaction, limit=10, lease=HOUR)
+            delivered.append(len(jobs))
+            return jobs
+
+        delivered, began = [], self.clock.now()
+        while 0 not in delivered:
+            available = self.queue.available(leases_expired_by=-math.inf)
+            self.at_once(fill)
+        if available:
+            leased = [job for job in self.queue.jobs.values() if job.state is State.LEASED and job.until.latest > began]
+            assert len(leased) >= self.queue.max_running, f"{available[0]} waits, although only {leased} run"
+            self.coverage["full queue"] += 1
+        self.query("SELECT configure_queue('q', max_running => -1)")
+        self.queue.max_running = math.inf
 
     def relay(self):
         """Always in one session, as in a broker, which keeps the positions of its searches there."""
@@ -612,6 +648,7 @@ class Driver:
             self.reset_and_rejoin: 2,
             self.switch_order: 2.5,
             self.pause_briefly: 0.4,
+            self.limit_briefly: 1.5,
             self.restart: 0.1,
         }
         weights = in_transaction | others

@@ -428,6 +428,8 @@ console("GET /queues/{group}", path=queue)
 console("GET /queues/{group}", path=queue, operation="describe_group_configs", also=["describe_group"], shows="policy")
 for action in ("pause", "resume"):
     console("POST /queues/{group}/" + action, path=f"{queue}/{action}")
+console("PUT /queues/{group}/limit", dict(max_running=100), path=f"{queue}/limit")
+console("DELETE /queues/{group}/limit", path=f"{queue}/limit")
 route, path = "/queues/{group}/topics/{topic}/", f"{queue}/topics/{TOPIC}/"
 console(f"GET {route}jobs", path=path + "jobs", shows=SECRET)
 console(f"GET {route}jobs/{{id}}", path=path + "jobs/-1", shows=SECRET)

@@ -25,6 +25,12 @@ static CONTROL_STATEMENT(pause_queue, .base.sql = "SELECT pgcursus_internal.paus
 static CONTROL_STATEMENT(resume_queue, .base.sql = "SELECT pgcursus_internal.pause_queue($1,false)",
                          .base.types = {DB_TEXT}, .is_repeatable = true, .is_exclusive = true,
                          .audit = {"alter_group_configs", "group", 1});
+static CONTROL_STATEMENT(limit_queue, .base.sql = "SELECT pgcursus_internal.limit_queue($1,$2)",
+                         .base.types = {DB_TEXT, DB_INT4}, .is_repeatable = true,
+                         .is_exclusive = true, .audit = {"alter_group_configs", "group", 1});
+static CONTROL_STATEMENT(unlimit_queue, .base.sql = "SELECT pgcursus_internal.limit_queue($1,NULL)",
+                         .base.types = {DB_TEXT}, .is_repeatable = true, .is_exclusive = true,
+                         .audit = {"alter_group_configs", "group", 1});
 static CONTROL_STATEMENT(
     show_jobs, .base.sql = "SELECT * FROM pgcursus_internal.show_jobs($1,$2,$3,$4,$5,$6,$7)",
     .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4, DB_INT4},
@@ -329,7 +335,8 @@ const struct api_route queue_routes[] = {
      {REQUIRED("group", "Queue name")},
      .handle = describe_queue,
      .response = "`is_paused`, `is_ordered`, `topic_details` with the same counts for each topic, "
-                 "`member_list`, and with DescribeConfigs the retry `policy`."},
+                 "`member_list`, and with DescribeConfigs the `policy`, which has the retry "
+                 "settings and `max_running`."},
     {"POST",
      "/queues/{group}/pause",
      {OPERATION_ALTER_GROUP_CONFIGS},
@@ -343,6 +350,21 @@ const struct api_route queue_routes[] = {
      "Resumes the deliveries of a paused work queue.",
      {REQUIRED("group", "Queue name")},
      .statement = &resume_queue,
+     .is_silent = true},
+    {"PUT",
+     "/queues/{group}/limit",
+     {OPERATION_ALTER_GROUP_CONFIGS},
+     "Limits the jobs of a work queue that run at once, across all workers.",
+     {REQUIRED("group", "Queue name"), REQUIRED("max_running", "Maximum number of leased jobs",
+                                                .type = DB_INT4, .minimum = 1, .maximum = 999999)},
+     .statement = &limit_queue,
+     .is_silent = true},
+    {"DELETE",
+     "/queues/{group}/limit",
+     {OPERATION_ALTER_GROUP_CONFIGS},
+     "Removes the limit on the running jobs of a work queue.",
+     {REQUIRED("group", "Queue name")},
+     .statement = &unlimit_queue,
      .is_silent = true},
     {"GET",
      "/queues/{group}/topics/{topic}/jobs",

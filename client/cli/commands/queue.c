@@ -1,4 +1,7 @@
 /* The `queue` commands for whole work queues. Those for jobs are in queue_jobs.c. */
+#include <stdlib.h>
+#include <string.h>
+
 #include "api_client.h"
 #include "cli.h"
 #include "groups.h"
@@ -53,6 +56,7 @@ static int print_queue(const struct cli *cli, struct json_object *queue) {
       {"QUEUE", "group", TABLE_TEXT},
       {"PAUSED", "is_paused", TABLE_FLAG},
       {"ORDERED", "is_ordered", TABLE_FLAG},
+      {"MAX RUNNING", "policy.max_running", TABLE_NUMBER},
       {"MAX ATTEMPTS", "policy.max_attempts", TABLE_NUMBER},
       {"LEASE MS", "policy.lease_ms", TABLE_NUMBER},
       {"BACKOFF MS", "policy.backoff_ms", TABLE_NUMBER},
@@ -86,7 +90,7 @@ int cmd_queue_describe(struct cli *cli, int argc, char **argv) {
   return status;
 }
 
-/* ---- queue pause, queue resume and queue schedules ------------------------------------------- */
+/* ---- queue pause, queue resume, queue limit and queue schedules ------------------------------ */
 
 static int change_queue(struct cli *cli, int argc, char **argv, struct option_usage usage,
                         const char *route, bool is_paused) {
@@ -119,6 +123,36 @@ int cmd_queue_resume(struct cli *cli, int argc, char **argv) {
       .examples = "  pgcursus queue resume mailers\n",
   };
   return change_queue(cli, argc, argv, usage, "POST /queues/{group}/resume", false);
+}
+
+int cmd_queue_limit(struct cli *cli, int argc, char **argv) {
+  struct option_usage usage = {
+      .command = "queue limit",
+      .synopsis = "GROUP N|none",
+      .description =
+          "Sets max_running, the number of jobs of a work queue that can run at once across all "
+          "workers. 'none' removes the limit. Jobs that are already running continue.",
+      .examples = "  pgcursus queue limit mailers 3\n  pgcursus queue limit mailers none\n",
+  };
+  int words, status;
+  if (!cli_parse(cli, usage, argc, argv, 2, 2, &words, &status)) return status;
+  struct json_object *limit = NULL;
+  if (strcmp(argv[1], "none") == 0) {
+    status = api_request(cli, "DELETE /queues/{group}/limit", API_FIELDS({"group", argv[0]}), NULL);
+  } else {
+    char *end;
+    long long count = strtoll(argv[1], &end, 10);
+    if (*end != '\0' || count < 1)
+      return cli_error("invalid limit \"%s\": expected a positive integer or none", argv[1]);
+    struct json_object *parameters = API_FIELDS({"group", argv[0]});
+    json_object_object_add(parameters, "max_running", json_object_new_int64(count));
+    status = api_request(cli, "PUT /queues/{group}/limit", parameters, NULL);
+    if (status == EXIT_DONE) limit = json_object_new_int64(count);
+  }
+  if (status != EXIT_DONE) return status;
+  struct json_object *outcome = API_FIELDS({"group", argv[0]});
+  json_object_object_add(outcome, "max_running", limit);
+  return api_print_outcome(cli, outcome, "set max_running of queue %s to %s", argv[0], argv[1]);
 }
 
 int cmd_queue_schedules(struct cli *cli, int argc, char **argv) {

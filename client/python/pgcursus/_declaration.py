@@ -18,13 +18,14 @@ if TYPE_CHECKING:
 DEFAULT_MAX_ATTEMPTS = 12  # with the default backoff, the last one comes after about 35 minutes
 DEFAULT_BACKOFF_SECONDS = 1
 DEFAULT_MAX_BACKOFF_SECONDS = 3600
+UNLIMITED = -1  # as max_running
 
 STORED = """
     SELECT EXISTS (SELECT FROM pgcursus.topics t WHERE t.topic = %s) AS has_topic,
            (SELECT bool_and(p.end_offset = 0) FROM pgcursus.partitions p WHERE p.topic = %s),
            EXISTS (SELECT FROM pgcursus.groups g WHERE g."group" = %s AND %s = ANY (g.topics)) AS is_subscribed,
            c.max_attempts, extract(epoch FROM c.backoff)::float8 AS backoff,
-           extract(epoch FROM c.max_backoff)::float8 AS max_backoff, c.ordered, c.paused,
+           extract(epoch FROM c.max_backoff)::float8 AS max_backoff, c.ordered, c.max_running, c.paused,
            (SELECT json_object_agg(s.name, json_build_object('cron', s.cron, 'time_zone', s.time_zone,
                                                              'task', s.event_type, 'arguments', s.payload_text))::text
               FROM pgcursus.schedules s
@@ -33,7 +34,7 @@ STORED = """
       LEFT JOIN pgcursus.queue_configs c ON c."group" = %s"""
 CREATE_TOPIC = "SELECT pgcursus.create_topic(%s, settings => %s::text::jsonb, if_not_exists => true)"
 CONFIGURE = """SELECT pgcursus.configure_queue(%s, topic => %s, max_attempts => %s, backoff => %s, max_backoff => %s,
-                                               ordered => %s)"""
+                                               ordered => %s, max_running => %s)"""
 SCHEDULE = "SELECT pgcursus.schedule(%s, %s, %s, %s, payload => %s::text, event_type => %s)"
 PYTHON_SCHEDULES = "SELECT name FROM pgcursus.schedules WHERE starts_with(name, 'python:') ORDER BY name"
 UNSCHEDULE = "SELECT pgcursus.unschedule(name) FROM pgcursus.schedules WHERE name = %s"
@@ -58,11 +59,13 @@ class Settings:
     backoff: float | None
     max_backoff: float | None
     ordered: bool | None
+    max_running: int | None
 
     def with_defaults(self) -> Settings:
         backoff = DEFAULT_BACKOFF_SECONDS if self.backoff is None else self.backoff
         max_backoff = max(DEFAULT_MAX_BACKOFF_SECONDS, backoff) if self.max_backoff is None else self.max_backoff
-        return Settings(self.max_attempts or DEFAULT_MAX_ATTEMPTS, backoff, max_backoff, bool(self.ordered))
+        max_attempts = self.max_attempts or DEFAULT_MAX_ATTEMPTS
+        return Settings(max_attempts, backoff, max_backoff, bool(self.ordered), self.max_running or UNLIMITED)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -87,12 +90,12 @@ class StoredQueue:
     @classmethod
     def of(cls, rows: list[Row]) -> StoredQueue:
         [(has_topic, is_topic_unused, is_subscribed, *settings, is_paused, schedules)] = rows
-        max_attempts, backoff, max_backoff, ordered = settings
+        stored = Settings(*settings)
         return cls(
             has_topic=has_topic,
             is_topic_unused=bool(is_topic_unused),
             is_subscribed=is_subscribed,
-            settings=None if max_attempts is None else Settings(max_attempts, backoff, max_backoff, ordered),
+            settings=None if stored.max_attempts is None else stored,
             is_paused=bool(is_paused),
             schedules={name: Schedule(**fields) for name, fields in json.loads(schedules or "{}").items()},
         )
@@ -129,12 +132,15 @@ def declared_settings(queue: Queue) -> Settings:
     def as_stored(duration: Duration | None) -> float | None:
         return None if duration is None else round(seconds(duration), 3)
 
-    return Settings(queue.max_attempts, as_stored(queue.backoff), as_stored(queue.max_backoff), queue.ordered)
+    return Settings(
+        queue.max_attempts, as_stored(queue.backoff), as_stored(queue.max_backoff), queue.ordered, queue.max_running
+    )
 
 
 def compare_settings(declared: Settings, stored: Settings | None) -> list[Difference]:
     if stored is None:
-        values = ", ".join(f"{name}={show(value)}" for name, value in vars(declared.with_defaults()).items())
+        settings = vars(declared.with_defaults())
+        values = ", ".join(f"{name}={show(value)}" for name, value in settings.items() if value != UNLIMITED)
         return [Difference("its settings are not stored", f"stored {values}")]
     if stored.max_backoff == max(DEFAULT_MAX_BACKOFF_SECONDS, stored.backoff or 0) and declared.max_backoff is None:
         stored = dataclasses.replace(stored, max_backoff=declared.with_defaults().max_backoff)  # it follows backoff
@@ -154,7 +160,7 @@ def compare_settings(declared: Settings, stored: Settings | None) -> list[Differ
 
 
 def show(value: float) -> str:
-    return str(value).removesuffix(".0")
+    return "unlimited" if value == UNLIMITED else str(value).removesuffix(".0")
 
 
 def compare_schedules(declared: dict[str, Schedule], stored: dict[str, Schedule]) -> list[Difference]:
@@ -211,4 +217,4 @@ def store_settings(db: Database, queue: Queue, stored: StoredQueue) -> None:
         max_attempts = DEFAULT_MAX_ATTEMPTS
     backoff = interval(queue.backoff)
     max_backoff = interval(queue.max_backoff)
-    query(db, CONFIGURE, queue.group, topic, max_attempts, backoff, max_backoff, queue.ordered)
+    query(db, CONFIGURE, queue.group, topic, max_attempts, backoff, max_backoff, queue.ordered, queue.max_running)

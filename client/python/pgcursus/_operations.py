@@ -87,7 +87,7 @@ CONFIG = """
            round(extract(epoch FROM lease) * 1000) AS lease_ms,
            round(extract(epoch FROM backoff) * 1000) AS backoff_ms,
            round(extract(epoch FROM max_backoff) * 1000) AS max_backoff_ms,
-           round(extract(epoch FROM max_hold) * 1000) AS max_hold_ms
+           round(extract(epoch FROM max_hold) * 1000) AS max_hold_ms, max_running
       FROM pgcursus.queue_configs
      WHERE "group" = %s"""
 
@@ -119,6 +119,7 @@ class QueueConfig:
     backoff_ms: int | None
     max_backoff_ms: int
     max_hold_ms: int | None
+    max_running: int | None
 
 
 def read_topics(db: Database) -> dict[str, list[str]]:
@@ -138,6 +139,11 @@ def read_backlogs(db: Database, group: str) -> list[Backlog]:
 def read_config(db: Database, group: str) -> QueueConfig | None:
     rows = select(db, CONFIG, group)
     return QueueConfig(**rows[0]) if rows else None
+
+
+def set_max_running(db: Database, group: str, max_running: int | None) -> None:
+    """None removes the limit."""
+    execute(db, "SELECT pgcursus.configure_queue(%s, max_running => coalesce(%s::int, -1))", group, max_running)
 
 
 def set_paused(db: Database, group: str, is_paused: bool) -> None:

@@ -14,7 +14,7 @@ from datetime import timedelta
 from typing import Any, ParamSpec, TypeVar, overload
 
 from ._database import AsyncDatabase, Call, Database, Duration, Row, query, query_async, seconds
-from ._declaration import DEFAULT_BACKOFF_SECONDS, DEFAULT_MAX_BACKOFF_SECONDS, Schedule, store
+from ._declaration import DEFAULT_BACKOFF_SECONDS, DEFAULT_MAX_BACKOFF_SECONDS, UNLIMITED, Schedule, store
 from ._job import MAX_DELAY_SECONDS, Headers, Job, NewJob, PermanentError, RunningJob, running_job
 from ._outcome import Outcome
 from ._task import Policy, Task, importable_name
@@ -80,8 +80,9 @@ def first_duration(*durations: Duration | None) -> float:
 class Queue:
     """The topic `name`, and the group that works on it, which by default has the same name.
 
-    `timeout` limits each attempt, unless the task has its own. create() passes `max_attempts`, `backoff`, `max_backoff`
-    and `ordered` to configure_queue(), where None keeps the current value.
+    `timeout` limits each attempt, unless the task has its own. create() passes `max_attempts`, `backoff`, `max_backoff`,
+    `ordered` and `max_running` to configure_queue(), where None keeps the current value. `max_running` limits the jobs that
+    all workers run at once, and -1 removes that limit.
 
     The hooks return context managers. `lifespan` surrounds all jobs of a worker's process, and may be asynchronous.
     `around_enqueue` surrounds the statement that enqueues a list of jobs, and `around_job` each attempt.
@@ -99,11 +100,14 @@ class Queue:
         backoff: Duration | None = None,
         max_backoff: Duration | None = None,
         ordered: bool | None = None,
+        max_running: int | None = None,
         lifespan: Callable[[], AbstractContextManager[Any] | AbstractAsyncContextManager[Any]] = contextlib.nullcontext,
         around_enqueue: Callable[[list[NewJob]], AbstractContextManager[Any]] = contextlib.nullcontext,
         around_job: Callable[[RunningJob], AbstractContextManager[Any]] = contextlib.nullcontext,
     ) -> None:
         Policy(timeout or 0, max_attempts, backoff, max_backoff)  # validates them
+        if max_running is not None and (type(max_running) is not int or (max_running < 1 and max_running != UNLIMITED)):
+            raise ValueError(f"invalid max_running {max_running!r}: expected a positive int, or -1 for no limit")
         self.name = name
         self.group = group or name
         self.timeout = timeout
@@ -111,6 +115,7 @@ class Queue:
         self.backoff = backoff
         self.max_backoff = max_backoff
         self.ordered = ordered
+        self.max_running = max_running
         self.lifespan = lifespan
         self.around_enqueue = around_enqueue
         self.around_job = around_job

@@ -30,6 +30,7 @@ QUEUE_PROPERTIES = {
     "QUEUE": "group",
     "PAUSED": "is_paused",
     "ORDERED": "is_ordered",
+    "MAX RUNNING": "policy.max_running",
     "MAX ATTEMPTS": "policy.max_attempts",
     "LEASE MS": "policy.lease_ms",
     "BACKOFF MS": "policy.backoff_ms",
@@ -133,6 +134,8 @@ class QueueCommand:
                 self._set_paused(True)
             case "resume":
                 self._set_paused(False)
+            case "limit":
+                self._set_max_running()
             case "jobs":
                 self._list_jobs(self.options.state)
             case "dead-letters":
@@ -214,6 +217,15 @@ class QueueCommand:
             self.output.json({"group": group, "is_paused": is_paused})
         else:
             self.output.line(f"paused queue {group}" if is_paused else f"resumed queue {group}")
+
+    def _set_max_running(self) -> None:
+        group, max_running = self.options.group, self.options.max_running
+        self._existing_topics()
+        operations.set_max_running(self.db, group, max_running)
+        if self.output.is_json:
+            self.output.json({"group": group, "max_running": max_running})
+        else:
+            self.output.line(f"set max_running of queue {group} to {max_running or 'none'}")
 
     # ---- reading jobs --------------------------------------------------------------------------------
 

@@ -21,6 +21,7 @@ COMMANDS = {
     "discard": "discard dead jobs, which then cannot be retried",
     "pause": "stop the deliveries of a queue",
     "resume": "resume the deliveries of a paused queue",
+    "limit": "limit the jobs of a queue that run at once",
 }
 
 
@@ -34,6 +35,7 @@ class QueueOptions:
     task: str | None = None
     all: bool = False
     limit: int = 100
+    max_running: int | None = None
     json: bool = False
     database: str | None = None
 
@@ -48,6 +50,10 @@ def job_limit(text: str) -> int:
     if limit > MAX_LIMIT:
         raise argparse.ArgumentTypeError(f'invalid value "{text}": expected at most {MAX_LIMIT}')
     return limit
+
+
+def running_limit(text: str) -> int | None:
+    return None if text == "none" else positive_count(text)
 
 
 class OneValue(argparse.Action):
@@ -114,6 +120,8 @@ def add_selection(command: argparse.ArgumentParser, name: str) -> None:
     if changes_jobs:
         command.add_argument("ids", nargs="*", default=[], metavar="ID", help="a job")
         command.add_argument("--all", action="store_true", help="the jobs of all tasks")
+    if name == "limit":
+        command.add_argument("max_running", type=running_limit, metavar="N", help="across all workers, or none")
     if name == "job":
         command.add_argument("ids", nargs=1, metavar="ID", help="the job")
     if name == "jobs":

@@ -61,12 +61,15 @@ WAITING_JOBS = """SELECT c.ordered AND b.scheduled + b.running + b.retrying > 0
                     FROM pgcursus.queue_backlogs b
                     LEFT JOIN pgcursus.queue_configs c USING ("group")
                    WHERE b."group" = %s AND b.topic = %s AND b.oldest_waiting_at IS NOT NULL AND NOT b.paused"""
-# Since when a job has been available. NULL if there is none, or if it may be behind an unavailable job of its key.
+# Since when a job has been available. NULL if there is none, or if it may be behind an unavailable job of its key,
+# or is waiting for a slot of max_running.
 AVAILABLE_SINCE = """SELECT min(q.oldest_waiting_at)::text
                        FROM pgcursus.queues q
                        LEFT JOIN pgcursus.queue_configs c USING ("group")
                       WHERE q."group" = %s AND q.topic = %s AND c.paused IS NOT TRUE
-                        AND (c.ordered AND q.taken + q.delayed > 0) IS NOT TRUE"""
+                        AND (c.ordered AND q.taken + q.delayed > 0) IS NOT TRUE
+                        AND (c.max_running IS NULL
+                             OR c.max_running > (SELECT sum(r.taken) FROM pgcursus.queues r WHERE r."group" = c."group"))"""
 
 
 class Worker:

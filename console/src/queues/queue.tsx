@@ -161,12 +161,39 @@ function PauseDialog({ queue: { group: name, is_paused: isPaused } }: { queue: Q
   );
 }
 
+function LimitDialog({ name, limit }: { name: string; limit: number | null }): ReactNode {
+  const [text, setText] = useState(String(limit ?? ''));
+  async function submit() {
+    if (text === '') {
+      await send('DELETE', `${queuePath(name)}/limit`);
+      return `Removed the limit of queue ${name}.`;
+    }
+    await send('PUT', `${queuePath(name)}/limit`, { max_running: Number(text) });
+    return `Limited the running jobs of queue ${name} to ${number(Number(text))}.`;
+  }
+  return (
+    <Dialog title={`Limit the running jobs of ${name}`} button="Save the limit" onSubmit={submit}>
+      <TextField
+        label="Max running jobs"
+        hint="Across all workers. Leave it empty for no limit."
+        type="number"
+        min={1}
+        max={999999}
+        placeholder="no limit"
+        value={text}
+        onChange={setText}
+      />
+    </Dialog>
+  );
+}
+
 function Policy({ policy }: { policy: NonNullable<Queue['policy']> }): ReactNode {
   const { format } = durations;
   return (
     <Card title="Retry policy">
       <Facts
         facts={[
+          ['Max running jobs', policy.max_running === null ? 'no limit' : number(policy.max_running)],
           ['Max attempts', number(policy.max_attempts)],
           ['Lease', format(policy.lease_ms)],
           [
@@ -196,6 +223,9 @@ export function QueuePage({ name }: { name: string }): ReactNode {
   return (
     <>
       <Head title={name} under={under} crumb={['Queues', '/console/queues']}>
+        {queue?.policy && may('alter_group_configs') && (
+          <Opener dialog={<LimitDialog name={name} limit={queue.policy.max_running} />}>Limit</Opener>
+        )}
         {queue && may('alter_group_configs') && (
           <Opener kind={queue.is_paused ? 'main' : undefined} dialog={<PauseDialog queue={queue} />}>
             {queue.is_paused ? 'Resume' : 'Pause'}

@@ -42,6 +42,7 @@ export interface Queue extends QueueKind {
     backoff_ms: Integer | null;
     max_backoff_ms: Integer;
     max_hold_ms: Integer | null;
+    max_running: number | null;
   };
 }
 

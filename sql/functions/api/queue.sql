@@ -32,7 +32,8 @@
 --            concurrent   the caller runs the jobs of several calls at the same time, so an expired lease proves nothing
 --              about a job. The job is then delivered again, even beyond max_attempts, unless isolate() was called.
 -- Returns:   committed records, each with its ID, its delivery count and a receipt for acknowledge(), retry(),
---            release(), postpone(), reject(), extend() and isolate(); no rows if no job is available or the queue is paused.
+--            release(), postpone(), reject(), extend() and isolate(); no rows if no job is available, or if the queue
+--            is paused or has reached its max_running.
 -- Example:   SELECT id, payload, receipt FROM pgcursus.take('mailers', 'mails', 10);
 -- Errors:    as consume(); also invalid_parameter_value if the group is not a queue. After the queue or its
 --            offsets were deleted, reset_offset() or configure_queue() with the topic starts it again.
@@ -260,7 +261,9 @@ $$;
 --            topic         subscribes the queue now, as a first take() would, so that its jobs are retained. They expire unless
 --              a role that may write to the topic has done either;
 --            ordered       the jobs of one key run one at a time and in order, also across retries; initially false;
---            paused        no job is delivered, while running ones can still be settled; initially false.
+--            paused        no job is delivered, while running ones can still be settled; initially false;
+--            max_running   the number of jobs that can be leased at once, across all workers and topics, 1 to 999,999;
+--              initially no limit, which -1 restores.
 -- Returns:   the queue's name.
 -- Example:   SELECT pgcursus.configure_queue('mailers', max_attempts => 10, backoff => '5 seconds');
 -- Errors:    invalid_parameter_value for a value out of range, or if the group is not a queue; insufficient_privilege
@@ -274,13 +277,14 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus.configure_queue(
   "group" text, max_attempts int DEFAULT NULL, lease interval DEFAULT NULL, backoff interval DEFAULT NULL,
   max_backoff interval DEFAULT NULL, max_hold interval DEFAULT NULL, topic text DEFAULT NULL,
-  ordered boolean DEFAULT NULL, paused boolean DEFAULT NULL)
+  ordered boolean DEFAULT NULL, paused boolean DEFAULT NULL, max_running int DEFAULT NULL)
 RETURNS text
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN pgcursus_internal.configure_queue_as(
-    pgcursus_internal.caller_ticket(), "group", max_attempts, lease, backoff, max_backoff, max_hold, topic, ordered, paused);
+    pgcursus_internal.caller_ticket(), "group", max_attempts, lease, backoff, max_backoff, max_hold, topic, ordered, paused,
+    max_running);
 END
 $$;
 

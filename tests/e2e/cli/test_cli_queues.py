@@ -199,6 +199,15 @@ def test_wrong_selections_change_nothing(broker, topic, queue):
     assert backlog(broker, queue) == [1, 0, 0, 0, 1]
 
 
+def test_the_running_jobs_of_a_queue_can_be_limited(broker, topic, queue):
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '{topic}')")
+    for word, limit in ("3", 3), ("none", None):
+        assert rows(broker, "limit", queue, word) == [{"group": queue, "max_running": limit}]
+        assert rows(broker, "describe", queue)[0]["policy"]["max_running"] == limit
+    for word, status in ("0", 2), ("3x", 2), ("", 2), ("1000000", 1):
+        assert run(broker, "queue", "limit", queue, word)[0] == status, word
+
+
 def test_a_paused_queue_delivers_nothing_until_it_is_resumed(broker, topic, queue):
     sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '{topic}', ordered => true)")
     publish(broker, topic, 1)

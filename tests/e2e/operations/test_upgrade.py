@@ -411,3 +411,23 @@ def test_an_upgrade_keeps_the_grants_and_views_on_the_functions_that_read(make_c
     assert status == 0, output
     assert sql(database, "SET ROLE analyst; TABLE public.own_view") == [["v", "e"]]
     assert len(sql(database, "SET ROLE analyst; SELECT * FROM pgcursus.records('own', key => 'k', last => 1)")) == 1
+
+
+@pytest.mark.parametrize("dump", populated.RELEASE_DUMPS, ids=lambda dump: dump.name)
+def test_an_upgrade_keeps_the_grants_and_views_on_the_configuration_of_queues(make_cluster, dump):
+    database = restore(make_cluster(), dump)
+    sql(
+        database,
+        """CREATE VIEW public.own_configs AS SELECT * FROM pgcursus.queue_configs;
+           CREATE FUNCTION public.configure() RETURNS text LANGUAGE sql RETURN pgcursus.configure_queue('own', 7);
+           CREATE ROLE operator; GRANT USAGE ON SCHEMA pgcursus TO operator;
+           GRANT EXECUTE ON FUNCTION pgcursus.configure_queue TO operator WITH GRANT OPTION""",
+    )
+    status, output = migrate(BROKER, database)
+    assert status == 0, output
+    sql(database, "SELECT public.configure()")
+    assert sql(database, """SELECT max_attempts FROM public.own_configs WHERE "group" = 'own'""") == [["7"]]
+    sql(database, "SET ROLE operator; SELECT pgcursus.configure_queue('own', max_running => 3)")
+    granted = "SELECT has_function_privilege(%s, 'pgcursus.configure_queue'::regproc, 'EXECUTE%s')"
+    assert sql(database, granted % ("'operator'", " WITH GRANT OPTION")) == [["t"]]
+    assert sql(database, granted % ("'public'", "")) == [["f"]]

@@ -146,6 +146,20 @@ def test_create_tells_what_it_changes_and_what_it_keeps(db):
     assert change.startswith('removed schedule "python:new:new:digest"')
 
 
+def test_create_sets_keeps_and_removes_max_running(db):
+    def create(**settings):
+        return [line.partition(": ")[2] for line in pgcursus.Queue("limited", **settings).create(db)]
+
+    assert create(max_running=3)[-1].endswith("ordered=False, max_running=3")
+    assert create(max_running=3) == []
+    assert create() == ["max_running is 3 in the database, but the code omits it, so a new queue would get unlimited"]
+    assert create(max_running=-1) == ["changed max_running from 3 to unlimited"]
+    assert create() == []
+    for invalid in 0, -2, 1.5, True:
+        with pytest.raises(ValueError, match="invalid max_running"):
+            pgcursus.Queue("limited", max_running=invalid)
+
+
 def test_create_subscribes_to_an_existing_topic_unless_that_could_repeat_jobs(db):
     db.execute("SELECT pgcursus.create_topic('old'); SELECT pgcursus.publish('old', payload => 'a')")
     first = pgcursus.Queue("old")

@@ -100,6 +100,9 @@ def test_the_backlog_is_counted_and_listed_while_nothing_runs(mails, run, rows, 
     for command, is_paused in ("pause", True), ("resume", False):
         run(command, "mails")
         assert rows("list")[0]["is_paused"] is is_paused
+    for word, limit in ("3", 3), ("none", None):
+        assert rows("limit", "mails", word) == [{"group": "mails", "max_running": limit}]
+        assert rows("describe", "mails")[0]["policy"]["max_running"] == limit
 
 
 @pytest.mark.parametrize("level", ["repeatable\\ read", "serializable"])

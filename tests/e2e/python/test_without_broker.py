@@ -44,6 +44,19 @@ def test_published_delayed_and_recurring_jobs_run_and_failed_ones_become_dead_le
     wait_until(lambda: app.value("SELECT count(dead_letter_offset) FROM pgcursus.dead_letters"))
 
 
+def test_a_worker_that_does_not_poll_is_woken_by_a_free_slot(app, granted):
+    app.value("SELECT pgcursus.configure_queue(%s, max_running => 1)", app.queue)
+    app.value("SELECT pgcursus.publish_now(%s, payload => 'x'::text)", app.queue)
+    receipt = app.value("SELECT receipt FROM pgcursus.take(%s, %s, lease => '1 hour')", app.queue, app.queue)
+    job = app.enqueue("note", name="limited")
+    app.start("--poll-interval=3600")
+    app.wait_for_relay()
+    app.value("SELECT pg_sleep(2)")  # for the notifications about the new job
+    assert app.status(job) == "waiting"
+    app.value("SELECT pgcursus.acknowledge(%s)", receipt)
+    app.wait_for(job, "completed")
+
+
 def test_a_worker_waits_while_its_sessions_are_read_only(app, granted):
     app.db.execute(f"ALTER ROLE worker IN DATABASE {app.db.info.dbname} SET default_transaction_read_only = on")
     job = app.enqueue("note", name="published")

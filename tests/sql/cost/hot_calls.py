@@ -144,6 +144,7 @@ APPLICATION_CALLS = {
     "object_delete": Call("object_delete('store', 'name')", after=NEW_OBJECT),
     **queue_calls("plain"),
     **queue_calls("ordered"),
+    **queue_calls("limited"),
     "view_brokers": Call("count(*) FROM brokers"),
     "view_delayed": Call("* FROM delayed WHERE topic = 'plain'"),
     "view_group_lag": Call("* FROM group_lag WHERE topic = 'records'"),

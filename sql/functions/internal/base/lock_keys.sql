@@ -5,9 +5,9 @@
 --   key space and one lock table with the application, and all code that locks an object must compute the same key.
 --
 -- Design
---   Each kind of object has one function for its key. partition_lock_key() packs a log ID and a partition number, and
---   the others hash a name or several IDs. Locks with two keys get them from lock_class() and task_lock_key().
---   share_lock_table() lets only one transaction at a time take more locks than
+--   Each kind of object has one function for its key. partition_lock_key() packs a log ID and a partition number,
+--   claim_lock_key() a group ID and a count, and the others hash a name or several IDs. Locks with two keys get them from
+--   lock_class() and task_lock_key(). share_lock_table() lets only one transaction at a time take more locks than
 --   max_locks_per_transaction. docs/internals/locking.md lists the locks and their order.
 --
 -- Invariants
@@ -82,6 +82,15 @@ AS $$
   SELECT pg_catalog.hashtextextended(pg_catalog.format('cancel %s/%s/%s', _group_id, _log_id, _part), 1)
          | (-9223372036854775808)::bigint
 $$;
+
+-- claim_lock_key: the advisory lock with which a transaction shows how many jobs it has leased; see queue/running_limit.sql.
+--
+-- Arguments: _job_count  below 2^20.
+-- Returns:   'pq' in the upper 16 bits, then 28 bits of the group ID and 20 of the count.
+CREATE OR REPLACE FUNCTION pgcursus_internal.claim_lock_key(_group_id bigint, _job_count bigint)
+RETURNS bigint
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+RETURN 8102257204616232960 | ((_group_id & 268435455) << 20) | _job_count;
 
 -- share_lock_table: waits until this transaction may take many locks.
 --

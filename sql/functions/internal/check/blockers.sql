@@ -211,7 +211,7 @@ BEGIN
     SELECT l.class, l.key, l.pid, l.virtualtransaction
       FROM locks l
      WHERE l.locktype = 'advisory' AND l.granted AND (l.pid IS NULL OR l.pid NOT IN (SELECT b.pid FROM brokers b))
-       AND CASE WHEN l.class IS NULL THEN l.key < 0 OR l.key >> 48 = partition_lock_key(0, 0) >> 48
+       AND CASE WHEN l.class IS NULL THEN l.key < 0 OR l.key >> 48 IN (partition_lock_key(0, 0) >> 48, claim_lock_key(0, 0) >> 48)
                 WHEN l.class = lock_class('listener') THEN l.mode = 'ExclusiveLock'  -- listen() shares it
                 ELSE l.class BETWEEN lock_class('task') AND lock_class('connector_slot') END
   ), waits AS (
@@ -285,7 +285,11 @@ AS $$
                   (SELECT 'bucket ' || to_json(b.name) FROM kv_buckets b
                     WHERE b.bucket_id = (w.key >> 16) & 4294967295 AND w.key & 65535 = 0))
     FROM wanted w
-   WHERE w.class IS NULL AND w.key > 0
+   WHERE w.class IS NULL AND w.key >> 48 = partition_lock_key(0, 0) >> 48
+   UNION ALL
+  SELECT NULL, w.key, 'the running jobs of queue ' || to_json(g.name)
+    FROM wanted w JOIN group_definitions g ON claim_lock_key(g.group_id, 0) >> 20 = w.key >> 20
+   WHERE w.class IS NULL
    UNION ALL
   SELECT NULL, o.key, format(o.pattern, to_json(o.name), o.partition, o.topic)
     FROM (SELECT group_lock_key(g.name), 'group %s', g.name, NULL::int, NULL FROM group_definitions g

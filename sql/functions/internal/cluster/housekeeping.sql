@@ -79,6 +79,7 @@ BEGIN
     ('expired_transactional_ids', s.transaction_cleanup_interval_ms, '{}',
      'expire_transactional_ids($1.transactional_id_expiration_ms)', NULL),
     ('sql_listeners', s.sql_listen_interval_ms, '{watches_writes}', 'wake_listeners()', 'pgcursus.listened_topics'),
+    ('limited_queues', s.sql_listen_interval_ms, '{}', 'wake_limited_queues($2)', 'pgcursus.limited_queues'),
     ('unnotified_writes', extract(epoch FROM unnotified_write_lifetime())::bigint * 1000, '{may_be_late}',
      'trim_unnotified_writes()', 'pgcursus.trimmed_writes'),
     ('high_watermarks', s.high_watermark_check_interval_ms, '{}', 'find_unreplicated(_advances => $2)',
@@ -133,7 +134,7 @@ $$;
 -- Returns:   names of tasks in housekeeping_tasks().
 -- Errors:    none.
 -- Tables:    pg_locks, high_watermarks, kv_cleaner_states, group_members, transaction_states,
---            transaction_cleanup (read).
+--            transaction_cleanup, group_configs (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.dormant_housekeeping_tasks(_is_stand_in boolean DEFAULT false)
 RETURNS SETOF text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 5
@@ -156,6 +157,9 @@ BEGIN
   END IF;
   IF current_setting('synchronous_standby_names') = '' AND NOT EXISTS (SELECT FROM high_watermarks) THEN
     RETURN NEXT 'high_watermarks'::text;
+  END IF;
+  IF coalesce(current_setting('pgcursus.limited_queues', true), '') = '' AND NOT EXISTS (SELECT FROM limited_queues()) THEN
+    RETURN NEXT 'limited_queues'::text;
   END IF;
   IF NOT EXISTS (SELECT FROM kv_cleaner_states u WHERE u.expires_at <= now() + interval '5 seconds') THEN
     RETURN NEXT 'expired_kv_entries'::text;

@@ -23,7 +23,7 @@
 --
 -- Returns:   topic_details  a JSON array of the rows of queue_backlog(), with job_counts() as states;
 --            member_list    as in show_group();
---            policy         the retry policy, with durations in milliseconds.
+--            policy         the retry policy and max_running, with durations in milliseconds.
 -- Errors:    as existing_queue().
 -- Tables:    as queue_backlog(), queue_policy() and the view members (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_queue(_group text)
@@ -44,7 +44,7 @@ AS $$
             FROM every_member m
            WHERE m."group" = _group),
          json_build_object('max_attempts', p.max_attempts, 'lease_ms', p.lease_ms, 'backoff_ms', p.backoff_ms,
-                           'max_backoff_ms', p.max_backoff_ms,
+                           'max_backoff_ms', p.max_backoff_ms, 'max_running', p.max_running,
                            'max_hold_ms', coalesce(p.max_hold_ms, (SELECT min(hold_limit_ms(g, t)) FROM topic_definitions t WHERE t.name = ANY (g.topics))))
     FROM existing_queue(_group, NULL) g, queue_policy(_group) p
 $$;
@@ -185,6 +185,29 @@ DECLARE
 BEGIN
   PERFORM existing_queue(_group, NULL);
   _reason := set_group_configs(_group, jsonb_build_object('share.paused', _is_paused), false, false);
+  IF _reason IS NOT NULL THEN
+    PERFORM raise_error('limit_exceeded', jsonb_build_object('reason', _reason));
+  END IF;
+END
+$$;
+
+-- limit_queue: sets max_running of an existing queue for a broker's client.
+--
+-- Arguments: _max_running  NULL removes the limit.
+-- Errors:    as existing_queue().
+-- Tables:    as existing_queue() and set_group_configs().
+CREATE OR REPLACE FUNCTION pgcursus_internal.limit_queue(_group text, _max_running int)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+DECLARE
+  _reason pg_catalog.text;
+BEGIN
+  PERFORM existing_queue(_group, NULL);
+  _reason := set_group_configs(_group, jsonb_build_object('share.max.running.jobs', _max_running), false, false);
   IF _reason IS NOT NULL THEN
     PERFORM raise_error('limit_exceeded', jsonb_build_object('reason', _reason));
   END IF;

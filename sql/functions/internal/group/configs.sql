@@ -89,8 +89,8 @@ $$;
 -- queue_policy: returns a queue's settings with their defaults, as one row, even if the queue does not exist.
 --
 -- Returns:   from_end and backoff_ms are NULL unless they are set, because their defaults differ between SQL workers and
---            share consumers. from_age, max_hold_ms and max_leased are NULL if they do not apply. uses_windows is false if the
---            queue has a config that is not listed below, so take() cannot bypass a new one. take() may set
+--            share consumers. from_age, max_hold_ms, max_leased and max_running are NULL if they do not apply. uses_windows
+--            is false if the queue has a config that is not listed below, so take() cannot bypass a new one. take() may set
 --            is_concurrent, has_row_per_job and window_batch.
 -- Tables:    group_configs (read).
 --
@@ -120,9 +120,11 @@ AS $$
                         share.heartbeat.interval.ms, share.record.lock.duration.ms, share.renew.acknowledge.enable,
                         share.retention.hold.max.ms, share.retry.backoff.max.ms, share.retry.backoff.ms,
                         share.session.timeout.ms}'::text[]
-            <@ '{"share.isolation.level": "read_committed", "share.ordered": "false", "share.paused": "false"}'
+            <@ '{"share.isolation.level": "read_committed", "share.max.running.jobs": "-1", "share.ordered": "false",
+                 "share.paused": "false"}'
           AND (c.configs ->> 'share.delivery.count.limit')::int IS DISTINCT FROM 1) IS NOT FALSE,
-         false, false, NULL::int
+         false, false, NULL::int,
+         nullif((c.configs ->> 'share.max.running.jobs')::int, -1)
     FROM (SELECT) one
     LEFT JOIN pgcursus_internal.group_configs c ON c.group_name = _group
 $$;
@@ -191,7 +193,7 @@ $$;
 -- Returns:   type     boolean, int, long, string or list, as DescribeConfigs reports it;
 --            initial  the default;
 --            min, max  the range of an int or long;
---            pattern, expected  for other types, a regular expression for the whole value, which ignores case, and its
+--            pattern, expected  without a range, a regular expression for the whole value, which ignores case, and its
 --              description for error messages. NULL: any value.
 --
 -- A config needs only a row here to be validated, stored and described. Read it with group_config().
@@ -211,6 +213,8 @@ AS $$
     ('share.heartbeat.interval.ms', 'int', '5000', 100, 3600000, NULL, NULL),
     ('share.isolation.level', 'string', 'read_committed', NULL, NULL, 'read_committed|read_uncommitted',
      'read_committed or read_uncommitted'),
+    -- claim_lock_key() has room for six digits.
+    ('share.max.running.jobs', 'int', '-1', NULL, NULL, '-1|[1-9][0-9]{0,5}', 'an integer from 1 to 999999, or -1 for no limit'),
     ('share.ordered', 'boolean', 'false', NULL, NULL, 'true|false', 'true or false'),
     ('share.partition.max.record.locks', 'int', '2147483647', 1, 2147483647, NULL, NULL),
     ('share.paused', 'boolean', 'false', NULL, NULL, 'true|false', 'true or false'),

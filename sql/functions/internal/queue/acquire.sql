@@ -80,7 +80,7 @@ $$;
 --            _timeout_ms  how long to wait for a locked partition if no other has records;
 --            _lease_ms    the duration of the lease; the remaining arguments are as in acquire_records().
 -- Returns:   the rows of acquire_records() with their partition. Without records, one row with only wait_ms: the time until a
---            lease or backoff ends or a lock may be free; NULL if only an append can make records available.
+--            lease or backoff ends or a lock may be free; NULL if only an append or a notification can announce records.
 -- Errors:    as acquire_records().
 -- Tables:    as acquire_records().
 --
@@ -122,6 +122,10 @@ BEGIN
   _max_bytes := least(greatest(_max_bytes, 1), 1099511627776);  -- prevents overflow
   IF _policy.is_paused THEN
     _max_count := 0;
+  ELSIF _policy.max_running IS NOT NULL AND _max_count > 0 THEN  -- it calls this function again, for the free slots
+    RETURN QUERY SELECT * FROM acquire_within_limit(
+      _group_id, _partitions, _holder, _max_count, _max_bytes, _lease_ms, _from_end, _timeout_ms, _policy);
+    RETURN;
   END IF;
   IF cardinality(_partitions) > 1 THEN
     _partitions := ARRAY(SELECT w FROM unnest(_partitions) w
