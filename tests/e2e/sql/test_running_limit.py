@@ -90,7 +90,7 @@ def test_twenty_workers_of_which_some_are_killed_run_exactly_three_jobs(database
     finally:
         workers.stop()
     assert workers.peak == LIMIT and workers.errors == []
-    assert sql(database, "SELECT * FROM pgcursus_internal.queue_violations()") == []
+    assert sql(database, "SET search_path = pgcursus_internal; SELECT * FROM queue_violations()") == []
 
 
 def expire_lease(db, receipt):
