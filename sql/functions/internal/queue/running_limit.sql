@@ -44,7 +44,7 @@ DECLARE
   _running    record;
   _free       bigint;
   _ended      bigint;
-  _replaced   bigint := 0;
+  _replaced   bigint := 0::bigint;
 BEGIN
   FOR _round IN 0 .. _max_pauses LOOP
     IF _round > 0 THEN
@@ -163,7 +163,7 @@ AS $$
 DECLARE
   _max_claims CONSTANT int := 32;  -- half the default of max_locks_per_transaction
   _limit      CONSTANT int := _policy.max_running;
-  _taken      bigint := 0;
+  _taken      bigint := 0::bigint;
   _running    record;
 BEGIN
   _policy.max_running := NULL;
@@ -201,10 +201,11 @@ AS $$
 DECLARE
   _now CONSTANT timestamptz := clock_timestamp();
 BEGIN
-  SELECT coalesce(sum(t.job_count), 0) INTO claimed
+  SELECT coalesce(sum(t.job_count), 0)::bigint INTO claimed
     FROM (SELECT max(c.job_count) AS job_count FROM queue_claims(_group_id) c WHERE NOT c.is_own GROUP BY c.transaction) t;
   -- A statement of its own, for a snapshot that is newer than the claims.
-  SELECT coalesce(sum(count_offsets(d.offsets)), 0), coalesce(sum(count_offsets(d.offsets)) FILTER (WHERE d.leased_until <= _now), 0)
+  SELECT coalesce(sum(count_offsets(d.offsets)), 0)::bigint,
+         coalesce(sum(count_offsets(d.offsets)) FILTER (WHERE d.leased_until <= _now), 0)::bigint
     INTO leased, expired
     FROM queue_leases(_group_id) d;
 END
@@ -245,7 +246,7 @@ BEGIN
     INSERT INTO queue_changes (log_id, partition, group_id, span, available_at)
     SELECT e.log_id, e.partition, _group_id, delivery_span(e.first_offset, e.offsets), e.available_at FROM expired e
   )
-  SELECT coalesce(sum(count_offsets(e.offsets)), 0) INTO _count FROM expired e;
+  SELECT coalesce(sum(count_offsets(e.offsets)), 0)::bigint INTO _count FROM expired e;
   RETURN _count;
 END
 $$;
