@@ -24,6 +24,7 @@ SEARCHES = {
     "query topic with SQL": "guides/sql",
     "transactional outbox": "guides/outbox",
     "retry failed job": "guides/queues",
+    "limit job concurrency": "guides/queues",
     "send message later": "guides/delayed-delivery",
     "cron job": "guides/recurring-jobs",
     "django background task": "guides/python",

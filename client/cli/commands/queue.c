@@ -56,12 +56,12 @@ static int print_queue(const struct cli *cli, struct json_object *queue) {
       {"QUEUE", "group", TABLE_TEXT},
       {"PAUSED", "is_paused", TABLE_FLAG},
       {"ORDERED", "is_ordered", TABLE_FLAG},
-      {"MAX RUNNING", "policy.max_running", TABLE_NUMBER},
       {"MAX ATTEMPTS", "policy.max_attempts", TABLE_NUMBER},
       {"LEASE MS", "policy.lease_ms", TABLE_NUMBER},
       {"BACKOFF MS", "policy.backoff_ms", TABLE_NUMBER},
       {"MAX BACKOFF MS", "policy.max_backoff_ms", TABLE_NUMBER},
       {"MAX HOLD MS", "policy.max_hold_ms", TABLE_NUMBER},
+      {"MAX RUNNING", "policy.max_running", TABLE_NUMBER},
   };
   static const struct api_column columns[] = {{"TOPIC", "topic", TABLE_TEXT}, BACKLOG_COLUMNS};
   int status = api_print_object(cli, queue, API_COLUMNS(properties));

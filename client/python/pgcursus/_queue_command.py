@@ -30,12 +30,12 @@ QUEUE_PROPERTIES = {
     "QUEUE": "group",
     "PAUSED": "is_paused",
     "ORDERED": "is_ordered",
-    "MAX RUNNING": "policy.max_running",
     "MAX ATTEMPTS": "policy.max_attempts",
     "LEASE MS": "policy.lease_ms",
     "BACKOFF MS": "policy.backoff_ms",
     "MAX BACKOFF MS": "policy.max_backoff_ms",
     "MAX HOLD MS": "policy.max_hold_ms",
+    "MAX RUNNING": "policy.max_running",
 }
 JOB_COLUMNS = {
     "TOPIC": "topic",

@@ -401,6 +401,7 @@ def test_forged_settings_and_rollbacks_lose_and_reorder_nothing(dsn):
         "outbox_snapshot": value(dsn, "SELECT pg_current_snapshot()"),
         "standby_is_missing": "on",
         "log_epoch": "x",
+        "limited_queues": "x",
         "listened_topics": "x",
         "offsets_trimmed_by": "x",
         "measure_storage_at": "x",
