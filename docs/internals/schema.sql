@@ -706,6 +706,7 @@ CREATE TABLE group_configs (
   CONSTRAINT group_configs_pkey PRIMARY KEY (group_name),
   CONSTRAINT group_configs_configs_check CHECK (jsonb_typeof(configs) = 'object'::text)
 );
+CREATE INDEX group_configs_limited ON group_configs (group_name) WHERE ((configs ->> 'share.max.running.jobs'::text)::integer) > 0;
 
 -- Consumer groups and share groups; see the view groups.
 CREATE TABLE group_definitions (
@@ -2119,8 +2120,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_80 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_80)
+  version_81 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_81)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -3373,7 +3374,9 @@ CREATE TYPE queue_settings AS (
   -- Not a config: the jobs of this delivery share no row.
   has_row_per_job boolean,
   -- Not a config: the jobs per call for which this delivery may open a window. NULL: it opens none.
-  window_batch integer
+  window_batch integer,
+  -- share.max.running.jobs.
+  max_running integer
 );
 
 -- A record, as take() returns it.

@@ -266,7 +266,8 @@ def test_an_application_s_view_of_records_survives_the_new_argument(start_releas
     old = start_release(BASELINE, dsn)
     old.sql(
         """CREATE ROLE viewer IN ROLE pgcursus_reader; SELECT create_topic('t'); SELECT publish_now('t', 'k', '{"a": 1}');
-           CREATE VIEW public.of_k AS SELECT payload_text FROM records('t', key => 'k'); GRANT SELECT ON public.of_k TO viewer"""
+           CREATE VIEW public.of_k AS SELECT payload_text FROM records('t', key => 'k'); GRANT SELECT ON public.of_k TO viewer;
+           CREATE ROLE grantee; GRANT EXECUTE ON FUNCTION records TO grantee"""
     )
     old.broker.stop()
     migrate(dsn)
@@ -274,6 +275,7 @@ def test_an_application_s_view_of_records_survives_the_new_argument(start_releas
         """SET ROLE viewer; SELECT count(*) FROM of_k JOIN records('t', contains => '{"a": 1}') USING (payload_text)"""
     )
     assert old.sql(query) == ["1"]
+    assert old.sql("SELECT has_function_privilege('grantee', 'records'::regproc, 'EXECUTE')") == ["t"]
 
 
 def test_release_0_3_0_is_upgraded_through_the_commit_that_the_refusal_names(start_release, dsn):
