@@ -98,7 +98,8 @@ BEGIN
   END IF;
 
   IF _event_ids IS NULL THEN
-    SELECT array_agg(d.status ORDER BY d.n), array_agg(d.value ORDER BY d.n),
+    -- The aggregates use the order of the subquery, which saves a sort for each.
+    SELECT array_agg(d.status), array_agg(d.value),
            (count(*) FILTER (WHERE d.status = 'appended'))::int * CASE WHEN _is_run THEN _count ELSE 1 END
       INTO _statuses, _values, _accepted
       FROM (SELECT CASE WHEN r.transaction_id IS NOT NULL THEN 'stream_reserved'
@@ -109,8 +110,7 @@ BEGIN
                    CASE WHEN r.transaction_id IS NOT NULL THEN r.transaction_id
                         WHEN h.partition <> _partition THEN h.partition::bigint
                         ELSE coalesce(h.version, 0)
-                   END AS value,
-                   e.n
+                   END AS value
               FROM unnest(_keys, _versions) WITH ORDINALITY AS e (key, version, n)
               LEFT JOIN LATERAL (
                 SELECT v.version, v.partition
@@ -123,7 +123,8 @@ BEGIN
                   FROM stream_reservations s
                  WHERE s.log_id = _log_id AND s.stream_key = short_key(e.key) AND s.version > coalesce(h.version, 0)
                  LIMIT 1) r ON true
-             WHERE e.n = 1 OR NOT _is_run) d;
+             WHERE e.n = 1 OR NOT _is_run
+             ORDER BY e.n) d;
   ELSE
     SELECT array_agg(d.status), array_agg(d.value),
            CASE WHEN bool_and(d.status IN ('appended', 'duplicate')) THEN count(*) FILTER (WHERE d.status = 'appended') ELSE 0 END::int
@@ -181,14 +182,16 @@ BEGIN
     PERFORM fail_append_stream(append_events_result_of('original_unknown'), _versions[1], topic_of_log(_log_id));
   END IF;
 
+  -- In FROM, unnest() would copy each array to a tuplestore, which is slow to set up.
   INSERT INTO stream_versions (
     log_id, version, record_offset, base_offset, partition, byte_count, stream_key, event_key, append_id)
   SELECT _log_id, e.version, _result.base_offset + e.n - 1, _result.base_offset, _partition,
          record_size(e.key, e.payload, NULL, e.event_type, e.metadata, e.event_id),
          short_key(e.key), short_key(convert_to(e.event_id, 'UTF8')),
          coalesce(nullif(e.append_id, 0), (date_part('epoch', _result.appended_at) * 1000000)::bigint)
-    FROM unnest(_keys, _versions, _payloads, _event_types, _metadata, _event_ids, _append_ids)
-         WITH ORDINALITY AS e (key, version, payload, event_type, metadata, event_id, append_id, n)
+    FROM (SELECT unnest(_keys), unnest(_versions), unnest(_payloads), unnest(_event_types), unnest(_metadata),
+                 unnest(_event_ids), unnest(_append_ids), generate_series(1, _accepted))
+         AS e (key, version, payload, event_type, metadata, event_id, append_id, n)
       ON CONFLICT DO NOTHING;
   GET DIAGNOSTICS _inserted = ROW_COUNT;
   IF _inserted <> _accepted THEN
@@ -336,13 +339,17 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.stream_partition(_topic pgcursus_in
 RETURNS int
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
+DECLARE
+  _partition int;
 BEGIN
+  SELECT v.partition INTO _partition
+    FROM stream_versions v
+   WHERE v.log_id = _topic.log_id AND v.stream_key = short_key(_key)
+   ORDER BY v.version DESC
+   LIMIT 1;
   RETURN coalesce(
-    (SELECT v.partition
-       FROM stream_versions v
-      WHERE v.log_id = _topic.log_id AND v.stream_key = short_key(_key)
-      ORDER BY v.version DESC
-      LIMIT 1),
+    _partition,
     CASE _topic.partitioner WHEN 'murmur2' THEN (murmur2(_key) % _topic.partition_count)::int
                             ELSE partition_of_key(_key, _topic.partition_count) END);
 END
