@@ -219,8 +219,7 @@ const struct api_route group_routes[] = {
      .list = "groups",
      .response = "`groups`, each with `type`, `state`, `topics`, `members`, `lag` and "
                  "`oldest_unread_at`, the time of its oldest unread record; and `is_end`. Groups "
-                 "and topics that "
-                 "the client may not describe are omitted."},
+                 "and topics that the client may not describe are omitted."},
     {"GET",
      "/groups/{group}",
      {OPERATION_DESCRIBE_GROUP},

@@ -26,8 +26,8 @@ void listed_read_begin(struct call *call, void (*on_found)(struct reading *readi
 /* One for each source of a reading that listed_read_begin() has made. */
 const struct told_position *listed_read_told(const struct reading *reading);
 
-/* Appends an entry for each source that has news, and updates `told`. Returns the first record that
- * is not included, for fetcher_advance(). It may run on a worker thread. */
+/* Appends an entry for each source that has changed, and updates `told`. Returns the first record
+ * that is not included, for fetcher_advance(). It may run on a worker thread. */
 struct fetcher_position listed_read_build(const struct fetcher *fetcher, struct told_position *told,
                                           bool is_extended, struct buffer *out);
 

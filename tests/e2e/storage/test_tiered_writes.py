@@ -1,5 +1,6 @@
 """Uploads and deletions under faults, and the safety of the store from restored and cloned databases."""
 
+import json
 import os
 import signal
 import subprocess
@@ -63,6 +64,20 @@ def test_a_broker_that_has_checked_its_settings_for_an_upgrade_uploads(start, da
     create_topic(database, "t")
     fill(database, "t", 3)
     wait_offloaded(database, "t")
+
+
+def test_erased_records_are_not_uploaded(start, database):
+    broker = start(database)
+    create_topic(database, "t", configs={})
+    fill(database, "t", 500)
+    erased = [0, 50, *range(100, 200), 299, *range(400, 500)]  # parts of batches, a whole one, and the last
+    sql(database, f"SELECT pgcursus.erase('t', partition => 0, offsets => ARRAY{erased})")
+    sql(database, f"SELECT pgcursus.alter_topic('t', settings => '{json.dumps(tiering.OFFLOAD_ALL)}')")
+    wait_offloaded(database, "t")
+    assert values(broker) == [n for n in range(500) if n not in erased]
+    fill(database, "t", 1)
+    wait_offloaded(database, "t")
+    assert values(broker)[-2:] == [399, 500]
 
 
 @pytest.mark.parametrize("fault", ["error", "lose_response", "drop"])
