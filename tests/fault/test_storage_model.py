@@ -492,7 +492,8 @@ class Storage(stateful.RuleBasedStateMachine):
             return
         offsets = [data[-1 - place % len(data)].offset for place in places] if key is None else None
         selected = [r for r in data if (r.key == key if offsets is None else r.offset in offsets)]
-        call = "SELECT records FROM erase(%s, %s::bytea, %s, %s::bigint[])", log.topic, key, log.partition, offsets
+        selection = "key => %s::bytea" if offsets is None else "offsets => %s::bigint[]"
+        call = f"SELECT records FROM erase(%s, partition => %s, {selection})", log.topic, log.partition, key or offsets
         if any(r.state == "open" for r in selected):
             with pytest.raises(psycopg.Error, match="open transaction"), self.connection.transaction():
                 self.row(*call)

@@ -102,7 +102,7 @@ $$;
 --            partition, offsets  only these records;
 --            since, until  the range of append times, excluding until;
 --            preview       only count.
---            NULL means no restriction, but one of key, offsets, since and until is required.
+--            One of key, offsets, since and until is required. Passing NULL as key, since or until is an error.
 -- Returns:   one row: records  those that the view records had, or was about to get from the outbox;
 --            delayed  the delayed records of the key; dead_letters.
 -- Example:   SELECT * FROM pgcursus.erase('orders', key => 'customer-7', preview => true);
@@ -116,13 +116,15 @@ $$;
 -- open transactions of the topic's workers, which then wait for the caller's. Producers do not wait, except in the partition of
 -- an aggregate or of a selected record that was still in the outbox.
 CREATE OR REPLACE FUNCTION pgcursus.erase(
-  topic text, key anycompatible DEFAULT NULL::text, partition int DEFAULT NULL, offsets bigint[] DEFAULT NULL,
-  since timestamptz DEFAULT NULL, until timestamptz DEFAULT NULL, preview boolean DEFAULT false,
+  topic text, key anycompatible DEFAULT NULL::tid, partition int DEFAULT NULL, offsets bigint[] DEFAULT NULL,
+  since timestamptz DEFAULT '-infinity', until timestamptz DEFAULT 'infinity', preview boolean DEFAULT false,
   OUT records bigint, OUT delayed bigint, OUT dead_letters bigint)
 LANGUAGE sql VOLATILE
 AS $$
   SELECT * FROM pgcursus_internal.erase_as(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key), partition, offsets, since, until, preview)
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key),
+    pg_catalog.pg_typeof(key) OPERATOR(pg_catalog.<>) pg_catalog.pg_typeof(NULL::pg_catalog.tid),  -- only the default has this type
+    partition, offsets, since, until, preview)
 $$;
 
 -- after_restore: starts a new leader epoch on every partition after a restore from backup.

@@ -73,8 +73,45 @@ END
 $$;
 SET LOCAL client_min_messages = error;
 SELECT pg_temp.checks('by-key', false, $$'a'$$);
-SELECT pg_temp.checks('ordered', true, $$'a', since => '-infinity'$$);
+SELECT pg_temp.checks('ordered', true, $$'a', since => '2020-01-01'$$);
 SELECT pg_temp.checks('by-offset', false, $$offsets => ARRAY(SELECT "offset" FROM records('by-offset', key => 'a'))$$);
+
+-- A job that runs during the erasure, and is then returned to the queue.
+CREATE FUNCTION pg_temp.returns(_topic text, _is_ordered boolean, _is_redriven boolean, _call text) RETURNS SETOF text
+LANGUAGE plpgsql AS $$
+BEGIN
+  TRUNCATE published, held;
+  PERFORM create_topic(_topic, 1), configure_queue(_topic, topic => _topic, ordered => _is_ordered);
+  PERFORM pg_temp.publish(_topic, 'azzz b'), relay_outbox(), pg_temp.take(_topic, _topic);
+  IF _is_redriven THEN
+    PERFORM reject(VARIADIC array_agg(receipt)), relay_outbox(), redrive(_topic, _topic) FROM held;
+    TRUNCATE held;
+    PERFORM pg_temp.take(_topic, _topic);
+  END IF;
+  PERFORM erase(_topic, 'a');
+  RETURN NEXT is_empty('TABLE inconsistencies', _topic || ': the running job is consistent');
+  EXECUTE format('SELECT ' || _call, pg_temp.receipt(_topic, 'azzz'));
+  PERFORM retry(pg_temp.receipt(_topic, 'b'), '1 hour');
+  RETURN NEXT is(pg_temp.tables_with('zzz'), '', _topic || ': its error is not stored');
+  RETURN NEXT is(ARRAY(SELECT id FROM jobs WHERE "group" = _topic), pg_temp.ids('b'), _topic || ': only the other job returns');
+  RETURN NEXT is((SELECT waiting + delayed FROM queues WHERE "group" = _topic)::int, 1, _topic || ': and is counted');
+  PERFORM pg_temp.publish(_topic, 'a-new'), relay_outbox();
+  RETURN NEXT is(pg_temp.take(_topic, _topic), 'a-new', _topic || ': its key is free');
+  RETURN NEXT is_empty('TABLE inconsistencies', _topic || ': all is consistent');
+END
+$$;
+SELECT pg_temp.returns(concat_ws('-', split_part(c, '(', 1), k.name), k.name = 'ordered', k.name = 'redriven', c)
+  FROM unnest('{plain,ordered,redriven}'::text[]) AS k (name),
+       unnest(ARRAY[$$retry(%L, '1 hour', 'zzz')$$, $$postpone(%L, '1 hour')$$, $$release(%L)$$, $$reject(%L, reason => 'zzz')$$]) c;
+
+-- One of two dead letters of a job is erased in their own topic.
+SELECT create_topic('twice', 1), configure_queue('first', topic => 'twice'), configure_queue('second', topic => 'twice') \g /dev/null
+SELECT publish('twice', 'k', 'v') AS job, relay_outbox() \gset
+SELECT reject(t.receipt, reason => q.error), relay_outbox()
+  FROM (VALUES ('first', 'zzz'), ('second', 'other')) AS q (name, error), take(q.name, 'twice') t \g /dev/null
+SELECT is((erase('twice.dlq', offsets => '{0}')).records, 1::bigint, 'a_dead_letter_is_erased');
+SELECT is(pg_temp.tables_with('zzz'), '', 'with_the_error_of_its_job');
+SELECT is(ARRAY(SELECT (job_status(q, 'twice', :job)).state FROM unnest('{first,second}'::text[]) q), '{cancelled,dead}', 'in_its_queue');
 
 -- Copies that have outlived their records.
 SELECT pg_temp.prepare('trimmed', false), pg_temp.delete_records('trimmed', -1) \g /dev/null

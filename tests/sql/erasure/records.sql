@@ -39,8 +39,10 @@ BEGIN
             AND (_offsets IS NULL OR "offset" = ANY (_offsets)) AND appended_at <@ tstzrange(_since, _until)) IS TRUE AS is_selected
       FROM records r WHERE topic = _topic;
     _ends := ARRAY[partition_end(_log_id, 0), partition_end(_log_id, 1)];
-    _counts := ARRAY[(erase(_topic, _key, _partition, _offsets, _since, _until, true)).records,
-                     (SELECT e.records FROM erase(_topic, _key, _partition, _offsets, _since, _until) e)];
+    EXECUTE format('SELECT array_agg(e.records) FROM unnest(''{t,f}''::boolean[]) p,'
+                   ' erase($1, %s partition => $3, offsets => $4, since => $5, until => $6, preview => p) e',
+                   CASE WHEN _key IS NOT NULL THEN '$2,' END)
+       INTO _counts USING _topic, _key, _partition, _offsets, coalesce(_since, '-infinity'), coalesce(_until, 'infinity');
     RETURN QUERY
     WITH after AS (SELECT to_jsonb(r) AS record FROM records r WHERE topic = _topic)
     SELECT format('round %s: %s', _round, d.*)
@@ -130,6 +132,8 @@ SELECT throws_like($$SELECT erase('uploading', offsets => '{0}')$$, '%tiered sto
 SELECT throws_ok(format($$SELECT erase('plain'%s)$$, a), '22023', NULL, a || ' is rejected')
   FROM unnest(ARRAY['', ', key => NULL::text', ', partition => 0', $$, offsets => '{1}'$$, $$, 'k', partition => 2$$,
                     ', partition => 0, offsets => ARRAY[1, NULL]', $$, partition => 0, offsets => '{-1}'$$, $$, 'k', preview => NULL$$,
+                    ', key => NULL, until => now()', ', key => NULL::int, until => now()', ', since => NULL, until => now()',
+                    $$, 'k', until => NULL$$,
                     $$, since => 'tomorrow', until => 'today'$$]) a;
 SELECT throws_ok($$SELECT erase('missing', 'k')$$, '42704', NULL, 'an_unknown_topic_is_rejected');
 CREATE ROLE erasing_writer IN ROLE pgcursus_reader, pgcursus_writer;
@@ -138,7 +142,7 @@ GRANT EXECUTE ON FUNCTION pgcursus.erase TO erasing_officer;
 SELECT add_acl_entry('topic', 'once', 'User:*', 'read'), add_acl_entry('topic', 'atomic', 'User:role:erasing_officer', 'delete') \g /dev/null
 SET LOCAL ROLE erasing_writer;
 SELECT throws_ok(q, '42501', NULL, 'a_writer_is_denied') FROM unnest(ARRAY[
-  $$SELECT erase('plain', 'k', preview => true)$$, $$SELECT erase_as(caller_ticket(), 'plain', 'k', NULL, NULL, NULL, NULL, false)$$]) q;
+  $$SELECT erase('plain', 'k', preview => true)$$, $$SELECT erase_as(caller_ticket(), 'plain', 'k', true, NULL, NULL, NULL, NULL, false)$$]) q;
 SET LOCAL ROLE erasing_officer;
 SELECT lives_ok($$SELECT erase('plain', 7), erase('atomic', 'k')$$, 'a_grant_delegates_it');
 SELECT throws_ok($$SELECT erase('once', 'y')$$, '42501', NULL, 'within_the_acls');

@@ -32,7 +32,7 @@ BEGIN
     FROM erase_records(_topic, _key, _partition, parse_offsets(_topic, _offsets), to_timestamp(_since_ms / 1000.0),
                        to_timestamp(_until_ms / 1000.0), _is_preview) e;
   IF records + delayed + dead_letters > _max_count THEN
-    PERFORM refuse_erasure(_topic, format('the selection has %s now, and at most %s may be erased',
+    PERFORM refuse_erasure(_topic, format('with its copies, the selection has %s now, and at most %s may be erased',
                                           counted(records + delayed + dead_letters, 'record'), _max_count));
   END IF;
 EXCEPTION WHEN invalid_parameter_value THEN

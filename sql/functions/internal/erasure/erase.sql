@@ -20,8 +20,10 @@
 --   * No audit event and no message has the key.
 
 -- erase_as: implements erase() for the role that _ticket proves; see authorize_administrator().
+--
+-- Arguments: _has_key  whether the caller has passed a key.
 CREATE OR REPLACE FUNCTION pgcursus_internal.erase_as(
-  _ticket text, _topic text, _key bytea, _partition int, _offsets bigint[], _since timestamptz, _until timestamptz,
+  _ticket text, _topic text, _key bytea, _has_key boolean, _partition int, _offsets bigint[], _since timestamptz, _until timestamptz,
   _is_preview boolean, OUT records bigint, OUT delayed bigint, OUT dead_letters bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -34,8 +36,13 @@ DECLARE
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.erase');
   PERFORM readable_topic(verified_caller(_ticket), 'delete_records', _topic, _partition);
+  IF (_has_key AND _key IS NULL) OR _since IS NULL OR _until IS NULL THEN  -- a failed lookup must not widen the selection
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', HINT = 'Omit an argument that is not to restrict the selection.',
+      MESSAGE = format('cannot erase from topic "%s": %s is null', _topic,
+                       CASE WHEN _since IS NULL THEN 'since' WHEN _until IS NULL THEN 'until' ELSE 'the key' END);
+  END IF;
   SELECT e.* INTO records, delayed, dead_letters
-    FROM erase_records(_topic, _key, _partition, _offsets, _since, _until, _is_preview) e;
+    FROM erase_records(_topic, _key, _partition, _offsets, nullif(_since, '-infinity'), nullif(_until, 'infinity'), _is_preview) e;
 EXCEPTION WHEN SQLSTATE 'PC001' THEN
   GET STACKED DIAGNOSTICS _detail = PG_EXCEPTION_DETAIL;
   RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = coalesce(_detail::jsonb ->> 'reason', SQLERRM);
@@ -44,7 +51,7 @@ $$;
 
 -- erase_records: erases the selected records of a topic and their copies, or counts them.
 --
--- Arguments: as erase().
+-- Arguments: as erase(), with NULL for one that is omitted.
 -- Returns:   as erase().
 -- Errors:    PC001 topic_not_found {topic}, topic_rejected {topic, reason}; as check_erasure_arguments().
 -- Tables:    as lock_for_erasure() and erase_from_topic().
@@ -160,8 +167,8 @@ $$;
 -- erase_from_topic (private): erases the selected records of one topic, and the copies in its queues.
 --
 -- Errors:    as refuse_erasure() and find_erased_batches().
--- Tables:    stream_versions, stream_snapshots (written), partition_states (locked), and as erase_unappended(), erase_jobs()
---            and erase_batches().
+-- Tables:    stream_versions, stream_snapshots (written), partition_states (locked), and as erase_unappended(), erase_jobs(),
+--            erase_outcomes_of_letters() and erase_batches().
 CREATE OR REPLACE FUNCTION pgcursus_internal.erase_from_topic(
   _topic pgcursus_internal.topic_definitions, _erasure pgcursus_internal.erasure, _is_preview boolean,
   OUT records bigint, OUT delayed bigint)
@@ -191,6 +198,7 @@ BEGIN
       FROM unnest(_batches) b;
     IF NOT _is_preview THEN
       PERFORM erase_jobs(g.group_id, _partition, _erasure, _offsets) FROM queues_of_topic(_topic.name) g;
+      PERFORM erase_outcomes_of_letters(_topic, _offsets) WHERE _topic.dead_letters_of IS NOT NULL AND _partition = 0;
       PERFORM erase_batches(_topic, _partition, _batches) WHERE _batches <> '{}';
     END IF;
   END LOOP;

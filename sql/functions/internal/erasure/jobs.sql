@@ -6,7 +6,8 @@
 --
 -- Design
 --   erase_jobs() deletes the copies, and cancels the unsettled jobs with an error that gives the reason. A running job
---   keeps its row, so that its worker can settle it. If it returns, lease_returned_jobs() finds no record and drops it.
+--   keeps its row, so that its worker can settle it. split_delivery() drops it if the worker returns it, and
+--   lease_returned_jobs() if its lease expires.
 --
 -- Invariants
 --   * The caller holds the queue's lock exclusively, so no row changes meanwhile.
@@ -64,17 +65,36 @@ BEGIN
 END
 $$;
 
--- erase_job_outcomes: removes the errors of some jobs in all queues, and cancels those that are dead.
+-- erase_outcomes_of_letters: removes the errors of the jobs whose dead letters are about to be erased.
 --
+-- Arguments: _letters  a dead-letter topic; _offsets  in it.
+-- Tables:    topic_definitions, group_definitions (read), and as stored_records() and erase_job_outcomes().
+CREATE OR REPLACE FUNCTION pgcursus_internal.erase_outcomes_of_letters(_letters pgcursus_internal.topic_definitions, _offsets int8multirange)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  PERFORM erase_job_outcomes(s.log_id, l.job_ids, g.group_id)
+     FROM (SELECT h ->> '__dlq.errors.group' AS queue, array_agg(dead_letter_id(h)) AS job_ids
+             FROM stored_records(_letters.log_id, 0, _offsets) r, headers_of(r.headers) h
+            GROUP BY 1) l
+     JOIN group_definitions g ON g.name = l.queue
+     JOIN topic_definitions s ON s.name = _letters.dead_letters_of;
+END
+$$;
+
+-- erase_job_outcomes: removes the errors of some jobs, and cancels those that are dead.
+--
+-- Arguments: _group_id  of the queue; NULL: all queues.
 -- Tables:    job_outcomes (written).
-CREATE OR REPLACE FUNCTION pgcursus_internal.erase_job_outcomes(_log_id bigint, _job_ids bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.erase_job_outcomes(_log_id bigint, _job_ids bigint[], _group_id bigint DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   UPDATE job_outcomes o
      SET outcome = CASE o.outcome WHEN 'dead' THEN 'cancelled' ELSE o.outcome END, error = erased_job_error(), letter_from = NULL
-   WHERE o.log_id = _log_id AND o.job_id = ANY (_job_ids);
+   WHERE o.log_id = _log_id AND o.job_id = ANY (_job_ids) AND (_group_id IS NULL OR o.group_id = _group_id);
 END
 $$;
 

@@ -348,9 +348,10 @@ $$;
 --              retry     after _duration_ms, or else the queue's backoff. The worker blames the record itself;
 --              fail      a share consumer's RELEASE: after the queue's backoff, or at once if none is configured.
 -- Errors:    as dead_letter_records().
--- Tables:    group_definitions, group_configs (read), and as insert_delivery() and dead_letter_records().
+-- Tables:    group_definitions, group_configs (read), and as erased_while_running(), insert_delivery() and dead_letter_records().
 --
--- A record that is returned from its last attempt is dead-lettered, unless it may have failed because of another.
+-- A record that is returned from its last attempt is dead-lettered, unless it may have failed because of another. One that was
+-- erased while it ran is dropped with its error, which may quote it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.split_delivery(
   _row pgcursus_internal.queue_deliveries, _offsets int8multirange, _firsts bigint[], _lasts bigint[], _outcomes text[],
   _duration_ms bigint, _error text, _max_attempts int)
@@ -388,6 +389,10 @@ BEGIN
      GROUP BY n.outcome, n.run
      ORDER BY 2
   LOOP
+    IF _run.outcome NOT IN ('keep', 'extend', 'isolate', 'end_isolation') THEN
+      _run.offsets := _run.offsets - erased_while_running(_row, _run.offsets);
+      CONTINUE WHEN isempty(_run.offsets);
+    END IF;
     _new := without_record_copy(_row);
     _new.offsets := _run.offsets;
     _new.first_offset := lower(_run.offsets);

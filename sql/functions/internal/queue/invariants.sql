@@ -75,7 +75,7 @@ $$;
 -- queue_faults (private): returns each rule that a row of queue_deliveries, a note or a position breaks.
 --
 -- Returns:   invariant  the rule; first_offset  of the row, or NULL.
--- Tables:    queue_deliveries, queue_positions, queue_changes, redriven_records (read).
+-- Tables:    queue_deliveries, queue_positions, queue_changes, redriven_records, job_outcomes (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.queue_faults()
 RETURNS TABLE (log_id bigint, partition int, group_id bigint, first_offset bigint, invariant text)
 LANGUAGE plpgsql STABLE
@@ -113,10 +113,11 @@ BEGIN
        d.leased_until IS NULL AND d.available_at = '-infinity' AND d.delivery_count = 0 AND upper(d.offsets) = d.first_offset + 1),
       ('a leased delivery has a holder and an attempt, and is not blocked', d.state = 'leased',
        d.holder IS NOT NULL AND d.delivery_count >= 1 AND NOT d.is_blocked),
-      ('a redriven delivery has its records', d.is_redriven,
-       d.is_redriven AND EXISTS (SELECT FROM redriven_records v
-                                  WHERE (v.log_id, v.partition, v.group_id, v.record_offset)
-                                        = (d.log_id, d.partition, d.group_id, lower(d.offsets)))),
+      ('a redriven delivery has its records, unless they are erased', d.is_redriven,
+       d.is_redriven AND (d.log_id, d.partition, d.group_id, lower(d.offsets)) IN (
+         SELECT v.log_id, v.partition, v.group_id, v.record_offset FROM redriven_records v
+          UNION ALL
+         SELECT o.log_id, o.partition, o.group_id, o.record_offset FROM job_outcomes o WHERE o.error = erased_job_error())),
 
       ('a leased delivery is in leased_offsets', d.state = 'leased', d.first_offset <@ p.leased_offsets AND d.offsets <@ p.leased_offsets),
       ('a job of a window is in leased_offsets', d.state = 'prefetched' AND d.order_key IS NULL, d.first_offset <@ p.leased_offsets),

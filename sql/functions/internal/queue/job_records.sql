@@ -94,6 +94,27 @@ AS $$
   SELECT 'the record was erased'
 $$;
 
+-- erased_while_running: returns those of some offsets of a leased row whose jobs erase() has removed.
+--
+-- Tables:    job_outcomes, redriven_records (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.erased_while_running(_row pgcursus_internal.queue_deliveries, _offsets int8multirange)
+RETURNS int8multirange
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  IF _row.is_redriven THEN  -- its offset may be that of another record
+    RETURN _offsets - (SELECT coalesce(range_agg(int8range(r.record_offset, r.record_offset + 1)), '{}')
+                         FROM redriven_records r
+                        WHERE r.log_id = _row.log_id AND r.partition = _row.partition AND r.group_id = _row.group_id
+                          AND r.record_offset >= lower(_offsets) AND r.record_offset < upper(_offsets));
+  END IF;
+  RETURN (SELECT coalesce(range_agg(int8range(o.record_offset, o.record_offset + 1)), '{}')
+            FROM job_outcomes o
+           WHERE o.log_id = _row.log_id AND o.partition = _row.partition AND o.group_id = _row.group_id AND o.outcome = 'cancelled'
+             AND o.record_offset >= lower(_offsets) AND o.record_offset < upper(_offsets) AND o.error = erased_job_error());
+END
+$$;
+
 -- visible_offsets: returns the next offsets in [_from, _end) that a queue may deliver.
 --
 -- Arguments: _max_count, _max_bytes  limits on the result. _max_bytes is approximate, and the first record is always
