@@ -5,6 +5,7 @@ import json
 
 import crs2client as crs2
 import psycopg
+from combined_erasure import CUSTOMERS
 from combined_rules import (
     DELAYED,
     EXACTLY_ONCE_GROUP,
@@ -19,7 +20,7 @@ from combined_rules import (
 from combined_workloads import APPLICATION, BUCKET, Crs2, Sql
 
 INTRUDER = "intruder"
-GUARDED = [("topic", name) for name in (INPUT, QUEUE, LEDGER, DELAYED, TASKS, f"_kv_{BUCKET}")]
+GUARDED = [("topic", name) for name in (INPUT, QUEUE, LEDGER, DELAYED, TASKS, CUSTOMERS, f"_kv_{BUCKET}")]
 GUARDED += [("group", name) for name in (EXACTLY_ONCE_GROUP, PLAIN_QUEUE, RETRYING_QUEUE)]
 # Either set of entries admits the application and the brokers' clients, and excludes the intruder.
 ENTRIES = [
