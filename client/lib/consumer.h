@@ -125,6 +125,9 @@ enum pgcursus_result reader_look_up(const struct pgcursus_consumer *consumer,
 /* Makes `offset` the position, with no record between it and the base. */
 void reader_move(struct reader *reader, uint64_t offset);
 
+/* If all that it has fetched is processed, so are the markers and erased records that follow. */
+void reader_pass_gap(struct reader *reader);
+
 /* Frees its records and its failure, whether or not it has returned them. */
 void reader_discard(struct reader *reader);
 

@@ -356,8 +356,10 @@ void member_rewind(struct pgcursus_consumer *consumer, bool must_fence) {
 /* ---- commits --------------------------------------------------------------------------------- */
 
 static void mark_offsets(const struct pgcursus_consumer *consumer) {
-  for (struct reader *reader = consumer->readers; reader; reader = reader->next)
+  for (struct reader *reader = consumer->readers; reader; reader = reader->next) {
+    reader_pass_gap(reader);
     reader->marked = reader->stored;
+  }
 }
 
 /* Closes the connection of an asynchronous commit in flight, whose response would be mistaken for

@@ -261,7 +261,8 @@ enum pgcursus_result pgcursus_consumer_wait(struct pgcursus_consumer *consumer, 
 void pgcursus_consumer_store(struct pgcursus_consumer *consumer, const char *topic,
                              int32_t partition, uint64_t next_offset);
 
-/* Commits the offsets after the records that were polled, so call it after processing them.
+/* Commits the offsets after the records that were polled, so call it after processing them. That
+ * includes the transaction markers and erased records that a poll has passed.
  * PGCURSUS_ABORTED: a rebalance has taken some of those partitions, or PostgreSQL has recovered.
  * Their records are delivered again; the others are committed.
  *

@@ -175,6 +175,12 @@ enum pgcursus_result reader_take(const struct pgcursus_consumer *consumer, struc
   return PGCURSUS_OK;
 }
 
+void reader_pass_gap(struct reader *reader) {
+  if (reader->has_moved || reader->stored != reader->position || count_untaken(reader) > 0) return;
+  uint64_t end = reader->wanted < reader->end_offset ? reader->wanted : reader->end_offset;
+  if (end > reader->position) reader->stored = reader->position = end;
+}
+
 void reader_discard(struct reader *reader) {
   reader->lane->untaken -= count_untaken(reader);
   buffer_release(&reader->records);

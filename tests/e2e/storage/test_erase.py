@@ -80,6 +80,7 @@ def test_consumers_of_every_protocol_pass_the_gaps(brokers, db, storage, batches
     remaining = [f"{offset} {letter} value" for offset, letter in enumerate(letters) if letter != "x"]
     wait_until(lambda: everywhere(brokers, "t") == remaining, what="the brokers to forget the records")
     assert by_crs2(brokers[1], "t", "-g", "readers") == remaining
+    assert db.execute("SELECT lag FROM group_lag").fetchall() == [(0,)]
 
     produce(brokers[1], "t", "z")
     assert everywhere(brokers, "t") == [*remaining, f"{len(letters)} z value"]
