@@ -286,6 +286,13 @@ SCENES = {
         calls=[REDRIVE, "SELECT redrive('$name', '$name', '{$1}')", "SELECT discard('$name', '$name', '{$1}')"],
         rivals=[REDRIVE, RELAY, "SELECT drop_topic('$name.dlq')", *QUEUE_WRITERS],
     ),
+    "records_to_erase": Scene(
+        setup=f"""{QUEUE}; SELECT publish_batch_now('$name', '{{k,k,other}}'::text[], '{{a,b,c}}'::text[]);
+                  SELECT publish('$name', 'k', 'pending'); {PUBLISH_LATER}; SELECT receipt FROM take('$name', '$name')""",
+        calls=["SELECT erase('$name', 'k')", "SELECT erase('$name', offsets => '{0,2}')"],
+        rivals=["SELECT reject('$1')", "SELECT retry('$1')", RELAY, DELIVER_EARLY, TAKE, DROP_GROUP, *LOG_WRITERS],
+        invariant=OFFSETS_ARE_UNIQUE,
+    ),
     "a_new_bucket_or_store": Scene(
         setup="",
         calls=[
