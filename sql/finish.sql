@@ -42,7 +42,14 @@ BEGIN
   IF pg_relation_size('pgcursus_internal.restore_marker') = 0 THEN  -- a schema-only dump fills no materialized view
     REFRESH MATERIALIZED VIEW pgcursus_internal.restore_marker;
   END IF;
-  IF coalesce(pg_relation_size(to_regclass('pgcursus_internal.disk_reserve')), 0) = 0 THEN
+END
+$$;
+
+-- A migration or a schema-only dump leaves the reserve empty. If housekeeping replaced it, a pg_dump at that moment would fail.
+DO $$
+BEGIN
+  IF coalesce(pg_relation_size(to_regclass('pgcursus_internal.disk_reserve')) = 0,
+              current_setting('pgcursus.needs_initial_rows')::boolean) THEN
     PERFORM pgcursus_internal.create_disk_reserve(pgcursus_internal.disk_reserve_target());
   END IF;
 END

@@ -29,7 +29,7 @@ COMMENT ON COLUMN pgcursus_internal.storage_tables.step_order IS
 -- When a write has last failed on a full disk, in Unix seconds. 0: a truncation has returned space since.
 CREATE SEQUENCE pgcursus_internal.disk_full_at MINVALUE 0;
 
--- The old reserve compresses. Housekeeping enlarges this one.
+-- The old reserve compresses. finish.sql replaces this empty one.
 DROP MATERIALIZED VIEW IF EXISTS pgcursus_internal.disk_reserve;
 CREATE MATERIALIZED VIEW pgcursus_internal.disk_reserve AS SELECT ''::bytea AS filler WHERE false;
 
