@@ -5,7 +5,7 @@
 --   erasure may reach any row, and readers must still pass the gap.
 --
 -- Design
---   erase_batches() rewrites and deletes rows with compaction's functions (retention/compaction_pass.sql), which keep the
+--   erase_from_rows() rewrites and deletes rows with compaction's functions (retention/compaction_pass.sql), which keep the
 --   offsets and the producers' state, and notify the brokers. It first unpacks a packed row that stays in part. A
 --   partition's last row is replaced by a marker, as at the end of an import; see skip_to_offset().
 --
@@ -15,12 +15,12 @@
 --   * The segments, the cleaner state and the compaction index account for the records that remain.
 --   * erasure_count rises, so that a standby that still has the records serves no read (log_version()).
 
--- erase_batches: removes records from a partition's rows.
+-- erase_from_rows: removes records from a partition's rows.
 --
 -- Arguments: _batches  from find_erased_batches().
 -- Tables:    partition_states (written), record_batches (read), and as measure_segments(), erase_from_batch(),
 --            delete_batches(), add_marker() and finish_chunk().
-CREATE OR REPLACE FUNCTION pgcursus_internal.erase_batches(
+CREATE OR REPLACE FUNCTION pgcursus_internal.erase_from_rows(
   _topic pgcursus_internal.topic_definitions, _partition int, _batches pgcursus_internal.erased_batch[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE

@@ -168,7 +168,7 @@ $$;
 --
 -- Errors:    as refuse_erasure() and find_erased_batches().
 -- Tables:    stream_versions, stream_snapshots (written), partition_states (locked), and as erase_unappended(), erase_jobs(),
---            erase_outcomes_of_letters() and erase_batches().
+--            erase_outcomes_of_letters() and erase_from_rows().
 CREATE OR REPLACE FUNCTION pgcursus_internal.erase_from_topic(
   _topic pgcursus_internal.topic_definitions, _erasure pgcursus_internal.erasure, _is_preview boolean,
   OUT records bigint, OUT delayed bigint)
@@ -199,7 +199,7 @@ BEGIN
     IF NOT _is_preview THEN
       PERFORM erase_jobs(g.group_id, _partition, _erasure, _offsets) FROM queues_of_topic(_topic.name) g;
       PERFORM erase_outcomes_of_letters(_topic, _offsets) WHERE _topic.dead_letters_of IS NOT NULL AND _partition = 0;
-      PERFORM erase_batches(_topic, _partition, _batches) WHERE _batches <> '{}';
+      PERFORM erase_from_rows(_topic, _partition, _batches) WHERE _batches <> '{}';
     END IF;
   END LOOP;
 END
