@@ -26,11 +26,13 @@ ARGUMENTS = {
     "import": "--from kafka:9092",
     "queue discard": "q --all",
     "queue job": "q 1",
+    "queue limit": "q 1",
     "quota delete": "--principal ann",
     "quota set": "--principal ann max_topics=1",
     "raw": "LIST",
     "schema get": "s",
     "topic alter": "t -p 2",
+    "topic erase": "t --key k",
 }
 
 
@@ -115,6 +117,9 @@ def test_every_command_uses_or_rejects_every_global_option(run, contexts):
         help_text = help_of(command)
         line = f"{command} {arguments_of(command, help_text)}"
         accepted, status, output = run_without_rejected_options(run, line, given)
+        if "cannot use TLS: CA file 1" in output:  # the files are loaded before a broker is tried
+            others = [given[name] for name in accepted if not name.startswith("tls-")]
+            output = run(f"{' '.join(others)} {line}")[1]
         if command == "context add":
             used = {key.replace("_", "-") for key in json.loads(contexts.read_text())["contexts"]["1"]}
         elif status == 0:

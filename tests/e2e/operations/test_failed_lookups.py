@@ -42,7 +42,13 @@ FROM_MEMORY = {
         ListClientQuotas ListConnectorPlugins ListInstalledPlugins ListPartitionReassignments Ping SearchPlugins
         Unsubscribe""".split(),
     "status": ["GET /", "GET /health", "GET /metrics", "HEAD /", "HEAD /health", "HEAD /metrics"],
-    "console": ["DELETE /api/v1/session", "GET /api/v1/checks", "GET /api/v1/overview", "GET /api/v1/session"],
+    "console": [
+        "DELETE /api/v1/session",
+        "GET /api/v1/checks",
+        "GET /api/v1/overview",
+        "GET /api/v1/rights",
+        "GET /api/v1/session",
+    ],
     "rest": ["GET /api/v1/openapi.yaml"],
     "registry": [
         "GET /associations/resources/{namespace}/{resource}",
@@ -93,6 +99,8 @@ def find_faults(broker, requests):
             return None
         if response.errors == {case.ends_with} or (not response.errors and case.name in FROM_MEMORY[case.protocol]):
             return None
+        if "positions" in fields and any(code.encode() in response.body for code in RETRIABLE["crs2"]):
+            return None  # the error is in the position's entry
         return f"{case.protocol} {case.name}: {response!s:.300}"
 
     with concurrent.futures.ThreadPoolExecutor(16) as pool:

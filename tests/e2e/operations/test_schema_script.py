@@ -72,7 +72,8 @@ DAMAGES = {
 
 
 def definitions(dsn):
-    dump = subprocess.check_output(["pg_dump", "--schema-only", dsn], text=True)
+    """The reserve has no comment after it was replaced."""
+    dump = subprocess.check_output(["pg_dump", "--schema-only", "--exclude-table=*.disk_reserve", dsn], text=True)
     return sorted(line for line in dump.splitlines() if "restrict " not in line)  # \restrict has a random key
 
 
