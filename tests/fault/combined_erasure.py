@@ -2,6 +2,7 @@
 
 import contextlib
 
+import psycopg
 import srwv_wire
 from combined_workloads import SOCKET_TIMEOUT, Sql, Srwv
 
@@ -87,6 +88,9 @@ class Replayer(Srwv):
     """Reads the topic's last records again and again."""
 
     pause = 0.3
+
+    def is_expected(self, error):
+        return isinstance(error, psycopg.OperationalError) or super().is_expected(error)
 
     def step(self):
         def request():
