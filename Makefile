@@ -186,7 +186,7 @@ $(BUILD)/console/%: console/%
 
 $(BUILD)/gen/pages.c: tools/embed-files $(addprefix $(BUILD)/console/,$(PAGE_FILES))
 	$(call say,PAGES,$@)mkdir -p $(@D)
-	$(Q)(echo '#include "http/console/pages.h"'; echo 'const struct embedded_file embedded_pages[] = {'; \
+	$(Q)(echo '#include "http/management/pages.h"'; echo 'const struct embedded_file embedded_pages[] = {'; \
 	  cd $(BUILD)/console && "$(CURDIR)"/tools/embed-files $(PAGE_FILES); echo '};'; \
 	  echo 'const size_t embedded_page_count = sizeof embedded_pages / sizeof *embedded_pages;') > $@.tmp
 	$(Q)mv $@.tmp $@
@@ -215,7 +215,7 @@ $(BUILD)/gen/command_fields.c: $(BUILD)/list-commands
 
 # The names of the doctor's checks, so that the CLI can report a misspelled one.
 $(BUILD)/gen/check_names.c: tools/list-checks $(wildcard sql/functions/internal/check/*.sql) \
-                            broker/http/console/warnings.c broker/http/console/api_checks.c client/cli/commands/doctor.c
+                            broker/http/management/warnings.c broker/http/management/api_checks.c client/cli/commands/doctor.c
 	$(call say,GEN,$@)
 	$(Q)mkdir -p $(@D) && $^ > $@.tmp && mv $@.tmp $@
 

@@ -20,10 +20,10 @@
 #include "cluster/stats.h"
 #include "db/health.h"
 #include "exposure.h"
-#include "http/console/console.h"
 #include "http/exchange.h"
 #include "http/host.h"
 #include "http/http.h"
+#include "http/management/management.h"
 #include "http_tls.h"
 #include "log/append/append.h"
 #include "log/read/tail_cache.h"
@@ -49,7 +49,7 @@ struct status {
   int64_t report_wait_at_us;
   ev_timer refresh_timer;
   struct http_server *http, *exporter;
-  struct console *console; /* NULL until a port or a relayed request needs it */
+  struct management *management; /* NULL until a port or a relayed request needs it */
   struct api_relay api_relay;
   struct tls_server *tls; /* of both ports; NULL without http_use_tls */
   char id[300];
@@ -176,7 +176,7 @@ void status_close(struct status *status) {
   ev_timer_stop(status->options.parts->loop, &status->refresh_timer);
   if (status->http) http_stop(status->http);
   if (status->exporter) http_stop(status->exporter);
-  console_close(status->console);
+  management_close(status->management);
   tls_server_close(status->tls);
   free(status);
 }
@@ -186,21 +186,22 @@ static void status_on_exchange(void *context, struct exchange *exchange) {
   if (status->is_exiting && exchange->is_status) {
     exchange_reject(exchange, MHD_HTTP_SERVICE_UNAVAILABLE, "broker: stopping");
   } else {
-    console_handle(status->console, exchange);
+    management_handle(status->management, exchange);
   }
 }
 
-static void status_open_console(struct status *status) {
-  if (status->console) return;
-  status->console = console_open(&(struct console_options){.parts = status->options.parts,
-                                                           .health = status->options.health,
-                                                           .listener = status->options.listener});
+static void status_open_management(struct status *status) {
+  if (status->management) return;
+  status->management =
+      management_open(&(struct management_options){.parts = status->options.parts,
+                                                   .health = status->options.health,
+                                                   .listener = status->options.listener});
 }
 
 static void status_on_relayed(void *context, const struct relayed_request *relayed) {
   struct status *status = context;
-  status_open_console(status);
-  console_relay(status->console, relayed);
+  status_open_management(status);
+  management_relay(status->management, relayed);
 }
 
 const struct api_relay *status_api_relay(struct status *status) {
@@ -240,7 +241,7 @@ static struct http_server *status_open_port(struct status *status, const char *s
     return NULL;
   }
   if (exposure_protects_status(config, http_is_local(server))) {
-    status_open_console(status);
+    status_open_management(status);
     http_protect_status(server);
   }
   return server;
@@ -263,7 +264,7 @@ bool status_open_ports(struct status *status, char **reason) {
   }
   if (host &&
       (config->enable_console || config->enable_schema_registry || config->enable_rest_api)) {
-    status_open_console(status);
+    status_open_management(status);
   }
   if (host) {
     unsigned serves = HTTP_HEALTH | (config->enable_exporter ? HTTP_METRICS : 0) |
@@ -370,7 +371,7 @@ void status_reload_tls(struct status *status) {
 
 void status_set_stopping(struct status *status) {
   status->phase = STATUS_STOPPING;
-  if (status->console) console_drain(status->console);
+  if (status->management) management_drain(status->management);
 }
 
 void status_set_exiting(struct status *status) {
@@ -378,11 +379,11 @@ void status_set_exiting(struct status *status) {
 }
 
 void status_notify(struct status *status, const char *text) {
-  if (status->console) console_notify(status->console, text);
+  if (status->management) management_notify(status->management, text);
 }
 
 void status_check_users(struct status *status) {
-  if (status->console) console_check_users(status->console);
+  if (status->management) management_check_users(status->management);
 }
 
 bool status_is_idle(const struct status *status) {

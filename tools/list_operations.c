@@ -16,7 +16,7 @@
 #include <string.h>
 
 #include "auth/operations.h"
-#include "http/console/console.h"
+#include "http/management/management.h"
 #include "http/registry_api/schemas.h"
 #include "http/rest/rest.h"
 #include "protocol/crs2/commands.h"
@@ -89,7 +89,7 @@ static void print_requests(enum operation operation, bool is_json) {
   for (unsigned i = 0; i < srwv_opcode_count; i++) {
     print_request(&listing, "srwv", srwv_opcodes[i].name, srwv_opcodes[i].operations);
   }
-  print_routes(&listing, "console", &console_api);
+  print_routes(&listing, "console", &management_api);
   print_routes(&listing, "rest", &rest_api);
   print_routes(&listing, "registry", &registry_api);
   print_routes(&listing, "status", &status_api);

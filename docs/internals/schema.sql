@@ -3076,7 +3076,7 @@ CREATE TYPE cron_fields AS (
   is_either_day boolean
 );
 
--- Something that an operation would destroy; see console/effects.sql.
+-- Something that an operation would destroy; see management/effects.sql.
 CREATE TYPE effect AS (
   -- What is affected, such as jobs.
   kind text,

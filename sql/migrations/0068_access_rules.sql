@@ -44,7 +44,7 @@ SELECT u.resource_type, u.resource_name, u.pattern_type, 'User:' || regexp_repla
   FROM untyped u
     ON CONFLICT DO NOTHING;
 
--- Something that an operation would destroy; see console/effects.sql.
+-- Something that an operation would destroy; see management/effects.sql.
 CREATE TYPE pgcursus_internal.effect AS (
   kind        text,    -- What is affected, such as jobs.
   name        text,    -- The queue, group or schedule, or NULL.

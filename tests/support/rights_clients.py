@@ -102,7 +102,7 @@ def send_http(broker, principal, name, fields):
 
 
 def send_relayed(broker, principal, name, fields):
-    """Sends a request of the console's API as the CLI does, in the CRS2 command API_REQUEST."""
+    """Sends a request of the management API as the CLI does, in the CRS2 command API_REQUEST."""
     body = dict(fields)
     path, _, query = body.pop("path").removeprefix("/api/v1").partition("?")
     body |= urllib.parse.parse_qsl(query)

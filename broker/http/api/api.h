@@ -1,4 +1,4 @@
-/* JSON over HTTP: the console's API and the REST API under /api/v1, and the Confluent-compatible
+/* JSON over HTTP: the management API and the REST API under /api/v1, and the Confluent-compatible
  * schema registry API.
  *
  * Each endpoint is a row in a table of console/, rest/ or registry_api/ (see routes.c), with its

@@ -1,5 +1,5 @@
 /* Handlers for the configuration (/config) and the mode (/mode), global or per subject. A route
- * of the console's API has only the compatibility level. */
+ * of the management API has only the compatibility level. */
 #include <json-c/json.h>
 #include <string.h>
 #include <strings.h>

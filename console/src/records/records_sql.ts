@@ -21,7 +21,7 @@ function headerCondition(text: string): string {
   return `headers @? ${quote(pathOf([name]) + (value === undefined ? '' : ` ? (@ == ${JSON.stringify(value)})`))}`;
 }
 
-// Follows broker/http/console/field_filter.c.
+// Follows broker/http/management/field_filter.c.
 function fieldCondition({ names, operator, kind, value }: Condition): string {
   const has = (test?: string) =>
     `coalesce(payload_json, decoded) @? ${quote(pathOf(names) + (test ? ` ? (${test})` : ''))}`;

@@ -1,4 +1,4 @@
-"""The console's API, the CLI, the SQL views and the metrics agree on every kind of group."""
+"""The management API, the CLI, the SQL views and the metrics agree on every kind of group."""
 
 import contextlib
 import dataclasses

@@ -1,4 +1,4 @@
-"""`pgcursus doctor`, the console's API and the metrics name the holder of an old snapshot."""
+"""`pgcursus doctor`, the management API and the metrics name the holder of an old snapshot."""
 
 import json
 import re

@@ -46,7 +46,7 @@ WITHOUT_CASE = {
     # A reference concerns a second subject: see test_a_reference_needs_describe_on_its_subject.
     ("registry", "POST /subjects/{subject}/versions", "describe_subject"),
     ("console", "POST /api/v1/subjects/{subject}/versions", "describe_subject"),  # the registry's handler
-    ("console", "GET /api/v1/topics/{topic}/records", "describe_subject"),  # see test_console_records.py
+    ("console", "GET /api/v1/topics/{topic}/records", "describe_subject"),  # see test_management_records.py
 }
 numbers = itertools.count()
 

@@ -94,7 +94,7 @@ class Decoder:
 
 
 class BrokerDecoder(Decoder):
-    """Decodes through the console's API, and checks that encoding the result and decoding that changes nothing."""
+    """Decodes through the management API, and checks that encoding the result and decoding that changes nothing."""
 
     max_seeds = 14  # each value takes several requests
 

@@ -156,7 +156,7 @@ def test_a_stalled_store_delays_only_the_partitions_that_need_it(history, broker
 
 
 def http_errors(broker):
-    """The status and code with which the REST API and the console's API fail to read the topic "old"."""
+    """The status and code with which the REST API and the management API fail to read the topic "old"."""
     paths = ["partitions/0/records?offset=0", "records?at=earliest&backwards=false"]
     responses = [Api(broker).request("GET", f"/api/v1/topics/old/{path}") for path in paths]
     return [(response[0], re.search(r"remote_\w+|postgresql_\w+|$", str(response[1:]))[0]) for response in responses]

@@ -1,4 +1,4 @@
-#include "http/console/field_filter.h"
+#include "http/management/field_filter.h"
 
 #include "base/buffer.h"
 #include "unit.h"

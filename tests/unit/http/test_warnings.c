@@ -1,6 +1,6 @@
 /* Each of the broker's warnings appears in its situation, and no other does. The broker's parts are
  * fakes, because a real slot with 5 GiB of WAL or a half-full notification queue is too costly. */
-#include "http/console/warnings.h"
+#include "http/management/warnings.h"
 
 #include <json-c/json.h>
 
@@ -11,7 +11,7 @@
 #include "cluster/stats.h"
 #include "config/config.h"
 #include "db/health.h"
-#include "http/console/console_private.h"
+#include "http/management/management_private.h"
 #include "log/append/append.h"
 #include "net/listener.h"
 #include "unit.h"
@@ -128,14 +128,15 @@ static void export_metrics(void) {
  * "severity check: message", or NULL if there must be none. */
 static void expect_from(enum severity minimum, const char *wanted) {
   struct listener *listener = NULL;
-  const struct console console = {.api.front_end.services = {.config = &world.config,
-                                                             .budget = &world.budget,
-                                                             .endpoints = &world.endpoint},
-                                  .options = {.health = &world.health, .listener = &listener}};
+  const struct management management = {
+      .api.front_end.services = {.config = &world.config,
+                                 .budget = &world.budget,
+                                 .endpoints = &world.endpoint},
+      .options = {.health = &world.health, .listener = &listener}};
   struct buffer out = {0};
   export_metrics();
   buffer_append_u8(&out, '[');
-  warnings_append(&console, minimum, &out);
+  warnings_append(&management, minimum, &out);
   buffer_append(&out, "]", 2);
   struct json_object *findings = json_tokener_parse((const char *)out.data);
   CHECK((const char *)out.data, findings && json_object_array_length(findings) == (wanted != NULL));

@@ -23,7 +23,7 @@
 --     settings for dates and numbers.
 
 -- check_installation: the checks of `pgcursus doctor` that need PostgreSQL. The others are in
--- broker/http/console/warnings.c.
+-- broker/http/management/warnings.c.
 --
 -- Arguments: _connections  the most connections that the live brokers may open;
 --            _verifies_invariants  also run invariant_violations(), which reads whole tables.
