@@ -17,6 +17,11 @@ def broker(incarnation, statement="SELECT", uri=None, pid=None):
     return session
 
 
+def await_event(observer, session, event):
+    while observer.run(f"SELECT wait_event FROM pg_stat_activity WHERE pid = {session.pid}") != event:
+        pass
+
+
 def call(observer, *running):
     """The pids that one call reports; `running` are (session, incarnation) that start a statement before it."""
     for session, incarnation in running:
@@ -34,11 +39,11 @@ with Session() as observer:
     idle.run(tagged(idle, "a1"))
     busy = Session()  # it does not wait for its client
     busy.send(tagged(busy, "a1", "SELECT pg_sleep(600)"))
-    while observer.run(f"SELECT wait_event FROM pg_stat_activity WHERE pid = {busy.pid}") != "PgSleep":
-        pass
+    await_event(observer, busy, "PgSleep")
     copy = broker("a1", "SELECT pg_advisory_xact_lock(2)", pid=frozen.pid)
     elsewhere = broker("a1", "SELECT pg_advisory_xact_lock(3)", uri=database("postgres"))
     alive, reader, cut_off = Session(), broker("b2"), broker("b2", "SELECT pg_advisory_xact_lock(4)")
+    await_event(observer, cut_off, "ClientRead")  # a backend responds before it begins to wait
 
     calls = [call(observer, (alive, "b2")) for _ in range(5)]
     equal(calls[:3], [[]] * 3, "three_calls_terminate_nothing")
@@ -68,6 +73,7 @@ with Session() as observer, Session() as alive, Session() as resumed:
     resumed.run("BEGIN")
     resumed.run(tagged(resumed, "d4", "SELECT pg_advisory_xact_lock(6)"))
     equal(call(observer), [], "a_long_idle_session_that_has_just_taken_a_lock_is_not_terminated")
+    resumed.run("ROLLBACK")  # its backend may outlive psql
 
 with Session() as observer:
     frozen = broker("c3", "SELECT pg_advisory_xact_lock(5)")
