@@ -1,7 +1,6 @@
 #include "auth/scram.h"
 
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
 #include <string.h>
 
 #include "base/base64.h"
@@ -108,10 +107,9 @@ bool scram_take_proof(struct scram *scram, struct slice message) {
   buffer_release(&expected);
   uint8_t bytes[PASSWORD_SHA512_SIZE + 3];
   size_t size = credential_key_size(scram->algorithm);
-  if (!is_valid || proof.length != (size + 2) / 3 * 4 ||
-      EVP_DecodeBlock(bytes, proof.data, (int)proof.length) < (int)size) {
-    return false;
-  }
+  if (!is_valid || proof.length != (size + 2) / 3 * 4) return false;
+  /* Every group of four characters must decode. Up to two bytes of the last one are padding. */
+  if (base64_decode_lenient(proof, bytes) < (int)(proof.length / 4 * 3 - 2)) return false;
   memcpy(scram->proof, bytes, size);
   buffer_append(&scram->auth_message, start, (size_t)(proof_at - 1 - start));
   return true;

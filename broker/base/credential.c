@@ -1,7 +1,6 @@
 #include "base/credential.h"
 
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
 #include <string.h>
 
 #include "base/base64.h"
@@ -59,10 +58,8 @@ void credential_format(const struct credential *credential, struct buffer *out) 
 /* Decodes base64 of at most `capacity` bytes. Returns their number, or -1. */
 static int read_base64(struct slice text, uint8_t *out, size_t capacity) {
   uint8_t bytes[CREDENTIAL_MAX_SALT_SIZE + 3];
-  if (text.length == 0) return 0;
-  if (text.length % 4 != 0 || text.length / 4 * 3 > sizeof bytes) return -1;
-  int length = EVP_DecodeBlock(bytes, text.data, (int)text.length);
-  length -= (text.data[text.length - 1] == '=') + (text.data[text.length - 2] == '=');
+  if (text.length / 4 * 3 > sizeof bytes) return -1;
+  int length = base64_decode_lenient(text, bytes);
   if (length < 0 || (size_t)length > capacity) return -1;
   memcpy(out, bytes, (size_t)length);
   return length;

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/base64.h"
 #include "base/printable.h"
 #include "base/text.h"
 #include "log/headers.h"
@@ -172,21 +173,6 @@ static void put_json_string(struct buffer *out, struct pgcursus_bytes bytes) {
   buffer_append_u8(out, '"');
 }
 
-static void put_base64(struct buffer *out, struct pgcursus_bytes bytes) {
-  static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  const uint8_t *at = bytes.data;
-  for (size_t i = 0; i < bytes.length; i += 3) {
-    size_t left = bytes.length - i;
-    uint32_t group = (uint32_t)at[i] << 16;
-    if (left > 1) group |= (uint32_t)at[i + 1] << 8;
-    if (left > 2) group |= at[i + 2];
-    buffer_append_u8(out, (uint8_t)(digits[group >> 18]));
-    buffer_append_u8(out, (uint8_t)(digits[(group >> 12) & 63]));
-    buffer_append_u8(out, (uint8_t)(left > 1 ? digits[(group >> 6) & 63] : '='));
-    buffer_append_u8(out, (uint8_t)(left > 2 ? digits[group & 63] : '='));
-  }
-}
-
 static void put_first_member(struct buffer *out, const char *name, struct pgcursus_bytes value) {
   if (text_is_utf8(slice_of(value.data, value.length))) {
     buffer_append_format(out, "\"%s\":", name);
@@ -194,7 +180,7 @@ static void put_first_member(struct buffer *out, const char *name, struct pgcurs
     return;
   }
   buffer_append_format(out, "\"%s_base64\":\"", name);
-  put_base64(out, value);
+  base64_append(out, slice_of(value.data, value.length));
   buffer_append_u8(out, '"');
 }
 

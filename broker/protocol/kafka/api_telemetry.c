@@ -14,14 +14,10 @@ static bool is_zero(const struct message_uuid *id) {
   return memcmp(id, &zero, sizeof zero) == 0;
 }
 
-/* Kafka writes a UUID in URL-safe base64 without padding. */
 static struct slice uuid_text(struct arena *arena, const struct message_uuid *id) {
-  struct buffer encoded = {0};
-  base64_append(&encoded, slice_of(id->bytes, sizeof *id));
-  char *text = arena_copy_text(arena, buffer_slice(&encoded));
-  buffer_release(&encoded);
-  for (char *at = text; (at = strpbrk(at, "+/"));) *at = *at == '+' ? '-' : '_';
-  return slice_of(text, strcspn(text, "="));
+  char *text = arena_allocate(arena, BASE64_UUID_SIZE);
+  base64_format_uuid(text, id->bytes);
+  return slice_text(text);
 }
 
 /* The client must still be connected. */

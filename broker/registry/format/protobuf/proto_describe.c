@@ -10,10 +10,10 @@
  *   field        {"slot", "kind", "wire", "type", "oneof", "repeated", "map", "closed"}
  */
 #include <math.h>
-#include <openssl/evp.h>
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "registry/format/conversion.h"
 #include "registry/format/protobuf/proto_option.h"
 #include "registry/format/protobuf/proto_scan.h"
 #include "registry/format/type_queue.h"
@@ -118,9 +118,7 @@ static void write_bytes_default(struct buffer *out, struct arena *arena, struct 
   struct proto_scanner scanner = proto_scan(slice_text(quoted), NULL);
   struct slice bytes = {0};
   (void)proto_take_text(&scanner, arena, &bytes);
-  unsigned char *base64 = arena_try_allocate(arena, bytes.length / 3 * 4 + 5);
-  int length = EVP_EncodeBlock(base64, bytes.data, (int)bytes.length);
-  text_append_json_string(out, slice_of(base64, (size_t)length));
+  scalar_write_bytes(out, bytes);
 }
 
 static void write_real_default(struct buffer *out, const char *written) {

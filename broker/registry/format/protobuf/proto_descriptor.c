@@ -1,7 +1,7 @@
 /* Table-driven codec for base64 FileDescriptorProto, which some serializers send and request. */
-#include <openssl/evp.h>
 #include <stddef.h>
 
+#include "base/base64.h"
 #include "registry/format/protobuf/proto.h"
 #include "registry/format/protobuf/proto_wire.h"
 
@@ -214,13 +214,11 @@ static void write_struct(const struct layout *layout, const void *source, struct
 
 /* Valid .proto text is never valid base64, so the formats cannot be confused. */
 static bool decode_base64(struct arena *arena, struct slice text, struct slice *bytes) {
-  if (text.length < 4 || text.length % 4 || text.length > INT32_MAX) return false;
+  if (text.length < 4 || text.length % 4) return false;
   uint8_t *decoded = arena_try_allocate(arena, text.length);
-  int length = EVP_DecodeBlock(decoded, text.data, (int)text.length);
+  int length = base64_decode_lenient(text, decoded);
   if (length <= 0) return false;
-  size_t padding =
-      (size_t)(text.data[text.length - 1] == '=') + (text.data[text.length - 2] == '=');
-  *bytes = slice_of(decoded, (size_t)length - padding);
+  *bytes = slice_of(decoded, (size_t)length);
   return true;
 }
 
@@ -238,8 +236,6 @@ bool proto_parse_file(struct arena *arena, const struct schema_source *source, s
 void proto_write_serialized(const struct schema *schema, struct buffer *out) {
   struct buffer bytes = {0};
   write_struct(&file_layout, proto_schema_of(schema)->file, &bytes);
-  size_t length = (bytes.length + 2) / 3 * 4;
-  EVP_EncodeBlock(buffer_reserve(out, length + 1), bytes.data, (int)bytes.length); /* and a NUL */
-  (void)buffer_extend(out, length);
+  base64_append(out, buffer_slice(&bytes));
   buffer_release(&bytes);
 }
