@@ -5,6 +5,7 @@
 #include "admin/scram_credentials.h"
 #include "auth/users.h"
 #include "base/base64.h"
+#include "base/hex.h"
 #include "base/reservation.h"
 #include "group/classic_group.h"
 #include "server/access.h"
@@ -102,7 +103,7 @@ static void create_derive(struct worker_job *job) {
   if (creation->token.encoding == DELEGATION_TOKEN_BASE64) {
     base64_append(&password, hmac);
   } else {
-    for (size_t i = 0; i < hmac.length; i++) buffer_append_format(&password, "%02x", hmac.data[i]);
+    hex_append(&password, hmac);
   }
   for (int algorithm = 0; algorithm < PASSWORD_ALGORITHMS; algorithm++) {
     struct credential *credential = &creation->credentials[algorithm];

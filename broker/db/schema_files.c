@@ -2,17 +2,17 @@
 #include "db/schema_files.h"
 
 #include <openssl/evp.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/hex.h"
 
 void schema_file_checksum(const struct embedded_file *file, char checksum[SCHEMA_CHECKSUM_SIZE]) {
   unsigned char digest[EVP_MAX_MD_SIZE];
   unsigned length = 0;
   if (EVP_Digest(file->text, strlen(file->text), digest, &length, EVP_sha256(), NULL) != 1) abort();
-  for (unsigned i = 0; i < length; i++) snprintf(checksum + 2 * (size_t)i, 3, "%02x", digest[i]);
+  hex_format(checksum, slice_of(digest, length));
 }
 
 int schema_file_version(const struct embedded_file *file) {

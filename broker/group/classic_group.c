@@ -1,8 +1,8 @@
 #include "group/classic_group.h"
 
-#include <stdio.h>
 #include <sys/random.h>
 
+#include "base/hex.h"
 #include "base/text.h"
 #include "db/control.h"
 #include "db/error_code.h"
@@ -433,11 +433,8 @@ bool classic_new_uuid(struct message_uuid *uuid) {
 struct slice classic_new_member_id(struct request *request, struct slice name) {
   struct message_uuid generated;
   if (!classic_new_uuid(&generated)) return slice_of(NULL, 0);
-  char uuid[37], *at = uuid;
-  for (unsigned i = 0; i < sizeof generated.bytes; i++) {
-    if (i == 4 || i == 6 || i == 8 || i == 10) *at++ = '-';
-    at += sprintf(at, "%02x", generated.bytes[i]);
-  }
+  char uuid[HEX_UUID_SIZE];
+  hex_format_uuid(uuid, generated.bytes);
   if (name.length + sizeof uuid > NAME_LENGTH) name = slice_text("member");
   return slice_text(arena_format(&request->arena, "%.*s-%s", SLICE_PRINT(name), uuid));
 }

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/hex.h"
 #include "base/memory.h"
 
 /* Any other attribute is written as its OID, with its value in hexadecimal. */
@@ -64,7 +65,7 @@ static bool append_encoding(struct buffer *out, const ASN1_STRING *value) {
   unsigned char *bytes = NULL;
   int length = i2d_ASN1_PRINTABLE(value, &bytes);
   buffer_append_u8(out, '#');
-  for (int i = 0; i < length; i++) buffer_append_format(out, "%02x", bytes[i]);
+  if (length > 0) hex_append(out, slice_of(bytes, (size_t)length));
   OPENSSL_free(bytes);
   return length > 0;
 }

@@ -3,19 +3,18 @@
 
 #include <openssl/hmac.h>
 #include <openssl/sha.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/hex.h"
 #include "base/memory.h"
 #include "base/text.h"
 
 #define HEX_BYTES (2 * SHA256_DIGEST_LENGTH + 1)
 
 static const char *to_hex(const uint8_t *hash, char hex[HEX_BYTES]) {
-  for (size_t i = 0; i < SHA256_DIGEST_LENGTH; i++) snprintf(hex + 2 * i, 3, "%02x", hash[i]);
-  return hex;
+  return hex_format(hex, slice_of(hash, SHA256_DIGEST_LENGTH));
 }
 
 /* The value of the Host header. A default port is omitted, because proxies may remove it. */

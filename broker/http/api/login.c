@@ -8,6 +8,7 @@
 
 #include "auth/oauthbearer.h"
 #include "auth/users.h"
+#include "base/hex.h"
 #include "base/text.h"
 #include "base/version.h"
 #include "cluster/broker_registry.h"
@@ -34,15 +35,11 @@ static CONTROL_STATEMENT(end_session,
 
 /* ------------------------------------------------------------------ cookies */
 
-static void append_hex(struct buffer *out, struct slice bytes) {
-  for (size_t i = 0; i < bytes.length; i++) buffer_append_format(out, "%02x", bytes.data[i]);
-}
-
 /* Appends the signature of the text in `cookie`. */
 static void append_signature(const struct api_call *call, struct buffer *cookie) {
   uint8_t signature[PASSWORD_HASH_SIZE];
   users_sign(call->request.front_end->services.users, buffer_slice(cookie), signature);
-  append_hex(cookie, slice_of(signature, SIGNATURE_SIZE));
+  hex_append(cookie, slice_of(signature, SIGNATURE_SIZE));
 }
 
 /* Builds PRINCIPAL.SECRET in hex. The secret is random bytes followed by a signature, which lets a
@@ -51,9 +48,9 @@ static char *make_cookie(struct api_call *call, const char *principal) {
   uint8_t random[CREDENTIALS_SECRET_SIZE - SIGNATURE_SIZE];
   struct buffer out = {0};
   random_bytes(random, sizeof random);
-  append_hex(&out, slice_text(principal));
+  hex_append(&out, slice_text(principal));
   buffer_append_u8(&out, '.');
-  append_hex(&out, slice_of(random, sizeof random));
+  hex_append(&out, slice_of(random, sizeof random));
   append_signature(call, &out);
   char *cookie = arena_copy_text(&call->request.arena, buffer_slice(&out));
   buffer_release(&out);

@@ -3,6 +3,7 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 
+#include "base/hex.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/publish.h"
@@ -111,18 +112,14 @@ static enum produce_verdict check_in_transaction(struct publish *publish,
 /* An event with an ID also gets a SHA-256 digest; together they identify duplicates. */
 static const char *build_event(struct publish *publish) {
   unsigned char digest[DIGEST_BYTES];
-  char text[2 * DIGEST_BYTES];
+  char text[2 * DIGEST_BYTES + 1];
   struct log_record *record = &publish->record;
   if (record->event_id.length) {
-    static const char digits[] = "0123456789abcdef";
     if (EVP_Digest(record->payload.data, record->payload.length, digest, NULL, EVP_sha256(),
                    NULL) != 1) {
       abort();
     }
-    for (unsigned i = 0; i < sizeof text; i++) {
-      text[i] = digits[i % 2 ? digest[i / 2] & 15 : digest[i / 2] >> 4];
-    }
-    record->payload_digest = slice_of(text, sizeof text);
+    record->payload_digest = slice_text(hex_format(text, slice_of(digest, sizeof digest)));
   }
   const char *reason = publish_build_row(publish);
   record->payload_digest = slice_of(NULL, 0);

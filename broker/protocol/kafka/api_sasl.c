@@ -1,7 +1,6 @@
 /* SaslHandshake (KIP-43), SaslAuthenticate (KIP-152) and re-authentication (KIP-368), with the
  * mechanisms PLAIN (RFC 4616), SCRAM (KIP-84, RFC 5802) and OAUTHBEARER (KIP-255, RFC 7628).
  * Passwords and proofs are verified by auth/users.h, and tokens by auth/oauth.h. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "auth/oauthbearer.h"
@@ -9,6 +8,7 @@
 #include "auth/scram.h"
 #include "auth/users.h"
 #include "base/clock.h"
+#include "base/hex.h"
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "protocol/kafka/apis.h"
@@ -244,7 +244,7 @@ static void sasl_challenge(struct kafka_call *call, struct slice message) {
   uint8_t random[24];
   char text[2 * sizeof random + 1];
   random_bytes(random, sizeof random);
-  for (size_t i = 0; i < sizeof random; i++) snprintf(text + 2 * i, 3, "%02x", random[i]);
+  hex_format(text, slice_of(random, sizeof random));
   scram_challenge(&login->scram, slice_of(salt.bytes, salt.length), salt.iterations,
                   slice_text(text), &login->reply);
   login->step = LOGIN_AWAITS_PROOF;

@@ -8,6 +8,7 @@
 #include <sys/random.h>
 #include <utlist.h>
 
+#include "base/hex.h"
 #include "base/memory.h"
 #include "base/reservation.h"
 #include "db/control.h"
@@ -83,7 +84,7 @@ static bool watch_has_id(const struct srwv_watch *watch, struct slice text) {
   static const uint8_t order[] = {3, 2, 1, 0, 5, 4, 7, 6, 8, 9, 10, 11, 12, 13, 14, 15};
   char digits[33];
   for (unsigned i = 0; i < sizeof order; i++) {
-    snprintf(digits + (size_t)2 * i, 3, "%02x", watch->id.bytes[order[i]]);
+    hex_format(digits + (size_t)2 * i, slice_of(&watch->id.bytes[order[i]], 1));
   }
   return text.length == 32 && strncasecmp(digits, (const char *)text.data, 32) == 0;
 }

@@ -1,9 +1,9 @@
 /* StreamsGroupHeartbeat and StreamsGroupDescribe (docs/guides/streams-groups.md#srwv). */
 #include <ctype.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "admin/group_views.h"
+#include "base/hex.h"
 #include "group/streams_group.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
@@ -44,12 +44,7 @@ static int32_t count_tasks(struct streams_partitions sets) {
 
 /* Formats a UUID as Kafka Streams does for its process IDs. */
 static struct slice process_id_format(struct arena *arena, const struct message_uuid *id) {
-  char text[37], *end = text;
-  for (int i = 0; i < 16; i++) {
-    if (i == 4 || i == 6 || i == 8 || i == 10) *end++ = '-';
-    end += snprintf(end, 3, "%02x", id->bytes[i]);
-  }
-  return slice_text(arena_copy_text(arena, slice_text(text)));
+  return slice_text(hex_format_uuid(arena_allocate(arena, HEX_UUID_SIZE), id->bytes));
 }
 
 /* Returns zeros for the process ID of a Kafka client that is not a UUID. */

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/base64.h"
+#include "base/hex.h"
 #include "base/text.h"
 #include "registry/format/conversion.h"
 
@@ -28,9 +29,8 @@ void scalar_write_bytes(struct buffer *out, struct slice bytes) {
 }
 
 void scalar_write_uuid(struct buffer *out, const uint8_t bytes[static 16]) {
-  for (int i = 0; i < 16; i++) {
-    buffer_append_format(out, "%s%02x", i >= 4 && i <= 10 && i % 2 == 0 ? "-" : "", bytes[i]);
-  }
+  char text[HEX_UUID_SIZE];
+  buffer_append_text(out, hex_format_uuid(text, bytes));
 }
 
 void scalar_write_real(struct buffer *out, uint64_t bits, size_t size) {
