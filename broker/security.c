@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
+#include "base/timestamp.h"
 #include "net/endpoint.h"
 #include "net/tls.h"
 
@@ -42,9 +43,8 @@ void security_export_expiry(const struct endpoint *endpoints) {
 
 static void report_certificate(const char *path, const struct tls_server *tls) {
   time_t at = (time_t)tls_server_expiry(tls);
-  struct tm fields;
-  char text[32] = "";
-  if (gmtime_r(&at, &fields)) strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &fields);
+  char text[TIMESTAMP_SIZE];
+  timestamp_format(text, at, TIMESTAMP_SECONDS);
   time_t now = (time_t)(clock_wall_us() / 1000000);
   if (at < now) {
     report_event(REPORT_WARN, "the TLS certificate has expired: clients will reject it",

@@ -16,7 +16,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/buffer.h"
@@ -24,6 +23,7 @@
 #include "base/printable.h"
 #include "base/secret.h"
 #include "base/text.h"
+#include "base/timestamp.h"
 
 /* Values from outside (names, PostgreSQL error messages) are truncated to this length. */
 #define REPORT_LONGEST_VALUE 2048u
@@ -76,13 +76,8 @@ bool report_is_enabled(enum report_level level) {
 }
 
 static void append_timestamp(struct buffer *line) {
-  int64_t now = clock_wall_us();
-  time_t seconds = (time_t)(now / 1000000);
-  struct tm parts;
-  char text[32];
-  gmtime_r(&seconds, &parts);
-  strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts);
-  buffer_append_format(line, "%s.%03dZ", text, (int)(now / 1000 % 1000));
+  char text[TIMESTAMP_SIZE];
+  buffer_append_text(line, timestamp_format(text, clock_wall_us() / 1000, TIMESTAMP_MS));
 }
 
 /* Truncates to REPORT_LONGEST_VALUE bytes at a character boundary. */

@@ -3,21 +3,17 @@
 
 #include <json-c/json.h>
 #include <math.h>
-#include <time.h>
 
 #include "base/text.h"
+#include "base/timestamp.h"
 #include "db/values.h"
 
 #define TYPE_JSON 114
 
 void json_append_time(struct buffer *out, int64_t unix_us) {
-  int64_t fraction_us = (unix_us % 1000000 + 1000000) % 1000000;
-  time_t seconds = (time_t)((unix_us - fraction_us) / 1000000);
-  struct tm parts;
-  gmtime_r(&seconds, &parts);
-  buffer_append_format(out, "\"%04d-%02d-%02dT%02d:%02d:%02d.%03dZ\"", parts.tm_year + 1900,
-                       parts.tm_mon + 1, parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec,
-                       (int)(fraction_us / 1000));
+  int64_t unix_ms = unix_us / 1000 - (unix_us % 1000 < 0); /* rounded down, also before 1970 */
+  char text[TIMESTAMP_SIZE];
+  buffer_append_format(out, "\"%s\"", timestamp_format(text, unix_ms, TIMESTAMP_MS));
 }
 
 /* Infinite timestamps become null. */

@@ -5,11 +5,11 @@
 #include <inttypes.h>
 #include <stdbool.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/base64.h"
 #include "base/printable.h"
 #include "base/text.h"
+#include "base/timestamp.h"
 #include "log/headers.h"
 #include "log/record_headers.h"
 
@@ -46,15 +46,9 @@ const char *format_check(const char *format) {
 }
 
 void format_time(struct buffer *out, int64_t timestamp_ms) {
-  time_t seconds = timestamp_ms / 1000;
-  struct tm parts;
-  char text[40];
-  if (timestamp_ms <= 0 || !gmtime_r(&seconds, &parts)) {
-    buffer_append_u8(out, '-');
-    return;
-  }
-  strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts);
-  buffer_append_format(out, "%s.%03dZ", text, (int)(timestamp_ms % 1000));
+  char text[TIMESTAMP_SIZE];
+  buffer_append_text(out,
+                     timestamp_ms > 0 ? timestamp_format(text, timestamp_ms, TIMESTAMP_MS) : "-");
 }
 
 /* name=value,name=value; a null value has no "=". */

@@ -2,11 +2,11 @@
  * (docs/reference/crs2.md#cluster-commands). The first three query the broker list each time, so a
  * crashed broker shows immediately. */
 #include <string.h>
-#include <time.h>
 
 #include "admin/cluster_status.h"
 #include "admin/topic_definitions.h"
 #include "base/text.h"
+#include "base/timestamp.h"
 #include "cluster/broker_registry.h"
 #include "cluster/placement.h"
 #include "net/endpoint.h"
@@ -34,12 +34,8 @@ static const char *status_of(const struct broker_registration *registration) {
 }
 
 static struct json_object *utc_json(int64_t microseconds) {
-  char text[40];
-  time_t seconds = (time_t)(microseconds / 1000000);
-  struct tm parts;
-  gmtime_r(&seconds, &parts);
-  strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts);
-  return json_object_new_string(text);
+  char text[TIMESTAMP_SIZE];
+  return json_object_new_string(timestamp_format(text, microseconds / 1000000, TIMESTAMP_SECONDS));
 }
 
 static void respond_list(struct call *call, const struct control_result *result) {

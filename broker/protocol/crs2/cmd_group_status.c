@@ -1,9 +1,8 @@
 /* GROUP_STATUS and LIST_GROUPS (docs/reference/crs2.md#groups-and-offsets). Each response is built
  * from one snapshot. */
-#include <stdio.h>
 #include <string.h>
-#include <time.h>
 
+#include "base/timestamp.h"
 #include "group/assigned_group.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/handlers.h"
@@ -14,13 +13,8 @@
 
 /* In UTC, with microseconds. */
 static void add_time(struct json_object *object, const char *name, int64_t since_1970_us) {
-  time_t seconds = (time_t)(since_1970_us / 1000000);
-  struct tm parts;
-  char text[40];
-  gmtime_r(&seconds, &parts);
-  size_t length = strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts);
-  snprintf(text + length, sizeof text - length, ".%06dZ", (int)(since_1970_us % 1000000));
-  json_add_text(object, name, text);
+  char text[TIMESTAMP_SIZE];
+  json_add_text(object, name, timestamp_format(text, since_1970_us, TIMESTAMP_US));
 }
 
 /* topic_name is the pattern or the only topic, and is empty for several topics. */

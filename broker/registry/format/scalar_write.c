@@ -5,11 +5,11 @@
 #include <openssl/bn.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/base64.h"
 #include "base/hex.h"
 #include "base/text.h"
+#include "base/timestamp.h"
 #include "registry/format/conversion.h"
 
 /* The years 1 to 9999. */
@@ -93,22 +93,17 @@ void scalar_write_fraction(struct buffer *out, int64_t nanos) {
 }
 
 bool scalar_write_time(struct buffer *out, struct instant instant, enum time_form form) {
-  time_t seconds = instant.seconds;
-  struct tm parts;
+  int64_t seconds = instant.seconds;
   if (seconds < MIN_SECONDS || seconds > MAX_SECONDS || instant.nanos < 0 ||
-      instant.nanos > 999999999 || (form == TIME_OF_DAY && (seconds < 0 || seconds >= 86400)) ||
-      !gmtime_r(&seconds, &parts)) {
+      instant.nanos > 999999999 || (form == TIME_OF_DAY && (seconds < 0 || seconds >= 86400))) {
     return false;
   }
+  char text[TIMESTAMP_SIZE];
+  timestamp_format(text, seconds, TIMESTAMP_SECONDS);
+  const char *start = form == TIME_OF_DAY ? strchr(text, 'T') + 1 : text;
   buffer_append_u8(out, '"');
-  if (form != TIME_OF_DAY) {
-    buffer_append_format(out, "%04d-%02d-%02d%s", parts.tm_year + 1900, parts.tm_mon + 1,
-                         parts.tm_mday, form == TIME_DATE ? "" : "T");
-  }
-  if (form != TIME_DATE) {
-    buffer_append_format(out, "%02d:%02d:%02d", parts.tm_hour, parts.tm_min, parts.tm_sec);
-    scalar_write_fraction(out, instant.nanos);
-  }
+  buffer_append(out, start, strcspn(start, form == TIME_DATE ? "T" : "Z"));
+  if (form != TIME_DATE) scalar_write_fraction(out, instant.nanos);
   buffer_append_text(out, form == TIME_INSTANT ? "Z\"" : "\"");
   return true;
 }

@@ -1,8 +1,8 @@
 /* `group seek` and `group delete`. */
 #include <inttypes.h>
-#include <time.h>
 
 #include "api_client.h"
+#include "base/timestamp.h"
 #include "cli.h"
 #include "effects.h"
 #include "groups.h"
@@ -36,10 +36,10 @@ static int read_target(const struct seek *options, char *text, size_t size) {
                      options->target);
   }
   if (position.kind == POSITION_TIME) {
-    time_t seconds = position.value / 1000;
-    struct tm parts;
-    size_t length = strftime(text, size, "%Y-%m-%d %H:%M:%S", gmtime_r(&seconds, &parts));
-    snprintf(text + length, size - length, ".%03d+00", (int)(position.value % 1000));
+    char time[TIMESTAMP_SIZE];
+    timestamp_format(time, position.value, TIMESTAMP_MS);
+    *strchr(time, 'T') = ' ';
+    snprintf(text, size, "%.*s+00", (int)strcspn(time, "Z"), time);
   } else if (position.kind == POSITION_OFFSET) {
     snprintf(text, size, "%" PRId64, position.value);
   } else {
