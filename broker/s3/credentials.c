@@ -15,6 +15,7 @@
 #include "base/file.h"
 #include "base/json_scan.h"
 #include "base/memory.h"
+#include "base/percent.h"
 #include "base/report.h"
 #include "base/text.h"
 #include "s3/http.h"
@@ -194,11 +195,11 @@ static void assume_role(struct s3_credentials *credentials) {
   }
   struct buffer form = {0};
   buffer_append_text(&form, "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=");
-  s3_append_encoded(&form, credentials->role, "");
+  percent_append(&form, credentials->role, "");
   buffer_append_text(&form, "&RoleSessionName=");
-  s3_append_encoded(&form, credentials->session_name, "");
+  percent_append(&form, credentials->session_name, "");
   buffer_append_text(&form, "&WebIdentityToken=");
-  s3_append_encoded(&form, token, "");
+  percent_append(&form, token, "");
   buffer_append_u8(&form, '\0');
   struct s3_exchange *exchange = &credentials->exchange;
   s3_exchange_init(exchange, credentials->endpoint, MAX_RESPONSE_BYTES);

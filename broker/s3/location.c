@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "base/memory.h"
+#include "base/percent.h"
 #include "base/text.h"
 
 #define ALPHANUMERIC "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
@@ -21,16 +22,6 @@ static const char endpoint_form[] = "expected http://HOST[:PORT] or https://HOST
 const char *s3_environment(const char *name) {
   const char *value = getenv(name);
   return value && *value ? value : NULL;
-}
-
-void s3_append_encoded(struct buffer *out, const char *text, const char *kept) {
-  for (; *text; text++) {
-    if (strchr(UNRESERVED, *text) || strchr(kept, *text)) {
-      buffer_append_u8(out, (uint8_t)*text);
-    } else {
-      buffer_append_format(out, "%%%02X", (uint8_t)*text);
-    }
-  }
 }
 
 static struct slice without_trailing_slashes(const char *text) {
@@ -205,8 +196,8 @@ void s3_location_release(struct s3_location *location) {
 
 static void append_key(struct buffer *url, const struct s3_location *location, const char *key,
                        const char *kept) {
-  s3_append_encoded(url, location->prefix, kept);
-  s3_append_encoded(url, key, kept);
+  percent_append(url, location->prefix, kept);
+  percent_append(url, key, kept);
 }
 
 /* The path and the query are signed as they are, so they are built in the canonical form of
@@ -219,7 +210,7 @@ char *s3_location_request_url(const struct s3_location *location, const struct s
     buffer_append_u8(&url, '?');
     if (continuation_token) {
       buffer_append_text(&url, "continuation-token=");
-      s3_append_encoded(&url, continuation_token, "");
+      percent_append(&url, continuation_token, "");
       buffer_append_u8(&url, '&');
     }
     buffer_append_text(&url, "list-type=2&prefix=");

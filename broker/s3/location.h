@@ -45,8 +45,4 @@ const char *s3_kms_key_id(const char *encryption);
 /* The value of an environment variable, or NULL if it is unset or empty. */
 const char *s3_environment(const char *name);
 
-/* Appends `text` with every byte percent-encoded, except the unreserved characters of RFC 3986 and
- * those in `kept`. */
-void s3_append_encoded(struct buffer *out, const char *text, const char *kept);
-
 #endif

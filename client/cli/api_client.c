@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/json_scan.h"
 #include "base/memory.h"
+#include "base/percent.h"
 
 enum {
   JSON_FORMAT = JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE,
@@ -64,13 +65,6 @@ struct json_object *api_fields(const struct cli_field *fields, size_t count) {
   return object;
 }
 
-/* RFC 3986, section 2.1. */
-static void append_escaped(struct buffer *out, const char *text) {
-  for (const unsigned char *at = (const unsigned char *)text; *at; at++) {
-    buffer_append_format(out, isalnum(*at) || strchr("-._~", *at) ? "%c" : "%%%02X", *at);
-  }
-}
-
 /* Moves the parameters that the template names into `path`. Returns the exit status. */
 static int fill_path(const char *template, struct json_object *parameters, struct buffer *path) {
   for (const char *at = template; *at;) {
@@ -84,7 +78,7 @@ static int fill_path(const char *template, struct json_object *parameters, struc
     at += length + 1;
     const char *value = api_string(parameters, name);
     if (!value || !*value) return cli_error("the %s must not be empty", name);
-    append_escaped(path, value);
+    percent_append(path, value, "");
     json_object_object_del(parameters, name);
   }
   buffer_append_u8(path, '\0');
