@@ -153,14 +153,6 @@ bool json_scan_next_member(struct json_scan *object, struct slice *name, struct 
   return json_scan_next_element(object, name) && json_scan_next_element(object, value);
 }
 
-static uint8_t *put_utf8(uint8_t *out, uint32_t code_point) {
-  static const uint8_t leads[] = {0x00, 0xC0, 0xE0, 0xF0};
-  int trailing = (code_point >= 0x80) + (code_point >= 0x800) + (code_point >= 0x10000);
-  *out++ = (uint8_t)(leads[trailing] | code_point >> 6 * trailing);
-  while (trailing--) *out++ = (uint8_t)(0x80 | (code_point >> 6 * trailing & 0x3F));
-  return out;
-}
-
 struct slice json_scan_string(struct slice value, struct arena *arena) {
   struct json_scan scan = json_scan_open(value);
   size_t length = value.length - 2;
@@ -172,7 +164,7 @@ struct slice json_scan_string(struct slice value, struct arena *arena) {
     if (!take(&scan, '\\')) {
       *out++ = *scan.at++;
     } else if (take_escape(&scan, &code_point)) {
-      out = put_utf8(out, code_point);
+      out += text_encode_utf8(out, code_point);
     }
   }
   return slice_of(text, (size_t)(out - text));

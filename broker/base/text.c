@@ -32,6 +32,15 @@ size_t text_utf8_length(struct slice bytes) {
   return length;
 }
 
+size_t text_encode_utf8(uint8_t *out, uint32_t code_point) {
+  static const uint8_t leads[] = {0x00, 0xC0, 0xE0, 0xF0};
+  size_t trailing = (size_t)(code_point >= 0x80) + (code_point >= 0x800) + (code_point >= 0x10000);
+  out[0] = (uint8_t)(leads[trailing] | code_point >> 6 * trailing);
+  for (size_t i = trailing; i > 0; i--, code_point >>= 6)
+    out[i] = (uint8_t)(0x80 | (code_point & 0x3F));
+  return trailing + 1;
+}
+
 bool text_is_utf8(struct slice bytes) {
   while (bytes.length) {
     size_t length = text_utf8_length(bytes);

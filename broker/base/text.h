@@ -12,6 +12,9 @@
  * overlong, a surrogate or above U+10FFFF. */
 size_t text_utf8_length(struct slice bytes);
 
+/* Writes a code point of at most 21 bits, and returns the number of bytes (1..4). */
+size_t text_encode_utf8(uint8_t *out, uint32_t code_point);
+
 /* True when all of it is valid UTF-8 (NUL bytes are valid UTF-8). */
 bool text_is_utf8(struct slice bytes);
 

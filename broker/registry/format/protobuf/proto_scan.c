@@ -171,17 +171,6 @@ static uint32_t read_digits(struct slice *rest, unsigned base, unsigned max) {
   return value;
 }
 
-static void append_utf8(struct buffer *out, uint32_t point) {
-  if (point < 0x80) {
-    buffer_append_u8(out, (uint8_t)point);
-    return;
-  }
-  unsigned more = point < 0x800 ? 1 : point < 0x10000 ? 2 : 3;
-  static const uint8_t leads[] = {0, 0xC0, 0xE0, 0xF0};
-  buffer_append_u8(out, (uint8_t)(leads[more] | point >> 6 * more));
-  while (more--) buffer_append_u8(out, (uint8_t)(0x80 | (point >> 6 * more & 0x3F)));
-}
-
 /* Decodes the escape sequence after a backslash. */
 static void append_escaped(struct buffer *out, struct slice *rest) {
   static const char letters[] = "n\nt\tr\ra\ab\bf\fv\v";
@@ -194,7 +183,9 @@ static void append_escaped(struct buffer *out, struct slice *rest) {
   if (byte == 'x' || byte == 'X') {
     buffer_append_u8(out, (uint8_t)read_digits(rest, 16, 2));
   } else if (byte == 'u' || byte == 'U') {
-    append_utf8(out, read_digits(rest, 16, byte == 'u' ? 4 : 8) & 0x1FFFFF);
+    uint8_t encoded[4];
+    uint32_t code_point = read_digits(rest, 16, byte == 'u' ? 4 : 8) & 0x1FFFFF;
+    buffer_append(out, encoded, text_encode_utf8(encoded, code_point));
   } else {
     for (const char *letter = letters; *letter; letter += 2)
       if (byte == (uint8_t)*letter) byte = (uint8_t)letter[1];
