@@ -117,7 +117,7 @@ endif
 
 # ---------------------------------------------------------------- sources
 BROKER_SOURCES := $(filter-out broker/main.c,$(shell find broker -name '*.c' | LC_ALL=C sort))
-LIBRARY_SOURCES := $(addprefix broker/base/,arena.c buffer.c clock.c crc32c.c file.c hash.c json_scan.c text.c) $(wildcard broker/base/compress*.c broker/protocol/crs2/wire/*.c) \
+LIBRARY_SOURCES := $(addprefix broker/base/,arena.c buffer.c clock.c crc32c.c file.c hash.c json_scan.c text.c text_address.c text_json.c) $(wildcard broker/base/compress*.c broker/protocol/crs2/wire/*.c) \
                    broker/net/tls_identity.c broker/net/tls_socket.c $(wildcard client/lib/*.c)
 LIBRARY_HEADERS := client/lib/pgcursus.h client/lib/pgcursus_connection.h
 LIBRARY_EXAMPLES := $(wildcard examples/c/*.c)

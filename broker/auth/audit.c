@@ -12,7 +12,7 @@
 #include "base/metrics.h"
 #include "base/report.h"
 #include "base/subnet.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "db/control.h"
 
 #define INTERVAL_SECONDS 60.0

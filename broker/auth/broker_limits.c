@@ -3,7 +3,7 @@
 #include <string.h>
 #include "base/report.h"
 #include "base/reservation.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "config/config.h"
 #include "db/error_code.h"
 

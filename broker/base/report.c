@@ -23,6 +23,7 @@
 #include "base/printable.h"
 #include "base/secret.h"
 #include "base/text.h"
+#include "base/text_json.h"
 #include "base/timestamp.h"
 
 /* Values from outside (names, PostgreSQL error messages) are truncated to this length. */

@@ -1,4 +1,3 @@
-/* UTF-8 validation, JSON strings and name suggestions. Pure functions. */
 #include "base/text.h"
 
 /* The length of a sequence by its first byte, or 0; the smallest and largest valid second byte rule
@@ -75,21 +74,6 @@ bool text_is_space(uint8_t byte) {
   return byte == ' ' || (byte >= '\t' && byte <= '\r');
 }
 
-void text_split_address(char *address, const char **host, const char **port) {
-  *host = address;
-  *port = NULL;
-  char *colon = strrchr(address, ':');
-  char *bracket = strrchr(address, ']');
-  if (colon && (!bracket || colon > bracket) && (bracket || strchr(address, ':') == colon)) {
-    *colon = '\0';
-    *port = colon + 1;
-  }
-  if (address[0] == '[' && bracket) {
-    *bracket = '\0';
-    *host = address + 1;
-  }
-}
-
 struct slice text_trim(struct slice bytes) {
   while (bytes.length && text_is_space(bytes.data[0])) {
     bytes.data++;
@@ -97,62 +81,4 @@ struct slice text_trim(struct slice bytes) {
   }
   while (bytes.length && text_is_space(bytes.data[bytes.length - 1])) bytes.length--;
   return bytes;
-}
-
-/* Counts the characters outside the common prefix and suffix. A single typo gives a small distance,
- * wherever it is. */
-static size_t text_distance(struct slice a, struct slice b) {
-  size_t front = 0, back = 0;
-  size_t longer = a.length > b.length ? a.length : b.length, shorter = a.length + b.length - longer;
-  while (front < shorter && a.data[front] == b.data[front]) front++;
-  while (front + back < shorter && a.data[a.length - 1 - back] == b.data[b.length - 1 - back]) {
-    back++;
-  }
-  return longer - front - back;
-}
-
-/* Candidates that differ in more than half of the characters are not suggested. */
-struct text_nearest text_nearest_to(const char *wanted) {
-  return (struct text_nearest){.wanted = slice_text(wanted), .distance = strlen(wanted) / 2 + 1};
-}
-
-void text_offer(struct text_nearest *nearest, struct slice name) {
-  size_t distance = text_distance(nearest->wanted, name);
-  if (distance >= nearest->distance) return;
-  nearest->distance = distance;
-  nearest->found = name;
-}
-
-static void append_json_ascii(struct buffer *out, uint8_t byte) {
-  static const char short_forms[] = "\bb\tt\nn\ff\rr\"\"\\\\";
-  for (const char *form = short_forms; *form; form += 2) {
-    if ((uint8_t)*form != byte) continue;
-    buffer_append_u8(out, '\\');
-    buffer_append_u8(out, (uint8_t)form[1]);
-    return;
-  }
-  if (byte < 0x20 || byte == 0x7F)
-    buffer_append_format(out, "\\u%04x", byte);
-  else
-    buffer_append_u8(out, byte);
-}
-
-void text_append_json_string(struct buffer *out, struct slice bytes) {
-  if (buffer_is_full(out)) return;
-  buffer_reserve(out, bytes.length + 2);
-  buffer_append_u8(out, '"');
-  while (bytes.length) {
-    size_t length = text_utf8_length(bytes);
-    if (length == 0) {
-      buffer_append_text(out, "\\ufffd");
-      length = 1;
-    } else if (length == 1) {
-      append_json_ascii(out, bytes.data[0]);
-    } else {
-      buffer_append(out, bytes.data, length);
-    }
-    bytes.data += length;
-    bytes.length -= length;
-  }
-  buffer_append_u8(out, '"');
 }

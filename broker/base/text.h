@@ -1,4 +1,4 @@
-/* Helpers for untrusted text: UTF-8 validation, splitting and JSON strings. */
+/* Helpers for untrusted text: UTF-8, white space and lists. Pure functions. */
 #ifndef PGCURSUS_BASE_TEXT_H
 #define PGCURSUS_BASE_TEXT_H
 
@@ -34,9 +34,6 @@ bool text_is_space(uint8_t byte);
 /* The bytes without white space at both ends. */
 struct slice text_trim(struct slice bytes);
 
-/* Splits HOST:PORT, [v6]:PORT or HOST in place. Without a port, `*port` is NULL. */
-void text_split_address(char *address, const char **host, const char **port);
-
 /* Removes the next item from a list. Returns false at the end; a trailing separator yields no
  * item. */
 static inline bool text_take_item(struct slice *list, char separator, struct slice *item) {
@@ -47,21 +44,5 @@ static inline bool text_take_item(struct slice *list, char separator, struct sli
   *list = slice_of(list->data + taken, list->length - taken);
   return true;
 }
-
-/* Finds the candidate closest to a misspelled name, for "did you mean" hints. */
-struct text_nearest {
-  struct slice wanted;
-  struct slice found; /* empty if no candidate is close enough */
-  size_t distance;
-};
-
-struct text_nearest text_nearest_to(const char *wanted);
-
-/* Considers one candidate. `name` must outlive `nearest`. */
-void text_offer(struct text_nearest *nearest, struct slice name);
-
-/* Appends a quoted JSON string. Valid UTF-8 is kept as it is; every byte that is not becomes
- * U+FFFD, so the output is always valid JSON. */
-void text_append_json_string(struct buffer *out, struct slice bytes);
 
 #endif

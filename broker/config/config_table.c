@@ -6,7 +6,7 @@
 #include <limits.h>
 #include <string.h>
 
-#include "base/text.h"
+#include "base/text_nearest.h"
 #include "config/config_private.h"
 
 /* Maximum duration in milliseconds; converting it to microseconds cannot overflow. */

@@ -1,6 +1,6 @@
 #include "group/streams_json.h"
 
-#include "base/text.h"
+#include "base/text_json.h"
 #include "group/classic_group.h"
 
 #define MAX_HEARTBEAT_BYTES (1u << 20)

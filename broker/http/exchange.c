@@ -10,7 +10,7 @@
 #include "base/hash.h"
 #include "base/memory.h"
 #include "base/reservation.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "http/credentials.h"
 #include "http/slots.h"
 #include "net/budget.h"

@@ -4,7 +4,7 @@
 #include <json-c/json.h>
 #include <math.h>
 
-#include "base/text.h"
+#include "base/text_json.h"
 #include "base/timestamp.h"
 #include "db/values.h"
 

@@ -7,7 +7,7 @@
 
 #include "base/memory.h"
 #include "base/report.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "db/array.h"
 #include "db/database.h"
 #include "log/notify.h"

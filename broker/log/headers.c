@@ -10,6 +10,7 @@
 #include "base/cursor.h"
 #include "base/memory.h"
 #include "base/text.h"
+#include "base/text_json.h"
 #include "log/record_headers.h"
 
 /* The positions in the block of a key's first header, and of its last, which has the value. */

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/text.h"
+#include "base/text_json.h"
 
 #define CONFIG(effect, name, type, initial, minimum, maximum, choices, remark) \
   { name, TOPIC_CONFIG_##effect, TOPIC_CONFIG_##type, initial, choices, remark }

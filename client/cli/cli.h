@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "base/text_nearest.h"
 #include "options.h"
 #include "pgcursus.h"
 

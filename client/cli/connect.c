@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/text_address.h"
 #include "cli.h"
 #include "explain.h"
 #include "lines.h"

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/secret.h"
-#include "base/text.h"
+#include "base/text_nearest.h"
 #include "cli.h"
 #include "terminal.h"
 

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/text.h"
+#include "base/text_nearest.h"
 
 const char *options_program = "pgcursus";
 

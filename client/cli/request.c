@@ -6,6 +6,7 @@
 #include "base/memory.h"
 #include "base/password_hash.h"
 #include "base/text.h"
+#include "base/text_nearest.h"
 #include "cli.h"
 #include "explain.h"
 

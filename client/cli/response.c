@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "base/text_json.h"
 #include "cli.h"
 #include "format.h"
 

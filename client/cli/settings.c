@@ -11,7 +11,7 @@
 
 #include "base/json_scan.h"
 #include "base/memory.h"
-#include "base/text.h"
+#include "base/text_nearest.h"
 #include "config/config.h"
 #include "lines.h"
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/secret.h"
+#include "base/text_nearest.h"
 #include "cli.h"
 #include "completion.h"
 #include "table.h"

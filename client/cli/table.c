@@ -10,6 +10,7 @@
 
 #include "base/memory.h"
 #include "base/text.h"
+#include "base/text_json.h"
 #include "terminal.h"
 
 /* ---- cells ----------------------------------------------------------------------------------- */

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/text.h"
+#include "base/text_address.h"
 #include "connector.h"
 
 #define STEP_TIMEOUT_MS 5000

@@ -12,6 +12,7 @@
 #include "auth/users.h"
 #include "base/json_scan.h"
 #include "base/text.h"
+#include "base/text_json.h"
 #include "db/error_code.h"
 #include "http/api/login.h"
 #include "http/json.h"

@@ -1,6 +1,7 @@
 /* Routes for ACL entries. They need the same rights as DescribeAcls, CreateAcls and DeleteAcls. */
 #include "admin/acl_entries.h"
 #include "base/text.h"
+#include "base/text_json.h"
 #include "http/json.h"
 #include "http/management/routes.h"
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/memory.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "cluster/broker_registry.h"
 #include "cluster/stats.h"
 #include "db/health.h"

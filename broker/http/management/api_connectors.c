@@ -3,6 +3,7 @@
 
 #include "admin/connectors.h"
 #include "base/text.h"
+#include "base/text_json.h"
 #include "http/json.h"
 #include "http/management/routes.h"
 

@@ -3,7 +3,7 @@
 #include <json-c/json.h>
 
 #include "admin/client_quotas.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "http/management/routes.h"
 
 enum { MAX_NAME_LENGTH = 1000 }; /* as in the table client_quotas */

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/base64.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "http/json.h"
 #include "http/management/routes.h"
 #include "http/registry_api/schemas.h"

@@ -1,6 +1,6 @@
 /* Endpoints for the effective configs of a topic and for its charts. */
 #include "admin/config_overrides.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "http/management/api_group.h"
 #include "http/management/history.h"
 #include "http/management/management_private.h"

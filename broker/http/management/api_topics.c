@@ -8,7 +8,7 @@
 #include "admin/partition_logs.h"
 #include "admin/topic_definitions.h"
 #include "base/clock.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "cluster/stats.h"
 #include "http/api/api.h"
 #include "http/json.h"

@@ -3,7 +3,7 @@
 #include <ctype.h>
 
 #include "base/json_scan.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "registry/format/json_number.h"
 
 static bool accepts(const struct field_condition *condition, struct slice json) {

@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metrics.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "cluster/stats.h"
 #include "db/health.h"
 #include "http/json.h"

@@ -8,6 +8,7 @@
 #include "base/json_scan.h"
 #include "base/memory.h"
 #include "base/text.h"
+#include "base/text_json.h"
 #include "http/json.h"
 #include "log/headers.h"
 #include "log/record_headers.h"

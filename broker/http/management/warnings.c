@@ -10,7 +10,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/metrics.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "cluster/broker_registry.h"
 #include "cluster/stats.h"
 #include "config/config.h"

@@ -2,7 +2,7 @@
  * Registry API. It drives dispatch, validation and docs/reference/schemas.md. */
 #include <string.h>
 
-#include "base/text.h"
+#include "base/text_json.h"
 #include "http/registry_api/schemas.h"
 
 /* ------------------------------------------------------------------ errors */

@@ -8,6 +8,7 @@
 
 #include "base/json_scan.h"
 #include "base/text.h"
+#include "base/text_json.h"
 #include "base/version.h"
 #include "db/array.h"
 #include "http/json.h"

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <utlist.h>
 
-#include "base/text.h"
+#include "base/text_json.h"
 #include "http/rest/rest.h"
 #include "log/append/produce.h"
 #include "server/access.h"

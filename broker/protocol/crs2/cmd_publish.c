@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "base/text.h"
+#include "base/text_json.h"
 #include "log/record_headers.h"
 #include "net/endpoint.h"
 #include "protocol/crs2/crs2.h"

@@ -2,7 +2,7 @@
  * STREAM frames: a JSON envelope and a batch. Some errors are sent as an envelope alone
  * (docs/reference/crs2-wire.md#135-two-frames). */
 
-#include "base/text.h"
+#include "base/text_json.h"
 #include "log/read/stream_page.h"
 #include "protocol/crs2/aggregate.h"
 #include "protocol/crs2/commands.h"

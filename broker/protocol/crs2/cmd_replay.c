@@ -3,7 +3,7 @@
  * aggregate. Committed offsets are not affected. */
 #include <limits.h>
 
-#include "base/text.h"
+#include "base/text_json.h"
 #include "protocol/crs2/aggregate.h"
 #include "protocol/crs2/handlers.h"
 

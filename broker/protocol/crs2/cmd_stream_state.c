@@ -1,5 +1,5 @@
 /* STREAM_VERSION, SAVE_SNAPSHOT and READ_SNAPSHOT (docs/reference/crs2.md#event-streams). */
-#include "base/text.h"
+#include "base/text_json.h"
 #include "protocol/crs2/aggregate.h"
 #include "protocol/crs2/handlers.h"
 

@@ -5,7 +5,7 @@
 
 #include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "cluster/broker_registry.h"
 #include "cluster/placement.h"
 #include "net/endpoint.h"

@@ -3,6 +3,7 @@
 
 #include "base/memory.h"
 #include "base/text.h"
+#include "base/text_json.h"
 #include "protocol/crs2/call.h"
 
 void json_add_text(struct json_object *object, const char *name, const char *text) {

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/memory.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "registry/format/json_number.h"
 
 struct json_object *json_member(struct json_object *object, const char *name) {

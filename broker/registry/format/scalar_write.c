@@ -9,6 +9,7 @@
 #include "base/base64.h"
 #include "base/hex.h"
 #include "base/text.h"
+#include "base/text_json.h"
 #include "base/timestamp.h"
 #include "registry/format/conversion.h"
 

@@ -1,6 +1,7 @@
 /* `kv` commands: key-value buckets. */
 #include <unistd.h>
 
+#include "base/text_json.h"
 #include "lines.h"
 #include "stores.h"
 

@@ -7,6 +7,7 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "base/slice.h"
+#include "base/text_nearest.h"
 #include "cli.h"
 #include "command_fields.h"
 #include "lines.h"

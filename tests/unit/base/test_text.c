@@ -3,6 +3,8 @@
 #include "base/crc32c.h"
 #include "base/hash.h"
 #include "base/text.h"
+#include "base/text_json.h"
+#include "base/text_nearest.h"
 #include "unit.h"
 
 /* Bitwise reference implementation. */

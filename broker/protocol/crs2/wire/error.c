@@ -8,6 +8,7 @@
 #include "base/cursor.h"
 #include "base/memory.h"
 #include "base/text.h"
+#include "base/text_json.h"
 #include "protocol/crs2/wire/frame.h"
 
 /* Minimum size of a field: two lengths and a one-byte name. */

@@ -4,7 +4,7 @@
  * "scale" for a valid logical type. Its children are the "count" nodes from index "first": fields,
  * branches, the type of the items, or enum symbols as strings. Nodes do not nest, so reading one
  * costs the same in a schema of any size. */
-#include "base/text.h"
+#include "base/text_json.h"
 #include "registry/format/avro/avro.h"
 #include "registry/format/type_queue.h"
 

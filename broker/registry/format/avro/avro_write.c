@@ -1,6 +1,6 @@
 /* Normalizes an Avro schema: minimal namespaces and attributes in a fixed order. Custom attributes
  * are kept. */
-#include "base/text.h"
+#include "base/text_json.h"
 #include "registry/format/avro/avro.h"
 #include "registry/format/json_text.h"
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/memory.h"
-#include "base/text.h"
+#include "base/text_json.h"
 #include "registry/format/protobuf/proto_option.h"
 #include "registry/format/varint.h"
 

@@ -12,7 +12,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "base/text.h"
+#include "base/text_json.h"
 #include "registry/format/conversion.h"
 #include "registry/format/protobuf/proto_option.h"
 #include "registry/format/protobuf/proto_scan.h"
