@@ -10,56 +10,6 @@ endif
 .DEFAULT_GOAL := build
 .SECONDARY: # keep the objects of test programs
 
-# ---------------------------------------------------------------- packages
-# Everything the project needs on Debian and Ubuntu. Only targets that depend on `deps` or `deps-*` install packages.
-# tools/install-packages replaces % with the version of PostgreSQL.
-BUILD_PACKAGES := build-essential pkg-config libev-dev libpq-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev \
-                  libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev \
-                  libcjose-dev libcurl4-openssl-dev libexpat1-dev librdkafka-dev esbuild node-react node-react-dom
-PACKAGES := $(BUILD_PACKAGES) libcmocka-dev \
-            postgresql-% postgresql-%-pgtap postgresql-%-plpgsql-check \
-            python3 python3-pytest util-linux procps git curl
-TEST_PACKAGES := libfaketime haproxy pgbouncer kcat python3-hypothesis python3-psycopg python3-venv \
-                 python3-avro python3-protobuf protobuf-compiler libprotobuf-dev
-# For the tests of the REST API and its guide.
-TEST_PACKAGES += python3-jsonschema python3-yaml openapi-specification jq
-# For the commands of the runbook.
-TEST_PACKAGES += iproute2
-# For the tests on nearly full volumes.
-TEST_PACKAGES += e2fsprogs xfsprogs btrfs-progs
-# For `make demo`, which has a test.
-DEMO_PACKAGES := python3-confluent-kafka python3-avro python3-protobuf protobuf-compiler python3-psycopg
-TEST_PACKAGES += $(DEMO_PACKAGES)
-# A Node.js from elsewhere is used if it is on the path.
-NODE_PACKAGES = $(if $(shell command -v npm),,nodejs npm)
-# A browser for the console's tests, npm to download axe-core, and the fonts of the pictures in docs/.
-CONSOLE_PACKAGES = chromium chromium-driver python3-selenium fonts-inter fonts-jetbrains-mono $(NODE_PACKAGES)
-# For the programs in tests/support/java. A JDK or a Maven from elsewhere is used if it is on the path.
-JAVA_PACKAGES = $(if $(shell command -v javac),,default-jdk-headless) $(if $(shell command -v mvn),,maven)
-# For the programs in examples/.
-EXAMPLE_PACKAGES = $(NODE_PACKAGES)
-# For the tests of docs/guides/frameworks.md: Rails, and npm to download Knex.
-FRAMEWORK_PACKAGES = ruby rake ruby-railties ruby-activerecord ruby-pg $(NODE_PACKAGES)
-# For the test that moves a bucket.
-BUCKET_PACKAGES := rclone
-# For bench/kafka, bench/brokers and the plot of `make soak-volume`.
-BENCH_PACKAGES := python3-matplotlib python3-psutil python3-psycopg python3-yaml
-# For `make cluster` and its fault checker.
-CLUSTER_PACKAGES := etcd-server python3-venv python3-yaml haproxy openssl iproute2 nftables
-# For `make test-platforms`: other systems and arm64.
-PLATFORM_PACKAGES := mmdebstrap debian-archive-keyring gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
-# Prometheus and promtool, for the alerts and the dashboard.
-PLATFORM_PACKAGES += prometheus
-# For its Kubernetes node. None of these has a service that starts by itself.
-PLATFORM_PACKAGES += containernetworking-plugins iproute2 iptables nftables libseccomp2 openssl
-
-# For `make lint`, with npm to download ESLint and Prettier.
-LINT_PACKAGES = clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml $(NODE_PACKAGES)
-# For `make site`, with npm to download Mermaid.
-SITE_PACKAGES = git python3 python3-venv $(NODE_PACKAGES)
-DIST_PACKAGES := debhelper lintian git python3 python3-build python3-setuptools python3-wheel
-FUZZ_PACKAGES := clang libclang-rt-dev
-
 # ---------------------------------------------------------------- flavours
 # make SANITIZE=1 ... builds into build-asan/ with AddressSanitizer and UBSan.
 # `make coverage` sets COVERAGE=1, which tests that call make inherit through the environment.
@@ -306,31 +256,28 @@ $(BUILD)/tests/%: $(BUILD)/obj/tests/unit/%.o $(call object,$(UNIT_SUPPORT)) $(B
 -include $(shell find $(BUILD)/obj -name '*.d' 2>/dev/null)
 
 # ---------------------------------------------------------------- development
+# tools/packages.txt has the groups of Debian packages. `make` and `make install` install none.
 .PHONY: deps
 deps: ## install the missing Debian packages (root or sudo); nothing when all are there
-	@tools/install-packages $(PACKAGES)
+	@tools/install-packages development
 
 .PHONY: deps-build
 deps-build: ## install only the packages that `make` needs
-	@tools/install-packages $(BUILD_PACKAGES)
+	@tools/install-packages build
 
 # Libraries, programs and a PostgreSQL server from anywhere are used if they are there.
 .PHONY: deps-run
 deps-run:
-	@tools/install-packages $$(CC='$(CC)' CPPFLAGS='$(CPPFLAGS)' tools/check-libraries 2>/dev/null || echo $(BUILD_PACKAGES)) \
-	  $$(tools/private-postgres programs >/dev/null 2>&1 || echo postgresql) \
-	  $$(for program in python3 curl; do command -v $$program >/dev/null || echo $$program; done)
-
-.PHONY: deps-test
-deps-test:
-	@tools/install-packages $(TEST_PACKAGES)
+	@tools/install-packages run $$(CC='$(CC)' CPPFLAGS='$(CPPFLAGS)' tools/check-libraries 2>/dev/null || echo build) \
+	  $$(tools/private-postgres programs >/dev/null 2>&1 || echo server)
 
 # Debian's Python, when another one comes first on the path and lacks the packages.
-TEST_PYTHON = $(shell python3 -c 'import psycopg, pytest' 2>/dev/null && echo python3 || echo /usr/bin/python3)
+TEST_PYTHON = $$(python3 -c 'import psycopg, pytest' 2>/dev/null && echo python3 || echo /usr/bin/python3)
 
 # Debian's Kafka clients for Python are too old, so these come from PyPI, into the build folder.
 .PHONY: deps-clients
-deps-clients: deps deps-test
+deps-clients:
+	@tools/install-packages test
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import kafka_clients; kafka_clients.download()'
 
 # Debian has no small S3 server. The tests that need one are skipped if it cannot be installed.
@@ -338,76 +285,42 @@ deps-clients: deps deps-test
 deps-s3:
 	@tools/private-s3 install >/dev/null || true
 
-.PHONY: deps-demo
-deps-demo:
-	@tools/install-packages $(DEMO_PACKAGES)
-
-.PHONY: deps-console
-deps-console:
-	@tools/install-packages $(CONSOLE_PACKAGES)
-
-.PHONY: deps-java
-deps-java:
-	@tools/install-packages $(JAVA_PACKAGES)
-
-.PHONY: deps-frameworks
-deps-frameworks:
-	@tools/install-packages $(FRAMEWORK_PACKAGES)
-
 # The oldest and the newest supported Python come from the path or from conda-forge, and their frameworks from PyPI.
 .PHONY: deps-examples
-deps-examples: deps deps-test
-	@tools/install-packages $(EXAMPLE_PACKAGES)
+deps-examples:
+	@tools/install-packages test node
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import python_frameworks; python_frameworks.download()'
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import cursus_sdk; cursus_sdk.download()'
 
 # Debian has neither pyarrow nor DuckDB.
 .PHONY: deps-query-engines
-deps-query-engines: deps deps-test
-	@tools/install-packages $(BUCKET_PACKAGES)
+deps-query-engines:
+	@tools/install-packages test bucket
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import query_engines; query_engines.download()'
 
 # moto and botocore, against which the S3 client's credentials are tested.
 .PHONY: deps-aws-tools
-deps-aws-tools: deps deps-test
+deps-aws-tools:
+	@tools/install-packages test
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import aws_tools; aws_tools.download()'
 
 # Debian 12's Patroni can lose acknowledged commits, so Patroni comes from PyPI, into the build folder.
 .PHONY: deps-cluster
-deps-cluster: deps
-	@tools/install-packages $(CLUSTER_PACKAGES)
+deps-cluster:
+	@tools/install-packages cluster
 	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import patroni; patroni.program("patroni")'
-
-.PHONY: deps-platforms
-deps-platforms:
-	@tools/install-packages $(PLATFORM_PACKAGES)
-
-.PHONY: deps-bench
-deps-bench:
-	@tools/install-packages $(BENCH_PACKAGES)
-
-.PHONY: deps-lint
-deps-lint:
-	@tools/install-packages $(LINT_PACKAGES)
 
 # Debian's ESLint is too old to parse the console, and Debian 12 has no Prettier.
 .PHONY: deps-javascript
-deps-javascript: deps-lint
+deps-javascript:
+	@tools/install-packages lint
 	@tools/javascript/install build/javascript
 
 # Debian's MkDocs is too old to check anchors, and Debian has no Mermaid.
 .PHONY: deps-site
 deps-site:
-	@tools/install-packages $(SITE_PACKAGES)
+	@tools/install-packages site
 	@tools/site/install build/site-tools
-
-.PHONY: deps-dist
-deps-dist:
-	@tools/install-packages $(DIST_PACKAGES)
-
-.PHONY: deps-fuzz
-deps-fuzz:
-	@tools/install-packages $(FUZZ_PACKAGES)
 
 .PHONY: run
 run: deps-run ## a private PostgreSQL under .run/ and one broker on 127.0.0.1:9000, HTTP on 9080
@@ -420,7 +333,8 @@ run-tiered: deps-run ## like `make run`, with a private S3 server for tiered sto
 	@exec setpriv --pdeathsig TERM tools/run --tiered
 
 .PHONY: demo
-demo: deps-demo ## the traffic of a small web shop, for the broker of `make run`; Ctrl-C stops it
+demo: ## the traffic of a small web shop, for the broker of `make run`; Ctrl-C stops it
+	@tools/install-packages demo
 	@tools/demo
 
 .PHONY: cluster
@@ -445,7 +359,8 @@ define run-tests
 endef
 
 .PHONY: check
-check: deps deps-test ## unit tests, SQL tests and one smoke test per protocol
+check: ## unit tests, SQL tests and one smoke test per protocol
+	@tools/install-packages test
 	$(call run-tests,$(CHECK_SUITES))
 
 .PHONY: test
@@ -453,24 +368,27 @@ test: deps-clients deps-s3 ## unit, SQL and end-to-end tests
 	$(call run-tests,$(TEST_SUITES))
 
 .PHONY: test-full
-test-full: $(if $(filter third-party tests/third_party%,$(or $(TESTS),$(FULL_SUITES))),deps-frameworks)
-test-full: deps-clients deps-cluster deps-console deps-java deps-examples deps-query-engines deps-aws-tools deps-s3 ## the long suites that `make test` leaves out
+test-full: deps-clients deps-cluster deps-examples deps-query-engines deps-aws-tools deps-s3 ## the long suites that `make test` leaves out
+	@tools/install-packages console java $(if $(filter third-party tests/third_party%,$(or $(TESTS),$(FULL_SUITES))),frameworks)
 	$(call run-tests,$(FULL_SUITES))
 
 .PHONY: test-containers
-test-containers: deps deps-test ## build the images, and run them and the Compose files; needs Docker
+test-containers: ## build the images, and run them and the Compose files; needs Docker
+	@tools/install-packages test
 	docker compose --file deploy/patroni/compose.yaml build
 	docker build --tag pgcursus-standalone --target standalone .
 	$(call run-tests,containers)
 
 .PHONY: test-platforms
-test-platforms: deps-clients deps-java deps-platforms ## Debian 12 and 13, arm64, Kubernetes, Keycloak and managed PostgreSQL; needs root and micromamba
+test-platforms: deps-clients ## Debian 12 and 13, arm64, Kubernetes, Keycloak and managed PostgreSQL; needs root and micromamba
+	@tools/install-packages java platforms
 	$(call run-tests,platforms)
 
 SOAK_SECONDS ?= 1800
 
 .PHONY: soak
-soak: deps-clients deps-java deps-s3 ## all clients under all faults for SOAK_SECONDS (1800); SEED (random), FAULTS and SLOWDOWN are optional
+soak: deps-clients deps-s3 ## all clients under all faults for SOAK_SECONDS (1800); SEED (random), FAULTS and SLOWDOWN are optional
+	@tools/install-packages java
 	@$(MAKE) --no-print-directory build
 	@PGCURSUS_BUILD=$(BUILD) $(TEST_PYTHON) -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
 	  --streams-application --python-workers --check-growth --seed $(or $(SEED),$$SRANDOM) $(if $(FAULTS),--faults $(FAULTS)) \
@@ -479,7 +397,8 @@ soak: deps-clients deps-java deps-s3 ## all clients under all faults for SOAK_SE
 PLOT ?= .run/soak-volume/soak-volume.svg
 
 .PHONY: soak-volume
-soak-volume: deps-clients deps-bench ## 20 million records and 500,000 jobs in SOAK_SECONDS (1800), without faults; draws PLOT
+soak-volume: deps-clients ## 20 million records and 500,000 jobs in SOAK_SECONDS (1800), without faults; draws PLOT
+	@tools/install-packages bench
 	@$(MAKE) --no-print-directory build
 	@status=0; PGCURSUS_BUILD=$(BUILD) $(TEST_PYTHON) -B tests/fault/volume.py --seconds $(SOAK_SECONDS) \
 	  $(if $(SLOWDOWN),--slowdown $(SLOWDOWN)) || status=$$?; \
@@ -502,8 +421,8 @@ asan: ## `make test` and `make test-full` under AddressSanitizer and UBSan
 	@$(MAKE) --no-print-directory SANITIZE=1 test-full TESTS="$(or $(TESTS),$(TEST_SUITES) $(FULL_SUITES))"
 
 .PHONY: coverage
-coverage: deps deps-test ## line coverage of C and SQL by `make test` and the suite `extended`, in build-coverage/report
-	@tools/install-packages gcovr
+coverage: ## line coverage of C and SQL by `make test` and the suite `extended`, in build-coverage/report
+	@tools/install-packages test coverage
 	+@$(call build-quietly,COVERAGE=1 installable unit)
 	@find build-coverage/obj -name '*.gcda' -delete # the counts of earlier runs, and of programs that the build ran
 	@rm -rf build-coverage/profiles build-coverage/report
@@ -511,29 +430,35 @@ coverage: deps deps-test ## line coverage of C and SQL by `make test` and the su
 	  PGCURSUS_BUILD=build-coverage python3 -B tests/support/line_coverage.py; exit $$status
 
 .PHONY: bench
-bench: deps deps-test ## each feature's CPU time against plain SQL, worst first; without BENCH_OPTIONS, then bench-throughput
+bench: ## each feature's CPU time against plain SQL, worst first; without BENCH_OPTIONS, then bench-throughput
+	@tools/install-packages test
 	@$(MAKE) --no-print-directory build
 	@bench/features $(BENCH_OPTIONS)
 	@$(if $(BENCH_OPTIONS),,$(MAKE) --no-print-directory bench-throughput)
 
 .PHONY: bench-throughput
-bench-throughput: deps deps-test ## the raw-SQL floor and the broker under the same load, as ratios
+bench-throughput: ## the raw-SQL floor and the broker under the same load, as ratios
+	@tools/install-packages test
 	@$(MAKE) --no-print-directory build $(BUILD)/pgcursus-bench $(BUILD)/pgcursus-floor $(BUILD)/kafka-load
 	@bench/run $(BENCH_OPTIONS)
 	@$(if $(BENCH_OPTIONS),,bench/scale)
 
 .PHONY: bench-kafka
-bench-kafka: deps deps-java deps-bench ## pgcursus and Apache Kafka under the same load, from Kafka's own tools
+bench-kafka: ## pgcursus and Apache Kafka under the same load, from Kafka's own tools
+	@tools/install-packages development java bench
 	@$(MAKE) --no-print-directory build
 	@bench/kafka $(BENCH_OPTIONS)
 
 .PHONY: bench-estate
-bench-estate: deps deps-test deps-java ## the cost of many quiet topics, groups and clients, on pgcursus and Apache Kafka
+bench-estate: ## the cost of many quiet topics, groups and clients, on pgcursus and Apache Kafka
+	@tools/install-packages test java
 	@$(MAKE) --no-print-directory build
 	@bench/estate $(BENCH_OPTIONS)
 
 .PHONY: fuzz
-fuzz: deps-fuzz deps installable ## every fuzz target for FUZZ_SECONDS (30) each
+fuzz: ## every fuzz target for FUZZ_SECONDS (30) each
+	@tools/install-packages fuzz
+	@$(MAKE) --no-print-directory installable
 	@tests/fuzz/run
 	@PGCURSUS_TEST_SEED=$${PGCURSUS_TEST_SEED:-$$RANDOM} FUZZ_SECONDS=$${FUZZ_SECONDS:-30} \
 	  tests/run tests/e2e/security/test_request_limits.py::test_no_generated_request_exhausts_memory_or_holds_the_event_loop
@@ -558,7 +483,8 @@ lint: deps deps-javascript ## formatting, static analysis, and generated pages
 	@tools/lint
 
 .PHONY: analyze
-analyze: deps deps-lint ## the static analyzer at full depth, on FILES or (for half an hour) on all C files
+analyze: ## the static analyzer at full depth, on FILES or (for half an hour) on all C files
+	@tools/install-packages development lint
 	+@$(call build-quietly,$(LISTERS))
 	@tools/lint --analyze $(FILES)
 
@@ -611,12 +537,13 @@ uninstall: ## remove the files of `make install`
 	  $(addprefix $(DESTDIR)$(DATADIR)/,$(COMPLETION) pgcursus/pgcursus.sql $(subst examples/c/,pgcursus/examples/,$(LIBRARY_EXAMPLES)))
 
 .PHONY: dist
-dist: deps-build deps-dist ## source archive, Debian and Python packages, schema, SBOM and checksums in build/dist
+dist: ## source archive, Debian and Python packages, schema, SBOM and checksums in build/dist
+	@tools/install-packages dist
 	@tools/dist $(BUILD)/dist
 
 .PHONY: test-dist
 test-dist: dist ## install, start, upgrade and purge the packages in a clean Debian system; needs root
-	@tools/install-packages mmdebstrap systemd-container
+	@tools/install-packages test-dist
 	@tests/packages/run $(BUILD)/dist
 
 .PHONY: release-check

@@ -310,7 +310,7 @@ class MovableClock:
         self.path, self.offset = path, 0
         self.advance(0)
         library = next(pathlib.Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
-        assert library, "libfaketime is missing: run `make deps-test`"
+        assert library, "libfaketime is missing: run `tools/install-packages test`"
         self.environment = {
             "LD_PRELOAD": str(library),
             "FAKETIME_TIMESTAMP_FILE": str(path),
