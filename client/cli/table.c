@@ -3,10 +3,12 @@
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <locale.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include <wchar.h>
 
 #include "base/memory.h"
 #include "base/text.h"
@@ -151,10 +153,26 @@ static const char *shown(const char *value, enum table_kind kind) {
   return value;
 }
 
-/* Display width, assuming one column per code point. */
+/* The number of columns that a terminal gives the text. The output is UTF-8 in every locale.
+ * wcswidth() would fail for the whole text at a control character, which is printed as one space.
+ */
 static size_t width_of(const char *text) {
+  static locale_t utf8; /* stays 0 on a system without it, where each character then counts once */
+  if (!utf8) utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
+  locale_t previous = uselocale(utf8);
   size_t width = 0;
-  for (; *text; text++) width += (*text & 0xc0) != 0x80;
+  for (struct slice rest = slice_text(text); rest.length;) {
+    size_t length = text_utf8_length(rest);
+    wchar_t character;
+    int columns = -1;
+    if (length > 1 &&
+        mbrtowc(&character, (const char *)rest.data, length, &(mbstate_t){0}) == length) {
+      columns = wcwidth(character);
+    }
+    width += columns < 0 ? 1 : (size_t)columns;
+    rest = slice_skip(rest, length ? length : 1);
+  }
+  uselocale(previous);
   return width;
 }
 

@@ -49,6 +49,28 @@ static void a_table_is_aligned_and_marks_missing_values(void **state) {
   table_clear(&table);
 }
 
+/* The test runs in the C locale, as the CLI does. */
+static void cells_are_aligned_by_their_width_in_a_terminal(void **state) {
+  (void)state;
+  static const struct table_column two[] = {{"KEY", TABLE_TEXT}, {"N", TABLE_NUMBER}};
+  static const char *const keys[] = {"大阪市", "e\u0301", "\U0001F600", "a\tb", "\x85\xff大"};
+  struct table table = TABLE(two);
+  struct buffer out = {0};
+  for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+    table_add(&table, keys[i]);
+    table_add_number(&table, 1);
+  }
+  table_write(&table, false, &out);
+  assert_text(&out,
+              "KEY     N\n"
+              "大阪市  1\n"
+              "e\u0301       1\n"
+              "\U0001F600      1\n"
+              "a b     1\n"
+              " \xff大    1\n");
+  table_clear(&table);
+}
+
 static void table_json_has_named_and_typed_columns(void **state) {
   (void)state;
   struct table table = TABLE(columns);
@@ -116,6 +138,7 @@ static void relative_and_absolute_times_are_parsed(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(a_table_is_aligned_and_marks_missing_values),
+      cmocka_unit_test(cells_are_aligned_by_their_width_in_a_terminal),
       cmocka_unit_test(table_json_has_named_and_typed_columns),
       cmocka_unit_test(error_codes_are_explained),
       cmocka_unit_test(relative_and_absolute_times_are_parsed),
