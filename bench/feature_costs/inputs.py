@@ -37,7 +37,7 @@ def orders(count: int) -> list[Record]:
 
 def batch_bytes(count: int) -> int:
     """The size of `count` orders in an SRWV fetch. Kafka's framing is smaller."""
-    return (orders(1)[0].size + SRWV_FRAMING_BYTES) * count
+    return (int(orders(1)[0].size) + SRWV_FRAMING_BYTES) * count
 
 
 def text(size: int) -> bytes:

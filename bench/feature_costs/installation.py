@@ -141,7 +141,7 @@ class Installation(rig.Rig):
         """A Work.finish that waits until the query counts `per_call` for each call."""
 
         def wait(calls: int) -> None:
-            has_arrived = lambda: self.session.execute(query).fetchone()[0] >= calls * per_call
+            has_arrived = lambda: self.session.execute(query).fetchall()[0][0] >= calls * per_call
             harness.wait_until(has_arrived, every=0.01, what=query)
 
         return wait

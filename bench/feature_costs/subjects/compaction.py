@@ -28,7 +28,7 @@ def compaction(site: Installation, size: int, keys: int) -> Pair:
 
     def offsets() -> Rows:
         query = 'SELECT array_agg("offset" ORDER BY "offset") FROM pgcursus.records(%s)'
-        return [site.session.execute(query, [topic]).fetchone()[0] for topic in topics]
+        return [site.session.execute(query, [topic]).fetchall()[0][0] for topic in topics]
 
     return (
         Work(compact, site.database_cpu, offsets, prepare=fill),

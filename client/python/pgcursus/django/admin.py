@@ -71,7 +71,7 @@ class _Change:
 
 
 @admin.register(Queue)
-class QueueAdmin(admin.ModelAdmin):
+class QueueAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # generic only in django-stubs
     """The permission view_queue shows the jobs. change_queue also allows retrying, cancelling and discarding them."""
 
     def has_add_permission(self, request: HttpRequest) -> bool:
@@ -254,7 +254,7 @@ def _filter_of(form: QueryDict) -> JobFilter:
 
 
 def _displayed(job: JobDetails) -> dict[str, Any]:
-    fields = vars(job) | {"summary": (job.error or "").partition("\n")[0]}
+    fields: dict[str, Any] = vars(job) | {"summary": (job.error or "").partition("\n")[0]}
     fields["headers"] = list((job.headers or {}).items())  # in a template, a header "items" would hide the method
     for name in "key", "payload":
         if isinstance(fields[name], bytes):

@@ -4,7 +4,7 @@ import collections
 import dataclasses
 import functools
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import django
 from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction, sync_to_async
@@ -21,7 +21,7 @@ from .._queue import Queue
 from .._task import Policy, Task, finish_call, finish_call_now
 from .._traceback import describe
 
-if django.VERSION < (6, 0) or apps.is_installed("django_tasks"):
+if TYPE_CHECKING or django.VERSION < (6, 0) or apps.is_installed("django_tasks"):
     import django_tasks as tasks
     from django_tasks import base, exceptions, signals
     from django_tasks.backends.base import BaseTaskBackend
@@ -31,6 +31,8 @@ else:
     from django.tasks import base, exceptions, signals
     from django.tasks.backends.base import BaseTaskBackend
     from django.utils.json import normalize_json
+
+__all__ = ["Backend", "tasks"]
 
 _InvalidTask = getattr(exceptions, "InvalidTask", None) or exceptions.InvalidTaskError
 _HOOKS = "lifespan", "around_enqueue", "around_job"
@@ -111,7 +113,7 @@ class _DjangoQueue(Queue):
         return bool(value.module_path == name and value.backend == self.alias and value.queue_name == self.name)
 
     def _decode(self, job: RunningJob) -> dict[str, Any]:
-        arguments = {"args": [], "kwargs": {}} | super()._decode(job)
+        arguments: dict[str, Any] = {"args": [], "kwargs": {}} | super()._decode(job)
         if [type(value) for value in arguments.values()] != [list, dict]:
             raise PermanentError('invalid job: the payload of a task of Django is {"args": [...], "kwargs": {...}}')
         return arguments

@@ -5,7 +5,7 @@ from typing import Any
 from django.db import models
 
 
-class EmptyManager(models.Manager):
+class EmptyManager(models.Manager["Queue"]):
     """Keeps the commands that read every model, such as dumpdata, from querying the table."""
 
     def get_queryset(self) -> Any:
