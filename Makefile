@@ -316,6 +316,12 @@ deps-javascript:
 	@tools/install-packages lint
 	@tools/javascript/install build/javascript
 
+# mypy and the stubs are pinned, because each version has other findings.
+.PHONY: deps-mypy
+deps-mypy:
+	@tools/install-packages lint
+	@tools/python-environment python3 build/mypy tools/mypy/requirements.txt
+
 # Debian's MkDocs is too old to check anchors, and Debian has no Mermaid.
 .PHONY: deps-site
 deps-site:
@@ -478,7 +484,7 @@ fmt: deps-javascript ## format the C, Python and TypeScript sources
 LISTERS := $(patsubst tools/list_%.c,$(BUILD)/list-%,$(wildcard tools/list_*.c)) $(BUILD)/pgcursus
 
 .PHONY: lint
-lint: deps deps-javascript ## formatting, static analysis, and generated pages
+lint: deps deps-javascript deps-mypy ## formatting, types, static analysis, and generated pages
 	+@$(call build-quietly,$(LISTERS))
 	@tools/lint
 

@@ -91,23 +91,11 @@ def project(versions, install, tmp_path):
 # ---- the package and its documentation ---------------------------------------------------------------
 
 
-def test_the_package_has_the_schema_and_correct_type_hints(project):
+def test_the_package_has_the_schema_and_its_other_data_files(project):
     package = pathlib.Path(project.environment.pop("PYTHONPATH")) / "pgcursus"
     assert (package / "schema.sql").read_text() == (BUILD / "pgcursus.sql").read_text()
     assert (package / "py.typed").exists()
     assert (package / "django/static/pgcursus/admin.css").exists()
-    project.append(
-        "wrong.py",
-        """
-        import pgcursus._command
-        @pgcursus.Queue('q').task(timeout=1)
-        def send(to: str) -> None: ...
-        send.using(delay=1).enqueue(None, to='ann')
-        send.enqueue(None, to=7)  # type: ignore[arg-type]
-        """,  # --strict reports the comment if it is not needed
-    )
-    shutil.copytree(package, project.directory / "pgcursus")  # mypy reports errors only in the current directory
-    project.run("-m", "mypy", "--strict", "wrong.py")
 
 
 def write_files_of(document, project):
