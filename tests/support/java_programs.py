@@ -31,7 +31,7 @@ def update(output, inputs, arguments, timeout):
 
 def build():
     """Downloads the libraries and compiles the programs, unless they are up to date. Returns the class path."""
-    assert shutil.which("javac") and shutil.which("mvn"), "a JDK and Maven are required: run `tools/install-packages java`"
+    assert shutil.which("javac") and shutil.which("mvn"), "no JDK or no Maven: run `tools/install-packages java`"
     pom, programs = SOURCES / "pom.xml", sorted(SOURCES.glob("*.java"))
     class_path = f"{CLASSES}{os.pathsep}{LIBRARIES}/*"
     download = ["mvn", "-B", "-q", "-f", pom, "dependency:copy-dependencies", f"-DoutputDirectory={LIBRARIES}"]
