@@ -279,6 +279,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.remove_old_logs, pgcursus_internal.expire_group_members, pgcursus_internal.trim_offset_commits,
   pgcursus_internal.abort_overdue_transactions, pgcursus_internal.clean_transactions, pgcursus_internal.wake_listeners,
   pgcursus_internal.housekeeping_tasks, pgcursus_internal.dormant_housekeeping_tasks, pgcursus_internal.run_housekeeping_task,
+  pgcursus_internal.plan_housekeeping,
   pgcursus_internal.store_housekeeping_settings,
   pgcursus_internal.expire_transactional_ids, pgcursus_internal.expire_dead_brokers, pgcursus_internal.retain_logs,
   pgcursus_internal.compact_logs, pgcursus_internal.expire_producers, pgcursus_internal.expire_published_keys,

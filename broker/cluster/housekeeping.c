@@ -1,4 +1,4 @@
-/* Leader election and task scheduling. The tasks are defined in housekeeping_tasks(). */
+/* Leader election, and the timer that runs the steps which plan_housekeeping() chooses. */
 #include "cluster/housekeeping.h"
 
 #include <ev.h>
@@ -17,17 +17,9 @@
 #include "db/lock_keys.h"
 #include "db/values.h"
 
-#define LOCK_INTERVAL_US 1000000      /* bounds the failover time */
-#define PING_INTERVAL_US 1000000      /* bounds the time until a dormant task wakes up */
-#define IDLE_PING_INTERVAL_US 3000000 /* well below idle_session_timeout */
+#define LOCK_INTERVAL_US 1000000 /* bounds the failover time */
 #define IDLE_LOCK_INTERVAL_US 3000000
-#define IDLE_LATE_FACTOR 12 /* multiplies the interval of a task that may be late */
 #define RESPONSE_TIMEOUT_MS 15000
-#define PAUSE_FACTOR 3 /* steps take at most a quarter of the time, unless a task is behind */
-#define PAUSE_MIN_US 5000
-#define PAUSE_MAX_US 1000000
-#define CONFLICT_PAUSE_US 200000
-#define MIN_DUE_US 250000 /* also for overdue work that a step had to skip */
 #define ERROR_PAUSE_US 1000000
 
 /* A step gives up quickly on a lock, because producers may be waiting for the locks that it holds.
@@ -37,24 +29,29 @@ static const char *const setup[] = {"SET statement_timeout = '10s'", "SET lock_t
 
 enum statement {
   LOCK,
-  PING,
   STORE_SETTINGS,
   LIST_TASKS,
   SET_SERIALIZABLE,
   STEP,
   CHECK_CLOCK,
+  CHECK,
+  NOTE_FAILURE,
   REPORT_FULL_DISK
 };
 
+/* The parameters and result columns that STEP, CHECK and NOTE_FAILURE have in common. */
+enum { PARAMETER_SCHEDULE, PARAMETER_NOW, PARAMETER_IS_IDLE, PARAMETER_TASK, PARAMETER_SQLSTATE };
+enum { PLAN_SCHEDULE, PLAN_TASK, PLAN_WAIT_US, STEP_DONE, STEP_RECORDS, STEP_BYTES };
+
+enum { TASK_NAME, TASK_IS_SERIALIZABLE, TASK_COUNTS_REMOVED };
+
 static const struct db_statement statements[] = {
     [LOCK] = {"housekeeping_lock", "SELECT pg_try_advisory_lock(" DB_HOUSEKEEPING_LOCK ")", {0}},
-    [PING] = {"housekeeping_ping", "SELECT pgcursus_internal.dormant_housekeeping_tasks()", {0}},
     [STORE_SETTINGS] = {"housekeeping_settings",
                         "SELECT pgcursus_internal.store_housekeeping_settings($1::jsonb)",
                         {DB_TEXT}},
     [LIST_TASKS] = {"housekeeping_tasks",
-                    "SELECT name, interval_ms, 'serializable' = ANY (flags), "
-                    "'may_be_late' = ANY (flags), 'counts_removed' = ANY (flags) "
+                    "SELECT name, 'serializable' = ANY (flags), 'counts_removed' = ANY (flags) "
                     "FROM pgcursus_internal.housekeeping_tasks()",
                     {0}},
     /* Applies only to the current transaction. */
@@ -62,27 +59,29 @@ static const struct db_statement statements[] = {
                           "SET transaction_isolation = 'serializable'",
                           {0}},
     [STEP] = {"housekeeping_step",
-              "SELECT done, more, records, bytes, due_ms, is_behind, aborted_id, abort_reason, "
-              "connector FROM pgcursus_internal.run_housekeeping_task($1)",
-              {DB_TEXT}},
+              "SELECT p.*, r.done, r.records, r.bytes, r.aborted_id, r.abort_reason, r.connector "
+              "FROM pgcursus_internal.run_housekeeping_task($4) r, "
+              "pgcursus_internal.plan_housekeeping($1, $2, $3, $4, r) p",
+              {DB_INFERRED, DB_TIMESTAMPTZ, DB_BOOL, DB_TEXT}},
     [CHECK_CLOCK] = {"housekeeping_clock", "SELECT pgcursus_internal.check_clock($1)", {DB_INT8}},
+    [CHECK] = {"housekeeping_check",
+               "SELECT * FROM pgcursus_internal.plan_housekeeping($1, $2, $3, "
+               "_dormant => ARRAY(SELECT pgcursus_internal.dormant_housekeeping_tasks()))",
+               {DB_INFERRED, DB_TIMESTAMPTZ, DB_BOOL}},
+    /* After a failed check, no task counts as dormant. */
+    [NOTE_FAILURE] = {"housekeeping_failure",
+                      "SELECT * FROM pgcursus_internal.plan_housekeeping($1, $2, $3, $4, "
+                      "_sqlstate => $5, _dormant => CASE WHEN $4 IS NULL THEN '{}'::text[] END)",
+                      {DB_INFERRED, DB_TIMESTAMPTZ, DB_BOOL, DB_TEXT, DB_TEXT}},
     [REPORT_FULL_DISK] = {"housekeeping_full_disk",
                           "SELECT pgcursus_internal.report_failed_write('" DB_DISK_FULL
                           "', encode($1, 'escape'))",
                           {DB_BYTEA}},
 };
 
-enum { TASK_NAME, TASK_INTERVAL_MS, TASK_IS_SERIALIZABLE, TASK_MAY_BE_LATE, TASK_COUNTS_REMOVED };
-enum { STEP_DONE, STEP_MORE, STEP_RECORDS, STEP_BYTES, STEP_DUE_MS, STEP_IS_BEHIND };
-
 struct task {
   char name[64];
-  int64_t interval_us;
-  bool is_serializable, may_be_late;
-  int64_t due_us;
-  int64_t idle_due_us; /* applies instead while the broker is idle */
-  bool is_dormant;     /* according to the last ping */
-  bool is_behind;      /* according to its last step; it then runs in the pauses too */
+  bool is_serializable;
   struct metric_series *steps, *rows, *errors, *seconds;
   struct metric_series *records, *bytes; /* NULL unless the task counts them */
 };
@@ -93,30 +92,46 @@ struct housekeeping {
   struct db_connection *connection;
   struct task *tasks;
   unsigned task_count;
-  bool must_list; /* the tasks must be read, after the leader has stored its settings */
+  /* What the leader sends at next_us: STEP, CHECK or NOTE_FAILURE. */
+  enum statement next;
+  int64_t next_us;
+  struct task *task;      /* of STEP and NOTE_FAILURE; NULL if a check has failed */
+  char sqlstate[6];       /* of NOTE_FAILURE */
+  struct buffer schedule; /* a housekeeping_schedule, which only PostgreSQL reads */
+  bool must_list;         /* the tasks must be read, after the leader has stored its settings */
+  bool must_check;        /* a dormant task may have work */
   bool is_busy;
   enum statement statement; /* the last one of the transaction in flight */
   bool holds_lock;
   bool was_reported_lost;
   bool closing;
-  int64_t sent_us; /* time of the last statement, apart from reports */
-  int64_t pinged_us;
+  int64_t sent_us;     /* time of the last statement, apart from reports */
   int64_t reported_us; /* when `failed_write` was sent */
   char failed_write[DB_HEALTH_TEXT_SIZE];
-  int64_t pause_until_us;
+  int64_t list_us; /* after a failure, the tasks are not listed earlier */
   ev_timer timer;
   struct db_call calls[2];
-  struct db_parameter parameter;
-  union db_scalar scalar;   /* of `parameter` */
-  int64_t clock_checked_us; /* when the last successful ping was sent; 0: never */
-  struct buffer settings;   /* as JSON */
-  struct task *running;
-  PGresult *rows; /* of `statement`; applied once it commits */
+  struct db_parameter parameter; /* of a statement that has only one */
+  union db_scalar scalar;        /* of `parameter` */
+  struct db_parameter plan_parameters[PARAMETER_SQLSTATE + 1];
+  union db_scalar now, is_idle; /* of `plan_parameters` */
+  int64_t clock_checked_us;     /* when the last successful check was sent; 0: never */
+  struct buffer settings;       /* as JSON */
+  PGresult *rows;               /* of `statement`; applied once it commits */
   struct metric_series *active;
   struct metric *steps, *changed_rows, *records, *bytes, *errors, *seconds;
 };
 
 /* ------------------------------------------------------------------ sending */
+
+static bool is_plan(enum statement statement) {
+  return statement == STEP || statement == CHECK || statement == NOTE_FAILURE;
+}
+
+static struct db_call call_of(const struct housekeeping *housekeeping, enum statement statement) {
+  return (struct db_call){
+      statement, is_plan(statement) ? housekeeping->plan_parameters : &housekeeping->parameter};
+}
 
 /* Sends one transaction: `statement`, after `first` if that is another one. */
 static void housekeeping_send(struct housekeeping *housekeeping, enum statement first,
@@ -124,8 +139,8 @@ static void housekeeping_send(struct housekeeping *housekeeping, enum statement 
   housekeeping->is_busy = true;
   housekeeping->statement = statement;
   if (statement != REPORT_FULL_DISK) housekeeping->sent_us = clock_monotonic_us();
-  housekeeping->calls[0] = (struct db_call){first, &housekeeping->parameter};
-  housekeeping->calls[1] = (struct db_call){statement, &housekeeping->parameter};
+  housekeeping->calls[0] = call_of(housekeeping, first);
+  housekeeping->calls[1] = call_of(housekeeping, statement);
   db_connection_send(housekeeping->connection, &housekeeping->batch, housekeeping->calls,
                      first == statement ? 1 : 2);
 }
@@ -139,10 +154,28 @@ static void list_tasks(struct housekeeping *housekeeping) {
                     LIST_TASKS);
 }
 
-static void start_step(struct housekeeping *housekeeping, struct task *task) {
-  housekeeping->running = task;
-  housekeeping->parameter = db_bytes(slice_text(task->name));
-  housekeeping_send(housekeeping, task->is_serializable ? SET_SERIALIZABLE : STEP, STEP);
+/* The schedule uses the monotonic clock, so a step of the system's clock does not affect it. */
+static void send_plan(struct housekeeping *housekeeping, enum statement statement, int64_t now_us) {
+  const struct task *task = housekeeping->task;
+  const struct buffer *schedule = &housekeeping->schedule;
+  bool is_idle = db_health_is_idle(housekeeping->options.database->health);
+  struct db_parameter *parameters = housekeeping->plan_parameters;
+  parameters[PARAMETER_SCHEDULE] = schedule->length ? db_bytes(buffer_slice(schedule)) : db_null();
+  parameters[PARAMETER_NOW] = db_int8(&housekeeping->now, now_us);
+  parameters[PARAMETER_IS_IDLE] = db_bool(&housekeeping->is_idle, is_idle);
+  parameters[PARAMETER_TASK] = task ? db_bytes(slice_text(task->name)) : db_null();
+  parameters[PARAMETER_SQLSTATE] = db_bytes(slice_text(housekeeping->sqlstate));
+
+  enum statement first = statement;
+  if (statement == STEP && task && task->is_serializable) first = SET_SERIALIZABLE;
+  if (statement == CHECK) {
+    int64_t checked_us = housekeeping->clock_checked_us;
+    housekeeping->parameter =
+        db_int8(&housekeeping->scalar, checked_us ? (now_us - checked_us) / 1000 : 0);
+    housekeeping->must_check = false;
+    first = CHECK_CLOCK;
+  }
+  housekeeping_send(housekeeping, first, statement);
 }
 
 /* Every broker reports, because only it sees its errors. The message is sent as bytes, because it
@@ -156,43 +189,13 @@ static void report_full_disk(struct housekeeping *housekeeping, struct db_health
   housekeeping_send(housekeeping, REPORT_FULL_DISK, REPORT_FULL_DISK);
 }
 
-/* ------------------------------------------------------------------ scheduling */
+/* ------------------------------------------------------------------ the timer */
 
 static void wait_until(struct housekeeping *housekeeping, int64_t when_us, int64_t now_us) {
   double seconds = when_us > now_us ? (double)(when_us - now_us) / 1e6 : 0.;
   ev_timer_stop(housekeeping->options.database->loop, &housekeeping->timer);
   ev_timer_set(&housekeeping->timer, seconds, 0.);
   ev_timer_start(housekeeping->options.database->loop, &housekeeping->timer);
-}
-
-static int64_t due_us(const struct housekeeping *housekeeping, const struct task *task) {
-  if (task->is_dormant) return INT64_MAX;
-  return db_health_is_idle(housekeeping->options.database->health) ? task->idle_due_us
-                                                                   : task->due_us;
-}
-
-static struct task *most_overdue(struct housekeeping *housekeeping) {
-  struct task *first = NULL;
-  for (unsigned i = 0; i < housekeeping->task_count; i++) {
-    struct task *task = &housekeeping->tasks[i];
-    if (first == NULL || due_us(housekeeping, task) < due_us(housekeeping, first)) first = task;
-  }
-  return first;
-}
-
-static struct task *find_task_behind(struct housekeeping *housekeeping) {
-  for (unsigned i = 0; i < housekeeping->task_count; i++) {
-    if (housekeeping->tasks[i].is_behind) return &housekeeping->tasks[i];
-  }
-  return NULL;
-}
-
-static void send_ping(struct housekeeping *housekeeping, int64_t now_us) {
-  housekeeping->pinged_us = now_us;
-  for (unsigned i = 0; i < housekeeping->task_count; i++) housekeeping->tasks[i].is_dormant = false;
-  int64_t elapsed_us = housekeeping->clock_checked_us ? now_us - housekeeping->clock_checked_us : 0;
-  housekeeping->parameter = db_int8(&housekeeping->scalar, elapsed_us / 1000);
-  housekeeping_send(housekeeping, CHECK_CLOCK, PING);
 }
 
 /* Derives the next action from the state alone, so it is safe to call at any time. */
@@ -208,10 +211,10 @@ static void housekeeping_proceed(struct housekeeping *housekeeping) {
     return;
   }
   if (housekeeping->must_list) {
-    if (now >= housekeeping->pause_until_us) {
+    if (now >= housekeeping->list_us) {
       list_tasks(housekeeping);
     } else {
-      wait_until(housekeeping, housekeeping->pause_until_us, now);
+      wait_until(housekeeping, housekeeping->list_us, now);
     }
     return;
   }
@@ -225,20 +228,12 @@ static void housekeeping_proceed(struct housekeeping *housekeeping) {
     }
     return;
   }
-  struct task *task = most_overdue(housekeeping);
-  int64_t ping_us = housekeeping->pinged_us +
-                    (db_health_is_idle(health) ? IDLE_PING_INTERVAL_US : PING_INTERVAL_US);
-  int64_t step_us = task ? due_us(housekeeping, task) : INT64_MAX;
-  if (step_us < housekeeping->pause_until_us) step_us = housekeeping->pause_until_us;
-  struct task *behind = find_task_behind(housekeeping);
-  if (ping_us <= now) {
-    send_ping(housekeeping, now);
-  } else if (step_us <= now) {
-    start_step(housekeeping, task);
-  } else if (behind) {
-    start_step(housekeeping, behind);
+  if (housekeeping->must_check && housekeeping->next != NOTE_FAILURE) {
+    send_plan(housekeeping, CHECK, now);
+  } else if (now >= housekeeping->next_us) {
+    send_plan(housekeeping, housekeeping->next, now);
   } else {
-    wait_until(housekeeping, step_us < ping_us ? step_us : ping_us, now);
+    wait_until(housekeeping, housekeeping->next_us, now);
   }
 }
 
@@ -266,20 +261,19 @@ static void note_lock(struct housekeeping *housekeeping, const PGresult *rows) {
   report_event(REPORT_INFO, "this broker is now the housekeeping leader", NULL);
 }
 
-/* Replaces the tasks. All of them are due. */
+/* Replaces the tasks, and begins a new schedule. */
 static void note_tasks(struct housekeeping *housekeeping, const PGresult *rows) {
-  int64_t now = clock_monotonic_us();
-  housekeeping->pinged_us = now;
+  buffer_cut(&housekeeping->schedule, 0);
+  housekeeping->task = NULL;
+  housekeeping->next = CHECK;
+  housekeeping->next_us = 0;
   free(housekeeping->tasks);
   housekeeping->task_count = (unsigned)PQntuples(rows);
   housekeeping->tasks = memory_allocate_zeroed(housekeeping->task_count, sizeof(struct task));
   for (int row = 0; row < PQntuples(rows); row++) {
     struct task *task = &housekeeping->tasks[row];
     snprintf(task->name, sizeof task->name, "%s", PQgetvalue(rows, row, TASK_NAME));
-    task->interval_us = db_get_int8(rows, row, TASK_INTERVAL_MS) * 1000;
     task->is_serializable = db_get_bool(rows, row, TASK_IS_SERIALIZABLE);
-    task->may_be_late = db_get_bool(rows, row, TASK_MAY_BE_LATE);
-    task->due_us = task->idle_due_us = now;
     task->steps = metric_with(housekeeping->steps, task->name, NULL);
     task->rows = metric_with(housekeeping->changed_rows, task->name, NULL);
     task->errors = metric_with(housekeeping->errors, task->name, NULL);
@@ -290,75 +284,55 @@ static void note_tasks(struct housekeeping *housekeeping, const PGresult *rows) 
   }
 }
 
-static void note_dormant_tasks(struct housekeeping *housekeeping, const PGresult *names) {
-  for (int row = 0; row < PQntuples(names); row++) {
-    for (unsigned i = 0; i < housekeeping->task_count; i++) {
-      struct task *task = &housekeeping->tasks[i];
-      if (strcmp(task->name, PQgetvalue(names, row, 0)) == 0) task->is_dormant = true;
-    }
-  }
-}
-
-/* Counts a failed step, and returns the delay before it is retried. */
-static int64_t note_failed_step(const struct task *task, enum db_outcome outcome,
-                                const struct db_failure *failure) {
-  /* Serialization failures and lock timeouts are expected. */
-  bool conflict = db_fault_is_conflict(failure->fault);
-  if (outcome == DB_ROLLED_BACK) {
-    metric_add(task->errors, 1);
-    report_event(conflict ? REPORT_DEBUG : REPORT_ERROR, "a housekeeping step failed", "task",
-                 task->name, "sqlstate", failure->sqlstate, "reason", failure->message, NULL);
-  }
-  if (conflict) return (int64_t)(CONFLICT_PAUSE_US * (0.5 + drand48()));
-  return task->interval_us > ERROR_PAUSE_US ? task->interval_us : ERROR_PAUSE_US;
-}
-
-/* Counts a committed step, and returns the delay before the next one if no work remains. */
-static int64_t note_committed_step(const struct task *task, const PGresult *rows) {
-  metric_add(task->rows, (double)db_get_int8(rows, 0, STEP_DONE));
-  if (task->records) metric_add(task->records, (double)db_get_int8(rows, 0, STEP_RECORDS));
-  if (task->bytes) metric_add(task->bytes, (double)db_get_int8(rows, 0, STEP_BYTES));
-  if (db_is_null(rows, 0, STEP_DUE_MS)) return task->interval_us;
-  int64_t delay_us = db_get_int8(rows, 0, STEP_DUE_MS) * 1000;
-  if (delay_us < MIN_DUE_US) delay_us = MIN_DUE_US;
-  return delay_us < task->interval_us ? delay_us : task->interval_us;
-}
-
-static void finish_step(struct housekeeping *housekeeping, enum db_outcome outcome,
-                        const struct db_failure *failure) {
-  struct task *task = housekeeping->running;
+static void count_step(struct housekeeping *housekeeping, enum db_outcome outcome,
+                       const struct db_failure *failure) {
+  const struct task *task = housekeeping->task;
   const PGresult *rows = housekeeping->rows;
-  int64_t now = clock_monotonic_us();
-  int64_t took = now - housekeeping->sent_us;
-  int64_t pause_us = took * PAUSE_FACTOR;
-  if (pause_us < PAUSE_MIN_US) pause_us = PAUSE_MIN_US;
-  if (pause_us > PAUSE_MAX_US) pause_us = PAUSE_MAX_US;
   metric_add(task->steps, 1);
-  metric_observe(task->seconds, (double)took / 1e6);
-  task->is_behind = outcome == DB_COMMITTED && db_get_bool(rows, 0, STEP_IS_BEHIND);
-  if (task->is_behind) pause_us = 0;
-  bool is_late = false;
-  if (outcome != DB_COMMITTED) {
-    task->due_us = now + note_failed_step(task, outcome, failure);
-  } else {
-    int64_t delay_us = note_committed_step(task, rows);
+  metric_observe(task->seconds, (double)(clock_monotonic_us() - housekeeping->sent_us) / 1e6);
+  if (outcome == DB_COMMITTED) {
+    metric_add(task->rows, (double)db_get_int8(rows, 0, STEP_DONE));
+    if (task->records) metric_add(task->records, (double)db_get_int8(rows, 0, STEP_RECORDS));
+    if (task->bytes) metric_add(task->bytes, (double)db_get_int8(rows, 0, STEP_BYTES));
     housekeeping->options.on_committed(rows);
-    /* If work remains, the task is due again after the pause. Tasks that are due earlier run
-     * first. */
-    bool is_more = db_get_bool(rows, 0, STEP_MORE);
-    task->due_us = now + (is_more ? pause_us : delay_us);
-    is_late = task->may_be_late && !is_more && db_get_int8(rows, 0, STEP_DONE) == 0;
+  } else if (outcome == DB_ROLLED_BACK) {
+    metric_add(task->errors, 1);
+    /* Serialization failures and lock timeouts are expected. */
+    report_event(db_fault_is_conflict(failure->fault) ? REPORT_DEBUG : REPORT_ERROR,
+                 "a housekeeping step failed", "task", task->name, "sqlstate", failure->sqlstate,
+                 "reason", failure->message, NULL);
   }
-  task->idle_due_us = is_late ? now + IDLE_LATE_FACTOR * task->interval_us : task->due_us;
-  if (!task->is_behind) housekeeping->pause_until_us = now + pause_us;
-  housekeeping->running = NULL;
+}
+
+static void note_plan(struct housekeeping *housekeeping, const PGresult *rows) {
+  buffer_cut(&housekeeping->schedule, 0);
+  buffer_append_slice(&housekeeping->schedule, db_get_bytes(rows, 0, PLAN_SCHEDULE));
+  housekeeping->task = NULL;
+  for (unsigned i = 0; i < housekeeping->task_count; i++) {
+    struct task *task = &housekeeping->tasks[i];
+    if (strcmp(task->name, PQgetvalue(rows, 0, PLAN_TASK)) == 0) housekeeping->task = task;
+  }
+  housekeeping->next = housekeeping->task ? STEP : CHECK;
+  housekeeping->next_us = clock_monotonic_us() + db_get_int8(rows, 0, PLAN_WAIT_US);
+}
+
+/* A failed transaction has returned no plan, so another one asks for it. */
+static void note_failed_plan(struct housekeeping *housekeeping, const struct db_failure *failure) {
+  housekeeping->next = NOTE_FAILURE;
+  housekeeping->next_us = clock_monotonic_us();
+  if (housekeeping->statement == NOTE_FAILURE) {
+    housekeeping->next_us += ERROR_PAUSE_US;
+    return;
+  }
+  if (housekeeping->statement == CHECK) housekeeping->task = NULL;
+  snprintf(housekeeping->sqlstate, sizeof housekeeping->sqlstate, "%s", failure->sqlstate);
 }
 
 /* No step runs until the leader has stored its settings. */
 static void retry_listing(struct housekeeping *housekeeping, enum db_outcome outcome,
                           const struct db_failure *failure) {
   housekeeping->must_list = true;
-  housekeeping->pause_until_us = clock_monotonic_us() + ERROR_PAUSE_US;
+  housekeeping->list_us = clock_monotonic_us() + ERROR_PAUSE_US;
   if (outcome != DB_ROLLED_BACK) return;
   report_event(REPORT_ERROR, "could not load the housekeeping tasks", "sqlstate", failure->sqlstate,
                "reason", failure->message, NULL);
@@ -369,15 +343,15 @@ static void housekeeping_on_done(struct db_batch *batch, enum db_outcome outcome
   struct housekeeping *housekeeping = container_of(batch, struct housekeeping, batch);
   enum statement statement = housekeeping->statement;
   housekeeping->is_busy = false;
-  if (statement == STEP) {
-    finish_step(housekeeping, outcome, failure);
-  } else if (outcome != DB_COMMITTED) {
+  if (statement == STEP) count_step(housekeeping, outcome, failure);
+  if (outcome != DB_COMMITTED) {
     if (statement == LIST_TASKS) retry_listing(housekeeping, outcome, failure);
+    if (is_plan(statement)) note_failed_plan(housekeeping, failure);
   } else if (statement == LIST_TASKS) {
     note_tasks(housekeeping, housekeeping->rows);
-  } else if (statement == PING) {
-    housekeeping->clock_checked_us = housekeeping->sent_us;
-    note_dormant_tasks(housekeeping, housekeeping->rows);
+  } else if (is_plan(statement)) {
+    if (statement == CHECK) housekeeping->clock_checked_us = housekeeping->sent_us;
+    note_plan(housekeeping, housekeeping->rows);
   } else if (statement == LOCK) {
     note_lock(housekeeping, housekeeping->rows);
   }
@@ -457,7 +431,7 @@ void housekeeping_set_config(struct housekeeping *housekeeping, const struct con
 }
 
 void housekeeping_wake(struct housekeeping *housekeeping) {
-  housekeeping->pinged_us = 0;
+  housekeeping->must_check = true;
   housekeeping_proceed(housekeeping);
 }
 
@@ -471,6 +445,7 @@ void housekeeping_close(struct housekeeping *housekeeping) {
   db_connection_close(housekeeping->connection);
   PQclear(housekeeping->rows);
   buffer_release(&housekeeping->settings);
+  buffer_release(&housekeeping->schedule);
   free(housekeeping->tasks);
   free(housekeeping);
 }

@@ -9,13 +9,10 @@
  * their intervals and arguments from the table housekeeping_settings, where the leader stores its
  * own, so that pgcursus.maintain() applies them while no broker is live.
  *
- * An idle broker (db/health.h) tries the lock every three seconds, and skips the tasks that
- * dormant_housekeeping_tasks() lists.
+ * plan_housekeeping() decides which task runs next, and when. An idle broker (db/health.h) tries
+ * the lock every three seconds.
  *
- * A task runs when the broker becomes leader, and then one interval after it last ran out of work,
- * or earlier if its step reports that more work is due.
- * Each step is followed by a pause of several times its duration, which bounds the load on
- * PostgreSQL. Metrics by task: pgcursus_housekeeping_{steps,rows,errors}_total, for some tasks
+ * Metrics by task: pgcursus_housekeeping_{steps,rows,errors}_total, for some tasks
  * {records,bytes}_total, and the histogram pgcursus_housekeeping_step_seconds. */
 #ifndef PGCURSUS_CLUSTER_HOUSEKEEPING_H
 #define PGCURSUS_CLUSTER_HOUSEKEEPING_H

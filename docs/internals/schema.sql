@@ -2120,8 +2120,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_82 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_82)
+  version_83 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_83)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2290,6 +2290,8 @@ CREATE UNLOGGED TABLE stand_in_leases (
   skips_relay boolean NOT NULL DEFAULT false,
   -- The snapshot in which the holder has last read unnotified_writes.
   seen_writes text,
+  -- Until then, only a task that is behind runs.
+  paused_until timestamp with time zone,
   CONSTRAINT stand_in_leases_pkey PRIMARY KEY (version)
 ) WITH (vacuum_truncate=off, autovacuum_vacuum_threshold=1000);
 
@@ -2303,6 +2305,8 @@ CREATE UNLOGGED TABLE stand_in_tasks (
   idle_due_at timestamp with time zone NOT NULL DEFAULT now(),
   -- The value of the task's state_setting.
   state text NOT NULL DEFAULT ''::text,
+  -- Its last step has reported a large backlog.
+  is_behind boolean NOT NULL DEFAULT false,
   CONSTRAINT stand_in_tasks_pkey PRIMARY KEY (name)
 ) WITH (fillfactor=50, vacuum_truncate=off);
 
@@ -3148,6 +3152,42 @@ CREATE TYPE group_figures AS (
   oldest_waiting_at timestamp with time zone
 );
 
+-- The result of one step of a housekeeping task. The columns that the task's function lacks are NULL.
+CREATE TYPE housekeeping_result AS (
+  -- The number of rows removed or changed.
+  done bigint,
+  -- More work may be pending.
+  more boolean,
+  -- The number of records removed.
+  records bigint,
+  -- Their size.
+  bytes bigint,
+  -- The time until more work is due, if it is known.
+  due_ms bigint,
+  -- As in abort_overdue_transactions().
+  aborted_id text,
+  -- Likewise.
+  abort_reason text,
+  -- As in terminate_overdue_connectors().
+  connector text,
+  -- The task has a large backlog, so its next step follows without a pause.
+  is_behind boolean,
+  -- The duration of the step.
+  took interval
+);
+
+-- The state of plan_housekeeping().
+CREATE TYPE housekeeping_schedule AS (
+  -- The tasks that the caller runs.
+  tasks scheduled_task[],
+  -- Those that had nothing to watch at the last check.
+  dormant text[],
+  -- The time of that check.
+  checked_at timestamp with time zone,
+  -- Until then, only a task that is behind runs.
+  paused_until timestamp with time zone
+);
+
 -- A job with its record; see list_jobs() and describe_job().
 CREATE TYPE pgcursus.job_details AS (
   id bigint,
@@ -3503,6 +3543,18 @@ CREATE TYPE remote_block AS (
   -- Latest append time.
   last_appended_at timestamp with time zone,
   sha256 bytea
+);
+
+-- When a housekeeping task is due.
+CREATE TYPE scheduled_task AS (
+  -- As in housekeeping_tasks().
+  name text,
+  -- When the next step is due.
+  due_at timestamp with time zone,
+  -- Applies instead until something is written.
+  idle_due_at timestamp with time zone,
+  -- Its last step has reported a large backlog.
+  is_behind boolean
 );
 
 -- Consecutive sequence numbers of an idempotent producer whose records have consecutive offsets.

@@ -209,9 +209,8 @@ def test_the_stand_in_notifies_listeners_of_a_direct_append_that_commits_late(ds
     caller.run_until(listener.drain)
 
 
-def check_listeners_are_notified_by_the_relay(dsn):
+def check_listeners_are_notified_by_the_relay(dsn, listener):
     """The poll of wake_listeners() is switched off."""
-    listener = Listener(dsn, "SELECT pgcursus.listen('t')")
     for count, more in enumerate(["", ", deliver_at => now() + interval '0.2 s'"], 1):
         publish(dsn, "job", more)
         assert wait_until(listener.drain, what="the notification")[0].payload == "t"
@@ -223,13 +222,14 @@ def test_the_stand_in_notifies_listeners(dsn):
     caller.call()
     sql(dsn, f"DELETE FROM {INTERNAL}.stand_in_tasks WHERE name = 'sql_listeners'")
     with caller.running():
-        check_listeners_are_notified_by_the_relay(dsn)
+        check_listeners_are_notified_by_the_relay(dsn, Listener(dsn, "SELECT pgcursus.listen('t')"))
 
 
 def test_a_brokers_relay_notifies_listeners(dsn, start_broker):
-    broker = start_broker(dsn, sql_listen_interval_ms=3600000)
-    wait_until(lambda: broker.metric('pgcursus_housekeeping_steps_total{task="dead_brokers"}'), what="the last task")
-    check_listeners_are_notified_by_the_relay(dsn)
+    start_broker(dsn, sql_listen_interval_ms=3600000)
+    listener = Listener(dsn, "SELECT pgcursus.listen('t')")
+    wait_until(listener.drain, what="the only poll")
+    check_listeners_are_notified_by_the_relay(dsn, listener)
 
 
 @pytest.mark.slow

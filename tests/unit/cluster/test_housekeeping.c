@@ -1,4 +1,5 @@
-/* Housekeeping: leader election and the scheduling of two tasks, against a mock PostgreSQL. */
+/* Housekeeping: leader election and following a plan, against a mock PostgreSQL.
+ * tests/sql/cluster/housekeeping_schedule.sql tests the plans. */
 #include "cluster/housekeeping.h"
 
 #include <ev.h>
@@ -11,19 +12,12 @@
 #include "simulated_clock.h"
 #include "unit.h"
 
-enum {
-  LOCK,
-  PING,
-  STORE_SETTINGS,
-  LIST_TASKS,
-  SET_SERIALIZABLE,
-  STEP,
-  CHECK_CLOCK
-}; /* as in the module */
+/* As in the module. */
+enum { LOCK, STORE_SETTINGS, LIST_TASKS, SET_SERIALIZABLE, STEP, CHECK_CLOCK, CHECK, NOTE_FAILURE };
+enum { SCHEDULE, NOW, IS_IDLE, TASK, SQLSTATE };
 
 static struct config config;
 static struct housekeeping *housekeeping;
-static int64_t plain_interval_ms;
 static unsigned committed_steps;
 
 static void count_step(const PGresult *rows) {
@@ -36,7 +30,6 @@ static int open_all(void **state) {
   report_set_level(REPORT_ERROR + 1);
   db_fixture_begin();
   config = (struct config){.log_retention_hours = 77, .log_min_cleanable_dirty_ratio = 0.25};
-  plain_interval_ms = 60000;
   committed_steps = 0;
   housekeeping = housekeeping_open(&(struct housekeeping_options){
       .database = &database, .config = &config, .on_committed = count_step});
@@ -65,33 +58,33 @@ static void complete(PGresult *rows) {
 }
 
 static void complete_list(void) {
-  PGresult *rows = db_fixture_result(5);
+  PGresult *rows = db_fixture_result(3);
   for (int row = 0; row < 2; row++) {
     db_fixture_set_bytes(rows, row, 0, slice_text(row == 0 ? "plain" : "serializable"));
-    db_fixture_set_int8(rows, row, 1, row == 0 ? plain_interval_ms : 60000);
-    db_fixture_set_bool(rows, row, 2, row == 1);
-    db_fixture_set_bool(rows, row, 3, false);
-    db_fixture_set_bool(rows, row, 4, row == 0);
+    db_fixture_set_bool(rows, row, 1, row == 1);
+    db_fixture_set_bool(rows, row, 2, row == 0);
   }
   complete(rows);
 }
 
+/* Commits a step that has removed `done` rows, or a check. The plan is to run `task`, or a check if
+ * that is NULL. */
+static void complete_plan(int64_t done, const char *task, int64_t wait_us) {
+  PGresult *rows = db_fixture_result(6);
+  db_fixture_set_bytes(rows, 0, 0, slice_text(task ? task : "check"));
+  if (task) db_fixture_set_bytes(rows, 0, 1, slice_text(task));
+  db_fixture_set_int8(rows, 0, 2, wait_us);
+  db_fixture_set_int8(rows, 0, 3, done);
+  db_fixture_set_int8(rows, 0, 4, done * 10);
+  db_fixture_set_int8(rows, 0, 5, done * 1000);
+  complete(rows);
+}
+
+/* Ends with a step of "plain" in flight. */
 static void become_leader(void) {
   complete_lock(true);
   complete_list();
-}
-
-static PGresult *step_result(int64_t done, bool more) {
-  PGresult *rows = db_fixture_result(6);
-  db_fixture_set_int8(rows, 0, 0, done);
-  db_fixture_set_bool(rows, 0, 1, more);
-  db_fixture_set_int8(rows, 0, 2, done * 10);
-  db_fixture_set_int8(rows, 0, 3, done * 1000);
-  return rows;
-}
-
-static void complete_step(int64_t done, bool more) {
-  complete(step_result(done, more));
+  complete_plan(0, "plain", 0);
 }
 
 /* Runs the loop for up to 5 s until a transaction is in flight, and returns its first statement. */
@@ -106,7 +99,8 @@ static unsigned next_statement(void) {
 static void expect_step(const char *task) {
   assert_int_equal(next_statement(), strcmp(task, "serializable") == 0 ? SET_SERIALIZABLE : STEP);
   const struct sent *sent = &first_connection->sent[0];
-  assert_slice_text(db_fixture_bytes(sent, sent->count - 1, 0), task);
+  assert_slice_text(db_fixture_bytes(sent, sent->count - 1, TASK), task);
+  assert_slice_text(db_fixture_bytes(sent, sent->count - 1, SCHEDULE), task);
 }
 
 static void expect_stored(const char *json) {
@@ -139,19 +133,23 @@ static void a_broker_retries_the_leader_lock_every_second(void **state) {
   assert_true(housekeeping_is_active(housekeeping));
 }
 
-static void the_leader_stores_its_settings_and_then_runs_each_task(void **state) {
+static void the_leader_stores_its_settings_and_then_follows_the_plan(void **state) {
   (void)state;
   complete_lock(true);
   expect_stored("\"log_retention_hours\":77,");
   expect_stored("\"log_min_cleanable_dirty_ratio\":0.25,");
   complete_list();
+  assert_int_equal(next_statement(), CHECK_CLOCK);
+  assert_null(first_connection->sent[0].calls[1].parameters[SCHEDULE].data);
+  complete_plan(0, "plain", 0);
   expect_step("plain");
-  complete_step(3, false);
-  assert_int_equal(first_connection->in_flight, 0); /* yields to the event loop first */
+  int64_t start = clock_monotonic_us();
+  ev_now_update(loop);
+  complete_plan(3, "serializable", 200000);
   expect_step("serializable");
-  complete_step(0, false);
-  ev_run(loop, EVRUN_NOWAIT);
-  assert_int_equal(first_connection->in_flight, 0);
+  assert_true(clock_monotonic_us() - start >= 190000);
+  complete_plan(0, NULL, 1000);
+  assert_int_equal(next_statement(), CHECK_CLOCK);
 }
 
 static void no_step_runs_until_the_settings_are_stored(void **state) {
@@ -164,30 +162,6 @@ static void no_step_runs_until_the_settings_are_stored(void **state) {
   assert_int_equal(next_statement(), STORE_SETTINGS);
 }
 
-static void a_step_can_report_that_work_is_due_earlier(void **state) {
-  (void)state;
-  become_leader();
-  PGresult *rows = step_result(0, false);
-  db_fixture_set_int8(rows, 0, 4, 300);
-  complete(rows);
-  expect_step("serializable");
-  complete_step(0, false);
-  expect_step("plain");
-}
-
-static void an_unfinished_task_runs_another_step(void **state) {
-  (void)state;
-  become_leader();
-  complete_step(1, true);
-  expect_step("serializable"); /* the other task is not starved */
-  complete_step(0, false);
-  expect_step("plain");
-  complete_step(1, true);
-  expect_step("plain");
-  assert_int_equal(first_connection->in_flight, 1);
-  complete_step(1, false);
-}
-
 static void removals_are_counted_only_after_the_commit(void **state) {
   (void)state;
   static const char rows[] = "pgcursus_housekeeping_rows_total";
@@ -196,9 +170,9 @@ static void removals_are_counted_only_after_the_commit(void **state) {
   double rows_before = total_of(rows, "plain"), records_before = total_of(records, "plain");
   double bytes_before = total_of(bytes, "plain");
   become_leader();
-  complete_step(3, true);
+  complete_plan(3, "serializable", 0);
   expect_step("serializable");
-  complete_step(5, false);
+  complete_plan(5, "plain", 0);
   expect_step("plain");
   db_fixture_fail(first_connection, 0, "40001", "a conflict", "");
   assert_int_equal((int)(total_of(rows, "plain") - rows_before), 3);
@@ -207,31 +181,32 @@ static void removals_are_counted_only_after_the_commit(void **state) {
   assert_int_equal(committed_steps, 2);
 }
 
-static void an_interval_counts_from_the_last_step(void **state) {
-  (void)state;
-  plain_interval_ms = 200;
-  become_leader();
-  complete_step(0, false);
-  int64_t start = clock_monotonic_us();
-  ev_now_update(loop);
-  expect_step("serializable");
-  complete_step(0, false);
-  expect_step("plain");
-  assert_true(clock_monotonic_us() - start >= 190000);
-}
-
-static void a_lock_conflict_is_retried_sooner_than_an_error(void **state) {
+static void the_plan_learns_of_a_failed_step(void **state) {
   (void)state;
   become_leader();
   double before = steps_of("plain");
   db_fixture_fail(first_connection, 0, "55P03", "canceling statement due to lock timeout", "");
-  expect_step("serializable");
-  db_fixture_fail(first_connection, 0, "XX000", "something is broken", "");
-  expect_step("plain"); /* well before its interval elapses */
   assert_true(steps_of("plain") - before == 1);
-  complete_step(0, false);
-  ev_run(loop, EVRUN_NOWAIT);
-  assert_int_equal(first_connection->in_flight, 0);
+  for (int attempt = 0; attempt < 2; attempt++) {
+    assert_int_equal(next_statement(), NOTE_FAILURE);
+    assert_slice_text(db_fixture_bytes(&first_connection->sent[0], 0, TASK), "plain");
+    assert_slice_text(db_fixture_bytes(&first_connection->sent[0], 0, SQLSTATE), "55P03");
+    db_fixture_fail(first_connection, 0, "XX000", "something is broken", "");
+    assert_int_equal(first_connection->in_flight, 0); /* after a pause */
+  }
+}
+
+static void the_steps_continue_if_the_check_fails(void **state) {
+  (void)state;
+  become_leader();
+  housekeeping_wake(housekeeping);
+  complete_plan(0, "plain", 0);
+  assert_int_equal(next_statement(), CHECK_CLOCK);
+  db_fixture_fail(first_connection, 0, "53100", "could not extend file", "");
+  assert_int_equal(next_statement(), NOTE_FAILURE);
+  assert_null(first_connection->sent[0].calls[0].parameters[TASK].data);
+  complete_plan(0, "plain", 0);
+  expect_step("plain");
 }
 
 static void a_lost_connection_ends_leadership(void **state) {
@@ -253,31 +228,18 @@ static void the_leader_stores_a_new_configuration(void **state) {
   struct config changed = config;
   changed.log_retention_hours = 5;
   housekeeping_set_config(housekeeping, &changed);
-  complete_step(0, false);
+  complete_plan(0, "plain", 0);
   expect_stored("\"log_retention_hours\":5,");
 }
 
-static void complete_ping(const char *dormant_task) {
-  assert_int_equal(next_statement(), CHECK_CLOCK);
-  PGresult *rows = db_fixture_result(1);
-  db_fixture_set_bytes(rows, 0, 0, slice_text(dormant_task));
-  complete(rows);
-}
-
-static void a_dormant_task_sleeps_in_a_busy_broker_until_a_ping_omits_it(void **state) {
+static void waking_the_leader_ends_its_wait_with_a_check(void **state) {
   (void)state;
-  plain_interval_ms = 200;
   become_leader();
-  housekeeping_wake(housekeeping);
-  complete_step(0, false);
-  complete_ping("plain");
-  expect_step("serializable");
-  complete_step(0, false);
-  complete_ping("plain"); /* five of its intervals later */
+  complete_plan(0, "plain", 3000000);
+  assert_int_equal(first_connection->in_flight, 0);
   housekeeping_wake(housekeeping);
   assert_int_equal(first_connection->in_flight, 1);
-  complete_ping("another");
-  expect_step("plain");
+  assert_int_equal(next_statement(), CHECK_CLOCK);
 }
 
 #define TEST(test) cmocka_unit_test_setup_teardown(test, open_all, close_all)
@@ -286,14 +248,12 @@ int main(void) {
   simulated_clock_skip_sleeps();
   const struct CMUnitTest tests[] = {
       TEST(a_broker_retries_the_leader_lock_every_second),
-      TEST(the_leader_stores_its_settings_and_then_runs_each_task),
-      TEST(a_dormant_task_sleeps_in_a_busy_broker_until_a_ping_omits_it),
+      TEST(the_leader_stores_its_settings_and_then_follows_the_plan),
+      TEST(waking_the_leader_ends_its_wait_with_a_check),
       TEST(no_step_runs_until_the_settings_are_stored),
-      TEST(a_step_can_report_that_work_is_due_earlier),
-      TEST(an_unfinished_task_runs_another_step),
       TEST(removals_are_counted_only_after_the_commit),
-      TEST(an_interval_counts_from_the_last_step),
-      TEST(a_lock_conflict_is_retried_sooner_than_an_error),
+      TEST(the_plan_learns_of_a_failed_step),
+      TEST(the_steps_continue_if_the_check_fails),
       TEST(a_lost_connection_ends_leadership),
       TEST(the_leader_stores_a_new_configuration),
   };

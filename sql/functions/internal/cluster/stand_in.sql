@@ -71,7 +71,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _max_wait    CONSTANT interval := interval '2.1 s';  -- the call for choose_stand_in_task() usually comes first
+  _max_wait    CONSTANT interval := interval '2.1 s';  -- the next check of housekeeping usually comes first
   _renew_after CONSTANT interval := interval '1 s';    -- most calls then write nothing
   _now         CONSTANT timestamptz := clock_timestamp();
   _old         CONSTANT stand_in_leases := _lease;
@@ -227,105 +227,82 @@ BEGIN
 END
 $$;
 
--- run_stand_in_task (private): runs one step of the housekeeping task that is due for maintain(), and chooses the next one.
+-- run_stand_in_task (private): runs one step of the housekeeping task that is due for maintain(), if any, and plans the next.
 --
 -- Arguments: lease.
--- Returns:   lease  the new schedule; warning  or NULL.
+-- Returns:   lease  with the next task; warning  or NULL.
 -- Errors:    none. A step that fails is rolled back, and retried later.
--- Tables:    stand_in_tasks (written), and as run_housekeeping_task() and choose_stand_in_task().
---
--- The pacing is that of an idle broker (broker/cluster/housekeeping.c), with three differences. No interval is below a second,
--- because a call of maintain() costs more than a broker's step. The tasks that bound the size of queues run within 10 s of a
--- write, because an installation without a broker cannot configure their interval. A task that is behind needs no pause of
--- its own, but does not run in those of other tasks.
+-- Tables:    stand_in_tasks (written), and as run_housekeeping_task() and plan_stand_in_task().
 CREATE OR REPLACE FUNCTION pgcursus_internal.run_stand_in_task(INOUT lease pgcursus_internal.stand_in_leases, OUT warning text)
 LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _began_at   CONSTANT timestamptz := clock_timestamp();
-  _task       record;
-  _step       record;
-  _state      text;
-  _wrote      boolean := false;
-  _is_behind  boolean := false;
-  _pause      interval;
-  _delay      interval;  -- until the task's next step
-  _idle_delay interval;
+  _task     record;
+  _result   housekeeping_result;
+  _sqlstate text;
+  _state    text;
+  _wrote    boolean := false;
 BEGIN
-  IF lease.task IS NULL THEN
-    PERFORM set_config('synchronous_commit', 'off', true);
-    lease := choose_stand_in_task(lease);
-    RETURN;
-  END IF;
-  SELECT greatest(t.interval_ms, 1000) * interval '1 ms' AS period, t.flags, t.state_setting, s.state INTO _task
-    FROM housekeeping_tasks() t JOIN stand_in_tasks s USING (name)
-   WHERE t.name = lease.task;
-  IF FOUND THEN
+  IF lease.task IS NOT NULL THEN
+    SELECT t.state_setting, s.state INTO _task FROM housekeeping_tasks() t JOIN stand_in_tasks s USING (name) WHERE t.name = lease.task;
     BEGIN
       PERFORM set_config(_task.state_setting, _task.state, false) WHERE _task.state_setting IS NOT NULL;
-      _step := run_housekeeping_task(lease.task, _is_stand_in => true);
+      _result := run_housekeeping_task(lease.task, _is_stand_in => true);
       _wrote := pg_current_xact_id_if_assigned() IS NOT NULL;
       _state := current_setting(_task.state_setting);
       PERFORM set_config(_task.state_setting, '', false) WHERE _task.state_setting IS NOT NULL;
-      IF _step.aborted_id IS NOT NULL THEN
-        warning := format('aborted the transaction of "%s" and discarded its records: %s', _step.aborted_id, _step.abort_reason);
-      END IF;
-      IF _step.more THEN
-        _delay := interval '0';
-        _is_behind := _step.is_behind;
-      ELSE
-        _idle_delay := _task.period * CASE WHEN _task.flags && '{may_be_late,watches_writes}' AND _step.done = 0 THEN 12 ELSE 1 END;
-        _delay := CASE WHEN _task.flags && '{bounds_queues,watches_writes}' THEN least(_task.period, interval '10 s')
-                       ELSE _idle_delay END;
-      END IF;
     EXCEPTION
       WHEN lock_not_available OR deadlock_detected THEN
-        _delay := interval '200 ms';
+        _sqlstate := SQLSTATE;
       WHEN OTHERS OR query_canceled THEN
+        _sqlstate := SQLSTATE;
         warning := report_failed_step(lease.task, SQLSTATE, SQLERRM);
-        _delay := _task.period;
     END;
-    UPDATE stand_in_tasks s
-       SET due_at = clock_timestamp() + _delay, idle_due_at = clock_timestamp() + coalesce(_idle_delay, _delay),
-           state = coalesce(_state, s.state)
-     WHERE s.name = lease.task;
+    UPDATE stand_in_tasks s SET state = _state WHERE s.name = lease.task AND s.state <> _state;
+  END IF;
+  IF _result.aborted_id IS NOT NULL THEN
+    warning := format('aborted the transaction of "%s" and discarded its records: %s', _result.aborted_id, _result.abort_reason);
   END IF;
   IF NOT _wrote THEN  -- the schedule alone must not wait for a standby, and the step may have notified
     PERFORM set_config('synchronous_commit', 'off', true);
   END IF;
-  _pause := CASE WHEN _is_behind THEN interval '0'
-                 ELSE least(greatest((clock_timestamp() - _began_at) * 3, interval '5 ms'), interval '1 s') END;
-
-  lease := choose_stand_in_task(lease);
-  lease.task_at := greatest(lease.task_at, clock_timestamp() + _pause);
+  lease := plan_stand_in_task(lease, _result, _sqlstate);
 END
 $$;
 
--- choose_stand_in_task (private): chooses the next housekeeping task of maintain().
+-- plan_stand_in_task (private): calls plan_housekeeping() with the schedule that the tables of the stand-in hold.
 --
--- Returns:   the lease with task and task_at. task is NULL if none is due within two seconds; the choice is then repeated,
---            because a write or the end of a dormancy can make one due.
+-- Returns:   the lease with the next task, which is NULL for a check.
 -- Tables:    stand_in_tasks (written), and as writes_between() and dormant_housekeeping_tasks().
-CREATE OR REPLACE FUNCTION pgcursus_internal.choose_stand_in_task(_lease pgcursus_internal.stand_in_leases)
+CREATE OR REPLACE FUNCTION pgcursus_internal.plan_stand_in_task(
+  _lease pgcursus_internal.stand_in_leases, _result pgcursus_internal.housekeeping_result, _sqlstate text)
 RETURNS pgcursus_internal.stand_in_leases
 LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _repeat_at CONSTANT timestamptz := clock_timestamp() + interval '2 s';
-  _snapshot  CONSTANT pg_snapshot := pg_current_snapshot();
+  _now      CONSTANT timestamptz := clock_timestamp();
+  _snapshot CONSTANT pg_snapshot := pg_current_snapshot();
+  _schedule housekeeping_schedule;
+  _plan     record;
 BEGIN
-  IF EXISTS (SELECT FROM writes_between(_lease.seen_writes::pg_snapshot, _snapshot)) THEN
-    UPDATE stand_in_tasks s SET idle_due_at = s.due_at WHERE s.idle_due_at > s.due_at;
-  END IF;
+  _schedule.tasks := ARRAY(SELECT (s.name, s.due_at, s.idle_due_at, s.is_behind)::scheduled_task FROM stand_in_tasks s);
+  _schedule.paused_until := _lease.paused_until;
+  _plan := plan_housekeeping(
+    _schedule, _now - coalesce(_result.took, '0'),
+    _is_idle => NOT EXISTS (SELECT FROM writes_between(_lease.seen_writes::pg_snapshot, _snapshot)),
+    _task => _lease.task, _result => _result, _sqlstate => _sqlstate,
+    _dormant => ARRAY(SELECT dormant_housekeeping_tasks(_is_stand_in => true)), _is_stand_in => true);
+
+  UPDATE stand_in_tasks s
+     SET (due_at, idle_due_at, is_behind) = (t.due_at, t.idle_due_at, t.is_behind)
+    FROM unnest((_plan.schedule).tasks) t
+   WHERE s.name = t.name COLLATE "C" AND (s.due_at, s.idle_due_at, s.is_behind) <> (t.due_at, t.idle_due_at, t.is_behind);
   _lease.seen_writes := _snapshot::text;
-  SELECT s.name, s.idle_due_at INTO _lease.task, _lease.task_at
-    FROM stand_in_tasks s
-   WHERE s.idle_due_at <= _repeat_at AND s.name NOT IN (SELECT dormant_housekeeping_tasks(_is_stand_in => true))
-   ORDER BY s.idle_due_at
-   LIMIT 1;
-  _lease.task_at := coalesce(_lease.task_at, _repeat_at);
+  _lease.paused_until := (_plan.schedule).paused_until;
+  _lease.task := _plan.task;
+  _lease.task_at := _now + _plan.wait_us * interval '1 us';
   RETURN _lease;
 END
 $$;
