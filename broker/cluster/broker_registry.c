@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/arena.h"
+#include "base/base64.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metrics.h"
@@ -188,16 +189,10 @@ const struct cluster_identity *broker_registry_cluster(const struct broker_regis
 
 /* Stores the cluster id and its unpadded base64url form. */
 static void note_cluster(struct broker_registry *registry, struct slice id) {
-  static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
   struct cluster_identity *cluster = &registry->cluster;
   if (id.length != sizeof cluster->bytes) return;
   memcpy(cluster->bytes, id.data, id.length);
-  for (unsigned i = 0; i < sizeof cluster->text - 1; i++) {
-    unsigned bit = i * 6, byte = bit / 8;
-    unsigned pair = (unsigned)cluster->bytes[byte] << 8;
-    if (byte + 1 < sizeof cluster->bytes) pair |= cluster->bytes[byte + 1];
-    cluster->text[i] = digits[pair >> (10 - bit % 8) & 63];
-  }
+  base64_format_uuid(cluster->text, cluster->bytes);
 }
 
 bool broker_registry_has_others(const struct broker_registry *registry) {
