@@ -5,7 +5,7 @@
 -- added. An administrator's grants are kept, unless the object is private: internal, and not listed here. To run it by
 -- hand, use psql and append \gexec.
 --
--- A function name stands for all its overloads, because brokers of two versions may call it with different arguments.
+-- A function name stands for all its overloads.
 -- Role names stand for this installation's roles (see roles.sql); roles that do not exist are skipped.
 --
 -- pgcursus_broker can execute the functions that brokers call. It has no table privileges, except for reading the
@@ -45,7 +45,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.settle_receipts, pgcursus_internal.accept_deliveries,
   pgcursus_internal.consume_as, pgcursus_internal.commit_offset_as, pgcursus_internal.take_as, pgcursus_internal.queues_with_work_as,
   pgcursus_internal.settle_dead_letters_as, pgcursus_internal.configure_queue_as, pgcursus_internal.change_job_as,
-  pgcursus_internal.cancel_jobs_as,
+  pgcursus_internal.cancel_jobs_as, pgcursus_internal.change_jobs_as,
   pgcursus_internal.cancel_delayed_as, pgcursus_internal.publish_status_as,
   pgcursus_internal.object_begin_as, pgcursus_internal.object_append_as, pgcursus_internal.object_finish_as,
   pgcursus_internal.object_put_as, pgcursus_internal.object_delete_as, pgcursus_internal.pending_records_as,
@@ -238,7 +238,7 @@ WITH administrative (names) AS (VALUES ('
 '),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus.configure_queue, pgcursus.retry, pgcursus.postpone, pgcursus.isolate, pgcursus.redrive, pgcursus.discard,
-  pgcursus.cancel_job, pgcursus.cancel_jobs, pgcursus.run_job_now
+  pgcursus.cancel_job, pgcursus.cancel_jobs, pgcursus.run_job_now, pgcursus.change_jobs
 '),
 
 -- The management API's routes for buckets and objects. The broker authorizes the client.
@@ -257,8 +257,8 @@ WITH administrative (names) AS (VALUES ('
 '),
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.show_queues, pgcursus_internal.show_queue, pgcursus_internal.show_jobs, pgcursus_internal.find_dead_letter_topic,
-  pgcursus_internal.show_dead_letters, pgcursus_internal.change_dead_letters, pgcursus_internal.show_job,
-  pgcursus_internal.change_jobs, pgcursus_internal.pause_queue, pgcursus_internal.limit_queue,
+  pgcursus_internal.show_dead_letters, pgcursus_internal.show_job,
+  pgcursus_internal.change_client_jobs, pgcursus_internal.pause_queue, pgcursus_internal.limit_queue,
   pgcursus_internal.scheduled_topics, pgcursus_internal.show_schedules,
   pgcursus_internal.check_names_exist, pgcursus_internal.existing_acl_names
 '),

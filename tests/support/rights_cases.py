@@ -434,7 +434,7 @@ route, path = "/queues/{group}/topics/{topic}/", f"{queue}/topics/{TOPIC}/"
 console(f"GET {route}jobs", path=path + "jobs", shows=SECRET)
 console(f"GET {route}jobs/{{id}}", path=path + "jobs/-1", shows=SECRET)
 console(f"GET {route}dead-letters", path=path + "dead-letters")
-for action in ("cancel", "retry", "redrive", "discard"):
+for action in ("cancel", "retry", "discard"):
     console(f"POST {route}{action}", dict(ids=[-1]), path=path + action)
 console("GET /schedules", shows=TOPIC, uses=["{schedule}"])
 console("GET /schedules", path="/schedules?topic={topic}", shows="@yearly", uses=["{schedule}"])

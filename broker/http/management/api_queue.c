@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <json-c/json.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "http/json.h"
 #include "http/management/api_group.h"
@@ -39,16 +40,18 @@ static CONTROL_STATEMENT(show_job,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_job($1,$2,$3,$4,$5)",
                          .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_INT4},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-static CONTROL_STATEMENT(
-    cancel_jobs,
-    .base.sql = "SELECT * FROM pgcursus_internal.change_jobs($1,$2,'cancel_job',$3::bigint[],$4)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED,
-    .audit = {"cancel_job", "group", 1});
-static CONTROL_STATEMENT(
-    retry_jobs,
-    .base.sql = "SELECT * FROM pgcursus_internal.change_jobs($1,$2,'run_job_now',$3::bigint[],$4)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED,
-    .audit = {"run_job_now", "group", 1});
+/* The first parameters are those of SELECTION. */
+#define CHANGE_JOBS(name, action, audited_as)                                                     \
+  CONTROL_STATEMENT(name,                                                                         \
+                    .base.sql =                                                                   \
+                        "SELECT * FROM pgcursus_internal.change_client_jobs($1,$2,$8,'" action    \
+                        "',$3::bigint[],$4,$6,$7,$9,$10)",                                        \
+                    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_TEXT, DB_TEXT, \
+                                   DB_TEXT, DB_BOOL, DB_BOOL},                                    \
+                    .isolation = CONTROL_READ_COMMITTED, .audit = {audited_as, "group", 1})
+static CHANGE_JOBS(retry_jobs, "retry", "redrive");
+static CHANGE_JOBS(cancel_jobs, "cancel", "cancel_job");
+static CHANGE_JOBS(discard_jobs, "discard", "discard");
 static CONTROL_STATEMENT(find_dead_letter_topic,
                          .base.sql = "SELECT pgcursus_internal.find_dead_letter_topic($1,$2)",
                          .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
@@ -58,20 +61,6 @@ static CONTROL_STATEMENT(
     .base.sql = "SELECT * FROM pgcursus_internal.show_dead_letters($1,$2,$3,$4,$5,$6)",
     .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT4, DB_INT4},
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-static CONTROL_STATEMENT(
-    redrive_dead_letters,
-    .base.sql =
-        "SELECT settled AS redriven, skipped, continue_before"
-        " FROM pgcursus_internal.change_dead_letters($1,$2,$3,'redrive',$4::bigint[],$5,$6)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL},
-    .isolation = CONTROL_READ_COMMITTED, .audit = {"redrive", "group", 1});
-static CONTROL_STATEMENT(
-    discard_dead_letters,
-    .base.sql =
-        "SELECT settled AS discarded, continue_before"
-        " FROM pgcursus_internal.change_dead_letters($1,$2,$3,'discard',$4::bigint[],$5,$6)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL},
-    .isolation = CONTROL_READ_COMMITTED, .audit = {"discard", "group", 1});
 
 /* ------------------------------------------------------------------ queues */
 
@@ -142,13 +131,20 @@ static struct db_value may_write(const struct api_call *call) {
                    access_may_on_topic(&call->request, OPERATION_PRODUCE, call->topic));
 }
 
-static void respond_jobs(struct request *request, const struct control_result *result) {
-  struct api_call *call = api_call_of(request);
-  if (api_query_failed(call, result)) return;
-  buffer_append_u8(&call->reply.body, '{');
-  json_append_rows(&call->reply.body, "jobs", result->rows);
-  buffer_append_u8(&call->reply.body, '}');
-  api_respond(call);
+/* Responds and returns false if the parameter `state` is invalid. */
+static bool check_state(struct api_call *call, bool allows_dead) {
+  static const char *const states[] = {"scheduled", "waiting", "running", "retrying"};
+  struct slice state = api_text(call, "state");
+  bool is_valid = state.data == NULL || (allows_dead && slice_equals_text(state, "dead"));
+  for (size_t i = 0; !is_valid && i < sizeof states / sizeof *states; i++) {
+    is_valid = slice_equals_text(state, states[i]);
+  }
+  if (!is_valid) {
+    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter",
+               "Invalid job state \"%.*s\": expected %sscheduled, waiting, running or retrying.",
+               SLICE_PRINT(state), allows_dead ? "dead, " : "");
+  }
+  return is_valid;
 }
 
 /* ------------------------------------------------------------------ dead letters */
@@ -159,22 +155,28 @@ struct dead_letter_check {
   struct api_call *call;
   struct slice name; /* without data: the topic does not exist */
   bool is_optional;  /* after a denial, proceed as if the topic did not exist */
+  bool is_denied;
   void (*proceed)(struct api_call *call, struct db_value dead_letter_topic);
 };
 
+static void deny_dead_letters(const struct dead_letter_check *check) {
+  api_reject(check->call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
+             "Read access to the dead-letter topic \"%.*s\" is denied.", SLICE_PRINT(check->name));
+}
+
 static void on_dead_letter_topic(struct topic_load *load, enum control_status status,
                                  struct topic *topic, const char *reason) {
-  const struct dead_letter_check *check = container_of(load, struct dead_letter_check, load);
+  struct dead_letter_check *check = container_of(load, struct dead_letter_check, load);
   struct api_call *call = check->call;
   if (status != CONTROL_OK) {
     api_reject_result(call, &(struct control_result){.status = status, .code = reason});
   } else if (topic && access_allows_topic(&call->request, topic)) {
     check->proceed(call, db_text(check->name));
   } else if (topic == NULL || check->is_optional) {
+    check->is_denied = topic != NULL;
     check->proceed(call, DB_NULL);
   } else {
-    api_reject(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
-               "Read access to the dead-letter topic \"%s\" is denied.", topic->name);
+    deny_dead_letters(check);
   }
 }
 
@@ -214,58 +216,16 @@ static void list_dead_letters(struct api_call *call) {
   check_dead_letter_topic(call, false, query_dead_letters);
 }
 
-static void settle_dead_letters(struct api_call *call, const struct control_statement *statement,
-                                struct db_value dead_letter_topic) {
-  struct db_value ids;
-  if (!read_ids(call, &ids)) return;
-  request_query(&call->request, statement,
-                DB_VALUES(call->values[PARAMETER_GROUP], call->values[PARAMETER_TOPIC],
-                          dead_letter_topic, ids, call->values[PARAMETER_BEFORE], may_write(call)),
-                api_respond_row);
-}
-
-static void query_redrive(struct api_call *call, struct db_value dead_letter_topic) {
-  settle_dead_letters(call, &redrive_dead_letters, dead_letter_topic);
-}
-
-static void redrive(struct api_call *call) {
-  check_dead_letter_topic(call, false, query_redrive);
-}
-
-static void query_discard(struct api_call *call, struct db_value dead_letter_topic) {
-  settle_dead_letters(call, &discard_dead_letters, dead_letter_topic);
-}
-
-/* Unknown parameters are ignored, so a misspelled `ids` must not mean all dead letters. */
-static void discard(struct api_call *call) {
-  if (api_number(call, "all") == (api_text(call, "ids").data != NULL)) {
-    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "Specify either ids or all.");
-  } else {
-    check_dead_letter_topic(call, false, query_discard);
-  }
-}
-
 /* ------------------------------------------------------------------ jobs */
 
 static void list_jobs(struct api_call *call) {
-  static const char *const states[] = {"scheduled", "waiting", "running", "retrying"};
-  struct slice state = api_text(call, "state");
-  bool is_valid = state.data == NULL;
-  for (size_t i = 0; !is_valid && i < sizeof states / sizeof *states; i++) {
-    is_valid = slice_equals_text(state, states[i]);
-  }
-  if (!is_valid) {
-    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter",
-               "Invalid job state \"%.*s\": expected scheduled, waiting, running or retrying.",
-               SLICE_PRINT(state));
-    return;
-  }
-  request_query(
-      &call->request, &show_jobs,
-      DB_VALUES(call->values[PARAMETER_GROUP], call->values[PARAMETER_TOPIC], db_text(state),
-                db_text(api_text(call, "task")), db_text(api_text(call, "page")),
-                db_number(api_number(call, "limit")), db_number(LISTED_JOB_CHARACTERS)),
-      api_respond_row);
+  if (!check_state(call, false)) return;
+  request_query(&call->request, &show_jobs,
+                DB_VALUES(call->values[PARAMETER_GROUP], call->values[PARAMETER_TOPIC],
+                          db_text(api_text(call, "state")), db_text(api_text(call, "task")),
+                          db_text(api_text(call, "page")), db_number(api_number(call, "limit")),
+                          db_number(LISTED_JOB_CHARACTERS)),
+                api_respond_row);
 }
 
 static void on_job(struct request *request, const struct control_result *result) {
@@ -291,26 +251,60 @@ static void describe_job(struct api_call *call) {
   check_dead_letter_topic(call, true, query_job);
 }
 
-static void change_jobs(struct api_call *call) {
+static void on_jobs_changed(struct request *request, const struct control_result *result) {
+  struct api_call *call = api_call_of(request);
+  if (api_query_failed(call, result)) return;
+  const char *problem = PQgetvalue(result->rows, 0, PQfnumber(result->rows, "problem"));
+  if (strcmp(problem, "denied") == 0) {
+    deny_dead_letters(request->state);
+  } else if (strcmp(problem, "invalid_page") == 0) {
+    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter",
+               "page must be the next_page of a request with the same parameters.");
+  } else {
+    api_respond_row(request, result);
+  }
+}
+
+static void query_change(struct api_call *call, struct db_value dead_letter_topic) {
+  const struct dead_letter_check *check = call->request.state;
   struct db_value ids;
   if (!read_ids(call, &ids)) return;
-  request_query(
-      &call->request, call->route->statement,
-      DB_VALUES(call->values[PARAMETER_GROUP], call->values[PARAMETER_TOPIC], ids, may_write(call)),
-      respond_jobs);
+  request_query(&call->request, call->route->statement,
+                DB_VALUES(call->values[PARAMETER_GROUP], call->values[PARAMETER_TOPIC], ids,
+                          db_text(api_text(call, "task")), DB_NULL,
+                          db_text(api_text(call, "state")), db_text(api_text(call, "page")),
+                          dead_letter_topic, may_write(call), db_number(!check->is_denied)),
+                on_jobs_changed);
+}
+
+/* Unknown parameters are ignored, so a misspelled `ids` must not mean all jobs. */
+static void change_jobs(struct api_call *call) {
+  bool has_ids = json_object_object_get_ex(call->body, "ids", NULL) || api_text(call, "ids").data;
+  if (has_ids + (api_text(call, "task").data != NULL) + (api_number(call, "all") != 0) != 1) {
+    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "Specify either ids, task or all.");
+  } else if (check_state(call, true)) {
+    check_dead_letter_topic(call, true, query_change);
+  }
 }
 
 /* ------------------------------------------------------------------ routes */
 
 #define MAX_POSITION INT64_C(999999999999999999) /* see page_of_jobs() */
-#define JOB_IDS "An array of up to 100 job IDs, as numbers or strings"
-#define CONTINUATION                                                                  \
-  OPTIONAL("before", "`continue_before` from the previous response", .type = DB_INT8, \
-           .maximum = INT64_MAX)
 #define TASK \
   OPTIONAL("task", "Only the jobs with this event type, which is the task of a Python job")
 #define QUEUE_AND_TOPIC \
   REQUIRED("group", "Queue name"), REQUIRED("topic", "A topic that the queue consumes")
+#define SELECTION                                                                             \
+  QUEUE_AND_TOPIC, OPTIONAL("ids", "An array of up to 100 job IDs, as numbers or strings"),   \
+      OPTIONAL("task", "Instead of `ids`: the jobs with this event type"),                    \
+      OPTIONAL("all", "`true` instead of `ids`: the jobs of all tasks", .type = DB_BOOL),     \
+      OPTIONAL("state", "Only the jobs in this state"),                                       \
+      OPTIONAL("page",                                                                        \
+               "`next_page` from the previous response. For all dead jobs, `letters:OFFSET` " \
+               "selects those before an offset of the dead-letter topic")
+#define CHANGES                                                                             \
+  "`changed` and `skipped`, the numbers of jobs; `jobs`, with `id`, `is_done` and the new " \
+  "`state` for each of `ids`; and `next_page`. Repeat the request until that is `null`."
 
 const struct api_route queue_routes[] = {
     {"GET",
@@ -404,22 +398,21 @@ const struct api_route queue_routes[] = {
      {OPERATION_CONSUME, OPERATION_PRODUCE},
      "Cancels jobs that are scheduled, waiting or retrying. Other groups still receive them. With "
      "write access to the topic, it also releases their idempotency keys.",
-     {QUEUE_AND_TOPIC, REQUIRED("ids", JOB_IDS)},
+     {SELECTION},
      .reads_records = true,
      .statement = &cancel_jobs,
      .handle = change_jobs,
-     .response =
-         "`jobs`, each with its `id`, its new `state`, and `is_done`: whether it is cancelled."},
+     .response = CHANGES},
     {"POST",
      "/queues/{group}/topics/{topic}/retry",
      {OPERATION_CONSUME},
-     "Ends the backoff of retrying jobs.",
-     {QUEUE_AND_TOPIC, REQUIRED("ids", JOB_IDS)},
+     "Ends the backoff of retrying jobs, and returns dead jobs to this queue alone. For dead jobs, "
+     "the client must also be allowed to read the dead-letter topic.",
+     {SELECTION},
      .reads_records = true,
      .statement = &retry_jobs,
      .handle = change_jobs,
-     .response =
-         "`jobs`, each with its `id`, its `state`, and `is_done`: whether it was in a backoff."},
+     .response = CHANGES},
     {"GET",
      "/queues/{group}/topics/{topic}/dead-letters",
      {OPERATION_CONSUME},
@@ -440,25 +433,15 @@ const struct api_route queue_routes[] = {
                  "and the first 4,096 characters of its `key` and `payload`; `dead_letter_topic`; "
                  "and `older`, which is `null` on the last page. An earlier page may be empty."},
     {"POST",
-     "/queues/{group}/topics/{topic}/redrive",
-     {OPERATION_CONSUME},
-     "Returns about 1,000 dead letters to the queue, and to no other group. The client must also "
-     "be allowed to read the dead-letter topic.",
-     {QUEUE_AND_TOPIC, CONTINUATION, OPTIONAL("ids", JOB_IDS ". Omitted: all dead letters")},
-     .reads_records = true,
-     .handle = redrive,
-     .response = "`redriven`; `skipped`, the number that [cannot be returned](../guides/queues.md) "
-                 "so far; and `continue_before`. Repeat the request until that is `null`."},
-    {"POST",
      "/queues/{group}/topics/{topic}/discard",
      {OPERATION_CONSUME, OPERATION_PRODUCE},
-     "Discards about 1,000 dead letters, which then cannot be redriven. The client must also be "
+     "Discards dead jobs, which then cannot be retried. The client must also be "
      "allowed to read the dead-letter topic. With write access to the topic, it also releases "
      "their idempotency keys.",
-     {QUEUE_AND_TOPIC, CONTINUATION, OPTIONAL("ids", JOB_IDS),
-      OPTIONAL("all", "`true` instead of `ids`: all dead letters", .type = DB_BOOL)},
+     {SELECTION},
      .reads_records = true,
-     .handle = discard,
-     .response = "`discarded` and `continue_before`. Repeat the request until that is `null`."},
+     .statement = &discard_jobs,
+     .handle = change_jobs,
+     .response = CHANGES},
     {0},
 };

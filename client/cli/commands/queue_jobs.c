@@ -32,14 +32,13 @@ struct visit {
   int id_count;             /* 0: none were selected */
   bool selects_all;         /* --all */
   const struct action *action;
-  int64_t found;                   /* jobs that were listed, in all topics */
+  int64_t found;                   /* jobs that were selected, in all topics */
   int64_t changed, skipped;        /* in the current topic */
   struct json_object *other_tasks; /* the names of tasks that --task did not match */
   struct json_object *rows;        /* the output */
 };
 
 typedef int visit_topic(struct visit *visit);
-typedef int visit_jobs(struct visit *visit, struct json_object *jobs);
 
 /* A route that returns pages of jobs. */
 struct listing {
@@ -68,9 +67,16 @@ static bool contains(struct json_object *names, const char *name) {
   return false;
 }
 
-static int note_other_tasks(struct visit *visit, const struct listing *listing, const char *state) {
+/* NULL means all states but "dead". */
+static const struct listing *listing_of(const char *state) {
+  return state && strcmp(state, "dead") == 0 ? &dead_jobs : &unsettled_jobs;
+}
+
+static int note_other_tasks(struct visit *visit, const char *state) {
+  const struct listing *listing = listing_of(state);
   struct json_object *page,
-      *parameters = API_FIELDS({"group", visit->group}, {"topic", visit->topic}, {"state", state});
+      *parameters = API_FIELDS({"group", visit->group}, {"topic", visit->topic},
+                               {"state", listing == &dead_jobs ? NULL : state});
   json_object_object_add(parameters, "limit", json_object_new_int(TASK_SAMPLE));
   int status = api_request(visit->cli, listing->route, parameters, &page);
   struct json_object *jobs = api_member(page, listing->rows);
@@ -83,14 +89,20 @@ static int note_other_tasks(struct visit *visit, const struct listing *listing, 
   return status;
 }
 
-/* Calls `on_jobs` with each page of the topic's jobs in `state`, up to the visit's limit. NULL
- * means all states but "dead". A page can be short or empty without being the last. */
-static int visit_pages(struct visit *visit, const char *state, visit_jobs *on_jobs) {
-  const struct listing *listing = &unsettled_jobs;
-  if (state && strcmp(state, "dead") == 0) {
-    listing = &dead_jobs;
-    state = NULL;
+/* Adds the jobs to the output, with their topic. */
+static void add_rows(struct visit *visit, struct json_object *jobs) {
+  for (size_t i = 0; i < api_length(jobs); i++) {
+    struct json_object *job = json_object_array_get_idx(jobs, i);
+    json_object_object_add(job, "topic", json_object_new_string(visit->topic));
+    json_object_array_add(visit->rows, json_object_get(job));
   }
+}
+
+/* Adds the topic's jobs to the output, up to the visit's limit. A page can be short or empty
+ * without being the last. */
+static int list_topic(struct visit *visit) {
+  const struct listing *listing = listing_of(visit->state);
+  const char *state = listing == &dead_jobs ? NULL : visit->state;
   struct json_object *page = NULL;
   int64_t left = visit->limit;
   int status;
@@ -106,13 +118,13 @@ static int visit_pages(struct visit *visit, const char *state, visit_jobs *on_jo
     struct json_object *jobs = api_member(page, listing->rows);
     left -= (int64_t)api_length(jobs);
     visit->found += (int64_t)api_length(jobs);
-    if (status == EXIT_DONE) status = on_jobs(visit, jobs);
+    add_rows(visit, jobs);
   } while (status == EXIT_DONE && left > 0 && api_member(page, listing->next));
   if (status == EXIT_DONE && api_member(page, listing->next))
     cli_notice(visit->cli, "%s may have more jobs; see --limit", visit->topic);
   json_object_put(page);
   if (status != EXIT_DONE || !visit->task || visit->found > 0) return status;
-  return note_other_tasks(visit, listing, state);
+  return note_other_tasks(visit, visit->state);
 }
 
 static int compare_names(const void *left, const void *right) {
@@ -192,16 +204,6 @@ static int visit_topics(struct visit *visit, struct json_object *topics, visit_t
   return status;
 }
 
-/* Adds the jobs to the output, with their topic. */
-static int add_rows(struct visit *visit, struct json_object *jobs) {
-  for (size_t i = 0; i < api_length(jobs); i++) {
-    struct json_object *job = json_object_array_get_idx(jobs, i);
-    json_object_object_add(job, "topic", json_object_new_string(visit->topic));
-    json_object_array_add(visit->rows, json_object_get(job));
-  }
-  return EXIT_DONE;
-}
-
 /* ---- queue jobs, queue dead-letters and queue job -------------------------------------------- */
 
 #define TASK_OPTION(visit)                                       \
@@ -209,10 +211,6 @@ static int add_rows(struct visit *visit, struct json_object *jobs) {
     0, "task", "TASK", OPTION_TEXT, &(visit).task, 0, 0,         \
         "Only the jobs of this task, which is their event type." \
   }
-
-static int list_topic(struct visit *visit) {
-  return visit_pages(visit, visit->state, add_rows);
-}
 
 static int list_jobs(struct visit *visit, int words, char **argv) {
   static const struct api_column unsettled_columns[] = {
@@ -357,201 +355,106 @@ int cmd_queue_job(struct cli *cli, int argc, char **argv) {
 
 /* ---- queue retry, queue cancel and queue discard --------------------------------------------- */
 
-/* The API has separate routes for unsettled jobs and for dead jobs. An action uses one or both. */
 struct action {
+  const char *route;
   const char *participle, *heading; /* of the count of changed jobs */
   const char *required_states;      /* for the error message */
-  const char *unsettled_route;      /* NULL: it does not apply to unsettled jobs */
-  const char *unsettled_state;      /* in which --task and --all look; NULL: any */
-  const char *dead_route;           /* NULL: it does not apply to dead jobs */
-  const char *dead_count;           /* the member of that route's response */
-  bool dead_needs_all;              /* without IDs, that route requires the parameter `all` */
+  const char *searched_states[2];   /* in which --task looks; "": all but dead */
+  bool lists_jobs;                  /* the output has a row for each ID, instead of counts */
 };
 
 static const struct action retry = {
+    .route = "POST /queues/{group}/topics/{topic}/retry",
     .participle = "retried",
     .heading = "RETRIED",
     .required_states = "dead, in a backoff or postponed",
-    .unsettled_route = "POST /queues/{group}/topics/{topic}/retry",
-    .unsettled_state = "retrying",
-    .dead_route = "POST /queues/{group}/topics/{topic}/redrive",
-    .dead_count = "redriven",
+    .searched_states = {"retrying", "dead"},
+    .lists_jobs = true,
 };
 static const struct action cancel = {
+    .route = "POST /queues/{group}/topics/{topic}/cancel",
     .participle = "cancelled",
     .heading = "CANCELLED",
     .required_states = "scheduled, waiting or retrying. For a dead job, use \"discard\"",
-    .unsettled_route = "POST /queues/{group}/topics/{topic}/cancel",
+    .searched_states = {""},
+    .lists_jobs = true,
 };
 static const struct action discard = {
+    .route = "POST /queues/{group}/topics/{topic}/discard",
     .participle = "discarded",
     .heading = "DISCARDED",
     .required_states = "dead. For a job that is still to run, use \"cancel\"",
-    .dead_route = "POST /queues/{group}/topics/{topic}/discard",
-    .dead_count = "discarded",
-    .dead_needs_all = true,
+    .searched_states = {"dead"},
 };
 
-/* Returns the parameters of a request for the jobs from `first` on, as many as fit. */
-static struct json_object *job_fields(const struct visit *visit, struct json_object *jobs,
-                                      size_t first) {
-  struct json_object *parameters = API_FIELDS({"group", visit->group}, {"topic", visit->topic});
-  struct json_object *ids = json_object_new_array();
-  for (size_t i = first; i < api_length(jobs) && i < first + IDS_PER_REQUEST; i++) {
-    json_object_array_add(ids,
-                          json_object_get(api_member(json_object_array_get_idx(jobs, i), "id")));
-  }
-  json_object_object_add(parameters, "ids", ids);
-  return parameters;
-}
-
-/* Repeats the request until it has examined all dead letters. Releases `parameters`. */
-static int settle_in_steps(struct visit *visit, struct json_object *parameters) {
+/* Changes the jobs with these IDs, or else those of --task or --all. Releases `ids`. */
+static int request_changes(struct visit *visit, struct json_object *ids) {
   struct json_object *step = NULL;
   int status;
   do {
-    struct json_object *request = NULL;
-    if (json_object_deep_copy(parameters, &request, NULL) != 0) abort();
-    struct json_object *before = json_object_get(api_member(step, "continue_before"));
-    if (before) json_object_object_add(request, "before", before);
+    const char *page = json_object_get_string(api_member(step, "next_page"));
+    struct json_object *parameters =
+        API_FIELDS({"group", visit->group}, {"topic", visit->topic}, {"task", visit->task},
+                   {"all", visit->selects_all ? "true" : NULL}, {"page", page});
+    if (ids) json_object_object_add(parameters, "ids", json_object_get(ids));
     json_object_put(step);
-    status = api_request(visit->cli, visit->action->dead_route, request, &step);
-    visit->changed += api_integer(step, visit->action->dead_count);
-  } while (api_member(step, "continue_before"));
-  visit->skipped += api_integer(step, "skipped"); /* each step counts the earlier ones again */
+    status = api_request(visit->cli, visit->action->route, parameters, &step);
+    visit->changed += api_integer(step, "changed");
+    visit->skipped += api_integer(step, "skipped");
+    if (visit->action->lists_jobs) add_rows(visit, api_member(step, "jobs"));
+  } while (api_member(step, "next_page"));
   json_object_put(step);
-  json_object_put(parameters);
-  return status;
-}
-
-static int change_dead_jobs(struct visit *visit, struct json_object *jobs) {
-  int status = EXIT_DONE;
-  for (size_t first = 0; first < api_length(jobs) && status == EXIT_DONE;
-       first += IDS_PER_REQUEST) {
-    status = settle_in_steps(visit, job_fields(visit, jobs, first));
-  }
-  return status;
-}
-
-static bool is_dead(struct json_object *job) {
-  return strcmp(group_text(job, "state"), "dead") == 0;
-}
-
-/* Retries the jobs that the route for unsettled jobs has reported as dead, and updates their rows.
- * The response only counts them, so the rows come from a second look if any was left out. */
-static int retry_dead_jobs(const struct visit *visit, struct json_object *results) {
-  struct visit batch = {
-      .cli = visit->cli, .group = visit->group, .topic = visit->topic, .action = visit->action};
-  struct json_object *jobs = json_object_new_array();
-  for (size_t i = 0; i < api_length(results); i++) {
-    struct json_object *job = json_object_array_get_idx(results, i);
-    if (is_dead(job)) json_object_array_add(jobs, json_object_get(job));
-  }
-  int status = change_dead_jobs(&batch, jobs);
-  bool has_changed_all = batch.skipped == 0 && batch.changed >= (int64_t)api_length(jobs);
-  for (size_t i = 0; i < api_length(jobs) && status == EXIT_DONE; i++) {
-    struct json_object *job = json_object_array_get_idx(jobs, i), *current = NULL;
-    if (!has_changed_all) status = request_job(visit, group_text(job, "id"), &current);
-    if (status == EXIT_DONE && (has_changed_all || !is_dead(current))) {
-      json_object_object_add(job, "is_done", json_object_new_boolean(true));
-      json_object_object_add(job, "state", json_object_new_string("waiting"));
-    }
-    json_object_put(current);
-  }
-  json_object_put(jobs);
-  return status;
-}
-
-/* Jobs that were selected by their IDs can also be dead, and each gets a row in the output. */
-static int change_unsettled_jobs(struct visit *visit, struct json_object *jobs) {
-  int status = EXIT_DONE;
-  for (size_t first = 0; first < api_length(jobs) && status == EXIT_DONE;
-       first += IDS_PER_REQUEST) {
-    struct json_object *response;
-    status = api_request(visit->cli, visit->action->unsettled_route, job_fields(visit, jobs, first),
-                         &response);
-    struct json_object *results = api_member(response, "jobs");
-    if (status == EXIT_DONE && visit->action->dead_route) status = retry_dead_jobs(visit, results);
-    for (size_t i = 0; i < api_length(results); i++) {
-      struct json_object *job = json_object_array_get_idx(results, i);
-      visit->changed += api_flag(job, "is_done");
-      visit->skipped += !api_flag(job, "is_done");
-    }
-    if (visit->id_count > 0) (void)add_rows(visit, results);
-    json_object_put(response);
-  }
+  json_object_put(ids);
   return status;
 }
 
 /* Adds a row with the topic's counts, unless an error has prevented any change. */
-static int add_counts(struct visit *visit, int status) {
-  if (status != EXIT_DONE && visit->changed == 0) return status;
+static void add_counts(struct visit *visit, int status) {
+  if (status != EXIT_DONE && visit->changed == 0) return;
   struct json_object *row = API_FIELDS({"topic", visit->topic});
   json_object_object_add(row, visit->action->participle, json_object_new_int64(visit->changed));
   json_object_object_add(row, "skipped", json_object_new_int64(visit->skipped));
   json_object_array_add(visit->rows, row);
-  return status;
-}
-
-/* Returns an array of objects with the member `id`, one for each distinct ID. */
-static struct json_object *selected_jobs(const struct visit *visit) {
-  struct json_object *jobs = json_object_new_array(), *seen = json_object_new_object();
-  for (int i = 0; i < visit->id_count; i++) {
-    char id[sizeof "-9223372036854775808"]; /* without leading zeros */
-    snprintf(id, sizeof id, "%lld", strtoll(visit->ids[i], NULL, 10));
-    if (json_object_object_get_ex(seen, id, NULL)) continue;
-    json_object_object_add(seen, id, NULL);
-    json_object_array_add(jobs, API_FIELDS({"id", id}));
-  }
-  json_object_put(seen);
-  return jobs;
 }
 
 static int change_selected(struct visit *visit) {
   const struct action *action = visit->action;
-  struct json_object *jobs = selected_jobs(visit);
-  int64_t count = (int64_t)api_length(jobs);
-  int status;
-  if (action->unsettled_route) {
-    status = change_unsettled_jobs(visit, jobs);
-  } else {
-    status = change_dead_jobs(visit, jobs);
-    visit->skipped = count > visit->changed ? count - visit->changed : 0;
-    status = add_counts(visit, status);
+  struct json_object *seen = json_object_new_object(), *ids = NULL;
+  int status = EXIT_DONE;
+  for (int i = 0; i < visit->id_count && status == EXIT_DONE; i++) {
+    char id[sizeof "-9223372036854775808"]; /* without leading zeros */
+    snprintf(id, sizeof id, "%lld", strtoll(visit->ids[i], NULL, 10));
+    if (!json_object_object_get_ex(seen, id, NULL)) {
+      json_object_object_add(seen, id, NULL);
+      if (ids == NULL) ids = json_object_new_array();
+      json_object_array_add(ids, json_object_new_string(id));
+    }
+    if (ids && (api_length(ids) == IDS_PER_REQUEST || i + 1 == visit->id_count)) {
+      status = request_changes(visit, ids);
+      ids = NULL;
+    }
   }
-  json_object_put(jobs);
+  int count = json_object_object_length(seen);
+  json_object_put(seen);
+  if (!action->lists_jobs) add_counts(visit, status);
   if (status != EXIT_DONE || visit->skipped == 0) return status;
-  (void)cli_error("%" PRId64 " of %" PRId64 " jobs could not be %s: a job must be %s",
-                  visit->skipped, count, action->participle, action->required_states);
+  (void)cli_error("%" PRId64 " of %d jobs could not be %s: a job must be %s", visit->skipped, count,
+                  action->participle, action->required_states);
   return EXIT_REJECTED;
 }
 
-/* A dead letter that a client wrote has no job ID, so no request can select it. */
-static int change_listed_dead_jobs(struct visit *visit, struct json_object *jobs) {
-  struct json_object *with_ids = json_object_new_array();
-  for (size_t i = 0; i < api_length(jobs); i++) {
-    struct json_object *job = json_object_array_get_idx(jobs, i);
-    if (api_member(job, "id")) json_object_array_add(with_ids, json_object_get(job));
-  }
-  visit->skipped += (int64_t)(api_length(jobs) - api_length(with_ids));
-  int status = change_dead_jobs(visit, with_ids);
-  json_object_put(with_ids);
-  return status;
-}
-
-/* Dead jobs come last. A retried one could otherwise fail again, and be retried a second time. */
 static int change_matching(struct visit *visit) {
-  const struct action *action = visit->action;
-  int status = EXIT_DONE;
+  const char *const *states = visit->action->searched_states;
   visit->changed = 0;
   visit->skipped = 0;
-  if (action->unsettled_route)
-    status = visit_pages(visit, action->unsettled_state, change_unsettled_jobs);
-  if (status != EXIT_DONE || !action->dead_route) return add_counts(visit, status);
-  if (visit->task) return add_counts(visit, visit_pages(visit, "dead", change_listed_dead_jobs));
-  status = settle_in_steps(visit, API_FIELDS({"group", visit->group}, {"topic", visit->topic},
-                                             {"all", action->dead_needs_all ? "true" : NULL}));
-  return add_counts(visit, status);
+  int status = request_changes(visit, NULL);
+  add_counts(visit, status);
+  visit->found += visit->changed + visit->skipped;
+  if (!visit->task || visit->found > 0) return status;
+  for (size_t i = 0; i < 2 && states[i] && status == EXIT_DONE; i++) {
+    status = note_other_tasks(visit, *states[i] ? states[i] : NULL);
+  }
+  return status;
 }
 
 static int change_topics(struct visit *visit, struct json_object *topics) {
@@ -569,7 +472,7 @@ static int change_topics(struct visit *visit, struct json_object *topics) {
   if (selectors != 1) return cli_error("specify either job IDs, --task or --all");
   if (visit->id_count == 0)
     return visit_topics(visit, topics, change_matching, API_COLUMNS(count_columns));
-  if (visit->action->unsettled_route)
+  if (visit->action->lists_jobs)
     return visit_topics(visit, topics, change_selected, API_COLUMNS(job_columns));
   return visit_topics(visit, topics, change_selected, API_COLUMNS(count_columns));
 }

@@ -252,19 +252,10 @@ class Action(enum.Enum):
 
 
 PARTICIPLES = {Action.RETRY: "retried", Action.CANCEL: "cancelled", Action.DISCARD: "discarded"}
-ARGUMENTS = "(VALUES (%s::text, %s::text, %s::bigint[])) AS a (queue, topic, ids)"
-# Each statement returns the number of changed jobs.
-CHANGES = {
-    Action.RETRY: f"""
-        SELECT j.ended_backoffs + CASE WHEN j.dead IS NULL THEN 0 ELSE pgcursus.redrive(a.queue, a.topic, j.dead) END
-          FROM {ARGUMENTS}, LATERAL (
-            SELECT array_agg(u.id) FILTER (WHERE s.state = 'dead') AS dead,
-                   count(*) FILTER (WHERE s.state <> 'dead' AND pgcursus.run_job_now(a.queue, a.topic, u.id))
-                     AS ended_backoffs
-              FROM unnest(a.ids) AS u (id), pgcursus.job_status(a.queue, a.topic, u.id) s) j""",
-    Action.CANCEL: f"SELECT pgcursus.cancel_jobs(a.queue, a.topic, a.ids) FROM {ARGUMENTS}",
-    Action.DISCARD: f"SELECT pgcursus.discard(a.queue, a.topic, a.ids) FROM {ARGUMENTS}",
-}
+CHANGE_SELECTED = "SELECT changed, skipped FROM pgcursus.change_jobs(%s, %s, %s, ids => %s::bigint[])"
+CHANGE_MATCHING = """
+    SELECT changed, skipped, next_page
+      FROM pgcursus.change_jobs(%s, %s, %s, state => %s, event_type => %s, all_jobs => %s, page => %s)"""
 
 
 @dataclasses.dataclass
@@ -282,20 +273,18 @@ class Progress:
 
 
 def change_job(db: Database, queue: Subscription, action: Action, id: int) -> bool:
-    [(changed,)] = query(db, CHANGES[action], queue.group, queue.topic, [id])
+    [(changed, _)] = query(db, CHANGE_SELECTED, queue.group, queue.topic, action.value, [id])
     return bool(changed)
 
 
 async def change_job_async(db: AsyncDatabase, queue: Subscription, action: Action, id: int) -> bool:
-    [(changed,)] = await query_async(db, CHANGES[action], queue.group, queue.topic, [id])
+    [(changed, _)] = await query_async(db, CHANGE_SELECTED, queue.group, queue.topic, action.value, [id])
     return bool(changed)
 
 
 def change_batch(db: Database, queue: Subscription, action: Action, ids: list[int]) -> Progress:
-    if not ids:
-        return Progress()
-    [(changed,)] = execute(db, CHANGES[action], queue.group, queue.topic, ids)
-    return Progress(changed, skipped=max(len(ids) - changed, 0))  # a job can have several dead letters
+    [row] = execute(db, CHANGE_SELECTED, queue.group, queue.topic, action.value, ids)
+    return Progress(*row)
 
 
 def change_selected(db: Database, queue: Subscription, action: Action, ids: Sequence[int]) -> Iterator[Progress]:
@@ -309,12 +298,12 @@ def change_selected(db: Database, queue: Subscription, action: Action, ids: Sequ
 def change_matching(
     db: Database, queue: Subscription, action: Action, wanted: JobFilter, start: str | None = None
 ) -> Iterator[Progress]:
-    """Changes the jobs page by page, and yields after each. Like list_jobs(), it can miss a job that is moving."""
+    """Changes the jobs page by page, and yields after each. Without a state, those to which the action applies."""
+    selection = action.value, wanted.state, wanted.task, wanted.task is None
     while True:
-        page = read_page(db, queue, wanted, JOBS_PER_TRANSACTION, start)
-        step = change_batch(db, queue, action, [job.id for job in page.jobs])
-        step.next_page = page.next_page
+        [row] = execute(db, CHANGE_MATCHING, queue.group, queue.topic, *selection, start)
+        step = Progress(*row)
         yield step
-        if page.next_page is None:
+        if step.next_page is None:
             return
-        start = page.next_page
+        start = step.next_page

@@ -71,7 +71,7 @@ JOB_PROPERTIES = {
     "PAYLOAD BYTES": "payload_bytes",
     "PAYLOAD": "payload",
 }
-# The states in which --task and --all look for jobs, as in JobFilter.
+# The states in which --task looks for jobs, as in JobFilter.
 SEARCHED_STATES: dict[Action, list[str | None]] = {
     Action.RETRY: ["retrying", "dead"],
     Action.CANCEL: [None],
@@ -316,10 +316,8 @@ class QueueCommand:
 
     def _steps(self, action: Action, queue: Subscription, ids: list[int]) -> Iterator[Progress]:
         if ids:
-            yield from operations.change_selected(self.db, queue, action, ids)
-            return
-        for state in SEARCHED_STATES[action]:
-            yield from operations.change_matching(self.db, queue, action, JobFilter(state, self.options.task))
+            return operations.change_selected(self.db, queue, action, ids)
+        return operations.change_matching(self.db, queue, action, JobFilter(task=self.options.task))
 
 
 def sum_backlogs(backlogs: list[Backlog]) -> dict[str, Any]:

@@ -17,7 +17,7 @@ const laterJobs = 'Jobs that are added to the list after this count are not incl
 export interface Action {
   verb: string;
   states: Job['state'][];
-  route: 'retry' | 'cancel' | 'redrive' | 'discard';
+  route: 'retry' | 'cancel' | 'discard';
   isDangerous?: boolean;
   consequence: string;
   outcome: string;
@@ -46,7 +46,7 @@ const actions: Action[] = [
   {
     verb: 'Retry',
     states: ['dead'],
-    route: 'redrive',
+    route: 'retry',
     consequence:
       'A retried job returns to this queue and starts again at attempt 1. No other group receives it. Fix the cause of the failure first.',
     outcome: 'returned to the queue',
@@ -70,29 +70,29 @@ export const actionsFor = (state: Job['state']): Action[] => actions.filter((act
 type Selection = { ids: string[] } | { before: Integer };
 
 interface Step {
-  jobs?: { is_done: boolean }[];
-  redriven?: number;
-  discarded?: number;
-  skipped?: number;
-  continue_before?: Integer | null;
+  changed: number;
+  skipped: number;
+  jobs: { is_done: boolean; state: string }[];
+  next_page: string | null;
 }
 
 // Makes as many requests as the selection needs, and describes what they have done.
 async function perform(action: Action, source: Source, selection: Selection): Promise<string> {
   const ids = 'ids' in selection ? selection.ids : [];
-  const bodies: object[] =
-    'ids' in selection ? [] : [{ ...selection, ...(action.route === 'discard' && { all: true }) }];
+  const state = action.states.length === 1 ? action.states[0] : undefined;
+  const bodies: object[] = 'ids' in selection ? [] : [{ all: true, page: `letters:${selection.before}` }];
   for (let at = 0; at < ids.length; at += idsPerRequest) bodies.push({ ids: ids.slice(at, at + idsPerRequest) });
   let [done, stuck] = [0, 0];
   try {
     for (let body of bodies) {
       let step: Step;
       do {
-        step = await send<Step>('POST', `${sourcePath(source)}/${action.route}`, body);
-        done += step.redriven ?? step.discarded ?? step.jobs!.filter((job) => job.is_done).length;
-        body = { ...body, before: step.continue_before };
-      } while (step.continue_before);
-      stuck += step.skipped ?? 0;
+        step = await send<Step>('POST', `${sourcePath(source)}/${action.route}`, { ...body, state });
+        done += step.changed;
+        body = { ...body, page: step.next_page };
+      } while (step.next_page);
+      if (!ids.length) stuck += step.skipped;
+      else if (state === 'dead') stuck += step.jobs.filter((job) => !job.is_done && job.state === 'dead').length;
     }
   } catch (failure) {
     throw done ? new Error(`${plural(done, 'job')} ${action.outcome}, and then: ${messageOf(failure)}`) : failure;

@@ -219,7 +219,7 @@ $$;
 
 -- isolate: declares that the caller runs a job alone, and that this is its last attempt.
 --
--- Arguments: receipt  returned by take(). The form isolate(receipt, alone => false) withdraws the declaration, and keeps the lease.
+-- Arguments: receipt  returned by take(); alone  false withdraws the declaration, and keeps the lease.
 -- Returns:   the number of receipts, which is 1.
 -- Example:   SELECT pgcursus.isolate($1);
 -- Errors:    as acknowledge().
@@ -228,17 +228,7 @@ $$;
 -- If the lease expires, the job is dead-lettered with the error "lease expired", whatever its delivery count. Commit
 -- before the job starts. extend() keeps the declaration, and release(), postpone() and retry() withdraw it. It is meant
 -- for workers that call take() with concurrent.
-CREATE OR REPLACE FUNCTION pgcursus.isolate(receipt text)
-RETURNS int
-LANGUAGE plpgsql VOLATILE
-AS $$
-BEGIN
-  RETURN pgcursus_internal.settle_receipts(pgcursus_internal.caller_ticket(), ARRAY[receipt], 'isolate');
-END
-$$;
-
--- isolate (overload): can also withdraw the declaration.
-CREATE OR REPLACE FUNCTION pgcursus.isolate(receipt text, alone boolean)
+CREATE OR REPLACE FUNCTION pgcursus.isolate(receipt text, alone boolean DEFAULT true)
 RETURNS int
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -463,5 +453,37 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN pgcursus_internal.settle_dead_letters_as(pgcursus_internal.caller_ticket(), "group", topic, 'discard', coalesce(ids, '{}'));
+END
+$$;
+
+-- change_jobs: retries, cancels or discards jobs of a work queue that are selected by their IDs or their task, or all of them.
+--
+-- Arguments: "group", topic  as in job_status();
+--            action    retry  as redrive() for a dead job, and as run_job_now() for another; cancel  as cancel_job();
+--              discard  as discard();
+--            ids, event_type, all_jobs  the selection; pass exactly one. Pass a few hundred IDs at a time;
+--            state     only the jobs in this state, as in list_jobs(); NULL: those to which the action applies;
+--            page      the next_page of the previous call; NULL: the first page.
+-- Returns:   changed    the number of jobs that this call has changed;
+--            skipped    the number of selected jobs whose state does not allow the action;
+--            next_page  NULL after the last page. Workers wait during a call, so commit before the next one.
+-- Example:   SELECT * FROM pgcursus.change_jobs('mailers', 'mails', 'retry', event_type => 'send_welcome');
+-- Errors:    as cancel_job() and list_jobs().
+-- Tables:    as change_selected_jobs().
+--
+-- Like list_jobs(), it can miss a job that a worker or the relay moves between two calls.
+CREATE OR REPLACE FUNCTION pgcursus.change_jobs(
+  "group" text, topic text, action text, ids bigint[] DEFAULT NULL, event_type text DEFAULT NULL, all_jobs boolean DEFAULT false,
+  state text DEFAULT NULL, page text DEFAULT NULL, OUT changed bigint, OUT skipped bigint, OUT next_page text)
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _result pg_catalog.record;
+BEGIN
+  _result := pgcursus_internal.change_jobs_as(
+    pgcursus_internal.caller_ticket(), "group", topic, action, ids, event_type, all_jobs, state, page);
+  changed := _result.changed;
+  skipped := _result.skipped;
+  next_page := _result.next_page;
 END
 $$;

@@ -21,7 +21,7 @@ def fail_jobs(broker, queue, topic, count):
 
 def test_invalid_ids_never_select_all_dead_letters(broker, topic, new_name):
     api, path = Api(broker), fail_jobs(broker, new_name(), topic, 2)
-    for action in ("discard", "redrive", "cancel", "retry"):
+    for action in ("discard", "cancel", "retry"):
         for ids in (None, [], "", -1, "[-1]", {}, [None], [1.5], ["1,2"], [""], [[-1]], [2**63], [-1] * 101):
             status, response = api.post(f"{path}/{action}", {"ids": ids})
             assert (status, response["error"]) == (400, "invalid_parameter"), (action, ids)
@@ -29,7 +29,20 @@ def test_invalid_ids_never_select_all_dead_letters(broker, topic, new_name):
         assert api.post(f"{path}/{action}", {"id": [-1]})[0] == 400
     for body in ({"id": -1}, {"all": False}, {"all": True, "ids": [-1]}, {"all": True, "ids": None}):
         assert api.post(f"{path}/discard", body)[0] == 400, body
-    assert api.post(f"{path}/discard", {"ids": [-1, "-100001"]}) == (200, {"discarded": 2, "continue_before": None})
+    for body in ({"all": True, "page": "log:0:0"}, {"task": "x", "page": "?"}, {"all": True, "state": "done"}):
+        assert api.post(f"{path}/discard", body)[0] == 400, body
+    status, response = api.post(f"{path}/discard", {"ids": [-1, "-100001"]})
+    assert (status, response["changed"], response["next_page"]) == (200, 2, None)
+
+
+def test_a_retry_needs_the_dead_letter_topic_only_for_dead_jobs(broker, topic, new_name):
+    api, path = Api(broker), fail_jobs(broker, new_name(), topic, 1)
+    assert api.request("PATCH", f"/api/v1/topics/{topic}.dlq", {"auth_policy": "deny_read"})[0] < 300
+    for body in {"ids": [5]}, {"ids": [-1], "state": "retrying"}, {"all": True}:
+        assert api.post(f"{path}/retry", body)[0] == 200, body
+    for body in {"ids": [5, -1]}, {"all": True, "state": "dead"}, {"all": True, "page": "letters:"}:
+        assert api.post(f"{path}/retry", body)[0] == 403, body
+    assert api.get(f"{path}/jobs/-1")["state"] == "dead"
 
 
 @pytest.mark.parametrize("action", ["cancel", "discard"])

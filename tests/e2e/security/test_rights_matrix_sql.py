@@ -45,6 +45,7 @@ CALLS = {
     "describe_job": ("consume", "'q', 'NAME', 1"),
     "list_jobs": ("consume", "'q', 'NAME'"),
     "cancel_job": ("consume", "'q', 'NAME', 1"),
+    "change_jobs": ("consume", "'q', 'NAME', 'retry', '{1}'"),
     "cancel_jobs": ("consume", "'q', 'NAME', '{1}'"),
     "run_job_now": ("consume", "'q', 'NAME', 1"),
     "configure_queue": ("consume", "'new', topic => 'NAME'"),

@@ -50,6 +50,7 @@ CALLS = {
     "redrive": "'q', 'jobs'",
     "discard": "'q', 'jobs', '{1}'",
     **dict.fromkeys(["job_status", "describe_job", "cancel_job", "run_job_now"], "'q', 'jobs', 1"),
+    "change_jobs": "'q', 'jobs', 'retry', '{1}'",
     "cancel_jobs": "'q', 'jobs', '{1}'",
     "list_jobs": "'q', 'jobs'",
     "publish_status": "'t', 1",

@@ -254,6 +254,7 @@ SCENES = {
             CANCEL_JOB,
             "SELECT cancel_jobs('$name', '$name', '{$1}')",
             "SELECT run_job_now('$name', '$name', $1)",
+            "SELECT change_jobs('$name', '$name', 'retry', all_jobs => true)",
             RESET_OFFSET,
             TAKE,
         ],

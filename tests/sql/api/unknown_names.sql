@@ -22,6 +22,7 @@ SELECT throws_ok('SELECT * FROM ' || call, c.sqlstate, NULL, call)
       read_stream('x', 'k'); take('q', 'x'); configure_queue('q', topic => 'x'); job_status('x', 't', 1); job_status('g', 't', 1);
       job_status('x', 'new', 1); job_status('q', 'new', 1); describe_job('x', 'new', 1);
       list_jobs('x', 'new'); cancel_job('x', 'new', 1); cancel_jobs('x', 'new', '{1}'); run_job_now('x', 'new', 1);
+      change_jobs('x', 'new', 'retry', '{1}');
       redrive('x', 'new'); discard('x', 'new', '{1}'); kv_get('x', 'k'); kv_put('x', 'k', 'v'::text); kv_delete('x', 'k');
       kv_purge('x', 'k'); kv_history('x', 'k'); kv_changes('x'); kv_listen('x'); object_get('x', 'o'); object_put('x', 'o', '');
       object_parts('s', 'x'); pause_connector('x'); alter_connector('x', '{}'); drop_connector('x'); drop_user('x');

@@ -1,4 +1,4 @@
--- dead_letter_offsets(), show_dead_letters() and change_dead_letters().
+-- dead_letter_offsets(), show_dead_letters() and redriving all of them.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -29,7 +29,7 @@ SELECT results_eq($$SELECT dead_letter_offset FROM dead_letters WHERE "group" = 
 SELECT is(pg_temp.page(NULL), '{4,1} older 1', 'pages_start_with_the_newest');
 SELECT is(pg_temp.page(1), '{0} older ', 'a_page_can_start_inside_a_batch');
 SELECT is(pg_temp.page(0), '{} older ', 'nothing_precedes_the_start');
-SELECT is(change_dead_letters('q', 't', 't.dlq', 'redrive', NULL, NULL, true)::text, '(0,3,)', 'letters_without_an_offset_are_skipped');
+SELECT is(change_jobs('q', 't', 'retry', all_jobs => true, state => 'dead')::text, '(0,3,)', 'letters_without_an_offset_are_skipped');
 
 SELECT pg_temp.write_letters(5000, 'other'), pg_temp.write_letters(5002, 'other') \g /dev/null
 SELECT is((SELECT (b.dead_letters, b.has_more_dead_letters)::text FROM queue_backlog('q') b), '(0,t)',

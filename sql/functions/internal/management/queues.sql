@@ -9,15 +9,13 @@
 --   The broker authorizes the client, and these functions call the same internal functions as the SQL API.
 --   show_queue() reports the backlog. show_jobs(), show_job() and show_dead_letters() return jobs,
 --   whose keys and payloads bytes_to_json() truncates. The broker first calls find_dead_letter_topic(), so that it can
---   authorize access to that topic too. change_jobs() cancels jobs or ends their backoff, and change_dead_letters()
---   redrives or discards about 1,000 jobs per call. See docs/internals/queues.md.
+--   authorize access to that topic too. change_client_jobs() retries, cancels or discards jobs.
 --
 -- Invariants
 --   * These functions check no ACL for the broker's client, so readers and writers must not be allowed to execute them.
 --   * lease_holder() returns only the ID of a group member. Any other holder is part of a receipt, and must stay
 --     secret.
---   * change_jobs() and change_dead_letters() take the group's lock in shared mode before they look up the queue.
---     change_jobs() processes the IDs in ascending order, so concurrent calls do not deadlock.
+--   * change_client_jobs() takes the group's lock in shared mode before it looks up the queue.
 
 -- show_queue: describes a work queue for the console and the CLI.
 --
@@ -214,15 +212,17 @@ BEGIN
 END
 $$;
 
--- change_jobs: does the work of cancel_job() or run_job_now() for a broker's client, and audits it.
+-- change_client_jobs: does the work of change_jobs() for a broker's client, and audits it.
 --
--- Arguments: _action  cancel_job or run_job_now; _may_write  as in cancel_queue_job().
--- Returns:   a row for each distinct ID: is_done  the result of that function; state  the job's state afterwards.
+-- Arguments: _letters  the result of find_dead_letter_topic(); the others as in change_selected_jobs().
+-- Returns:   as change_jobs(), and jobs  a JSON array that has id, is_done and the new state for each of _ids;
+--            problem  as in change_selected_jobs().
 -- Errors:    as existing_queue().
--- Tables:    topic_definitions (read), and as cancel_queue_job(), end_job_backoff() and audit().
-CREATE OR REPLACE FUNCTION pgcursus_internal.change_jobs(
-  _group text, _topic text, _action text, _ids bigint[], _may_write boolean)
-RETURNS TABLE (id bigint, is_done boolean, state text)
+-- Tables:    topic_definitions (read), and as change_selected_jobs() and audit().
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_client_jobs(
+  _group text, _topic text, _letters text, _action text, _ids bigint[], _event_type text, _state text, _page text,
+  _may_write boolean, _may_read_letters boolean,
+  OUT changed bigint, OUT skipped bigint, OUT next_page text, OUT jobs json, OUT problem text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -230,62 +230,28 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 #print_strict_params off
 DECLARE
-  _queue  pgcursus_internal.group_definitions;
-  _source pgcursus_internal.topic_definitions;
-  _done   bigint[];
+  _page_size CONSTANT int := 100;  -- an audit event has room for as many IDs
+  _queue     pgcursus_internal.group_definitions;
+  _source    pgcursus_internal.topic_definitions;
+  _done      bigint[];
+  _unsettled bigint[];
 BEGIN
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
   _queue := existing_queue(_group, _topic);
   SELECT t.* INTO _source FROM topic_definitions t WHERE t.name = _topic;
-  FOR id IN SELECT DISTINCT unnest(_ids) ORDER BY 1 LOOP  -- one order, so that concurrent calls do not deadlock
-    IF _action = 'cancel_job' THEN
-      is_done := cancel_queue_job(_queue, _source, id, _may_write);
-    ELSE
-      is_done := end_job_backoff(_queue, _source, id);
-    END IF;
-    IF is_done THEN
-      _done := _done || id;
-    END IF;
-    state := (find_job(_queue.group_id, _source.log_id, id)).state;
-    RETURN NEXT;
-  END LOOP;
-  IF _done IS NOT NULL THEN
-    PERFORM audit(_action, 'group', _group, jsonb_build_object('topic', _topic, 'ids', _done));
+  SELECT r.changed, r.skipped, r.next_page, r.dead_ids || r.unsettled_ids, r.unsettled_ids, r.problem
+    INTO changed, skipped, next_page, _done, _unsettled, problem
+    FROM change_selected_jobs(
+      _queue, _source, (SELECT t FROM topic_definitions t WHERE t.name = _letters), _action => _action, _ids => _ids,
+      _event_type => _event_type, _state => _state, _page => _page, _page_size => _page_size, _may_write => _may_write,
+      _may_read_letters => _may_read_letters) r;
+  SELECT coalesce(json_agg(json_build_object('id', u.id, 'is_done', u.id = ANY (_done) IS TRUE, 'state', j.state) ORDER BY u.id), '[]')
+    INTO jobs
+    FROM (SELECT DISTINCT unnest(_ids)) AS u (id), find_job(_queue.group_id, _source.log_id, u.id) j;
+  IF _unsettled <> '{}' THEN  -- settle_dead_letters() audits the others
+    PERFORM audit(CASE _action WHEN 'cancel' THEN 'cancel_job' ELSE 'run_job_now' END, 'group', _group,
+                  jsonb_build_object('topic', _topic, 'ids', ARRAY(SELECT unnest(_unsettled) ORDER BY 1)));
   END IF;
-END
-$$;
-
--- change_dead_letters: does the work of redrive() or discard() for a broker's client, in steps of about 1,000 jobs.
---
--- Arguments: _letters  the result of find_dead_letter_topic();
---            _action, _ids, _before, _may_write  as in settle_dead_letters().
--- Returns:   as settle_dead_letters().
--- Errors:    as existing_queue().
--- Tables:    topic_definitions (read), and as settle_dead_letters().
-CREATE OR REPLACE FUNCTION pgcursus_internal.change_dead_letters(
-  _group text, _topic text, _letters text, _action text, _ids bigint[], _before bigint, _may_write boolean,
-  OUT settled bigint, OUT skipped bigint, OUT continue_before bigint)
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET client_min_messages = warning SET debug_print_plan = off
-SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
-AS $$
-#print_strict_params off
-DECLARE
-  _queue          pgcursus_internal.group_definitions;
-  _source         pgcursus_internal.topic_definitions;
-  _letters_log_id bigint;
-BEGIN
-  PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
-  _queue := existing_queue(_group, _topic);
-  SELECT t.* INTO _source FROM topic_definitions t WHERE t.name = _topic;
-  SELECT t.log_id INTO _letters_log_id FROM topic_definitions t WHERE t.name = _letters;
-  IF _letters_log_id IS NULL OR _source.name IS NULL THEN
-    SELECT 0::bigint, 0::bigint INTO settled, skipped;
-    RETURN;
-  END IF;
-  SELECT r.* INTO settled, skipped, continue_before
-    FROM settle_dead_letters(_queue, _source, _letters_log_id, _action, _ids, _before, 1000, _may_write) r;
 END
 $$;
 

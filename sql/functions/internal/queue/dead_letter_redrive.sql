@@ -81,12 +81,13 @@ $$;
 --            _enough  stop after about this many jobs; NULL: no limit;
 --            _may_write  as in cancel_queue_job().
 -- Returns:   settled, skipped  counts, as in redrive_records();
---            continue_before  NULL if all were examined; else the _before with which to continue.
+--            continue_before  NULL if all were examined; else the _before with which to continue;
+--            settled_ids  those of _ids that it has settled.
 -- Tables:    redrive_progress, job_outcomes (written), and as flush_outbox() and redrive_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.settle_dead_letters(
   _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _letters_log_id bigint,
   _action text, _ids bigint[], _before bigint, _enough bigint, _may_write boolean,
-  OUT settled bigint, OUT skipped bigint, OUT continue_before bigint)
+  OUT settled bigint, OUT skipped bigint, OUT continue_before bigint, OUT settled_ids bigint[])
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -151,6 +152,7 @@ BEGIN
         _done := _done + (int8multirange(int8range(_from, _seen.next_offset)) - _step.skipped);
       ELSIF _step.job_ids IS NOT NULL THEN
         _done := _done + _step.handled;
+        settled_ids := settled_ids || _step.job_ids;
         _wanted := ARRAY(SELECT unnest(_wanted) EXCEPT SELECT unnest(_step.job_ids));
       END IF;
       _from := _seen.next_offset;

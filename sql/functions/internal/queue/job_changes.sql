@@ -55,13 +55,61 @@ DECLARE
   _queue     CONSTANT pgcursus_internal.group_definitions := lock_queue_of_topic(_group, _found, _caller);
   _may_write CONSTANT boolean := may_publish(_caller, _found);
 BEGIN
-  -- A job in the outbox is appended with all before it, which reads the partition's whole outbox. Newest first, that happens once.
-  RETURN (SELECT count(*) FILTER (WHERE cancel_queue_job(_queue, _found, j.id, _may_write))
-            FROM (SELECT DISTINCT u.id FROM unnest(_ids) AS u (id) WHERE u.id IS NOT NULL ORDER BY u.id DESC) j);
+  RETURN cardinality(change_listed_jobs(_queue, _found, 'cancel', _ids, _may_write))::bigint;
 END
 $$;
 
--- cancel_queue_job: cancels a job that is not running or settled; see cancel_job().
+-- change_listed_jobs: calls cancel_queue_job() or end_job_backoff() for each distinct ID, and returns those that it has changed.
+--
+-- Arguments: _action  cancel or retry; the others as in cancel_queue_job().
+--
+-- All callers use one order, so they do not deadlock. A job in the outbox is appended with all before it, which reads the
+-- partition's whole outbox. Newest first, that happens once.
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_listed_jobs(
+  _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _action text, _ids bigint[], _may_write boolean)
+RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _id      bigint;
+  _changed bigint[] := '{}'::bigint[];
+BEGIN
+  FOR _id IN SELECT DISTINCT u.id FROM unnest(_ids) AS u (id) WHERE u.id IS NOT NULL ORDER BY u.id DESC LOOP
+    IF (CASE _action WHEN 'cancel' THEN cancel_queue_job(_group, _topic, _id, _may_write) ELSE end_job_backoff(_group, _topic, _id) END) THEN
+      _changed := _changed || _id;
+    END IF;
+  END LOOP;
+  RETURN _changed;
+END
+$$;
+
+-- cancellation_stripe: returns the number, from -32 to -1, that a block of 32 offsets has in cancellation_lock_key().
+--
+-- The numbers repeat, so that a transaction needs few locks to cancel many jobs.
+CREATE OR REPLACE FUNCTION pgcursus_internal.cancellation_stripe(_offset bigint)
+RETURNS int
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT (_offset / 32 % 32 - 32)::int
+$$;
+
+-- lock_queue_of_topic: locks an existing queue of a topic in shared mode, and returns its row.
+--
+-- Errors:    as queue_of_topic(), lock_queue() and existing_queue().
+-- Tables:    as lock_queue().
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_queue_of_topic(
+  _group text, _topic pgcursus_internal.topic_definitions, _caller pgcursus_internal.sql_caller)
+RETURNS pgcursus_internal.group_definitions
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  PERFORM queue_of_topic(_group, _topic);
+  PERFORM lock_queue(_group, ARRAY[_topic.name], _caller);
+  RETURN existing_queue(_group, _topic.name);
+END
+$$;
+
+-- cancel_queue_job (private): cancels a job that is not running or settled; see cancel_job().
 --
 -- Arguments: _group, _topic  the queue, which the caller has locked in shared mode, and one of its topics;
 --            _may_write  whether the client may write to the topic, and so releases the job's idempotency key.
@@ -129,17 +177,7 @@ BEGIN
 END
 $$;
 
--- cancellation_stripe: returns the number, from -32 to -1, that a block of 32 offsets has in cancellation_lock_key().
---
--- The numbers repeat, so that a transaction needs few locks to cancel many jobs.
-CREATE OR REPLACE FUNCTION pgcursus_internal.cancellation_stripe(_offset bigint)
-RETURNS int
-LANGUAGE sql IMMUTABLE
-AS $$
-  SELECT (_offset / 32 % 32 - 32)::int
-$$;
-
--- end_job_backoff: makes a job that is in a backoff or postponed available at once; see run_job_now().
+-- end_job_backoff (private): makes a job that is in a backoff or postponed available at once; see run_job_now().
 --
 -- Arguments: as cancel_queue_job().
 -- Returns:   whether it was such a job.
@@ -164,22 +202,6 @@ BEGIN
   PERFORM insert_delivery(_row);
   PERFORM notify_brokers('control', 'group ' || _group.name);  -- wake waiting share consumers
   RETURN true;
-END
-$$;
-
--- lock_queue_of_topic (private): locks an existing queue of a topic in shared mode, and returns its row.
---
--- Errors:    as queue_of_topic(), lock_queue() and existing_queue().
--- Tables:    as lock_queue().
-CREATE OR REPLACE FUNCTION pgcursus_internal.lock_queue_of_topic(
-  _group text, _topic pgcursus_internal.topic_definitions, _caller pgcursus_internal.sql_caller)
-RETURNS pgcursus_internal.group_definitions
-LANGUAGE plpgsql VOLATILE
-AS $$
-BEGIN
-  PERFORM queue_of_topic(_group, _topic);
-  PERFORM lock_queue(_group, ARRAY[_topic.name], _caller);
-  RETURN existing_queue(_group, _topic.name);
 END
 $$;
 

@@ -36,10 +36,8 @@ BEGIN
   PERFORM check_group_name(_group), authorize(_caller, 'consume', 'group', _group);
   _found := readable_topic(_caller, 'consume', _topic, NULL);
   _queue := queue_of_topic(_group, _found);
-  IF _state NOT IN ('scheduled', 'waiting', 'running', 'retrying', 'dead') THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('invalid state "%s": expected scheduled, waiting, running, retrying or dead', _state);
-  ELSIF _max_jobs IS NULL OR _max_jobs NOT BETWEEN 1 AND 1000 THEN
+  PERFORM check_job_state(_state);
+  IF _max_jobs IS NULL OR _max_jobs NOT BETWEEN 1 AND 1000 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('invalid max_jobs %s: expected 1 to 1000', coalesce(_max_jobs::text, 'NULL'));
   END IF;
@@ -53,6 +51,19 @@ BEGIN
   IF jobs IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid page "%s"', left(_page, 100)),
       HINT = 'Pass the next_page of a call with the same state.';
+  END IF;
+END
+$$;
+
+-- check_job_state: raises invalid_parameter_value unless a state is NULL, or one in which jobs can be listed.
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_job_state(_state text)
+RETURNS void
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  IF _state NOT IN ('scheduled', 'waiting', 'running', 'retrying', 'dead') THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('invalid state "%s": expected scheduled, waiting, running, retrying or dead', _state);
   END IF;
 END
 $$;
