@@ -99,7 +99,7 @@ bool endpoints_open(struct endpoints *endpoints, const struct config *config,
 
 char *endpoints_check(const struct config *config) {
   char *reason = security_check_tls(config);
-  const struct socket_sharing sharing = port_sharing_rule_before_upgrade(config->database);
+  const struct socket_sharing sharing = port_sharing_rule(config->database);
   for (unsigned i = 0; i < config->listeners.count && !reason; i++) {
     const struct config_address *address = &config->listeners.items[i].address;
     reason = socket_check_address(address->host ? address->host : "", address->port, &sharing);

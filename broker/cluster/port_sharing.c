@@ -71,22 +71,7 @@ static bool is_claimed_by_peer(const char *conninfo, const char *address) {
   return is_claimed;
 }
 
-static bool may_belong_to_peer(const char *conninfo, const char *address) {
-  if (is_claimed_by_peer(conninfo, address)) return true;
-  PGresult *rows = query(conninfo,
-                         "SELECT FROM pgcursus_internal.registered_brokers() WHERE is_alive"
-                         "   AND to_regproc('pgcursus_internal.live_incarnations') IS NULL");
-  bool has_brokers_without_claims = PQntuples(rows) > 0;
-  PQclear(rows);
-  return has_brokers_without_claims;
-}
-
 struct socket_sharing port_sharing_rule(const char *conninfo) {
   return (struct socket_sharing){
       .may_share = is_claimed_by_peer, .context = conninfo, .refusal = refusal};
-}
-
-struct socket_sharing port_sharing_rule_before_upgrade(const char *conninfo) {
-  return (struct socket_sharing){
-      .may_share = may_belong_to_peer, .context = conninfo, .refusal = refusal};
 }

@@ -22,8 +22,4 @@ void port_sharing_claim(const struct acceptor *acceptor, uint64_t incarnation);
  * `conninfo` must outlive it. */
 struct socket_sharing port_sharing_rule(const char *conninfo);
 
-/* The rule for a check before a migration. It also accepts an address that may belong to a broker
- * of 0.4.0, which makes no claims, but closes its listeners after the migration. */
-struct socket_sharing port_sharing_rule_before_upgrade(const char *conninfo);
-
 #endif

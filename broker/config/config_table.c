@@ -74,7 +74,7 @@ const struct config_setting config_settings[] = {
          "Host part of the default broker ID, HOST-PORT. If empty, the host name is used."),
     TEXT(NULL, broker_id, "",
          "Unique ID of this broker in the cluster. If empty, it is derived from --advertised-host "
-         "and the port. Alias: --node-id."),
+         "and the port."),
     BOOLEAN(NULL, no_migrate, "false", "Do not apply schema migrations at startup."),
     BOOLEAN(NULL, replace_brokers, "false",
             "Upgrade the schema even if brokers of an older version are running, which then stop "
@@ -438,12 +438,11 @@ const struct config_setting config_settings[] = {
 
 const unsigned config_setting_count = sizeof config_settings / sizeof config_settings[0];
 
-/* Other names of settings. All but the first are keys of Cursus's JSON files that differ from its
+/* Other names of settings: the keys of Cursus's JSON files that differ from its
  * YAML keys in more than their separators. */
 static const struct {
   const char *alias, *name;
 } aliases[] = {
-    {"node_id", "broker_id"},
     {"tls_enable", "use_tls"},
     {"sasl_enable", "enable_sasl"},
     {"internal_tls_enable", "internal_use_tls"},

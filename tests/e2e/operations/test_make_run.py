@@ -99,7 +99,7 @@ def log_in_as_superuser(host, port, *prefix):
 def test_only_the_account_of_make_run_logs_in_to_its_postgresql(scratch, name, is_upgrade):
     postgres = scratch / name / "postgres"
     if is_upgrade:
-        harness.Cluster(postgres).stop()  # trusts every connection, as `make run` did in 0.2.0
+        harness.Cluster(postgres).stop()  # trusts every connection
     with make_run(postgres.parent, "Ctrl-C stops it", signal.SIGINT) as output:
         run_printed_commands(output, "topic create|produce")
         assert "(3 rows)" in run_printed_commands(output, "psql")

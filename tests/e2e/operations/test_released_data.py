@@ -214,6 +214,8 @@ def test_an_upgrade_under_load_keeps_everything(start_release, dsn, bucket, tmp_
     clients, queries = released_data.store_everything(old), released_data.view_queries(old)
     before = apply_changed_defaults(released_data.read_everything(old, clients, queries))
     with verified_load(old, tmp_path):
+        if version == BASELINE:  # its broker cannot share an address
+            old.broker.stop()
         new = start_release(None, dsn, listen=old.broker.listen, replace_brokers=True, **store)
         old.broker.stop()
     assert_unchanged(before, released_data.read_everything(new, clients, queries))

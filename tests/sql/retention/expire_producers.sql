@@ -7,8 +7,8 @@ SELECT is(expire_producers(0)::text, '(0,f)', 'without_producers_there_is_nothin
 INSERT INTO producer_states (log_id, partition, producer_id, producer_epoch, last_sequence, last_offset, kept_at)
 SELECT l, p, i, 1, 1, 1, now() - a * interval '1 hour'
   FROM generate_series(1, 2) l, generate_series(0, 1) p, generate_series(0, 1) a,
-       unnest(ARRAY['producer 1' || a, format('pgcursus-%s-00000000000000a%s', CASE WHEN a::int % 2 = 0 THEN 'cli' ELSE 'lib' END, a), 'orders' || a, 'producer-1' || a,
-                    'pgcursus-cli-mine' || a, 'producer x' || a]) i;
+       unnest(ARRAY['producer 1' || a, 'pgcursus-lib-00000000000000a' || a, 'orders' || a, 'producer-1' || a,
+                    'pgcursus-lib-mine' || a, 'producer x' || a]) i;
 -- A whole pass, which takes several steps on a slow machine.
 CREATE FUNCTION pg_temp.forgotten(_ttl_ms bigint) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
@@ -27,7 +27,7 @@ SELECT is(pg_temp.forgotten(7200000), 0::bigint, 'recent_producers_are_kept');
 SELECT is(pg_temp.forgotten(1800000), 8::bigint, 'old_producers_expire_in_every_partition');
 SELECT is((SELECT string_agg(DISTINCT s.producer_id, ' ' ORDER BY s.producer_id) FROM producer_states s
             WHERE s.kept_at < now()),
-          'orders1 pgcursus-cli-mine1 producer x1 producer-11', 'a_named_producer_does_not_expire');
+          'orders1 pgcursus-lib-mine1 producer x1 producer-11', 'a_named_producer_does_not_expire');
 
 INSERT INTO producer_states SELECT 3, 0, 'producer ' || n, 1, 1, 1, '-infinity' FROM generate_series(1, 1200) n;
 DO $$

@@ -16,7 +16,7 @@
 -- configure_queue_as: implements configure_queue() for the role that _ticket proves; see verified_caller().
 CREATE OR REPLACE FUNCTION pgcursus_internal.configure_queue_as(
   _ticket text, "group" text, max_attempts int, lease interval, backoff interval, max_backoff interval,
-  max_hold interval, topic text, ordered boolean, paused boolean, max_running int DEFAULT NULL)
+  max_hold interval, topic text, ordered boolean, paused boolean, max_running int)
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp

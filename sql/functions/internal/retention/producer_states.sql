@@ -114,7 +114,7 @@ $$;
 
 -- is_generated_producer_id (private): whether a producer ID was generated, and not chosen by an application.
 --
--- Returns:   true for "producer N" from a broker, and for a random ID of libpgcursus or of the CLI of 0.4.0.
+-- Returns:   true for "producer N" from a broker, and for a random ID of libpgcursus.
 -- Errors:    none.
 -- Tables:    none.
 --
@@ -123,5 +123,5 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.is_generated_producer_id(_id text)
 RETURNS boolean
 LANGUAGE sql IMMUTABLE
 AS $$
-  SELECT _id ~ '^(producer [0-9]+|pgcursus-(cli|lib)-[0-9a-f]{16})$'
+  SELECT _id ~ '^(producer [0-9]+|pgcursus-lib-[0-9a-f]{16})$'
 $$;
