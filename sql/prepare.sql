@@ -61,6 +61,21 @@ BEGIN
 END
 $$;
 
+-- The version before any migration has run; 0 in a new installation.
+DO $$
+DECLARE
+  _version int := 0;
+BEGIN
+  IF to_regclass('pgcursus_internal.schema_migrations') IS NOT NULL THEN
+    _version := (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m);
+  END IF;
+  IF _version > current_setting('pgcursus.schema_version')::int THEN
+    RAISE EXCEPTION 'the schema of this database is newer than version %', current_setting('pgcursus.schema_version');
+  END IF;
+  PERFORM set_config('pgcursus.installed_version', _version::text, true);
+END
+$$;
+
 -- Each rotation replaces this view, so it has no file that could restore it.
 DO $$
 BEGIN
@@ -79,7 +94,7 @@ BEGIN
     PERFORM set_config('pgcursus.deleted_sources', coalesce(jsonb_object_agg(t.name, t.deleted_source), '{}')::text, true)
        FROM pgcursus_internal.topic_definitions t
       WHERE t.deleted_source IS NOT NULL
-     HAVING (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m) < 63;
+     HAVING current_setting('pgcursus.installed_version')::int < 63;
   END IF;
 END
 $$;

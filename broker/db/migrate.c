@@ -1,9 +1,6 @@
-/* Compares the database's schema history with the embedded files and applies the missing ones.
- *
- * Migrations run once each, in order. Functions, views and grants are declarative and are applied
- * again whenever one of them changes. Everything but roles.sql runs in one transaction, so brokers
- * see either the old or the new schema, and a failed upgrade changes nothing. The migrator never
- * rewrites the record of an applied migration and never touches a schema newer than this binary. */
+/* Compares the database's schema history with the embedded script, and runs the script if they
+ * differ. The script decides what to apply (tools/schema-script). This file adds what a daemon
+ * needs: checks that write nothing, waiting for other migrators, and retries. */
 #include "db/migrate.h"
 
 #include <libpq-fe.h>
@@ -14,7 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
@@ -35,7 +31,6 @@ struct migration {
   PGconn *pg;
   bool was_connected;
   bool has_lock;          /* this connection holds DB_MIGRATION_LOCK */
-  bool has_lz4;           /* the server supports lz4 compression */
   int64_t deadline_us;    /* for lock waits; monotonic */
   char error[ERROR_SIZE]; /* empty if there is no error */
   char sqlstate[6];       /* empty if the error is not from PostgreSQL */
@@ -116,14 +111,6 @@ static PGresult *query(struct migration *migration, const char *sql, const char 
   return NULL;
 }
 
-static bool record_applied(struct migration *migration, const char *sql, const char *const values[],
-                           int count) {
-  PGresult *result = PQexecParams(migration->pg, sql, count, NULL, values, NULL, NULL, 0);
-  if (PQresultStatus(result) != PGRES_COMMAND_OK) fail_with(migration, values[0], result);
-  PQclear(result);
-  return migration->error[0] == '\0';
-}
-
 /* ---------------------------------------------------------------- reading the history */
 
 static void history_release(struct history *history) {
@@ -179,12 +166,10 @@ static bool fail_without_broker_role(struct migration *migration) {
   return false;
 }
 
-static bool file_is_applied(const struct history *history, const struct embedded_file *file) {
-  char checksum[SCHEMA_CHECKSUM_SIZE];
-  schema_file_checksum(file, checksum);
+static bool file_is_applied(const struct history *history, const struct schema_file *file) {
   for (int row = 0; row < PQntuples(history->files); row++) {
     if (strcmp(PQgetvalue(history->files, row, 0), file->name) == 0) {
-      return strcmp(PQgetvalue(history->files, row, 1), checksum) == 0;
+      return strcmp(PQgetvalue(history->files, row, 1), file->checksum) == 0;
     }
   }
   return false;
@@ -192,17 +177,19 @@ static bool file_is_applied(const struct history *history, const struct embedded
 
 /* Returns the name of a file that is missing, changed or obsolete, or NULL. */
 static const char *find_different_file(const struct history *history) {
-  for (size_t i = 0; i < schema_current_count(); i++) {
-    if (!file_is_applied(history, schema_current_file(i))) return schema_current_file(i)->name;
+  size_t first = schema_migration_count();
+  for (size_t i = first; i < embedded_checksum_count; i++) {
+    if (!file_is_applied(history, &embedded_checksums[i])) return embedded_checksums[i].name;
   }
   /* Every embedded file is recorded, so any further row belongs to another version. */
-  return (size_t)PQntuples(history->files) == schema_current_count() ? NULL : "schema_files";
+  return (size_t)PQntuples(history->files) == embedded_checksum_count - first ? NULL
+                                                                              : "schema_files";
 }
 
 /* Must precede every query of the schemas. */
-static bool check_owner(struct migration *migration, bool only_serves) {
-  const char *setting =
-      only_serves ? "SET pgcursus.only_serves = on" : "SET pgcursus.only_serves = off";
+static bool check_owner(struct migration *migration) {
+  const char *setting = migration->options->is_broker ? "SET pgcursus.only_serves = on"
+                                                      : "SET pgcursus.only_serves = off";
   return execute(migration, setting, embedded_check_owner.name) &&
          execute(migration, embedded_check_owner.text, embedded_check_owner.name);
 }
@@ -210,7 +197,7 @@ static bool check_owner(struct migration *migration, bool only_serves) {
 static bool history_read(struct migration *migration, struct history *history) {
   static const char what[] = "could not read the schema history";
   history_release(history);
-  if (!check_owner(migration, migration->options->is_broker)) return false;
+  if (!check_owner(migration)) return false;
   PGresult *found = query(migration, ownership_sql, what);
   if (!found) return false;
   history->exists = PQntuples(found) == 1 && PQgetvalue(found, 0, 0)[0] == 't';
@@ -230,9 +217,9 @@ static bool history_read(struct migration *migration, struct history *history) {
   return migration->error[0] == '\0';
 }
 
-static const struct embedded_file *find_migration(int version) {
-  for (size_t i = 0; i < embedded_migration_count; i++) {
-    if (schema_file_version(&embedded_migrations[i]) == version) return &embedded_migrations[i];
+static const struct schema_file *find_migration(int version) {
+  for (size_t i = 0; i < schema_migration_count(); i++) {
+    if (schema_file_version(&embedded_checksums[i]) == version) return &embedded_checksums[i];
   }
   return NULL;
 }
@@ -250,25 +237,22 @@ static bool check_history(struct migration *migration, const struct history *his
                   "%d: upgrade this broker",
                   newest, schema_newest_version());
     }
-    const struct embedded_file *file = find_migration(version);
+    const struct schema_file *file = find_migration(version);
     if (!file) {
       return fail(migration, "the database has unknown migration \"%s\"", name);
     }
-    char checksum[SCHEMA_CHECKSUM_SIZE];
-    schema_file_checksum(file, checksum);
-    if (strcmp(checksum, PQgetvalue(history->applied, row, 2)) != 0) {
+    if (strcmp(file->checksum, PQgetvalue(history->applied, row, 2)) != 0) {
       return fail(migration,
                   "checksum mismatch for migration \"%s\" (database %s, this pgcursusd %s): a "
                   "released migration must not be edited",
-                  file->name, PQgetvalue(history->applied, row, 2), checksum);
+                  file->name, PQgetvalue(history->applied, row, 2), file->checksum);
     }
   }
   return true;
 }
 
-static bool migration_is_applied(const struct history *history, const struct embedded_file *file) {
+static bool migration_is_applied(const struct history *history, const struct schema_file *file) {
   int version = schema_file_version(file);
-  if (version <= SCHEMA_BASELINE_VERSION) return history->exists;
   for (int row = 0; row < PQntuples(history->applied); row++) {
     if (atoi(PQgetvalue(history->applied, row, 0)) == version) return true;
   }
@@ -276,9 +260,9 @@ static bool migration_is_applied(const struct history *history, const struct emb
 }
 
 /* Returns the first missing migration, or NULL. */
-static const struct embedded_file *next_migration(const struct history *history) {
-  for (size_t i = 0; i < embedded_migration_count; i++) {
-    if (!migration_is_applied(history, &embedded_migrations[i])) return &embedded_migrations[i];
+static const struct schema_file *next_migration(const struct history *history) {
+  for (size_t i = 0; i < schema_migration_count(); i++) {
+    if (!migration_is_applied(history, &embedded_checksums[i])) return &embedded_checksums[i];
   }
   return NULL;
 }
@@ -303,10 +287,22 @@ static char *find_damage(const struct migration *migration) {
 
 /* ---------------------------------------------------------------- applying */
 
-/* Other sessions queue behind a statement that waits for a lock. */
+/* Begins a transaction with the script's arguments. Other sessions queue behind a statement that
+ * waits for a lock. */
 static bool begin(struct migration *migration) {
-  return execute(migration, "BEGIN; SET LOCAL lock_timeout = '200ms'",
-                 "could not begin a transaction");
+  int64_t wait_ms = (migration->deadline_us - clock_monotonic_us()) / 1000;
+  char *sql = memory_format(
+      "BEGIN; SET LOCAL lock_timeout = '200ms'; SET LOCAL check_function_bodies = off;"
+      "SET LOCAL pgcursus.only_serves = off;"
+      "SET LOCAL pgcursus.replace_brokers = %s; SET LOCAL pgcursus.migration_wait_ms = %lld;"
+      "SET LOCAL pgcursus.min_insync_replicas = %lld; SET LOCAL pgcursus.storage_copies = %lld",
+      migration->options->replaces_brokers ? "on" : "off",
+      (long long)(wait_ms < LOCK_ROUND_MS ? wait_ms : LOCK_ROUND_MS),
+      (long long)migration->options->min_insync_replicas,
+      (long long)migration->options->storage_copies);
+  bool done = execute(migration, sql, "could not begin a transaction");
+  free(sql);
+  return done;
 }
 
 static void roll_back(struct migration *migration) {
@@ -315,184 +311,37 @@ static void roll_back(struct migration *migration) {
   migration->error[0] = migration->sqlstate[0] = '\0';
 }
 
-/* Roles are cluster-wide, and another installation may be creating the same ones. A separate, short
- * transaction keeps it from waiting for the whole migration. */
-static bool apply_roles(struct migration *migration) {
-  return check_owner(migration, false) && begin(migration) &&
-         execute(migration, embedded_roles.text, embedded_roles.name) &&
-         execute(migration, "COMMIT", embedded_roles.name);
-}
-
-/* Runs an embedded file, omitting the lz4 clauses if the server does not support them. */
-static bool execute_file(struct migration *migration, const struct embedded_file *file) {
-  char *text = memory_copy_text(file->text);
-  if (!migration->has_lz4) {
-    for (char *clause = text; (clause = strstr(clause, SCHEMA_LZ4_CLAUSE));) {
-      memset(clause, ' ', strlen(SCHEMA_LZ4_CLAUSE));
-    }
-  }
-  bool done = execute(migration, text, file->name);
-  free(text);
-  return done;
-}
-
-static bool apply_migration(struct migration *migration, const struct embedded_file *file) {
-  if (schema_file_version(file) <= SCHEMA_BASELINE_VERSION) return execute_file(migration, file);
-  char checksum[SCHEMA_CHECKSUM_SIZE];
-  char version[16];
-  schema_file_checksum(file, checksum);
-  snprintf(version, sizeof version, "%d", schema_file_version(file));
-  const char *const values[] = {file->name, version, checksum};
-  return execute_file(migration, file) &&
-         record_applied(migration,
-                        "INSERT INTO pgcursus_internal.schema_migrations (name, version, checksum) "
-                        "VALUES ($1, $2, $3)",
-                        values, 3);
-}
-
-/* Sends all functions in one query, because there are hundreds and publishers are waiting for the
- * migrations' locks. Pipeline mode is not used: no timeout would terminate the session of a
- * migrator that freezes in the middle of a pipeline. */
-static bool apply_functions(struct migration *migration) {
-  struct buffer sql = {0};
-  for (size_t i = 0; i < embedded_function_count; i++) {
-    buffer_append_text(&sql, embedded_functions[i].text);
-  }
-  buffer_append_u8(&sql, '\0');
-  bool done = PQsendQuery(migration->pg, (const char *)sql.data) == 1 ||
-              fail_with(migration, "could not send the functions", NULL);
-  buffer_release(&sql);
-  for (PGresult *result; (result = PQgetResult(migration->pg)) != NULL; PQclear(result)) {
-    if (done && PQresultStatus(result) != PGRES_COMMAND_OK) {
-      done = fail_with(migration, "could not replace the functions", result);
-    }
-  }
-  return done;
-}
-
-static bool is_view(const struct embedded_file *file) {
-  return strncmp(file->name, "views/", 6) == 0;
-}
-
-/* The last of embedded_views has the comments. */
-static bool apply_files(struct migration *migration, bool with_views, const char *kept_views) {
-  if (!apply_functions(migration)) return false;
-  for (size_t i = 0; i < embedded_view_count; i++) {
-    const struct embedded_file *file = &embedded_views[i];
-    if (is_view(file) && (!with_views || strstr(kept_views, file->name))) continue;
-    if (!execute_file(migration, file)) return false;
-  }
-  return execute_file(migration, &embedded_finish);
-}
-
-/* Replaces the functions and views that lock.sql has chosen. */
-static bool apply_chosen_files(struct migration *migration, bool has_migrated) {
-  PGresult *choice =
-      query(migration,
-            "SELECT current_setting('pgcursus.replaces'), current_setting('pgcursus.kept_views')",
-            embedded_lock.name);
-  if (choice == NULL) return false;
-  const char *replaces = has_migrated ? "everything" : PQgetvalue(choice, 0, 0);
-  bool done = strcmp(replaces, "nothing") == 0 ||
-              apply_files(migration, strcmp(replaces, "everything") == 0, PQgetvalue(choice, 0, 1));
-  PQclear(choice);
-  return done;
-}
-
-/* Returns the first statement of grants.sql that a broker cannot serve without, or NULL. The others
- * take privileges from single roles, or update a comment. */
-static const char *find_required_grant(const PGresult *statements) {
-  for (int row = 0; row < PQntuples(statements); row++) {
-    const char *sql = PQgetvalue(statements, row, 0);
-    if (strncmp(sql, "GRANT ", 6) == 0 || strstr(sql, " FROM PUBLIC ")) return sql;
-  }
-  return NULL;
-}
-
-/* Logs the first statement that takes a privilege from a role. An upgrade is expected to take some
- * from the installation's own roles. */
-static void report_revocation(const PGresult *statements, bool is_upgrade, const char *message,
-                              const char *hint) {
-  for (int row = 0; row < PQntuples(statements); row++) {
-    const char *sql = PQgetvalue(statements, row, 0);
-    if (strncmp(sql, "REVOKE ", 7) != 0 || strstr(sql, " FROM PUBLIC ")) continue;
-    bool is_from_own_role = *PQgetvalue(statements, row, 1) == 't';
-    if (is_upgrade && is_from_own_role) continue;
-    report_event(REPORT_WARN, message, "example", sql, "hint", hint, NULL);
-    return;
-  }
-}
-
-static bool apply_grants(struct migration *migration, bool is_new, bool is_upgrade) {
-  PGresult *missing = query(migration, embedded_grants.text, embedded_grants.name);
-  if (missing == NULL) return false;
-  if (!is_new) {
-    report_revocation(missing, is_upgrade, "revoking privileges on objects of pgcursus",
-                      "This is expected in a copy of a database, which gets its own roles. A role "
-                      "that makes backups needs pg_read_all_data instead.");
-  }
-  struct buffer sql = {0};
-  for (int row = 0; row < PQntuples(missing); row++) {
-    buffer_append_format(&sql, "%s;\n", PQgetvalue(missing, row, 0));
-  }
-  buffer_append_u8(&sql, '\0');
-  PQclear(missing);
-  bool done = execute(migration, (const char *)sql.data, embedded_grants.name);
-  buffer_release(&sql);
-  return done;
-}
-
-/* Sets the arguments of lock.sql and finish.sql for the transaction. */
-static bool set_arguments(struct migration *migration) {
-  int64_t wait_ms = (migration->deadline_us - clock_monotonic_us()) / 1000;
-  char *checksums = schema_current_checksums();
-  char *sql = memory_format(
-      "SET LOCAL check_function_bodies = off; SET LOCAL pgcursus.schema_version = %d;"
-      "SET LOCAL pgcursus.replace_brokers = %s; SET LOCAL pgcursus.migration_wait_ms = %lld;"
-      "SET LOCAL pgcursus.min_insync_replicas = %lld; SET LOCAL pgcursus.storage_copies = %lld;"
-      "SET LOCAL pgcursus.schema_files = '%s'",
-      schema_newest_version(), migration->options->replaces_brokers ? "on" : "off",
-      (long long)(wait_ms < LOCK_ROUND_MS ? wait_ms : LOCK_ROUND_MS),
-      (long long)migration->options->min_insync_replicas,
-      (long long)migration->options->storage_copies, checksums);
-  bool done = execute(migration, sql, embedded_lock.name);
+/* The context of an error would quote the whole step. */
+static bool run_step(struct migration *migration, const struct schema_step *step) {
+  char *sql = memory_format("DO $pgcursus_step$ BEGIN %.*s END $pgcursus_step$",
+                            SLICE_PRINT(step->statements));
+  PGContextVisibility visibility = PQsetErrorContextVisibility(migration->pg, PQSHOW_CONTEXT_NEVER);
+  bool done = execute(migration, sql, step->name);
+  PQsetErrorContextVisibility(migration->pg, visibility);
   free(sql);
-  free(checksums);
   return done;
 }
 
-/* Creates all objects as the schema's owner. The files qualify every name with the schema. */
-static bool apply_all(struct migration *migration, struct history *history) {
-  if (!apply_roles(migration) || !begin(migration) || !set_arguments(migration) ||
-      !execute_file(migration, &embedded_prepare)) {
-    return false;
-  }
-  /* prepare.sql has restored the history of a schema-only dump. */
-  if (history->exists && PQntuples(history->applied) == 0 &&
-      (!history_read(migration, history) || !check_history(migration, history))) {
-    return false;
-  }
+/* Sends one step at a time, so that an error names its file, and PostgreSQL does not log the whole
+ * script with it. Roles are cluster-wide, and another installation may be creating the same ones.
+ * Committing them early keeps it from waiting for the whole migration. */
+static bool run_script(struct migration *migration, const struct history *history) {
   service_notify_waiting("migrating the database");
-  if (!execute_file(migration, &embedded_check_brokers) ||
-      !execute_file(migration, &embedded_lock) ||
-      !execute_file(migration, &embedded_check_brokers)) {
-    return false;
+  if (!begin(migration)) return false;
+  for (struct schema_step step = {0}; schema_next_step(&step);) {
+    if (!run_step(migration, &step)) return false;
+    bool commits = strcmp(step.name, "roles.sql") == 0;
+    if (commits && !(execute(migration, "COMMIT", step.name) && begin(migration))) return false;
   }
+  if (!execute(migration, "COMMIT", "could not commit the schema upgrade")) return false;
+  size_t total = schema_migration_count();
   unsigned missing = 0;
-  for (size_t i = 0; i < embedded_migration_count; i++) {
-    if (migration_is_applied(history, &embedded_migrations[i])) continue;
-    if (!apply_migration(migration, &embedded_migrations[i])) return false;
-    missing++;
-  }
-  if (!apply_chosen_files(migration, missing > 0) ||
-      !apply_grants(migration, !history->exists, missing > 0) ||
-      !execute(migration, "COMMIT", "could not commit the schema upgrade")) {
-    return false;
-  }
+  for (size_t i = 0; i < total; i++)
+    missing += !migration_is_applied(history, &embedded_checksums[i]);
   char count[16];
   snprintf(count, sizeof count, "%u", missing);
   report_event(REPORT_INFO, "schema migrated", "migrations_applied", count, "newest",
-               embedded_migrations[embedded_migration_count - 1].name, NULL);
+               embedded_checksums[total - 1].name, NULL);
   return true;
 }
 
@@ -537,17 +386,12 @@ static bool open_session(struct migration *migration) {
   if (!pin_settings(migration)) return false;
   /* Ends the statement of a killed migrator. A server on Windows rejects this setting. */
   PQclear(PQexec(migration->pg, "SET client_connection_check_interval = '500ms'"));
-  PGresult *lz4 =
-      query(migration,
-            "SET lock_timeout = '60s'; SET client_min_messages = notice;"
-            /* Terminate the session of a frozen migrator, which releases its locks. */
-            "SET idle_session_timeout = '10s'; SET idle_in_transaction_session_timeout = '10s';"
-            "SELECT 'lz4' = ANY (enumvals)"
-            "  FROM pg_settings WHERE name = 'default_toast_compression'",
-            "could not configure the connection");
-  migration->was_connected = lz4 != NULL;
-  migration->has_lz4 = lz4 && PQgetvalue(lz4, 0, 0)[0] == 't';
-  PQclear(lz4);
+  migration->was_connected =
+      execute(migration,
+              "SET lock_timeout = '60s'; SET client_min_messages = notice;"
+              /* Terminate the session of a frozen migrator, which releases its locks. */
+              "SET idle_session_timeout = '10s'; SET idle_in_transaction_session_timeout = '10s'",
+              "could not configure the connection");
   return migration->was_connected;
 }
 
@@ -617,6 +461,16 @@ static bool should_retry(struct migration *migration) {
   return true;
 }
 
+/* Returns the first statement of grants.sql that a broker cannot serve without, or NULL. The others
+ * take privileges from single roles, or update a comment. */
+static const char *find_required_grant(const PGresult *statements) {
+  for (int row = 0; row < PQntuples(statements); row++) {
+    const char *sql = PQgetvalue(statements, row, 0);
+    if (strncmp(sql, "GRANT ", 6) == 0 || strstr(sql, " FROM PUBLIC ")) return sql;
+  }
+  return NULL;
+}
+
 static bool is_usable(const struct history *history) {
   return history->exists && history->owned && !next_migration(history) &&
          !history->different_file && !find_required_grant(history->grants);
@@ -624,8 +478,13 @@ static bool is_usable(const struct history *history) {
 
 /* A broker that may not change the schema still starts. Returns true. */
 static bool accept_surplus(const struct history *history) {
-  report_revocation(history->grants, false, "roles have privileges on internal objects of pgcursus",
-                    "Run `pgcursusd migrate` as the owner of the schema.");
+  for (int row = 0; row < PQntuples(history->grants); row++) {
+    const char *sql = PQgetvalue(history->grants, row, 0);
+    if (strncmp(sql, "REVOKE ", 7) != 0) continue;
+    report_event(REPORT_WARN, "roles have privileges on internal objects of pgcursus", "example",
+                 sql, "hint", "Run `pgcursusd migrate` as the owner of the schema.", NULL);
+    break;
+  }
   return true;
 }
 
@@ -641,7 +500,7 @@ static bool reject_outdated(struct migration *migration, const struct history *h
   if (PQntuples(history->applied) == 0) {
     return fail(migration, "the tables of pgcursus are empty, as in a schema-only dump: %s", hint);
   }
-  const struct embedded_file *missing = next_migration(history);
+  const struct schema_file *missing = next_migration(history);
   const char *different = missing ? missing->name : history->different_file;
   if (different) {
     return fail(migration, "the database schema does not match this pgcursusd (%s %s): %s",
@@ -715,7 +574,7 @@ static bool update_schema(struct migration *migration, struct history *history) 
   report_damage(history, "They are replaced now, if this role may change the schema.");
   bool is_optional =
       is_usable(history) && !(history->damage && migration->options->compares_definitions);
-  if (apply_all(migration, history)) return true;
+  if (run_script(migration, history)) return true;
   bool is_forbidden = strcmp(migration->sqlstate, "42501") == 0 || /* insufficient_privilege */
                       db_fault_of(migration->sqlstate) == DB_FAULT_READ_ONLY;
   if (!is_optional || !is_forbidden) return false;
@@ -754,7 +613,8 @@ static char *migrate_once(const struct migrate_options *options, bool *was_lost)
   struct migration migration = {.options = options,
                                 .deadline_us = clock_monotonic_us() + options->wait_ms * 1000};
   struct history history = {0};
-  bool done = open_session(&migration) && execute_file(&migration, &embedded_check_release) &&
+  bool done = open_session(&migration) &&
+              execute(&migration, embedded_check_release.text, embedded_check_release.name) &&
               bring_up_to_date(&migration, &history) &&
               (!options->applies || raise_sequences(&migration));
   if (done) server_warn_unsafe_settings(migration.pg);
