@@ -1,0 +1,75 @@
+"""Extracts the examples of the manual, and runs them as a reader would."""
+
+import os
+import subprocess
+import sys
+
+import kafka_clients
+from harness import BUILD, ROOT, SANITIZED, make, sql, wait_until
+
+DOCS = ROOT / "docs"
+
+
+def indented(page, heading):
+    """The lines of the indented examples in one section."""
+    section = (ROOT / page).read_text().partition(f"# {heading}\n")[2].partition("\n## ")[0]
+    return [line[4:] for line in section.splitlines() if line.startswith("    ")]
+
+
+class Checkout:
+    """A reader's environment: a source directory, a running broker and an installed libpgcursus."""
+
+    # The shell command that runs or saves a code block of each language.
+    entered = {"sh": "{}", "python": "python3 - <<'END'\n{}END", "c": "cat >.run/parcels.c <<'END'\n{}END"}
+
+    def __init__(self, directory, cluster, broker):
+        self.directory, self.broker, self.dsn = directory, broker, cluster.dsn
+        (directory / ".run").mkdir(parents=True)
+        links = {
+            "build": BUILD,
+            "examples": ROOT / "examples",
+            "tools": ROOT / "tools",
+            ".run/postgres": cluster.directory,
+        }
+        for name, target in links.items():
+            (directory / name).symlink_to(target)
+        installed = directory / "installed"
+        make("install", PREFIX=installed)
+        environment = os.environ | {
+            "PATH": os.pathsep.join(
+                [os.path.dirname(sys.executable), os.environ["PATH"]]
+            ),  # the interpreter that has the packages
+            "PYTHONPATH": kafka_clients.install(),
+            "PKG_CONFIG_PATH": str(installed / "lib/pkgconfig"),
+            "LD_LIBRARY_PATH": str(installed / "lib"),
+            "PGCURSUS_BROKER": broker.listen,
+            "PSQLRC": "/dev/null",
+        }
+        self.shell = subprocess.Popen(
+            ["bash"], cwd=directory, env=environment, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        )
+        if SANITIZED:
+            self.enter("sh", 'cc() { command cc -fsanitize=address,undefined "$@"; }\n')
+
+    def enter(self, language, code):
+        """Runs a code block and returns its output, after waiting for the outbox to empty and open transactions to
+        end.
+        """
+        wait_until(
+            lambda: sql(
+                self.dsn,
+                """SELECT FROM pgcursus_internal.outbox_records
+                                             UNION ALL
+                                            SELECT FROM pg_stat_activity
+                                             WHERE datname = current_database() AND state LIKE 'idle in transaction%'""",
+            )
+            == [],
+            what="an empty outbox and no open transaction",
+        )
+        code = code.replace("127.0.0.1:9080", self.broker.http)
+        code = code.replace("127.0.0.1:9000", self.broker.listen).replace(
+            '"9000"', f'"{self.broker.listen.split(":")[1]}"'
+        )
+        self.shell.stdin.write(self.entered[language].format(code) + "\necho =done=\n")
+        self.shell.stdin.flush()
+        return "".join(iter(self.shell.stdout.readline, "=done=\n"))
