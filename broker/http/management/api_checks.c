@@ -55,6 +55,8 @@ static void on_probed(struct remote_probe_wait *wait, const char *problem, bool 
   struct api_call *call = container_of(wait, struct checks, probe)->call;
   const char *url = remote_storage_url(call->request.front_end->services.remote);
   if (problem) {
+    /* Check remote_storage_access (error): This broker could not write, read back and delete an
+     * object. */
     append_finding(call, "remote_storage_access", "error",
                    memory_format("Remote storage %s does not work: %s.", url, problem),
                    "Check that the store is running, and this broker's remote_storage_endpoint, "
@@ -62,6 +64,8 @@ static void on_probed(struct remote_probe_wait *wait, const char *problem, bool 
                    "a missing permission, NoSuchBucket a wrong bucket name, and status 301 or "
                    "AuthorizationHeaderMalformed a wrong AWS_REGION.");
   } else if (!has_written) {
+    /* Check remote_storage_read_only (notice): The store was only read, because this database is
+     * not its confirmed owner. */
     append_finding(
         call, "remote_storage_read_only", "notice",
         memory_format(
@@ -137,6 +141,8 @@ static void run_checks(struct api_call *call) {
     return;
   }
   if (!api_allows_sensitive(call)) { /* the findings name PostgreSQL's roles and sessions */
+    /* Check local_only (notice): PostgreSQL was not checked, because the command runs on another
+     * machine and authentication is disabled. */
     append_finding(call, "local_only", "notice",
                    memory_copy_text("PostgreSQL's settings and sessions were not checked, because "
                                     "authentication is disabled and this client is remote."),

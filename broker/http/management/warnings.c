@@ -262,39 +262,52 @@ static bool broker_is_alone(struct situation *at) {
 
 /* {} is replaced by the condition's detail. */
 static const struct {
-  const char *name; /* stable; listed in docs/operations/doctor.md */
+  const char *name; /* stable; its comment "Check NAME" goes into docs/reference/checks.md */
   bool (*holds)(struct situation *at);
   enum severity severity;
   const char *message, *advice;
 } rows[] = {
+    /* Check postgresql_unavailable (error): The broker cannot reach PostgreSQL. */
     {"postgresql_unavailable", database_is_unavailable, SEVERITY_ERROR,
      "PostgreSQL cannot be reached: {}.",
      "Clients receive retriable errors, and the broker reconnects automatically. Check that the "
      "server is running and accepts this broker's connections."},
+    /* Check disk_full (error): A write has found PostgreSQL's disk full. */
     {"disk_full", disk_is_full, SEVERITY_ERROR, "Storage: {}.",
      "Writes fail, including those of applications. Enlarge the volume, or delete topics or "
      "records unless PostgreSQL is read-only."},
+    /* Check storage_over_limit (error): Publishes are rejected, because `max_storage_bytes` is
+     * exceeded. */
     {"storage_over_limit", storage_is_over_limit, SEVERITY_ERROR, "Storage: {}.",
      "Delete topics, records, buckets or objects, shorten retention, or raise max_storage_bytes. "
      "Publishing resumes automatically."},
+    /* Check waiting_for_standby (error): Publishes are waiting for a synchronous standby. */
     {"waiting_for_standby", standby_is_missing, SEVERITY_ERROR,
      "Publishes with acks=all are waiting for a missing synchronous standby.",
      "Restore the standby, or remove it from synchronous_standby_names at the cost of durability."},
+    /* Check outbox_delayed (error): Records of `publish()` have waited for a minute. */
     {"outbox_delayed", outbox_is_delayed, SEVERITY_ERROR,
      "Records from publish() have been waiting in the outbox for {} seconds.",
      "A session may be holding the partition lock. See the Diagnostics page."},
+    /* Check certificate_expired (error): A listener's certificate has expired. */
     {"certificate_expired", certificate_has_expired, SEVERITY_ERROR,
      "The TLS certificate has expired.", "Replace the certificate and send SIGHUP to the brokers."},
+    /* Check remote_storage_differs (error): The brokers differ in `remote_storage_url`, or one
+     * lacks it although there are tiered topics. */
     {"remote_storage_differs", remote_stores_differ, SEVERITY_ERROR,
      "The brokers need the same remote_storage_url, but {}.",
      "A broker without the database's store cannot serve offloaded records. Set remote_storage_url "
      "and restart it."},
+    /* Check storage_near_limit (warning): 80% of `max_storage_bytes` is in use. */
     {"storage_near_limit", storage_is_near_limit, SEVERITY_WARNING, "Storage: {}.",
      "Publishes are rejected at the limit. Shorten retention, or raise max_storage_bytes."},
+    /* Check storage_limits_differ (warning): The brokers differ in `max_storage_bytes`. */
     {"storage_limits_differ", storage_limits_differ, SEVERITY_WARNING,
      "max_storage_bytes is {} applies to the cluster.",
      "The lowest value of the running brokers is chosen whenever a broker starts. Give all brokers "
      "the same value and restart them."},
+    /* Check remote_storage_foreign (warning): A broker's store belongs to another copy of the
+     * database, or lacks the newest objects. */
     {"remote_storage_foreign", remote_store_is_foreign, SEVERITY_WARNING,
      "Remote storage is only read, because {}.",
      "Such a broker uploads, offloads and deletes nothing, which is correct in a clone. Otherwise "
@@ -302,63 +315,87 @@ static const struct {
      "remote_storage_url and remote_storage_endpoint, and that the bucket is complete. If this "
      "database replaces the store's owner, stop the other copy and "
      "call pgcursus.claim_remote_storage()."},
+    /* Check upload_lag (warning): A segment that is due for upload is ten minutes old. */
     {"upload_lag", uploads_lag, SEVERITY_WARNING, "Topics whose uploads are behind: {}.",
      "Their records stay in PostgreSQL until they are uploaded. Check the brokers' logs for errors "
      "of the store, and pgcursus txn list for an open transaction."},
+    /* Check offloading_held (warning): A group or queue has kept uploaded records in PostgreSQL for
+     * ten minutes beyond the local limits. */
     {"offloading_held", offloading_is_held, SEVERITY_WARNING, "Group {}.",
      "Work queues, consume() and sink connectors read only from PostgreSQL, so their unprocessed "
      "records stay there. Start or add workers, or delete the group if it is abandoned."},
+    /* Check dead_letters (warning): A queue has dead letters that are neither retried nor
+     * discarded. */
     {"dead_letters", queue_has_dead_letters, SEVERITY_WARNING, "Queues with dead letters: {}.",
      "Fix the cause and retry them, or discard them."},
+    /* Check no_consumers (warning): Records have waited for two minutes for a group that has no
+     * member and makes no progress. */
     {"no_consumers", group_is_unattended, SEVERITY_WARNING,
      "Groups with waiting records and no active consumer: {}.",
      "Start the consumers or workers, resume a paused queue, or delete an abandoned group."},
+    /* Check group_lag (warning): A group is ten minutes behind. */
     {"group_lag", group_is_behind, SEVERITY_WARNING, "Lagging groups: {}.",
      "Check that their consumers are running. Add consumers, up to one per partition, or speed "
      "them "
      "up."},
+    /* Check broker_down (warning): A broker has stopped without a clean shutdown. */
     {"broker_down", broker_is_down, SEVERITY_WARNING,
      "Brokers that stopped without a clean shutdown: {}.",
      "The other brokers continue to serve clients. Check the logs. A stopped broker is removed "
      "from the list "
      "after an hour."},
+    /* Check client_connections (warning): Over 90% of this broker's client connections are in
+     * use. */
     {"client_connections", connections_run_out, SEVERITY_WARNING,
      "This broker has {} client connections.",
      "Look for a client that leaks connections, raise max_client_connections, or add a broker."},
+    /* Check postgresql_connections (warning): Over 90% of PostgreSQL's connections are in use. */
     {"postgresql_connections", db_connections_run_out, SEVERITY_WARNING,
      "PostgreSQL has {} connections.",
      "At the limit, new connections are rejected, including psql. Raise max_connections, or reduce "
      "the pools of brokers and applications."},
+    /* Check connection_headroom (warning): The brokers may take 80% of `max_connections`. */
     {"connection_headroom", db_connections_lack_headroom, SEVERITY_WARNING,
      "Under load, the brokers may take {} connections.",
      "Raise max_connections, or lower max_database_connections on the brokers."},
+    /* Check standby_lag (warning): A standby is over 30 seconds behind. */
     {"standby_lag", standby_lags, SEVERITY_WARNING, "A standby is {} seconds behind.",
      "A failover could lose that much data written without acks=all, or take that long to "
      "complete. Check the standby's disk, its network and its long queries."},
+    /* Check slot_retains_wal (warning): A replication slot retains more than 5 GiB of WAL. */
     {"slot_retains_wal", slot_retains_wal, SEVERITY_WARNING,
      "A replication slot is retaining {} of WAL.",
      "An inactive slot can fill the disk. Find it in pg_replication_slots, and restart its "
      "consumer or drop it."},
+    /* Check request_memory (warning): This broker has used up `request_memory_bytes`. */
     {"request_memory", memory_is_short, SEVERITY_WARNING,
      "In-flight requests have used up request_memory_bytes.",
      "Large requests are delayed; small ones continue. PostgreSQL may be slow, or clients may be "
      "sending bursts. If this persists, raise request_memory_bytes."},
+    /* Check notification_queue (warning): PostgreSQL's notification queue is half full. */
     {"notification_queue", notification_queue_fills, SEVERITY_WARNING,
      "PostgreSQL's notification queue is {} full.",
      "A session that ran LISTEN is in a long transaction. Terminate it; the PostgreSQL log names "
      "it."},
+    /* Check certificate_expiring (warning): A listener's certificate expires within 14 days. */
     {"certificate_expiring", certificate_expires, SEVERITY_WARNING,
      "The TLS certificate expires in {} days.",
      "Replace the certificate and send SIGHUP to the brokers."},
+    /* Check unencrypted_credentials (notice): A listener on the network requires authentication
+     * without TLS. */
     {"unencrypted_credentials", credentials_are_unencrypted, SEVERITY_NOTICE,
      "Listeners that accept passwords and tokens from the network without TLS: {}.",
      "Set use_tls, tls_cert_path and tls_key_path, unless a proxy encrypts the connections."},
+    /* Check advertises_loopback (notice): A listener on the network advertises a loopback
+     * address. */
     {"advertises_loopback", advertises_loopback, SEVERITY_NOTICE,
      "Listeners with an advertised address that other machines cannot reach: {}.",
      "If clients run on other machines, set advertise to an address that they can reach."},
+    /* Check no_storage_limit (notice): `max_storage_bytes` is not set. */
     {"no_storage_limit", storage_is_unlimited, SEVERITY_NOTICE,
      "max_storage_bytes is not set, so topics can fill the disk of PostgreSQL.",
      "Set it on all brokers to two thirds of the disk space that pgcursus may use."},
+    /* Check single_broker (notice): No other broker is running. */
     {"single_broker", broker_is_alone, SEVERITY_NOTICE,
      "There is only one broker, so clients wait whenever it restarts.",
      "Start a second broker with the same database."},

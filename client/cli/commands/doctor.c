@@ -57,6 +57,8 @@ static void check_address(const struct cli *cli, struct json_object *broker,
   const char *advice =
       "Kafka clients on this machine will fail too. Set the broker's advertise to an address that "
       "clients can reach and, with TLS, that its certificate names.";
+  /* Check advertised_address (error): A broker's address does not work from this machine, or its
+   * certificate is not valid for that address. */
   json_object_array_add(findings, API_FIELDS({"check", "advertised_address"}, {"severity", "error"},
                                              {"message", message}, {"advice", advice}));
   free(message);

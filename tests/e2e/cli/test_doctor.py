@@ -316,8 +316,8 @@ def test_a_missing_standby_and_a_database_outage(make_cluster, start_broker, scr
 
 def test_every_check_is_documented_and_provoked_by_a_test():
     checks = re.findall(r'"(\w+)"', (CLI.parent / "gen/check_names.c").read_text())
-    page = (ROOT / "docs/operations/doctor.md").read_text()
-    documented = re.findall(r"`(\w+)`", "".join(re.findall(r"(?m)^\|[^|]*\|([^|]*)\|[^|]*\|[^|]*\|$", page)))
+    page = (ROOT / "docs/reference/checks.md").read_text()
+    documented = re.findall(r"(?m)^\| `(\w+)` \|", page)
     files = "unit/http/test_warnings.c e2e/cli/test_doctor.py e2e/operations/test_missing_functions.py".split()
     files += "e2e/security/test_listeners.py e2e/security/test_lock_holders.py e2e/storage/test_tiering_operations.py".split()
     files += [

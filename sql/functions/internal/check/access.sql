@@ -19,6 +19,7 @@ LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
   RETURN QUERY
+  -- Check acl_matches_nothing (warning): No request can match an ACL entry.
   SELECT 'acl_matches_nothing', 'warning',
          format('The ACL entry that %s %s to %s on %s %s from host %s matches no request, because %s.',
                 CASE e.permission WHEN 'deny' THEN 'denies' ELSE 'allows' END, e.operation, e.principal, e.resource_type, e.resource_name,
@@ -31,6 +32,8 @@ BEGIN
    LIMIT 20;
 
   RETURN QUERY
+  -- Check topic_opened (warning): A topic `NAME.dlq` is open to all readers, although the rules of `NAME` protected it
+  --   before an upgrade.
   SELECT 'topic_opened', 'warning',
          format('Topic %s is open to all readers. Release 0.4.0 protected it by the rules of topic %s.', t.name, s.name),
          'Give it ACL entries or a policy of its own. If it is meant to be open, allow Read and Write to the principal *.'
@@ -49,6 +52,7 @@ BEGIN
    LIMIT 20;
 
   RETURN QUERY
+  -- Check users_unchecked (warning): The database has users, but authentication is disabled.
   SELECT 'users_unchecked', 'warning', 'The database has users, but clients do not have to log in.', 'Start the brokers with enable_sasl.'
     FROM cluster_settings s
    WHERE NOT s.requires_authentication AND EXISTS (SELECT FROM users);

@@ -12,7 +12,7 @@
 --   subjects are in check/blockers.sql and check/table_sizes.sql.
 --
 --   Applying the schema records the checksums of catalog_objects() in schema_objects. damaged_objects() compares them
---   with the catalog, for the doctor and for the migrator. docs/operations/doctor.md lists the findings.
+--   with the catalog, for the doctor and for the migrator.
 --
 -- Invariants
 --   * check_installation() runs each subject in its own subtransaction. An error becomes the finding incomplete, and
@@ -28,7 +28,7 @@
 -- Arguments: _connections  the most connections that the live brokers may open;
 --            _verifies_invariants  also run invariant_violations(), which reads whole tables.
 -- Returns:   one row per finding:
---            check     a stable name, listed in docs/operations/doctor.md;
+--            check     a stable name. `make docs` writes its comment "Check NAME" to docs/reference/checks.md;
 --            severity  error (failing now, or unsafe for data), warning or notice (a recommendation);
 --            message   the problem;
 --            advice    the change that resolves it. The broker's login role can run its SQL, unless it names another role.
@@ -57,10 +57,17 @@ BEGIN
         SELECT u.name, u.severity, format('%s: %s.', u.consequence, s.error),
                format('Ask the server''s administrator for access. If the service has none, waive this with --ignore %s.', u.name)
           FROM (VALUES
+            -- Check timeline_unknown (warning): The server withholds its timeline, so brokers cannot recognize a former
+            --   primary.
             ('timeline_unknown', 'warning', 'Brokers cannot recognize a former primary, because the timeline is unavailable'),
+            -- Check slots_unknown (warning): The server withholds its replication slots, so storage tables are not
+            --   truncated.
             ('slots_unknown', 'warning', 'Storage tables are not truncated, because the replication slots are unavailable'),
+            -- Check standbys_unknown (warning): The server withholds the state of its standbys.
             ('standbys_unknown', 'warning', 'The state of the standbys is unavailable'),
+            -- Check bloat_unknown (notice): The server withholds the numbers of dead rows.
             ('bloat_unknown', 'notice', 'The numbers of dead rows are unavailable'),
+            -- Check size_unknown (notice): The server withholds the size of the database.
             ('size_unknown', 'notice', 'The size of the database is unavailable')
           ) AS u (name, severity, consequence), read_server(split_part(u.name, '_', 1)) s
          WHERE s.error IS NOT NULL;
@@ -69,14 +76,18 @@ BEGIN
           FROM current_setting('synchronous_standby_names') AS names,
                LATERAL (SELECT CASE WHEN names <> '' AND _sees_sessions THEN in_sync_replicas() - 1 END) AS s (streaming),
                LATERAL (VALUES
+            -- Check monitoring_privilege (warning): The schema's owner lacks `pg_read_all_stats`, so it cannot see the
+            --   standbys.
             (NOT _sees_sessions, 'monitoring_privilege', 'warning',
              'Standbys and the sessions of other roles are invisible, so the in-sync replica count is always 1.',
              format(CASE WHEN pg_has_role(session_user, 'pg_read_all_stats', 'MEMBER WITH ADMIN OPTION') THEN 'GRANT pg_read_all_stats TO %I;'
                          WHEN pg_has_role(session_user, 'pg_monitor', 'MEMBER WITH ADMIN OPTION') THEN 'GRANT pg_monitor TO %I;'
                          ELSE 'Ask an administrator to grant pg_read_all_stats or pg_monitor to role %I.' END, current_user)),
+            -- Check no_synchronous_standby (notice): `synchronous_standby_names` is empty.
             (names = '', 'no_synchronous_standby', 'notice',
              'PostgreSQL has no synchronous standby: acks=all is no safer than acks=1, and a failover can lose records.',
              'Add a standby and name it in synchronous_standby_names, unless the storage itself is replicated.'),
+            -- Check too_few_standbys (error): Fewer standbys are streaming than `synchronous_standby_names` requires.
             (s.streaming < required_standbys(names), 'too_few_standbys', 'error',
              format('synchronous_standby_names (%s) requires %s, but the number of streaming standbys is %s.',
                     names, required_standbys(names), s.streaming),
@@ -84,6 +95,7 @@ BEGIN
           ) AS f (holds, name, severity, message, advice)
          WHERE f.holds;
         RETURN QUERY
+        -- Check too_few_replicas (error): A topic rejects writes, because its `min.insync.replicas` is not met.
         SELECT 'too_few_replicas', 'error', format('Writes are rejected: %s.', describe_missing_copies(t.name, m.minimum)),
                missing_copies_hint()
           FROM topic_definitions t, topic_defaults d, coalesce(t.min_in_sync_replicas, d.min_in_sync_replicas) AS m (minimum)
@@ -91,18 +103,22 @@ BEGIN
          ORDER BY t.name
          LIMIT 10;
       WHEN 'slots' THEN RETURN QUERY
+        -- Check inactive_slot (warning): An inactive replication slot retains more than 64 MiB of WAL.
         SELECT 'inactive_slot', 'warning',
                format('Replication slot %s is inactive and retains %s of WAL.', s.slot, pg_size_pretty(s.retained_bytes)),
                format('Restart its consumer, or drop it as a role with REPLICATION: SELECT pg_drop_replication_slot(%L);', s.slot)
           FROM jsonb_to_recordset((read_server('slots')).value) AS s (slot text, is_active boolean, retained_bytes bigint)
          WHERE NOT s.is_active AND s.retained_bytes > 67108864;
       WHEN 'snapshots' THEN RETURN QUERY
+        -- Check old_snapshot (notice or warning): A snapshot has lasted for 10,000 transactions. It is a warning after a
+        --   million, or after an hour and 100,000.
         SELECT 'old_snapshot', CASE WHEN h.is_old THEN 'warning' ELSE 'notice' END,
                h.message || ' Disk usage grows until it ends.', concat_ws(' ', h.advice, h.remedy)
           FROM snapshot_holders() h
          WHERE h.is_old OR h.transactions >= 10000
          LIMIT 10;
       WHEN 'retention' THEN RETURN QUERY
+        -- Check retention_blocked (warning): A snapshot or a lock has kept expired records for five minutes.
         SELECT 'retention_blocked', 'warning',
                format('%s of expired records have been waiting for %s minutes to be removed. They are kept by: %s.',
                       pg_size_pretty(s.byte_count), floor(extract(epoch FROM now() - s.kept_since) / 60), b.blockers),
@@ -110,6 +126,8 @@ BEGIN
           FROM storage_tables s, truncation_blockers(s) AS b (blockers)
          WHERE s.kept_since < now() - interval '5 minutes' AND b.blockers IS NOT NULL;
       WHEN 'erasure' THEN RETURN QUERY
+        -- Check erasure_overdue (warning): A table may have held deleted or expired records for longer than
+        --   `max_erasure_delay_ms`.
         SELECT 'erasure_overdue', 'warning',
                format('Table %s may have held deleted or expired records for longer than max_erasure_delay_ms.', storage_table(s.table_number))
                || coalesce(' They are kept by: ' || b.blockers || '.', ''),
@@ -119,6 +137,8 @@ BEGIN
          WHERE (s.has_removed_rows OR s.step = 'erase' OR s.state IN ('moving', 'expired', 'released'))
            AND s.clean_at < now() - bounded_interval(h.max_erasure_delay_ms)
          UNION ALL
+        -- Check disk_space_low (notice): Housekeeping would have to borrow more disk space than it may. The advice has a
+        --   value for `max_storage_bytes`.
         SELECT 'disk_space_low', 'notice',
                format('Housekeeping would have to borrow %s of disk space, but may take only %s. It therefore deletes rows in place,'
                       ' which writes more WAL, and tables may keep their size.',
@@ -133,6 +153,7 @@ BEGIN
       WHEN 'queues' THEN RETURN QUERY
         SELECT * FROM check_queues();
       WHEN 'compaction' THEN RETURN QUERY
+        -- Check compaction_backlog (notice): More than 1 GB of a topic is due for compaction.
         SELECT 'compaction_backlog', 'notice', format('%s of topic %s are due for compaction.', pg_size_pretty(b.bytes), t.name),
                'If this amount does not fall, write fewer records to compacted topics, or move some of them to another cluster.'
           FROM compaction_backlogs() b
@@ -141,6 +162,7 @@ BEGIN
          ORDER BY b.bytes DESC
          LIMIT 10;
       WHEN 'bloat' THEN RETURN QUERY
+        -- Check table_bloat (notice): A table has many dead rows.
         SELECT 'table_bloat', 'notice', format('Table %s has %s dead and %s live rows.', t."table", t.dead, t.live),
                format('End long transactions, then run as a member of %I: VACUUM pgcursus_internal.%I;', current_user, t."table")
           FROM jsonb_to_recordset((read_server('bloat')).value) AS t ("table" text, live bigint, dead bigint);
@@ -149,17 +171,21 @@ BEGIN
       WHEN 'kept records' THEN RETURN QUERY
         SELECT * FROM check_kept_records();
       WHEN 'locks' THEN RETURN QUERY
+        -- Check partition_locked (warning): An SQL session is blocking a partition or a bucket.
+        -- Check lock_held (warning): An SQL session is blocking another object, such as a group or housekeeping.
         SELECT CASE WHEN h.has_partition THEN 'partition_locked' ELSE 'lock_held' END, 'warning',
                format('%s (%s) has locked %s.', coalesce('Process ' || h.pid, 'A prepared transaction'),
                       concat_ws(', ', 'role ' || h.role, 'address ' || h.address, 'application ' || h.application), h.objects),
                'Keep transactions short, and untrusted roles out of the database. To release the locks, run as that role: ' || h.remedy
           FROM find_lock_holders(true) h;
       WHEN 'housekeeping' THEN RETURN QUERY
+        -- Check no_housekeeping (warning): No broker is the housekeeping leader.
         SELECT 'no_housekeeping', 'warning', 'No broker is the housekeeping leader, so retention and timeouts have stopped.',
                'A broker takes over within seconds. If this persists, check the brokers'' logs and the finding lock_held.'
           FROM cluster_state() s
          WHERE s.leader IS NULL AND _sees_sessions;
       WHEN 'connection limits' THEN RETURN QUERY
+        -- Check connection_limit (warning): The role or the database allows fewer connections than the brokers may open.
         SELECT 'connection_limit', 'warning',
                format('The %s %s allows %s connections, but the brokers may open %s.', l.kind, l.name, l.maximum, _connections),
                format('Lower max_database_connections, or have the %s''s administrator raise its CONNECTION LIMIT.', l.kind)
@@ -168,6 +194,7 @@ BEGIN
          WHERE r.rolname = session_user AND NOT r.rolsuper AND d.datname = current_database()
            AND l.maximum BETWEEN 0 AND _connections - 1;
       WHEN 'roles' THEN RETURN QUERY
+        -- Check shared_roles (warning): Another database uses the same roles.
         SELECT 'shared_roles', 'warning',
                format('Database %s uses the same roles as this one, so their members have access to both.', d.datname),
                CASE s.deptype WHEN 'o' THEN format('If this one is to keep them, run as role %1$I: ALTER ROLE %1$I IN DATABASE %2$I RESET ALL; then',
@@ -184,23 +211,28 @@ BEGIN
       WHEN 'access rules' THEN RETURN QUERY
         SELECT * FROM check_access();
       WHEN 'connectors' THEN RETURN QUERY
+        -- Check connector_failed (warning): A connector has stopped because of an error.
         SELECT 'connector_failed', 'warning', format('Connector %s has failed: %s', c.name, left(c.error, 300)),
                format('Fix the cause, then run: pgcursus connector restart %s', c.name)
           FROM pgcursus.connectors c
          WHERE c.state = 'failed'
          UNION ALL
+        -- Check connector_retrying (warning): A connector has failed five times in a row.
         SELECT 'connector_retrying', 'warning',
                format('Connector %s has failed %s times in a row: %s', c.name, c.failures, left(c.error, 300)),
                'Fix the cause. The connector then continues by itself.'
           FROM pgcursus.connectors c
          WHERE c.state = 'running' AND c.failures >= 5;
       WHEN 'functions and views' THEN RETURN QUERY
+        -- Check schema_damaged (error): A function or view of pgcursus was dropped or changed.
         SELECT 'schema_damaged', 'error', format('The %s %s is %s.', d.kind, d.name, d.problem),
                format('Restore it as a member of %I, while the brokers keep running: pgcursusd migrate', current_user)
           FROM damaged_objects(true) d
          WHERE d.problem <> 'unverified'
          LIMIT 10;
       WHEN 'invariants' THEN RETURN QUERY
+        -- Check invariant_violated (error): The state of the relay, a queue or a log contradicts its rows. This check runs
+        --   only with `--invariants`.
         SELECT 'invariant_violated', 'error',
                format('The rule "%s" is broken %s times, for example by %s.', v.invariant, count(*), min(v.object)),
                'If rows were loaded or changed by hand, run the function after_restore. Otherwise please report this as a bug.'
@@ -209,6 +241,7 @@ BEGIN
          GROUP BY v.invariant;
       END CASE;
     EXCEPTION WHEN OTHERS THEN
+      -- Check incomplete (error): A check has failed or timed out, so the report may lack findings.
       RETURN QUERY SELECT 'incomplete', 'error', format('The check of %s could not run: %s.', _subject, SQLERRM),
                           'Resolve that error. The other checks have run.';
     END;
@@ -234,6 +267,7 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
   -- In earlier releases, VACUUM can remove the transaction status that a queued notification needs. LISTEN then fails
   -- with "could not access status of transaction" (release notes of 15.16).
+  -- Check postgresql_version (warning): PostgreSQL's minor release has a bug that affects pgcursus.
   SELECT 'postgresql_version', 'warning',
          format('PostgreSQL %s.%s can fail to LISTEN after a long VACUUM.', f.major, _version % 10000),
          format('Update it to %s.%s or later.', f.major, f.minor)
@@ -258,20 +292,31 @@ AS $$
                           CASE s.context WHEN 'postmaster' THEN 'then restart PostgreSQL.' ELSE 'SELECT pg_reload_conf();' END)
          END
     FROM (VALUES
+      -- Check fsync (error): This setting of PostgreSQL is off.
       ('fsync', 'error', 'off', NULL, 'on', 'a power failure can lose acknowledged data and corrupt the database'),
+      -- Check full_page_writes (error): This setting of PostgreSQL is off.
       ('full_page_writes', 'error', 'off', NULL, 'on', 'a power failure can corrupt the database'),
+      -- Check synchronous_commit (warning): This setting of PostgreSQL is off.
       ('synchronous_commit', 'warning', 'off', NULL, 'on', 'a crash can lose records that SQL sessions have published'),
+      -- Check autovacuum (warning): This setting of PostgreSQL is off.
       ('autovacuum', 'warning', 'off', NULL, 'on', 'the space of deleted rows is not reused'),
+      -- Check track_counts (warning): This setting of PostgreSQL is off.
       ('track_counts', 'warning', 'off', NULL, 'on', 'autovacuum does not run, and source connectors are slow to find rows'),
+      -- Check track_activities (warning): This setting of PostgreSQL is off.
       ('track_activities', 'warning', NULL, current_setting('track_activities') = 'off', 'on',
        'the sessions of a frozen broker cannot be found and terminated'),
+      -- Check shared_buffers (notice): This setting of PostgreSQL is at most 128 MB.
       ('shared_buffers', 'notice', NULL, pg_size_bytes(current_setting('shared_buffers')) <= pg_size_bytes('128MB'), '1GB',
        'about a quarter of the server''s memory is recommended'),
+      -- Check max_wal_size (notice): This setting of PostgreSQL is below 4 GB.
       ('max_wal_size', 'notice', NULL, pg_size_bytes(current_setting('max_wal_size')) < pg_size_bytes('4GB'), '8GB',
        'heavy publishing causes frequent checkpoints'),
+      -- Check backend_flush_after (notice): This setting of PostgreSQL is 0.
       ('backend_flush_after', 'notice', '0', NULL, '2MB', 'bursts of disk writes can stall commits'),
+      -- Check idle_in_transaction_session_timeout (notice): This setting of PostgreSQL is 0.
       ('idle_in_transaction_session_timeout', 'notice', '0', NULL, '10min',
        'a forgotten transaction can block a partition and retention indefinitely'),
+      -- Check max_slot_wal_keep_size (notice): There is a replication slot, and no limit on the WAL that it retains.
       ('max_slot_wal_keep_size', 'notice', NULL,
        current_setting('max_slot_wal_keep_size') = '-1' AND (read_server('slots')).value <> '[]', '50GB',
        'a replication slot can fill the disk')
@@ -287,6 +332,7 @@ AS $$
                 AND current_setting('allow_alter_system', true) IS DISTINCT FROM 'off' AS may_alter_system) p
    WHERE coalesce(r.is_bad, s.reset_val = r.bad_value)
    UNION ALL
+  -- Check pending_restart (notice): A changed setting of PostgreSQL needs a restart.
   SELECT 'pending_restart', 'notice',
          format('Changed settings have not taken effect: %s.', string_agg(s.name, ', ' ORDER BY s.name COLLATE "C")), 'Restart PostgreSQL.'
     FROM pg_settings s
@@ -358,6 +404,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN QUERY
+  -- Check transaction_holds_retention (warning): A producer's transaction with records has been open for an hour.
   SELECT 'transaction_holds_retention', 'warning',
          format('Transaction %s has been open for %s minutes. Its records and later ones cannot expire or be deleted.',
                 x.transactional_id, floor(extract(epoch FROM now() - x.begun_at) / 60)),
@@ -369,6 +416,8 @@ BEGIN
    LIMIT 10;
 
   RETURN QUERY
+  -- Check removed_records_kept (notice): Data remains after its deletion or expiry: the key and snapshot of an event stream,
+  --   a value in another partition than its tombstone, or the copy of an unsettled job.
   SELECT 'removed_records_kept', 'notice',
          format('Topic %s has removed events, but keeps the key, the last version and the snapshot of each stream.', t.name),
          'To erase a snapshot, replace it. To erase the keys, truncate or delete the topic.'

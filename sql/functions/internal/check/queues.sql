@@ -22,6 +22,8 @@ DECLARE
   _abandoned CONSTANT text := 'If the queue is abandoned: pgcursus group delete NAME --force';
 BEGIN
   RETURN QUERY
+  -- Check queue_holds_space (notice or warning): A queue's unsettled and dead jobs keep 1 MB from retention or compaction.
+  --   It is a warning from 1 GB, or a tenth of `max_storage_bytes`.
   SELECT 'queue_holds_space', CASE WHEN h.bytes >= _much THEN 'warning' ELSE 'notice' END,
          format('The unsettled and dead jobs of queue %s keep %s from retention or compaction.', h.name, pg_size_pretty(h.bytes)),
          'Start or add workers, and retry or discard its dead jobs. ' || _abandoned
@@ -31,6 +33,8 @@ BEGIN
    LIMIT 10;
 
   RETURN QUERY
+  -- Check queue_holds_retention (notice or warning): A queue's unsettled jobs hold back retention. It is a warning after an
+  --   hour.
   SELECT 'queue_holds_retention', CASE WHEN min(h.held_since) < now() - interval '1 hour' THEN 'warning' ELSE 'notice' END,
          format('Unsettled jobs of queue %s have held back the %s of topic %s for %s minutes.',
                 g.name, h.cleanup, t.name, floor(extract(epoch FROM now() - min(h.held_since)) / 60)),
@@ -57,6 +61,8 @@ BEGIN
    LIMIT 10;
 
   RETURN QUERY
+  -- Check queue_of_reader (notice): The jobs of a queue expire, because a client that may not write to the topic has created
+  --   it.
   SELECT 'queue_of_reader', 'notice',
          format('The jobs of queue %s expire, because a client that may not write to topic %s has created it.', g.name, t.name),
          format('To keep them until they are settled, run as a role that may: SELECT pgcursus.configure_queue(%L, topic => %L);', g.name, t.name)

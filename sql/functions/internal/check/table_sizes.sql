@@ -34,6 +34,8 @@ BEGIN
       FROM shrinkable_tables() t, pg_total_relation_size(t.relation) AS f (bytes)
      WHERE f.bytes >= _min_bytes
   )
+  -- Check table_oversized (notice): A table other than a storage table takes at least 64 MiB, and four times as much as its
+  --   rows need.
   SELECT 'table_oversized', 'notice',
          format('Table %s takes %s with its indexes, but its rows need about %s.', l.name, pg_size_pretty(l.bytes),
                 pg_size_pretty(s.bytes)),
