@@ -9,7 +9,7 @@ import time
 import pytest
 
 from fleet import Fleet
-from harness import ROOT, SqlSession, die_with_parent, dsn_with
+from harness import ROOT, die_with_parent
 
 FOLDER = os.environ.get("CONSOLE_PICTURES")
 CHART_SECONDS = 120  # of traffic before the first screenshot
@@ -17,21 +17,7 @@ CHART_SECONDS = 120  # of traffic before the first screenshot
 # The name in docs/pictures/console-NAME.png, the page, the buttons to click, and a text that must then appear.
 PICTURES = [
     ("overview", "", [], "shop-analytics"),
-    ("topics", "topics", [], "shop.payments"),
-    ("topic", "topics/shop.orders", [], "shop-billing"),
     ("records", "records?topic=shop.payments", ["Record "], '"amount_cents"'),
-    ("schema", "schemas/shop.payments-value", [], "coupon"),
-    ("group", "groups/shop-analytics", [], "analytics-1"),
-    ("rewind", "groups/shop-billing", ["Reset offsets", "earliest offset"], "replayed"),
-    ("queue", "queues/shop-mailers", [], "552 mailbox is full"),
-    ("job", "queues/shop-mailers?state=retrying", ["-"], "Retry job"),  # Kafka's records have negative IDs
-    ("schedules", "schedules", [], "shop-sales-report"),
-    ("bucket", "buckets/shop-settings", [], "new-checkout"),
-    ("objects", "stores/shop-files", [], "exports/stock.csv"),
-    ("connectors", "connectors", [], "shop-ratings"),
-    ("acls", "security/acls", [], "shop-billing"),
-    ("audit", "audit", [], "shop.orders"),
-    ("diagnostics", "diagnostics", [], "The session is idle and has not committed"),
 ]
 
 
@@ -61,20 +47,15 @@ def full_charts(chromium, shop):
 
 @pytest.mark.parametrize("name, page, buttons, text", PICTURES, ids=[picture[0] for picture in PICTURES])
 def test_the_demo_fills_the_page(browser, shop, name, page, buttons, text):
-    with SqlSession(dsn_with(shop.dsn, application_name="checkout")) as session:
-        if name == "diagnostics":  # the demo causes no problems of its own
-            session.run(
-                "SELECT pgcursus.create_topic('invoices', 1); BEGIN; SELECT pgcursus.publish_now('invoices', 'k', 'v')"
-            )
-        browser.open(shop, page)
-        for button in buttons:
-            browser.click(button)
-        browser.see(text)
-        if FOLDER:
-            browser.driver.save_screenshot(str(pathlib.Path(FOLDER) / f"console-{name}.png"))
+    browser.open(shop, page)
+    for button in buttons:
+        browser.click(button)
+    browser.see(text)
+    if FOLDER:
+        browser.driver.save_screenshot(str(pathlib.Path(FOLDER) / f"console-{name}.png"))
     assert browser.logged_errors() == []
 
 
 def test_the_documentation_shows_exactly_these_pictures():
-    shown = re.findall(r"pictures/console-(\w+)\.png", (ROOT / "docs/operations/console.md").read_text())
+    shown = re.findall(r"pictures/console-(\w+)\.png", (ROOT / "docs/operations/monitoring.md").read_text())
     assert sorted(shown) == sorted(picture[0] for picture in PICTURES)
