@@ -87,7 +87,7 @@ BEGIN
     _owner.rolname := coalesce(_prefix || '_owner', current_user);
     IF _owner.rolname <> _current || '_owner' THEN
       RAISE WARNING 'roles %_* belong to another database: this one now belongs to role "%"', _current, _owner.rolname
-        USING HINT = 'Grant its roles to its users. See docs/operations/database.md#several-installations-in-one-cluster.';
+        USING HINT = 'Grant its roles to its users. See docs/operations/installing.md#several-installations-in-one-cluster.';
     END IF;
   END IF;
 

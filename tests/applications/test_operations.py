@@ -287,7 +287,7 @@ def test_the_final_results_are_exact(workload):
 
 
 def test_the_guide_has_a_row_for_each_event():
-    guide = (harness.ROOT / "docs/operations/failover.md").read_text()
+    guide = (harness.ROOT / "docs/operations/high-availability.md").read_text()
     table = guide.split("## What applications see")[1].split("\n## ")[0]
     modules = [ast.parse(path.read_text()) for path in pathlib.Path(__file__).parent.glob("test_*.py")]
     tests = [node for module in modules for node in module.body if getattr(node, "name", "").startswith("test_")]

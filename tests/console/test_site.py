@@ -29,20 +29,28 @@ SEARCHES = {
     "cron job": "guides/recurring-jobs",
     "django background task": "guides/python",
     "too many connections": "operations/sizing",
-    "message too large": "operations/limits",
+    "message too large": "operations/sizing",
     "upgrade to new version": "operations/upgrades",
     "restore backup": "operations/backup",
-    "read replica": "operations/standby-reads",
+    "read replica": "operations/high-availability",
     "enable TLS": "operations/security",
-    "create user password": "operations/authentication",
-    "disk full": "operations/runbook",
+    "create user password": "operations/security",
+    "give team access to a topic": "operations/security",
+    "slow consumer": "operations/runbook",
+    "disk full": "operations/disk-space",
     # A common word, another form of a word, "message" for "record", and a word that is not yet complete.
-    "run on RDS": "operations/managed-postgresql",
+    "run on RDS": "operations/installing",
     "deleting topics": "guides/topics",
     "are messages ordered": "concepts",
-    "kuberne": "operations/deployment",
+    "kuberne": "operations/installing",
 }
-PAGES_WITH_DIAGRAMS = "concepts", "guides/outbox", "guides/queues", "guides/transactions", "operations/failover"
+PAGES_WITH_DIAGRAMS = (
+    "concepts",
+    "guides/outbox",
+    "guides/queues",
+    "guides/transactions",
+    "operations/high-availability",
+)
 
 
 class QuietHandler(http.server.SimpleHTTPRequestHandler):

@@ -209,7 +209,7 @@ def test_the_readme_s_commands_produce_stream_scale_query_and_back_up(shell, tmp
 
 def test_the_documented_commands_enable_authentication_in_compose(shell):
     add_user, enable = commands_of(
-        "docs/operations/deployment.md", "docker compose.*user add|ENABLE_SASL.*docker compose"
+        "docs/operations/installing.md", "docker compose.*user add|ENABLE_SASL.*docker compose"
     )
     with project("compose.yaml") as compose:
         password = shell(add_user).strip()

@@ -1,4 +1,4 @@
-"""Runs the OAuth examples of docs/operations/authentication.md against Keycloak, with the Java client and librdkafka.
+"""Runs the OAuth examples of docs/operations/security.md against Keycloak, with the Java client and librdkafka.
 
 Only the issuer's address, the path of its CA and the client's name are replaced. The broker has another CA than the
 issuer, so that a setting for one connection cannot stand in for the setting for the other.
@@ -22,7 +22,7 @@ from fleet import Fleet
 from harness import BUILD, ROOT, SLOWNESS, metric_of, sql, wait_until
 from keycloak import Keycloak
 
-GUIDE = (ROOT / "docs/operations/authentication.md").read_text()
+GUIDE = (ROOT / "docs/operations/security.md").read_text()
 DEADLINE = 30 * SLOWNESS
 ADMIN = {"principal": "root", "password": "secret", "permissions": ["*"]}
 

@@ -263,7 +263,7 @@ def test_scaling_keeps_the_external_services_of_the_remaining_brokers(managed):
     def services():
         return {each["metadata"]["name"]: each["metadata"]["uid"] for each in managed.get("services")["items"]}
 
-    managed.run(f"{UPGRADE} --values -", data=json.dumps(helm_chart.readme_values()[-1]))
+    managed.run(f"{UPGRADE} --values -", data=json.dumps(helm_chart.readme_values()[0]))
     managed.wait_for_rollout(3)
     before = services()
     with managed.load("node-ports", "node.example.com:31000"):
@@ -297,7 +297,7 @@ def test_one_upgrade_changes_the_schema_under_load_and_faults(request, later_tag
 
 def test_the_secret_for_tiered_storage_is_accepted(operated):
     """The node has no object store, so only the Job gets these values: it fails on the setting that is checked last."""
-    values = helm_chart.readme_values()[0] | {"config": {"remote_storage_class": "GLACIER"}}
+    values = helm_chart.readme_values()[1] | {"config": {"remote_storage_class": "GLACIER"}}
     (operated.directory / "tiered.yaml").write_text(json.dumps(values))
     with TIERED_STORAGE as command, unchanged(operated):
         operated.run(command("kubectl create secret"))

@@ -1,4 +1,4 @@
-"""docs/operations/managed-postgresql.md, on imitations of Amazon Aurora and Neon. These are not the real services.
+"""Managed services in docs/operations/installing.md, on imitations of Amazon Aurora and Neon, not the real services.
 
 Each is a PostgreSQL 17 that accepts the database's owner only with TLS and a password. The owner is not a superuser.
 """
@@ -20,7 +20,7 @@ from deployment import Process, port_of_dsn
 from harness import ROOT, sql, wait_until
 from kafka_requests import Kafka
 
-GUIDE = (ROOT / "docs/operations/managed-postgresql.md").read_text()
+GUIDE = (ROOT / "docs/operations/installing.md").read_text()
 NOT_ENOUGH_REPLICAS = 19
 ACCESS = "local all all trust\nhost all,replication postgres all trust\nhostssl shop shop all scram-sha-256\n"
 ROLES = """
@@ -41,7 +41,7 @@ SELECT count(pgcursus.publish_now(CASE WHEN n % 5 < 2 THEN 'orders' ELSE 'logs' 
 """
 
 
-def printed(start, section="Managed PostgreSQL"):
+def printed(start, section="Run on RDS, Cloud SQL or another managed PostgreSQL"):
     """The guide's first command after that heading that begins with `start`."""
     return re.search(rf"(?ms)^#+ {section}$.*?^ {{4,}}({start}[^\n]*)", GUIDE).group(1)
 

@@ -510,7 +510,9 @@ def test_the_number_of_replicas_can_be_left_to_an_autoscaler(replicas, rendered)
 
 
 def test_the_readme_s_values_are_accepted():
-    keys, identity, encryption, node_ports = helm_chart.readme_values()
+    node_ports, keys = helm_chart.readme_values()
+    identity = {"serviceAccountAnnotations": {"eks.amazonaws.com/role-arn": "arn:aws:iam::123456789012:role/pgcursus"}}
+    encryption = {"config": {"remote_storage_encryption": "aws:kms:alias/a", "remote_storage_class": "STANDARD_IA"}}
     for values in keys, keys | encryption, {"tieredStorage": keys["tieredStorage"] | {"existingSecret": ""} | identity}:
         render(values)
     render(example("managed") | {"external": node_ports["external"] | {"enabled": True}})

@@ -17,9 +17,15 @@ from deployment import Process, Standby, dsn_of_both
 from fleet import Fleet
 from harness import BUILD, SEED, SLOWNESS, SqlSession, dsn_with, free_port, sql, wait_for_database, wait_until
 from kafka_requests import Kafka
-from manual import DOCS, Checkout, indented
+from manual import DOCS, Checkout
 
 pytestmark = pytest.mark.slow
+
+
+def examples(page, heading):
+    """The lines of the indented examples between a heading and the next one, at any level."""
+    section = (DOCS / "operations" / page).read_text().partition(f"# {heading}\n")[2].partition("\n#")[0]
+    return re.findall(r"(?m)^    (.*)", section)
 
 
 @pytest.fixture(scope="module")
@@ -33,12 +39,9 @@ def checkout(cluster, scratch):
 
 
 def test_the_broker_works_after_the_hardening_in_the_security_guide(start_broker, database):
-    page = "".join((DOCS / f"operations/{name}.md").read_text() for name in ("authentication", "authorization"))
-    sql(
-        database,
-        re.search(r"(?s)DO \$\$.*?END \$\$;", page)[0]
-        + re.search("`(UPDATE pgcursus_internal.cluster_settings .*?)`", page)[1],
-    )
+    page = (DOCS / "operations/security.md").read_text()
+    sql(database, re.search(r"(?s)DO \$\$.*?END \$\$;", page)[0])
+    sql(database, "UPDATE pgcursus_internal.cluster_settings SET channel = DEFAULT")
     sql(database, "CREATE ROLE security_admin;" + "".join(re.findall("GRANT .* TO security_admin;", page)))
     with pytest.raises(RuntimeError, match="permission denied"):
         sql(database, "SET ROLE security_admin; SELECT pg_advisory_lock(1)")
@@ -61,8 +64,7 @@ def test_the_documented_command_admits_a_message_that_was_too_large(start_broker
     sql(database, "SELECT pgcursus.create_topic('orders', 1)")
     broker = start_broker(database)
     script = "\n".join(
-        f"{BUILD}/{line}"
-        for line in indented("docs/operations/limits.md", "Message too large: increase the size limit")
+        f"{BUILD}/{line}" for line in examples("sizing.md", "Message too large: increase the size limit")
     )
     with contextlib.closing(Kafka(broker.listen)) as client:
         assert client.produce("orders", "x" * 2_000_000)[0] == message_too_large
@@ -82,7 +84,7 @@ def test_the_documented_commands_grant_access_to_one_topic(start_broker, databas
         return subprocess.run(["sh", "-ec", script], env=environment, cwd=tmp_path, capture_output=True, text=True)
 
     assert run(f"pgcursus user add ops --permissions '*' --database '{database}' > ops.password").returncode == 0
-    commands = "\n".join(indented("docs/operations/authorization.md", "Let a user read or write only one topic"))
+    commands = "\n".join(examples("security.md", "Give a team access to a topic"))
     assert run(commands).returncode == 0
     billing = dict(PGCURSUS_USER="billing", PGCURSUS_PASSWORD_FILE="billing.password")
     assert run("pgcursus consume orders -g billing -e", **billing).stdout == "one\n"
@@ -92,8 +94,8 @@ def test_the_documented_commands_grant_access_to_one_topic(start_broker, databas
 
 
 def test_the_documented_commands_add_tls_and_then_logins(start_broker, database, tmp_path):
-    def commands(page, heading):
-        return "\n".join(indented(f"docs/operations/{page}.md", heading)).replace("\\\n", "").splitlines()
+    def commands(heading):
+        return "\n".join(examples("security.md", heading)).replace("\\\n", "").splitlines()
 
     def restart(command):
         """Starts a broker with the variables that `command` gives to `make run`."""
@@ -107,27 +109,27 @@ def test_the_documented_commands_add_tls_and_then_logins(start_broker, database,
         return subprocess.check_output(command, shell=True, env=environment | variables, cwd=tmp_path, text=True)
 
     settings, broker = {}, start_broker(database)
-    create_certificate, start, ping, list_topics = commands("security", "Try TLS with a self-signed certificate")
+    create_certificate, start, ping, list_topics = commands("Try TLS with a self-signed certificate")
     sql(database, "SELECT pgcursus.create_topic('orders', 1)")
     run(create_certificate)
     broker = restart(start)
     assert "response in" in run(ping) and '"orders"' in run(list_topics)
 
-    add_user, start, list_topics, _ = commands("authentication", "Require authentication")
+    add_user, start, list_topics = commands("Require authentication")
     run(add_user, PGCURSUS_TLS_CA="server.pem")
     broker = restart(start)
     assert run(list_topics, PGCURSUS_TLS_CA="server.pem") == "orders\n"
-    [list_topics] = [line for line in commands("authentication", "Kafka clients") if line.startswith("kcat")]
+    [list_topics] = [line for line in commands("Kafka clients") if line.startswith("kcat")]
     list_topics = list_topics.replace("billing", "ops").replace("ca.pem", "server.pem")
     assert '"orders"' in run(list_topics)
 
 
-# ---- docs/operations/listeners.md ----------------------------------------------------------------
+# ---- docs/operations/installing.md ---------------------------------------------------------------
 
 
 def documented_settings(heading):
     """The options of a section as settings. The documented ports become free ones."""
-    [options] = indented("docs/operations/listeners.md", heading)
+    [options] = examples("installing.md", heading)
     for port in set(re.findall(r":\d{4}", options)):
         options = options.replace(port, f":{free_port()}")
     words = shlex.split(options)
@@ -150,12 +152,12 @@ def test_the_documented_options_change_both_ports(start_broker, database):
     assert dict(listen=broker.listen, http=broker.http) == settings
 
 
-# ---- docs/operations/failover.md and cluster.md --------------------------------------------------
+# ---- docs/operations/high-availability.md --------------------------------------------------------
 
 
 def test_the_failover_guide_s_statements_add_remove_and_promote_a_standby(make_cluster, start_broker, tmp_path):
     def follow(heading, server):
-        for statement in indented("docs/operations/failover.md", heading):
+        for statement in examples("high-availability.md", heading):
             sql(server.dsn, statement)
 
     primary = make_cluster()
@@ -187,7 +189,7 @@ def test_the_failover_guide_s_statements_add_remove_and_promote_a_standby(make_c
 
 
 def test_the_cluster_guide_s_command_adds_a_broker_beside_make_run(checkout, tmp_path):
-    _, command = indented("docs/operations/cluster.md", "Add a broker")
+    _, command = examples("high-availability.md", "Add a broker")
     listen = f"127.0.0.1:{free_port()}"
     command = command.replace("127.0.0.1:9001", listen).replace("127.0.0.1:9081", f"127.0.0.1:{free_port()}")
     live_brokers = "SELECT address FROM pgcursus.brokers WHERE alive"
@@ -201,7 +203,7 @@ def test_the_cluster_guide_s_command_adds_a_broker_beside_make_run(checkout, tmp
 
 def test_the_cluster_guide_s_commands_list_the_brokers(start_broker, database):
     brokers = [start_broker(database) for _ in range(2)]
-    command, query = indented("docs/operations/cluster.md", "List the brokers")
+    command, query = examples("high-availability.md", "List the brokers")
     environment = os.environ | {"PGCURSUS_BROKER": brokers[0].listen}
     output = subprocess.check_output(f"{BUILD}/{command}", shell=True, env=environment, text=True)
     assert all(broker.listen in output for broker in brokers)
@@ -209,9 +211,9 @@ def test_the_cluster_guide_s_commands_list_the_brokers(start_broker, database):
     assert [row[1:] for row in sql(database, query)] == [[brokers[0].listen, "t"]]
 
 
-# ---- docs/operations/runbook.md and sizing.md ----------------------------------------------------
+# ---- docs/operations/runbook.md, disk-space.md and sizing.md -------------------------------------
 
-RUNBOOK, SIZING = ((DOCS / f"operations/{name}.md").read_text() for name in ("runbook", "sizing"))
+RUNBOOK, DISK_SPACE, SIZING = ((DOCS / f"operations/{n}.md").read_text() for n in ("runbook", "disk-space", "sizing"))
 INCIDENT = f"""
 CREATE ROLE operator LOGIN IN ROLE pgcursus_owner;
 CREATE ROLE shop LOGIN IN ROLE pgcursus_writer;
@@ -226,9 +228,7 @@ SELECT pg_create_physical_replication_slot('unused');
 OPERATOR_COMMANDS = [
     ("/ready", None, '"status":"ready"'),
     (" ping", None, "response in"),
-    ("CLUSTER_STATUS", None, "OK cluster="),
     ("pg_stat_activity", "operator", "/* broker"),
-    ("kill -HUP", None, ""),
     ("partition_holders", "operator", "idle in transaction"),
     ("snapshot_holders", "operator", "pg_terminate_backend"),
     ("pg_terminate_backend", "shop", " t\n"),
@@ -244,15 +244,15 @@ OPERATOR_COMMANDS = [
     ("pg_drop_replication_slot", "replicator", "(1 row)"),
     ("topic_size_stats", "operator", "orders"),
     ("--retention-hours", None, "updated"),
-    ("storage_tables", "operator", "newest"),
+    ("invariant_violations", "operator", "(0 rows)"),
     ("GRANT SET", "postgres", "GRANT"),
 ]
 
 
 def operator_commands():
-    """The commands of both pages. Those that `pgcursus doctor` prints are tested with their findings."""
-    commands = re.findall(r"(?m)^ {4,}((?:curl|pgcursus|psql|kill|ss) .*)", RUNBOOK)
-    commands += re.findall(r"`(pgcursus [^`]* (?:TOPIC|NAME)\b[^`]*)`", RUNBOOK)
+    """The commands of these pages. Those that `pgcursus doctor` prints are tested with their findings."""
+    commands = re.findall(r"(?m)^ {4,}((?:curl|pgcursus|psql|ss) .*)", RUNBOOK + DISK_SPACE)
+    commands += re.findall(r"`(pgcursus [^`]* (?:TOPIC|NAME)\b[^`]*)`", RUNBOOK + DISK_SPACE)
     statements = re.findall(r"`((?:SELECT|ALTER ROLE|GRANT) [^`]+)`", RUNBOOK + SIZING)
     return commands + [f'psql -c "{statement}"' for statement in statements]
 
@@ -268,7 +268,7 @@ def test_the_operator_s_commands_work_for_the_documented_roles(make_cluster, sta
     with SqlSession(dsn_with(dsn, user="shop")) as forgotten, broker.client():
         [pid] = forgotten.run("SELECT pg_backend_pid()")
         forgotten.run("BEGIN; SELECT pgcursus.publish_now('orders', 'key', 'value')")
-        placeholders = {"broker:9080": broker.http, "broker:9000": broker.listen, "$(pidof pgcursusd)": str(broker.pid)}
+        placeholders = {"broker:9080": broker.http, "broker:9000": broker.listen}
         placeholders |= {":9000": f":{broker.listen.split(':')[1]}", "PID": pid, "TOPIC": "orders", "NAME": "unused"}
         placeholders |= {"describe GROUP": "describe billing"}
         for part, role, expected in OPERATOR_COMMANDS:
@@ -288,13 +288,12 @@ def test_the_operator_s_commands_work_for_the_documented_roles(make_cluster, sta
             assert done.returncode == status and expected in done.stdout, (command, done.stdout)
     assert remaining == []
     assert sql(dsn, "SELECT count(*) FROM pgcursus.list_users()") == [["0"]]
-    wait_until(lambda: "configuration reloaded" in broker.log_text())
     for metric in re.findall(r"rate\((\w+)", RUNBOOK):
         assert broker.metric(metric) > 0
 
 
 def test_the_documented_commands_count_and_limit_connections(start_broker, database):
-    count, start = indented("docs/operations/sizing.md", "Too many connections")
+    count, start = examples("sizing.md", "Too many connections")
     option, limit = start.split()[-2:]
     broker = start_broker(database, **{option.removeprefix("--").replace("-", "_"): limit})
     assert broker.metric("pgcursus_database_connections_max") == int(limit)
@@ -303,7 +302,7 @@ def test_the_documented_commands_count_and_limit_connections(start_broker, datab
 
 @pytest.mark.parametrize("records, size, batches", [(1, 100, 500), (20, 1000, 60)])
 def test_a_batch_takes_the_documented_disk_space(start_broker, database, records, size, batches):
-    rule = re.search(r"about (\d+) bytes more for each small batch, and up to (\d+) kB and (\d+)%", SIZING)
+    rule = re.search(r"about (\d+) bytes more for each small batch, and up to (\d+) kB and (\d+)%", DISK_SPACE)
     small, kilobytes, percent = map(int, rule.groups())
     documented = small if records == 1 else 1024 * kilobytes + records * size * percent / 100
     file_bytes = "SELECT sum(pgcursus_internal.storage_table_size(table_number)) FROM pgcursus_internal.storage_tables"

@@ -1,6 +1,6 @@
 """pgcursus in an application's database, without a superuser: installing, dumping and uninstalling.
 
-The commands are those of managed-postgresql.md, backup.md and uninstalling.md in docs/operations.
+The commands are those of installing.md and backup.md in docs/operations.
 """
 
 import subprocess

@@ -1,4 +1,4 @@
-"""Restricted principals, administrative ACLs, and the rights on groups and subjects (see authorization.md in docs)."""
+"""Restricted principals, administrative ACLs, and the rights on groups and subjects (see security.md in docs)."""
 
 import base64
 import contextlib

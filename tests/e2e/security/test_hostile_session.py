@@ -435,7 +435,7 @@ def test_gap_a_writer_can_lift_the_high_watermark(make_cluster):
 
 
 def test_the_guides_grants_let_a_role_call_one_administrative_function_and_nothing_else(database):
-    grants = re.findall(r"GRANT .* TO deployer;", (ROOT / "docs/operations/authorization.md").read_text())
+    grants = re.findall(r"GRANT .* TO deployer;", (ROOT / "docs/operations/security.md").read_text())
     sql(database, "CREATE ROLE deployer LOGIN;" + "".join(grants))
     with Session(database, "deployer") as session:
         session.run("SELECT pgcursus.create_topic('t')")

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/operations/authorization.md#enforcing-retention-against-queues against hostile readers."""
+"""Runs the commands of docs/operations/security.md#enforcing-retention-against-queues against hostile readers."""
 
 import json
 import re
@@ -11,7 +11,7 @@ from harness import ROOT, sql, wait_until
 
 pytestmark = pytest.mark.slow
 
-PAGE = (ROOT / "docs/operations/authorization.md").read_text()
+PAGE = (ROOT / "docs/operations/security.md").read_text()
 SECTION = PAGE.partition("## Enforcing retention against queues\n")[2].partition("\n## ")[0]
 SHORT = """'{"retention.ms": 200}'"""
 

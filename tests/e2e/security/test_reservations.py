@@ -7,7 +7,7 @@ import urllib.request
 
 import pytest
 
-from harness import ROOT, SEED, metric_of, wait_until
+from harness import SEED, metric_of, wait_until
 from kafka_requests import Error, Kafka
 from record_senders import Record, Rejected, Senders
 
@@ -47,9 +47,3 @@ def test_a_limit_that_postgresql_applies_is_counted_and_logged(start_broker, dat
         assert kafka.create_topics("second")["second"] != 0
     assert metric_of(broker, 'pgcursus_limit_exceeded_total{limit="max_topics"}') == 1
     assert broker.exceeded_limits() == {"max_topics"}
-
-
-def test_the_documentation_lists_every_resource(broker):
-    section = (ROOT / "docs/operations/limits.md").read_text().split("## Reservations\n")[1].split("\n## ")[0]
-    first_column = " ".join(re.findall(r"(?m)^\|(.*?)\|", section))
-    assert set(re.findall(r"`(\w+)`", first_column)) == set(reserved(broker))

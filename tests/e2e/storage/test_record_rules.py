@@ -1,4 +1,4 @@
-"""Every rule of the table in docs/operations/limits.md#rules-for-records, through every interface.
+"""Every rule of the table in docs/operations/sizing.md#rules-for-records, through every interface.
 
 The expected outcomes are read from that table, so a change of either without the other fails.
 """
@@ -55,7 +55,7 @@ SCHEDULE_HEADERS = [(b"cursus-schedule", b"n" * 8), (b"cursus-scheduled-at", b"1
 
 def read_table():
     """Maps each rule to its cells by column."""
-    section = (ROOT / "docs/operations/limits.md").read_text().split("## Rules for records")[1].split("\n## ")[0]
+    section = (ROOT / "docs/operations/sizing.md").read_text().split("## Rules for records")[1].split("\n## ")[0]
     head, _, *rows = ([cell.strip() for cell in row.split("|")] for row in re.findall(r"(?m)^\|(.*)\|$", section))
     return {row[0]: dict(zip(head[1:], row[1:])) for row in rows}
 
@@ -65,7 +65,7 @@ TABLE = read_table()
 
 def cells_of(words):
     found = [cells for rule, cells in TABLE.items() if words in rule]
-    assert len(found) == 1, f'{len(found)} rules in docs/operations/limits.md have the words "{words}"'
+    assert len(found) == 1, f'{len(found)} rules in docs/operations/sizing.md have the words "{words}"'
     return found[0]
 
 
