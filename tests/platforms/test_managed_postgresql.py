@@ -56,8 +56,8 @@ class Service:
         sql(cluster.dsn, ROLES.format(grantable))
         self.grantable = grantable.split(", ")
 
-    def start_broker(self):
-        return self.start(self.dsn)
+    def start_broker(self, **settings):
+        return self.start(self.dsn, **settings)
 
 
 @pytest.fixture(scope="module")
@@ -141,7 +141,7 @@ def service(request):
 
 
 def test_records_and_reports_work(service):
-    broker = service.start_broker()
+    broker = service.start_broker(storage_copies=2)
     assert produce(broker, "t", 2) == 0
     sql(service.dsn, "SELECT pgcursus.publish('t', 'k', 'w')")
     with contextlib.closing(Kafka(broker.listen)) as client:
