@@ -11,6 +11,7 @@ import pytest
 
 import crs2client
 import kafka_wire
+import cli_command
 import query_engines
 import srwv_wire
 import tiering
@@ -419,6 +420,13 @@ def guide_block(language):
     guide = (ROOT / "docs/operations/tiered-storage.md").read_text()
     section = guide.split("\n## Querying the history\n")[1].split("\n## ")[0]
     return re.search(rf"```{language}\n(.*?)```", section, re.S)[1]
+
+
+def test_the_guide_s_command_creates_a_tiered_topic(broker):
+    guide = (ROOT / "docs/operations/tiered-storage.md").read_text()
+    [arguments] = re.findall(r"(?m)^    pgcursus (topic create .*)", guide)
+    assert cli_command.run(broker, *arguments.split())[0] == 0
+    assert re.search(r"remote.storage.enable +true", cli_command.run(broker, "topic", "configs", "clicks")[1])
 
 
 def export_as_in_the_guide(database, folder):
