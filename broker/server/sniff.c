@@ -21,7 +21,7 @@ static void respond_http(struct buffer *out) {
   buffer_append_text(out, "HTTP/1.1 400 Wrong port\r\n\r\n");
 }
 
-#define WIRE_V1_ADVICE "see the guide \"CRS2 clients\" (docs/guides/crs2-clients.md)"
+#define WIRE_V1_ADVICE "see docs/guides/crs2.md#the-wire-v1-adapter"
 #define WIRE_V1_REASON \
   "it looks like a Cursus client that speaks Wire v1, which needs an adapter; " WIRE_V1_ADVICE
 

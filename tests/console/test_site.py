@@ -16,17 +16,25 @@ SEARCHES = {
     "delete a record GDPR": "guides/topics",
     "erase customer data": "guides/topics",
     "add partitions": "guides/topics",
-    "reset consumer offset": "guides/groups",
-    "consumer lag": "guides/groups",
-    "rebalance": "guides/groups",
+    "reset consumer offset": "guides/topics",
+    "consumer lag": "guides/topics",
+    "rebalance": "guides/topics",
     "exactly once": "guides/transactions",
     "migrate from kafka": "guides/migrating-from-kafka",
     "query topic with SQL": "guides/sql",
-    "transactional outbox": "guides/outbox",
+    "transactional outbox": "guides/sql",
     "retry failed job": "guides/queues",
     "limit job concurrency": "guides/queues",
-    "send message later": "guides/delayed-delivery",
-    "cron job": "guides/recurring-jobs",
+    "send message later": "guides/queues",
+    "cron job": "guides/queues",
+    "replay from timestamp": "guides/topics",
+    "slow consumer": "guides/topics",
+    "add topic to consumer group": "guides/topics",
+    "find message by key": "guides/sql",
+    "count messages per hour": "guides/sql",
+    "test in CI": "guides/frameworks",
+    "copy topic to test environment": "guides/command-line",
+    "give team access to a topic": "operations/security",
     "django background task": "guides/python",
     "too many connections": "operations/sizing",
     "message too large": "operations/sizing",
@@ -35,8 +43,6 @@ SEARCHES = {
     "read replica": "operations/high-availability",
     "enable TLS": "operations/security",
     "create user password": "operations/security",
-    "give team access to a topic": "operations/security",
-    "slow consumer": "operations/runbook",
     "disk full": "operations/disk-space",
     # A common word, another form of a word, "message" for "record", and a word that is not yet complete.
     "run on RDS": "operations/installing",
@@ -44,13 +50,7 @@ SEARCHES = {
     "are messages ordered": "concepts",
     "kuberne": "operations/installing",
 }
-PAGES_WITH_DIAGRAMS = (
-    "concepts",
-    "guides/outbox",
-    "guides/queues",
-    "guides/transactions",
-    "operations/high-availability",
-)
+PAGES_WITH_DIAGRAMS = "concepts", "guides/sql", "guides/queues", "operations/high-availability"
 
 
 class QuietHandler(http.server.SimpleHTTPRequestHandler):

@@ -19,8 +19,8 @@ def indented(page, heading):
 class Checkout:
     """A reader's environment: a source directory, a running broker and an installed libpgcursus."""
 
-    # The shell command that runs or saves a code block of each language.
-    entered = {"sh": "{}", "python": "python3 - <<'END'\n{}END", "c": "cat >.run/parcels.c <<'END'\n{}END"}
+    # The shell command that runs a code block of each language.
+    entered = {"sh": "{}", "python": "python3 - <<'END'\n{}END"}
 
     def __init__(self, directory, cluster, broker):
         self.directory, self.broker, self.dsn = directory, broker, cluster.dsn

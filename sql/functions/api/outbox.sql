@@ -39,6 +39,10 @@
 --            for delete without a key; serialization_failure if the outbox is changed concurrently.
 -- Tables:    creates triggers on the source table.
 --
+-- Timestamps are published in UTC, and bytea in hex. Headers that publish() would reject become one header,
+-- pgcursus-invalid-headers. A write to the table fails if its record is too large. With delete, TRUNCATE needs
+-- READ COMMITTED and the right to read every row.
+--
 -- It runs with the caller's privileges, like CREATE TRIGGER. Changes by any role are published. The triggers are the
 -- outbox's only definition, so it follows the table through RENAME, SET SCHEMA, DROP and pg_dump:
 --   collect, publish       fire in this order for each row. Arguments: the topic, the events, and which of key,

@@ -259,6 +259,10 @@ $$;
 --            may not read it; 54000 if the value exceeds a limit.
 -- Tables:    schema_texts, schema_references, subject_versions (read).
 --
+-- A payload may be nested 1,000 levels deep in Avro, and 100 in Protobuf. It may have 200,000 values in Avro or 1,000,000
+-- in Protobuf, plus 32 per byte, and at most 2,000,000. Its JSON may have 16 MiB plus 64 times its size, and at most 128 MiB.
+-- A JSON Schema payload may have 16 MiB.
+--
 -- Each call uses a subtransaction, which disables parallel plans for queries that use it.
 CREATE OR REPLACE FUNCTION pgcursus.decode_payload(payload bytea, raise_errors boolean DEFAULT false)
 RETURNS jsonb

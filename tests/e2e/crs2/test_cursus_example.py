@@ -1,4 +1,4 @@
-"""The application in examples/cursus, its README, and the guide "CRS2 clients"."""
+"""The application in examples/cursus, its README, and the section "Cursus's SDKs" of the guide to CRS2."""
 
 import contextlib
 import os
@@ -75,12 +75,13 @@ def test_the_example_fails_without_the_adapter(broker):
     assert done.returncode == 1 and "Wire v1" in done.stderr and done.stdout == ""
 
 
-@pytest.mark.parametrize("page", ["examples/cursus/README.md", "docs/guides/crs2-clients.md"])
+@pytest.mark.parametrize("page", ["examples/cursus/README.md", "docs/guides/crs2.md"])
 def test_the_documented_commands_print_the_documented_output(broker, tmp_path, page):
     (tmp_path / "build").symlink_to(BUILD)
     (tmp_path / "examples").symlink_to(ROOT / "examples")
     addresses = {"127.0.0.1:9000": broker.listen, "9010": str(free_port())}
-    text = re.sub("|".join(addresses), lambda found: addresses[found[0]], (ROOT / page).read_text())
+    text = (ROOT / page).read_text().rpartition("## Cursus's SDKs")[2].partition("## Write your own client")[0]
+    text = re.sub("|".join(addresses), lambda found: addresses[found[0]], text)
     blocks = re.findall(r"(?ms)^```(\w+)\n(.*?)^```(?:\n```text\n(.*?)^```)?", text)
     assert any(shown for _, _, shown in blocks)
 

@@ -188,7 +188,7 @@ def test_the_log_names_wire_v1_and_the_guide(cursus, start_broker, database, sen
             batch = gzip.compress(batch)
         with connect(cursus, broker.listen) as connection:
             assert "Wire v1" in call(connection, batch)
-    wait_until(lambda: "Wire v1" in broker.log_text() and "docs/guides/crs2-clients.md" in broker.log_text())
+    wait_until(lambda: "Wire v1" in broker.log_text() and "docs/guides/crs2.md" in broker.log_text())
 
 
 # ---- the adapter ---------------------------------------------------------------------------------

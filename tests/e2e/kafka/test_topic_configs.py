@@ -79,8 +79,8 @@ def kafka(broker):
 
 def documented_classes():
     page = (ROOT / "docs/reference/topic-configs.md").read_text()
-    rows = re.findall(r"^\| (`.*?`) \| (enforced|default only|no effect) \|", page, re.M)
-    return {name: kind for names, kind in rows for name in re.findall("`(.*?)`", names)}
+    tables = zip(["enforced", "default only", "no effect"], page.split("\n## ")[1:], strict=True)
+    return {name: kind for kind, table in tables for name in re.findall(r"(?m)^\| `(.*?)` \|", table)}
 
 
 def test_every_kafka_topic_config_is_classified_and_documented(broker):

@@ -40,14 +40,12 @@ def cells(text):
 @pytest.mark.parametrize(
     "page",
     [
-        "tutorial.md",
-        "guides/clients.md",
+        "quickstart.md",
         "guides/command-line.md",
-        "guides/connectors.md",
+        "guides/crs2.md",
+        "guides/experimental.md",
         "guides/kafka.md",
         "guides/schemas.md",
-        "guides/key-value.md",
-        "guides/libpgcursus.md",
         "guides/queues.md",
         "guides/rest.md",
         "guides/transactions.md",
@@ -55,17 +53,13 @@ def cells(text):
 )
 def test_examples_print_the_documented_output(checkout, page):
     box = re.compile(r"^```(\w+)\n(.*?)^```(?:\n```text\n(.*?)^```)?", re.MULTILINE | re.DOTALL)
-    for language, code, shown in box.findall((DOCS / page).read_text()):
+    text = (DOCS / page).read_text().partition("## Cursus's SDKs")[0]  # crs2/test_cursus_example.py runs those
+    for language, code, shown in box.findall(text):
         if language in checkout.entered:
             printed = checkout.enter(language, code)
             if "FAILED AT" in shown:  # the time, and so the width of its column, differs in each run
                 printed, shown = (re.sub(r"(\d{4}-\d\d-\d\dT\S+| )+", " ", text) for text in (printed, shown))
             assert cells(printed) == cells(shown), code
-
-
-def test_the_guide_quotes_the_exactly_once_example():
-    quoted = re.search(r"^```c\n(.*?)^```", (DOCS / "guides/libpgcursus.md").read_text(), re.MULTILINE | re.DOTALL)[1]
-    assert quoted in (ROOT / "examples/c/exactly_once.c").read_text()
 
 
 def run_lines(checkout, lines):
@@ -76,8 +70,8 @@ def run_lines(checkout, lines):
 
 
 def test_the_quickstart_shows_the_same_records_in_every_client(checkout):
-    lines = [line for line in indented("docs/quickstart.md", "A five-minute tour") if "bench" not in line]
-    _, _, _, own, kcat, _, in_sql, _, afterwards, *_ = run_lines(checkout, ["shopt -s expand_aliases", *lines])
+    lines = indented("docs/quickstart.md", "A five-minute tour")
+    _, _, _, own, kcat, _, in_sql, _, afterwards = run_lines(checkout, ["shopt -s expand_aliases", *lines])
     assert len(own) == 3 and sorted(own) == sorted(kcat) and "(3 rows)" in in_sql
     assert "carol  cherries" in afterwards
 
@@ -107,16 +101,7 @@ def test_the_sql_example_of_the_readme_publishes_only_if_it_commits(start_broker
     assert sql(database, "SELECT * FROM sales") == [["7", "carol"]]
 
 
-def test_the_event_stream_examples_work(checkout):
-    lines = re.findall(r"(?m)^    (.*)", (DOCS / "guides/event-streams.md").read_text())
-    run_lines(checkout, ["build/" + line for line in lines if line.startswith("pgcursus ")])
-    sql(checkout.dsn, "\n".join(line for line in lines if not line.startswith("pgcursus ")))
-    assert sql(checkout.dsn, "SELECT max(version) FROM pgcursus.read_stream('order-events', 'order-123')") == [["3"]]
-    load = re.search(r"(?s)WITH snapshot .*?;", "\n".join(lines))[0]
-    assert sql(checkout.dsn, load) == [["3", "12"]]
-
-
-@pytest.mark.parametrize("page", ["guides/topics.md", "guides/groups.md", "guides/transactions.md"])
+@pytest.mark.parametrize("page", ["guides/topics.md", "guides/transactions.md"])
 def test_command_examples_succeed(checkout, page):
     text = re.sub(r"(?ms)^```.*?^```", "", (DOCS / page).read_text())
     commands = re.findall(r"(?m)^    ((?:(?:seq|echo) .*\| )?pgcursus .*|SELECT .*;)", text)
@@ -162,7 +147,7 @@ def statements(text):
     return [("\n".join(statement), "\n".join(output)) for statement, output in found]
 
 
-@pytest.mark.parametrize("page", ["guides/sql.md", "guides/outbox.md", "guides/queues.md", "guides/key-value.md"])
+@pytest.mark.parametrize("page", ["guides/sql.md", "guides/queues.md", "guides/crs2.md", "guides/experimental.md"])
 def test_sql_examples_return_the_documented_results(checkout, page):
     text = re.sub(r"(?ms)^```.*?^```", "", (DOCS / page).read_text())
     for command in re.findall("`(pgcursus topic create .*?)`", text):

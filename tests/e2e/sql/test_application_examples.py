@@ -1,4 +1,4 @@
-"""Runs the examples of docs/guides/testing.md, and checks that it quotes them faithfully."""
+"""Runs the examples for testing in docs/guides/frameworks.md, and checks that it quotes them faithfully."""
 
 import os
 import re
@@ -13,13 +13,12 @@ from harness import BUILD, ROOT, SLOWNESS, sql
 
 EXAMPLES = ROOT / "examples"
 SCHEMA = BUILD / "pgcursus.sql"
-GUIDE = ROOT / "docs/guides/testing.md"
+GUIDE = (ROOT / "docs/guides/frameworks.md").read_text().partition("\n## Test in CI without a broker\n")[2]
 
 
 def test_the_guide_quotes_the_example_files():
-    text = GUIDE.read_text()
-    quoted = re.findall(r"\]\(\.\./\.\./(examples/\S+)\):\n\n```\w+\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
-    assert len(quoted) == len(re.findall(r"(?m)^```(python|js)$", text)) > 0
+    quoted = re.findall(r"\]\(\.\./\.\./(examples/\S+)\):\n\n```\w+\n(.*?)^```", GUIDE, re.MULTILINE | re.DOTALL)
+    assert len(quoted) == len(re.findall(r"(?m)^```(python|js)$", GUIDE)) > 0
     for path, code in quoted:
         assert code in (ROOT / path).read_text(), path
 
@@ -44,7 +43,7 @@ def run(command, directory, environment):
 def test_the_sql_in_the_guide_returns_the_documented_results(empty_database):
     with psycopg.connect(empty_database, autocommit=True) as db:
         db.execute(SCHEMA.read_text())
-        lines = "".join(re.findall(r"(?ms)^```sql\n(.*?)^```", GUIDE.read_text())).splitlines()
+        lines = "".join(re.findall(r"(?ms)^```sql\n(.*?)^```", GUIDE)).splitlines()
         assert any("-- " in line for line in lines)
         for statement, _, shown in (line.partition("-- ") for line in lines):
             cursor = db.execute(statement)

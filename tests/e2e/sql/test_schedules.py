@@ -7,7 +7,7 @@ import subprocess
 import psycopg
 import pytest
 
-from harness import DUE_TIMES_CHANGED, ROOT, SLOWNESS, metric_of, migrate, sql, wait_until
+from harness import DUE_TIMES_CHANGED, SLOWNESS, metric_of, migrate, sql, wait_until
 
 THIS_YEAR = "date_trunc('year', now(), 'UTC')"
 HOUR, DAY = 3600, 86400
@@ -136,14 +136,6 @@ def test_schedules_continue_after_a_restore(database, empty_database, start_brok
     migrate(empty_database)
     start_broker(empty_database)
     assert final_runs(empty_database) == [1]
-
-
-def test_the_examples_of_the_guide_work(database):
-    blocks = re.findall(r"(?ms)^```sql\n(.*?)^```", (ROOT / "docs/guides/recurring-jobs.md").read_text())
-    created, deleted, stuck = (sql(database, block) for block in blocks)
-    [next_run_at] = created[1]
-    assert created[2][:2] == ["sales-report", next_run_at]
-    assert (deleted, stuck) == ([["t"]], [])
 
 
 class WrongClock:

@@ -245,15 +245,9 @@ def test_new_topics_have_the_same_defaults_except_in_crs2(start_broker, database
 
 
 def test_the_migrations_in_the_guide_can_be_applied_and_reverted(broker):
-    guide = (ROOT / "docs/guides/topics.md").read_text().split("## Topics in migrations")[1].split("\n## ")[0]
-    blocks = re.findall(r"```sql\n-- (\d+)_\w+\.(up|down)\.sql\n(.*?)```", guide, re.S)
-    steps = {(number, direction): text for number, direction, text in blocks}
+    guide = (ROOT / "docs/guides/topics.md").read_text()
+    up, down = re.findall(r"```sql\n-- \w+\.(?:up|down)\.sql\n(.*?)```", guide, re.S)
     state = "SELECT partitions, retention_ms FROM pgcursus.topics WHERE topic = 'invoice-events'"
-    for step, expected in [
-        (("0001", "up"), [["4", "2592000000"]]),
-        (("0002", "up"), [["4", "-1"]]),
-        (("0002", "down"), [["4", "2592000000"]]),
-        (("0001", "down"), []),
-    ]:
-        sql(broker.dsn, f"BEGIN; {steps[step]} COMMIT;")
+    for step, expected in (up, [["4", "2592000000"]]), (down, []):
+        sql(broker.dsn, f"BEGIN; {step} COMMIT;")
         assert sql(broker.dsn, state) == expected

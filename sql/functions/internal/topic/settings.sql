@@ -85,51 +85,87 @@ $$;
 --              choices  the allowed values of a string or items of a list; NULL: any;
 --              remark   the broker config that supplies the default (KIP-226), or the reason for default_only.
 --
--- tools/generate-topic-configs makes the brokers' table from the rows, so each starts on a line of its own.
+-- tools/generate-topic-configs makes the brokers' table from the rows, so each starts on a line of its own. `make docs`
+-- makes docs/reference/topic-configs.md from them, where a comment describes the rows up to the next comment.
 CREATE OR REPLACE FUNCTION pgcursus_internal.topic_config_rules()
 RETURNS TABLE (effect text, name text, type text, initial text, minimum int, maximum int, choices text, remark text)
 LANGUAGE sql IMMUTABLE
 AS $$
   SELECT 'enforced', * FROM (VALUES
+    -- `delete` applies the retention limits, and `compact` keeps the newest record of each key. An empty list keeps
+    -- every record.
     ('cleanup.policy', 'list', 'delete', NULL, NULL, 'delete,compact', 'log.cleanup.policy'),
+    -- A segment is removed when its last append and its highest record timestamp are both this old. -1 means no limit.
     ('retention.ms', 'long', '604800000', -1, NULL, NULL, 'log.retention.ms'),
+    -- The oldest segment is removed if the partition still has this many bytes of records without it. -1 means no
+    -- limit.
     ('retention.bytes', 'long', '-1', -1, NULL, NULL, 'log.retention.bytes'),
+    -- The age of its first record at which a segment is closed. Unless the topic sets it, a segment also closes after
+    -- an eighth of `max_erasure_delay_ms`, and with the policy `delete` after the topic's own `retention.ms`.
     ('segment.ms', 'long', '604800000', 1, NULL, NULL, 'log.roll.ms'),
+    -- A segment is closed up to this much earlier than `segment.ms`.
     ('segment.jitter.ms', 'long', '0', 0, NULL, NULL, NULL),
-    -- The minimum is that of Kafka 3.
+    -- The size at which a segment is closed. The minimum is that of Kafka 3.
     ('segment.bytes', 'int', '1073741824', 14, NULL, NULL, 'log.segment.bytes'),
+    -- A segment with a younger record is not compacted.
     ('min.compaction.lag.ms', 'long', '0', 0, NULL, NULL, 'log.cleaner.min.compaction.lag.ms'),
+    -- A record this old closes its segment and starts compaction, whatever the dirty ratio.
     ('max.compaction.lag.ms', 'long', '9223372036854775807', 1, NULL, NULL, 'log.cleaner.max.compaction.lag.ms'),
+    -- Compaction starts when the share of cleanable bytes that have never been compacted exceeds this.
     ('min.cleanable.dirty.ratio', 'double', '0.5', NULL, NULL, NULL, 'log.cleaner.min.cleanable.ratio'),
+    -- A tombstone stays at least this long after the values that it deletes were removed. The last record of a
+    -- partition always stays.
     ('delete.retention.ms', 'long', '86400000', 0, NULL, NULL, 'log.cleaner.delete.retention.ms'),
+    -- The copies that a durable write must have: `storage_copies` for the primary, and one for each synchronous
+    -- standby.
     ('min.insync.replicas', 'int', '1', 1, NULL, NULL, 'min.insync.replicas'),
+    -- Limits a batch from a Kafka, SRWV or REST producer, and each record from CRS2 and SQL. If neither the topic nor
+    -- the broker sets it, the default applies only to Kafka producers.
     ('max.message.bytes', 'int', '1048588', 0, NULL, NULL, 'message.max.bytes'),
+    -- Limits each record of a compressed Kafka batch.
     ('max.decompressed.message.bytes', 'int', '2147483639', 1, 2147483639, NULL, 'max.decompressed.message.bytes'),
+    -- The codec of the batches that Kafka consumers receive. A value other than `producer` recompresses new batches.
     ('compression.type', 'string', 'producer', NULL, NULL, 'producer,uncompressed,gzip,snappy,lz4,zstd',
      'compression.type'),
+    -- The level at which the broker compresses with this codec.
     ('compression.gzip.level', 'int', '-1', -1, 9, NULL, 'compression.gzip.level'),
     ('compression.lz4.level', 'int', '9', 1, 17, NULL, 'compression.lz4.level'),
     ('compression.zstd.level', 'int', '3', -131072, 22, NULL, 'compression.zstd.level'),
+    -- `LogAppendTime` replaces the timestamps of records from every interface.
     ('message.timestamp.type', 'string', 'CreateTime', NULL, NULL, 'CreateTime,LogAppendTime',
      'log.message.timestamp.type'),
+    -- How far a timestamp from a Kafka or REST producer may be ahead of the broker's clock. For other producers, it
+    -- limits how long a future timestamp can delay retention.
     ('message.timestamp.after.max.ms', 'long', '3600000', 0, NULL, NULL, 'log.message.timestamp.after.max.ms'),
+    -- How far a timestamp from a Kafka or REST producer may be behind the broker's clock.
     ('message.timestamp.before.max.ms', 'long', '9223372036854775807', 0, NULL, NULL,
      'log.message.timestamp.before.max.ms'),
-    -- Tiered storage (KIP-405, KIP-950, KIP-1241). As in Kafka, the others apply only with the first.
+    -- Uploads each closed segment to tiered storage (KIP-405). The configs `local.*` and `remote.*` apply only with it.
+    -- A compacted, event-sourced or dead-letter topic cannot have it.
     ('remote.storage.enable', 'boolean', 'false', NULL, NULL, NULL, NULL),
+    -- Uploaded records beyond this limit are removed from PostgreSQL. With -2, they stay in both tiers.
     ('local.retention.ms', 'long', '-2', -2, NULL, NULL, 'log.local.retention.ms'),
     ('local.retention.bytes', 'long', '-2', -2, NULL, NULL, 'log.local.retention.bytes'),
+    -- Delays an upload until the segment has this age, or this many bytes after it (KIP-1241). -1 means the local
+    -- limit. If either config is 0, there is no delay.
     ('remote.copy.lag.ms', 'long', '0', -1, NULL, NULL, 'log.remote.copy.lag.ms'),
     ('remote.copy.lag.bytes', 'long', '-1', -1, NULL, NULL, 'log.remote.copy.lag.bytes'),
+    -- Stops uploads and keeps the history (KIP-950).
     ('remote.log.copy.disable', 'boolean', 'false', NULL, NULL, NULL, NULL),
+    -- Must be true to turn off `remote.storage.enable`, which deletes the history.
     ('remote.log.delete.on.disable', 'boolean', 'false', NULL, NULL, NULL, NULL),
+    -- The queues and share groups that may use the topic. Without it, any may.
     ('pgcursus.declared.queues', 'list', NULL, NULL, NULL, NULL, NULL),
+    -- `packed` stores each batch as one value in Kafka's format, and `arrays`, the default, as arrays of keys and
+    -- payloads. It can be set only when the topic is created.
     ('pgcursus.storage.format', 'string', NULL, NULL, NULL, 'arrays,packed', NULL)
   ) c
   UNION ALL
   SELECT 'default_only', * FROM (VALUES
+    -- Dead letters always go to `TOPIC.dlq`.
     ('errors.deadletterqueue.group.enable', 'boolean', 'false', 0, NULL::int, 'false',
      'share groups always write dead letters to TOPIC.dlq'),
+    -- Kafka 4 has replaced it with `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms`.
     ('message.timestamp.difference.max.ms', 'long', NULL, 0, NULL, '9223372036854775807',
      'use message.timestamp.before.max.ms and message.timestamp.after.max.ms')
   ) c
