@@ -1,4 +1,4 @@
-# Two images, described in docs/operations/containers.md:
+# Two images, described in docs/operations/installing.md#docker:
 #
 #   docker build --tag pgcursus .                                    the broker and the CLI
 #   docker build --tag pgcursus-standalone --target standalone .     the same with PostgreSQL, for evaluation and tests

@@ -1,4 +1,5 @@
-/* Managing connectors (docs/guides/connectors.md). cluster/connector_runner.h runs them. */
+/* Managing connectors (docs/guides/experimental.md#connectors). cluster/connector_runner.h runs
+ * them. */
 #ifndef PGCURSUS_ADMIN_CONNECTORS_H
 #define PGCURSUS_ADMIN_CONNECTORS_H
 

@@ -1,4 +1,4 @@
-/* The broker's side of the audit log (docs/operations/audit.md).
+/* The broker's side of the audit log (docs/operations/security.md#audit-log).
  *
  * SQL functions record each administrative change in its own transaction. This module records the
  * events that have no such transaction: logins, denials and changes that did not commit. It writes

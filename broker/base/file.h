@@ -1,4 +1,5 @@
-/* Limits on the files that a program is configured with (docs/operations/limits.md#input). */
+/* Limits on the files that a program is configured with (docs/operations/sizing.md#other-limits).
+ */
 #ifndef PGCURSUS_BASE_FILE_H
 #define PGCURSUS_BASE_FILE_H
 

@@ -1,4 +1,4 @@
-/* The broker's ledger of limited resources; see docs/operations/limits.md#reservations.
+/* The broker's ledger of limited resources.
  *
  * Each reservation has an owner, such as a request or a subscription. The function that frees the
  * owner returns it, so no error path can skip that. The ledger only counts: the module that owns a

@@ -1,4 +1,4 @@
-/* Runs the steps of connectors (docs/guides/connectors.md).
+/* Runs the steps of connectors (docs/guides/experimental.md#connectors).
  *
  * A step is one transaction: claim_connector() locks a connector that has work, and
  * run_connector_step() moves a batch. Every broker runs steps, so there is no assignment to fail

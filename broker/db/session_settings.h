@@ -1,6 +1,5 @@
 /* The PostgreSQL settings that pgcursus depends on. The database is shared with an application, so
- * every session of the broker, the migrator and the CLI sets them itself.
- * docs/operations/sizing.md lists them for operators. */
+ * every session of the broker, the migrator and the CLI sets them itself. */
 #ifndef PGCURSUS_DB_SESSION_SETTINGS_H
 #define PGCURSUS_DB_SESSION_SETTINGS_H
 

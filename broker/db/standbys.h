@@ -1,4 +1,4 @@
-/* Runs read-only queries on hot standbys (docs/operations/standby-reads.md).
+/* Runs read-only queries on hot standbys (docs/operations/high-availability.md#read-replicas).
  *
  * Each host of a connection string gets a fixed number of sessions, which are established while the
  * host is in recovery. They have threads of their own and are not part of db/pool.h, so a standby

@@ -9,7 +9,7 @@
 #include "base/cursor.h"
 #include "base/slice.h"
 
-/* The header that delays a record (docs/guides/delayed-delivery.md). */
+/* The header that delays a record (docs/guides/queues.md#send-a-message-later). */
 #define DELIVER_AT_HEADER "cursus-deliver-at"
 #define DELIVER_AT_INVALID (-1)
 

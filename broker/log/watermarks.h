@@ -1,4 +1,5 @@
-/* Advances high watermarks as the synchronous standbys catch up (docs/reference/availability.md).
+/* Advances high watermarks as the synchronous standbys catch up
+ * (docs/operations/high-availability.md).
  *
  * Consumers cannot read records that were committed without waiting for the standbys (acks=0 or 1)
  * until a later commit has waited for them. This module makes that commit, records the new high

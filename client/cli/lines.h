@@ -1,6 +1,6 @@
 /* The reader for all input of the CLI that is held in memory: lines or whole files, from standard
- * input or a list of files, each with a limit (docs/operations/limits.md#input). The caller may
- * poll `fd` to avoid blocking.
+ * input or a list of files, each with a limit (docs/operations/sizing.md#other-limits). The caller
+ * may poll `fd` to avoid blocking.
  *
  * Text is UTF-8 without NUL, and its lines end with LF or CRLF. The reader removes the CR, and a
  * byte order mark at the start of any line, because `cat` moves those of later files there. It

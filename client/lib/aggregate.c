@@ -1,5 +1,5 @@
 /* Event streams: loading an aggregate, appending to it, and snapshots
- * (docs/guides/event-streams.md).
+ * (docs/guides/crs2.md#event-streams).
  *
  * The broker stores an append ID with each event (docs/reference/crs2.md#append-ids). By that it
  * recognizes a repeated append. Every request also names the ID of the last event in the state, so

@@ -1,4 +1,4 @@
-/* A consumer's side of the group protocol, and its commits (docs/guides/groups.md#crs2-groups).
+/* A consumer's side of the group protocol, and its commits (docs/guides/crs2.md#crs2-groups).
  *
  * A rebalance takes effect at once, and the member learns of it from a heartbeat or a commit. It
  * then fetches its assignment, and the committed offset of each partition. In a partition that it

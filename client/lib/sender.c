@@ -175,7 +175,8 @@ static void handle_failure(struct pgcursus_producer *producer, struct send_batch
   bool is_unanswered = failure->result != PGCURSUS_REJECTED;
   /* It has probably failed only because of the gap that an earlier batch has left. */
   bool is_follower = is_numbered(producer, batch) && destination->failed_round == producer->round;
-  /* The broker forgets a generated ID that has been idle for long (docs/guides/transactions.md). */
+  /* The broker forgets a generated ID that has been idle for long
+   * (docs/reference/crs2.md#sequence-numbers). */
   struct slice reason = client_slice(pgcursus_error_field(error, "reason"));
   bool is_forgotten = producer->has_generated_id && !is_follower && batch->first_sequence > 1 &&
                       slice_starts_with(reason, slice_text("idempotency error"));

@@ -1,4 +1,4 @@
-/* Transactions (docs/guides/transactions.md#crs2-transactions). Each has an epoch of its own, so
+/* Transactions (docs/guides/crs2.md#crs2-transactions). Each has an epoch of its own, so
  * beginning one also aborts any that an earlier run or a failed call has left open. */
 #include <string.h>
 

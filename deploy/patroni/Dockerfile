@@ -1,5 +1,5 @@
 # Patroni, PostgreSQL and etcd from Debian's packages, for compose.yaml in this directory.
-# Debian 12's Patroni can lose acknowledged commits: see docs/operations/patroni.md#installing.
+# Debian 12's Patroni can lose acknowledged commits: see docs/operations/high-availability.md#install-patroni.
 FROM debian:13-slim
 RUN mkdir /etc/postgresql-common && echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf \
     && apt-get update \

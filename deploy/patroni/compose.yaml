@@ -6,7 +6,7 @@
 #   docker compose kill db2                    a failover, if db2 is the leader
 #   docker compose start db2                   it returns as a standby
 #
-# docs/operations/patroni.md has the details.
+# docs/operations/high-availability.md#patroni has the details.
 
 name: pgcursus-cluster
 

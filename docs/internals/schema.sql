@@ -545,7 +545,7 @@ CREATE TABLE delayed_counts (
   CONSTRAINT delayed_counts_pkey PRIMARY KEY (log_id, version)
 );
 
--- Delayed delivery (docs/guides/delayed-delivery.md): records that are not due yet. The relay moves them to the
+-- Delayed delivery (docs/guides/queues.md#send-a-message-later): records that are not due yet. The relay moves them to the
 -- outbox in deliver_due_records(). Other publishes never touch this table.
 CREATE TABLE delayed_records (
   -- From the sequence of outbox_records, so that publish() returns one series of numbers.

@@ -86,7 +86,7 @@ def begin_transaction(address):
 
 
 def publish_atomically(address, invoices):
-    """The retries follow docs/guides/transactions.md#retrying-after-a-lost-response."""
+    """The retries follow docs/guides/crs2.md#crs2-transactions."""
     session = retry(begin_transaction, address)
     for sequence, invoice in enumerate(invoices, start=1):
         retry(command, address, f"TXN_PUBLISH {session} topic={INVOICES} seqNum={sequence} message={invoice}")

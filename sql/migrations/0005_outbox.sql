@@ -1,4 +1,4 @@
--- The transactional outbox (docs/guides/outbox.md).
+-- The transactional outbox (docs/guides/sql.md#publish-in-a-transaction).
 --
 -- Applications call publish() in their own transactions, which may be long and commit in any order,
 -- so publish() must not take a lock that other sessions wait for. It only inserts into the outbox.
@@ -131,7 +131,7 @@ CREATE UNLOGGED TABLE pgcursus_internal.outbox_key_states (
         autovacuum_vacuum_threshold = 10000, autovacuum_vacuum_cost_delay = 0,
         autovacuum_vacuum_insert_threshold = -1, fillfactor = 80);
 
--- Delayed delivery (docs/guides/delayed-delivery.md): records that are not due yet. The relay moves
+-- Delayed delivery (docs/guides/queues.md#send-a-message-later): records that are not due yet. The relay moves
 -- them to the outbox in deliver_due_records(). Other publishes never touch this table.
 CREATE TABLE pgcursus_internal.delayed_records (
   -- From the sequence of outbox_records, so that publish() returns one series of numbers.

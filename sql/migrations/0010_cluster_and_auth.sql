@@ -1,5 +1,5 @@
 -- Brokers, cluster-wide settings, users, ACLs and quotas
--- (docs/operations/cluster.md, docs/operations/authentication.md).
+-- (docs/operations/high-availability.md#add-a-broker, docs/operations/security.md#authentication).
 
 -- The cluster ID, from which topic IDs are also derived. A copy of the database keeps it; see
 -- cluster_id().

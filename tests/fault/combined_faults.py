@@ -21,7 +21,7 @@ from history import Operation
 # A broker abandons a commit that waits for the standby 5 s after the request's timeout. A long outage leaves time for
 # the retries that follow.
 LONG_OUTAGE = REQUEST_TIMEOUT + 5 + 2.5
-FROZEN_TIMEOUT = TIMEOUT / 2  # docs/reference/availability.md promises 10 s
+FROZEN_TIMEOUT = TIMEOUT / 2  # docs/operations/high-availability.md promises 10 s
 APPENDING = "SELECT 1 FROM pgcursus.partition_holders WHERE topic = 'brief' AND partition = 0"
 # Sessions that hold a partition while they wait for their broker.
 STALLED = """SELECT DISTINCT h.state, h.topic, h.partition, pid, h.since
@@ -186,7 +186,7 @@ def standby_outage(round, random, seconds):
     """The standby is paused or cut off; the block runs at the end of that time.
 
     Sometimes clients lose their connections meanwhile, and SQL clients have their waits for the standby canceled. Sessions
-    that have appended are left alone: docs/reference/availability.md says that the high watermark does not cover interrupting those.
+    that have appended are left alone: docs/operations/high-availability.md says that the high watermark does not cover interrupting those.
     """
     cluster = round.cluster
     with cluster.standby.stopped_receiver():

@@ -225,7 +225,7 @@ class KafkaIncrementalConsumer(KafkaConsumer):
 
     def confirm(self, owned):
         """Until librdkafka has applied an assignment, a heartbeat may still report the previous one. A coordinator then
-        takes the new partitions for revoked, in Kafka too (docs/guides/groups.md). So a partition counts as owned once
+        takes the new partitions for revoked, in Kafka too (docs/guides/topics.md#consume-in-a-group). So a partition counts as owned once
         the coordinator has been seen to agree, after a commit that followed all such heartbeats."""
         self.confirmed &= owned
         if self.confirmed != owned:

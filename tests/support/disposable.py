@@ -38,7 +38,7 @@ NEW_IDENTITY = """
 UPDATE pgcursus_internal.cluster_identity SET id = DEFAULT;
 UPDATE pgcursus_internal.cluster_settings SET channel = DEFAULT, salt_secret = DEFAULT, dead_letter_secret = DEFAULT;
 """
-# Lets a database use the plain role names, although others do. See docs/operations/database.md#several-installations-in-one-cluster.
+# Lets a database use the plain role names, although others do. See docs/operations/installing.md#several-installations-in-one-cluster.
 SHARE_ROLES = r"""
 SELECT format('ALTER ROLE %I IN DATABASE %I SET application_name = %L', r.rolname, d.datname, d.oid)
   FROM pg_roles r, pg_database d WHERE r.rolname = 'pgcursus_owner' AND d.datname = '{}' \gexec

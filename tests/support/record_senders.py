@@ -44,7 +44,7 @@ class Record:
 
     @property
     def size(self):
-        """As docs/operations/limits.md defines it."""
+        """As docs/operations/sizing.md defines it."""
         producer_id = self.producer_id if len(self.producer_id) > 64 else b""
         parts = self.key or b"", self.value or b"", self.header_block, self.event_type, self.metadata, producer_id
         return sum(map(len, parts))

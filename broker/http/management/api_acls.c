@@ -208,7 +208,7 @@ const struct api_route acl_routes[] = {
     {"GET",
      "/acls",
      {OPERATION_DESCRIBE_CLUSTER},
-     "Lists the [ACL entries](../operations/authorization.md#acls) that have all the given values.",
+     "Lists the [ACL entries](../operations/security.md#acls) that have all the given values.",
      {FILTER,
       OPTIONAL("match", "Also list the prefixes and wildcards that apply to `resource_name`",
                .type = DB_BOOL, .has_default = true),

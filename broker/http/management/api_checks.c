@@ -160,7 +160,8 @@ const struct api_route check_routes[] = {
     {"GET",
      "/checks",
      {OPERATION_ADMINISTER},
-     "Runs the checks of [`pgcursus doctor`](../operations/doctor.md).",
+     "Runs the checks of [`pgcursus "
+     "doctor`](../operations/monitoring.md#check-an-installation-with-doctor).",
      {OPTIONAL("invariants", "Also verify the invariants, which reads whole tables",
                .type = DB_BOOL, .has_default = true)},
      .handle = run_checks,

@@ -121,7 +121,8 @@ static void restart_connector(struct api_call *call) {
 }
 
 #define CONNECTOR REQUIRED("connector", "Connector name")
-#define CONFIG REQUIRED("config", "An object with all [configs](../guides/connectors.md#configs)")
+#define CONFIG \
+  REQUIRED("config", "An object with all [configs](../guides/experimental.md#connector-configs)")
 
 const struct api_route connector_routes[] = {
     {"GET",

@@ -159,7 +159,7 @@ const struct api_route quota_routes[] = {
     {"GET",
      "/quotas",
      {OPERATION_DESCRIBE_CLUSTER_CONFIGS},
-     "Lists the [client quotas](../operations/limits.md#quotas).",
+     "Lists the [client quotas](../operations/sizing.md#quotas).",
      {PAGE_PARAMETERS},
      .handle = list_quotas,
      .response = "`quotas`, each with `principal`, `client_id` and `values`; `total`, their number "

@@ -39,7 +39,8 @@ const struct api_route schedule_routes[] = {
     {"GET",
      "/schedules",
      {OPERATION_DESCRIBE_TOPIC},
-     "Lists the [recurring jobs](../guides/recurring-jobs.md) of the topics that the client may "
+     "Lists the [recurring jobs](../guides/queues.md#recurring-jobs-create-a-cron-job) of the "
+     "topics that the client may "
      "describe, by name.",
      {OPTIONAL("topic", "Only the schedules of this topic"), PAGE_PARAMETERS},
      .handle = list_schedules,

@@ -108,7 +108,8 @@ const struct api_route user_routes[] = {
      "/users/{principal}",
      {OPERATION_ADMINISTER},
      "Creates or changes a user, like the SQL function `set_user()`. The client computes the "
-     "[credentials](../operations/authentication.md#stored-credentials); without any, the user "
+     "[credentials](../operations/security.md#stored-credentials-and-failed-logins); without any, "
+     "the user "
      "keeps its password.",
      {REQUIRED("principal", "User name"),
       OPTIONAL("permissions", "Comma-separated; if omitted, the user keeps its permissions"),
@@ -141,7 +142,7 @@ const struct api_route user_routes[] = {
     {"GET",
      "/audit-events",
      {OPERATION_ADMINISTER},
-     "Returns a page of the [audit log](../operations/audit.md), newest first.",
+     "Returns a page of the [audit log](../operations/security.md#audit-log), newest first.",
      {OPTIONAL("before", "`older` from a previous response"),
       OPTIONAL("principal", "Only events of this principal"),
       OPTIONAL("outcome", "Only `ok`, `unauthenticated`, `denied`, `rejected` or `failed`"),

@@ -1,5 +1,5 @@
-/* The record filter `field`; docs/operations/console.md has its syntax. The console translates the
- * parsed conditions to SQL/JSON paths (console/src/records/records_sql.ts). */
+/* The record filter `field`; docs/operations/monitoring.md has its syntax. The console translates
+ * the parsed conditions to SQL/JSON paths (console/src/records/records_sql.ts). */
 #ifndef PGCURSUS_HTTP_MANAGEMENT_FIELD_FILTER_H
 #define PGCURSUS_HTTP_MANAGEMENT_FIELD_FILTER_H
 

@@ -143,10 +143,11 @@ static const struct api_route api_routes[] = {
       OPTIONAL("contains", "Only records whose payload, decoded if possible, contains this text"),
       OPTIONAL("header",
                "Only records with this header: `NAME`, or `NAME=VALUE` for its last value"),
-      OPTIONAL("field",
-               "Only records whose JSON or decoded payload meets these "
-               "[conditions](../operations/console.md#browse-and-search-records), such as `a.b=x "
-               "and c>5`"),
+      OPTIONAL(
+          "field",
+          "Only records whose JSON or decoded payload meets these "
+          "[conditions](../operations/monitoring.md#browse-and-search-records), such as `a.b=x "
+          "and c>5`"),
       OPTIONAL("since", "Only records with at least this timestamp, in Unix milliseconds",
                .type = DB_INT8, .otherwise = INT64_MIN, .has_default = true),
       OPTIONAL("characters", "Truncate keys and payloads to this length, at most 16777216 / limit",

@@ -1,4 +1,4 @@
-/* The rules that a produced record must meet (docs/operations/limits.md#rules-for-records). Every
+/* The rules that a produced record must meet (docs/operations/sizing.md#rules-for-records). Every
  * append passes them in log/append/produce.c. admit_record() is the counterpart for SQL. */
 #ifndef PGCURSUS_LOG_APPEND_RECORD_RULES_H
 #define PGCURSUS_LOG_APPEND_RECORD_RULES_H

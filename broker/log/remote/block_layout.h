@@ -1,6 +1,6 @@
 /* The parts of a block that are not Parquet: the batch directory and the trailer. Their integers
  * are big-endian. Any change here needs a new BLOCK_FORMAT_VERSION, and the reader must continue to
- * accept the old one. See docs/internals/tiered-storage.md#object-format. */
+ * accept the old one. See docs/reference/parquet.md. */
 #ifndef PGCURSUS_LOG_REMOTE_BLOCK_LAYOUT_H
 #define PGCURSUS_LOG_REMOTE_BLOCK_LAYOUT_H
 

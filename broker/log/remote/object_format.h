@@ -1,6 +1,6 @@
 /* The format of an object in remote storage: a Parquet file that query engines can read, and that
  * also holds everything needed to restore its batches exactly. See
- * docs/internals/tiered-storage.md#object-format.
+ * docs/reference/parquet.md.
  *
  * An object is a sequence of blocks and a footer. A block has whole batches, and is decoded without
  * the rest of the object. Pure functions. */

@@ -1,5 +1,5 @@
 /* AGGREGATE_REPLAY_PROOF and AGGREGATE_EVENT_RANGE_READ
- * (docs/guides/event-streams.md#aggregate-replay): describe and read the retained events of one
+ * (docs/reference/crs2.md#aggregate-replay): describe and read the retained events of one
  * aggregate. Committed offsets are not affected. */
 #include <limits.h>
 

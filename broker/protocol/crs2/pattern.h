@@ -1,4 +1,5 @@
-/* Where a CONSUME with a topic pattern starts in each topic (docs/guides/groups.md#topic-patterns).
+/* Where a CONSUME with a topic pattern starts in each topic
+ * (docs/reference/crs2.md#positions-of-a-pattern).
  *
  * CONSUME of one topic is stateless: the request has the offset. One offset cannot describe several
  * topics, so for a pattern the connection remembers a position in each. The obvious rule, to

@@ -1,4 +1,4 @@
-/* StreamsGroupHeartbeat and StreamsGroupDescribe (docs/guides/streams-groups.md#srwv). */
+/* StreamsGroupHeartbeat and StreamsGroupDescribe (docs/guides/experimental.md#streams-groups). */
 #include <ctype.h>
 #include <stdlib.h>
 

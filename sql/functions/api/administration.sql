@@ -204,5 +204,5 @@ CREATE OR REPLACE FUNCTION pgcursus.version()
 RETURNS text
 LANGUAGE sql STABLE PARALLEL SAFE
 AS $$
-  SELECT '0.5.0';  -- written by tools/copy-version
+  SELECT '0.6.0';  -- written by tools/copy-version
 $$;

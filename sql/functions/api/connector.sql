@@ -9,7 +9,7 @@
 --   grant_connector_sink(), which call set_connector_gateway(). The connector then has that owner's privileges.
 --
 --   An administrator calls create_connector() and the other functions that change a connector. Each passes the name of
---   its action to change_connector_as(). See docs/guides/connectors.md.
+--   its action to change_connector_as(). See docs/guides/experimental.md#connectors.
 --
 -- Invariants
 --   * The functions that grant and revoke run with the caller's privileges, and the caller must own the table or
@@ -19,7 +19,7 @@
 -- create_connector: creates a connector, which brokers start when the caller commits.
 --
 -- Arguments: name;
---            config  all configs, as a JSON object; see docs/guides/connectors.md.
+--            config  all configs, as a JSON object; see docs/guides/experimental.md#connectors.
 -- Returns:   nothing.
 -- Example:   SELECT pgcursus.create_connector('events',
 --              '{"connector.class": "pgcursus.OutboxSource", "table": "shop.events", "topic": "orders"}');
@@ -41,7 +41,7 @@ $$;
 -- alter_connector: replaces the configs of a connector, and restarts it if it has failed.
 --
 -- Arguments: name;
---            config  all configs, as a JSON object; see docs/guides/connectors.md.
+--            config  all configs, as a JSON object; see docs/guides/experimental.md#connectors.
 -- Returns:   nothing.
 -- Example:   SELECT pgcursus.alter_connector('events',
 --              '{"connector.class": "pgcursus.OutboxSource", "table": "shop.events", "topic": "orders", "batch.size": 50}');

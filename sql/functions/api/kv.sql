@@ -7,7 +7,7 @@
 -- Design
 --   create_bucket() and drop_bucket() manage buckets. kv_put(), kv_delete() and kv_purge() all call change_key(), which
 --   adds an entry with the bucket's next revision. kv_get() and kv_history() read one key. A watcher calls kv_listen()
---   once, and then kv_changes() with its last revision after each notification. See docs/guides/key-value.md.
+--   once, and then kv_changes() with its last revision after each notification. See docs/guides/experimental.md#key-value-buckets.
 --
 -- Invariants
 --   * A writer holds the bucket's lock until its transaction ends, so revisions become visible in order. kv_changes()

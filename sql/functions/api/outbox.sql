@@ -10,7 +10,7 @@
 --
 --   maintain() lets an application's process stand in for a broker. One caller at a time has a lease, and each of its
 --   calls does one step of relaying or housekeeping. drain_outbox() instead relays everything that is due, with a
---   commit after each step. relay_status() tells whether a broker or a stand-in is relaying. See docs/guides/outbox.md.
+--   commit after each step. relay_status() tells whether a broker or a stand-in is relaying. See docs/guides/sql.md#publish-in-a-transaction.
 --
 -- Invariants
 --   * The first argument of every outbox trigger is the topic. drop_outbox() finds the triggers of a topic by that

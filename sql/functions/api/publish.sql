@@ -13,7 +13,7 @@
 --
 --   Each function runs as its caller, converts keys and payloads with bytes_of() (outbox/publish_record.sql), and calls
 --   a SECURITY DEFINER function with the caller's ticket (auth/callers.sql). publish() first tries without a ticket,
---   which is enough for a topic that is open to every writer. See docs/guides/outbox.md.
+--   which is enough for a topic that is open to every writer. See docs/guides/sql.md#publish-in-a-transaction.
 --
 -- Invariants
 --   * No function here is SECURITY DEFINER, because converting a value can run a cast that the caller owns.
@@ -327,7 +327,7 @@ $$;
 --
 -- A broker publishes each run exactly once, with the rights that the caller has at that time. The record has the headers
 -- cursus-schedule and cursus-scheduled-at. Calling the function again neither loses nor repeats a run. If several runs
--- are due, only the latest is published. See docs/guides/recurring-jobs.md.
+-- are due, only the latest is published. See docs/guides/queues.md#recurring-jobs-create-a-cron-job.
 CREATE OR REPLACE FUNCTION pgcursus.schedule(
   name text, topic text, cron text, time_zone text DEFAULT 'UTC', payload anycompatible DEFAULT ''::text,
   key text DEFAULT NULL, headers jsonb DEFAULT NULL, event_type text DEFAULT NULL)

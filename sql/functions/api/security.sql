@@ -8,7 +8,7 @@
 --   These functions are authorized by PostgreSQL's privileges. set_user() and drop_user() are implemented in
 --   auth/authentication.sql, add_acl_entry() and drop_acl_entry() in topic/acl_entries.sql, and the quota functions in
 --   auth/quotas.sql. waive_authentication() and waive_acls() lift the requirements that a broker has set for the whole
---   cluster. See docs/operations/authentication.md and docs/operations/authorization.md.
+--   cluster. See docs/operations/security.md#authentication and docs/operations/security.md#acls.
 --
 -- Invariants
 --   * A function that changes something runs as its caller and passes a ticket, so that audit() can name the role.

@@ -9,7 +9,7 @@
 --   version. It holds the partition's lock until the transaction ends. Aggregates share partitions, so a transaction
 --   that appends to several of them first calls lock_streams(), which locks their partitions in the lock order.
 --   append_stream_batch() appends several events with one check. read_stream() returns the events in version order.
---   save_snapshot() and read_snapshot() share their snapshots with CRS2. See docs/guides/event-streams.md.
+--   save_snapshot() and read_snapshot() share their snapshots with CRS2. See docs/guides/crs2.md#event-streams.
 --
 -- Invariants
 --   * All functions convert a key with bytes_of(), so the same value identifies the same aggregate in each of them.

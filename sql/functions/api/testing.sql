@@ -8,7 +8,7 @@
 -- Design
 --   pending_records() returns the records that the transaction has published, in any database. relay_outbox() appends
 --   published records to the log within the transaction, and reset_topics() empties topics. Those two work only after
---   the schema's owner has called set_test_database(). See testing/test_support.sql and docs/guides/testing.md.
+--   the schema's owner has called set_test_database(). See testing/test_support.sql and docs/guides/frameworks.md#test-in-ci-without-a-broker.
 --
 -- Invariants
 --   * relay_outbox() calls check_test_database() before it changes anything, and so does reset_topics_as().

@@ -1,7 +1,7 @@
 """Provokes each problem of a consumer that the documentation explains, and follows its advice, with librdkafka.
 
 The problems are in "A consumer is stuck" (docs/operations/runbook.md) and "Avoid frequent rebalances"
-(docs/guides/groups.md).
+(docs/guides/topics.md#consume-in-a-group).
 """
 
 import json

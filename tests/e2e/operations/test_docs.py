@@ -12,7 +12,7 @@ import subprocess
 import pytest
 
 from fleet import Fleet
-from harness import BUILD, ROOT, SLOWNESS, free_port, sql, wait_until
+from harness import BUILD, SLOWNESS, free_port, sql, wait_until
 from manual import DOCS, Checkout, indented
 
 pytestmark = pytest.mark.slow

@@ -1,4 +1,4 @@
-"""Leader epochs and the high watermark across a crash, a failover or a restore. See docs/reference/availability.md."""
+"""Leader epochs and the high watermark across a crash, a failover or a restore. See docs/operations/high-availability.md."""
 
 import subprocess
 

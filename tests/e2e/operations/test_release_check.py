@@ -33,14 +33,14 @@ def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_subject(tmp_
     def steps_in(state):
         return [line.split()[0] for line in check("--list", *STEPS).stdout.splitlines() if line.endswith(state)]
 
-    for path in "tools/release-check", "docs/testing.md", ".gitignore":
-        (tmp_path / path).parent.mkdir(exist_ok=True)
+    for path in "tools/release-check", "docs/internals/releasing.md", ".gitignore":
+        (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / path, tmp_path / path)
     commit("tools/conda-environment", "#!/bin/sh\n")
     (tmp_path / "tools/conda-environment").chmod(0o755)
     commit("Makefile", MAKEFILE)
     assert check(*STEPS).returncode == 0
-    commit("docs/testing.md", (tmp_path / "docs/testing.md").read_text())
+    commit("docs/internals/releasing.md", (tmp_path / "docs/internals/releasing.md").read_text())
     shutil.rmtree(tmp_path / ".run/release-check")  # as in another clone
     assert steps_in("passed") == list(STEPS)
 
@@ -63,7 +63,10 @@ def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_subject(tmp_
     (tmp_path / ".run/fail-test-full").write_text("    tests/run 'tests/a.py::test_b[c d]'\n7 passed, 1 failed\n")
     assert check("faults").returncode == 1 and steps_in("failed") == ["faults"]
     head = subprocess.check_output(["git", "rev-parse", "--short=8", "HEAD"], cwd=tmp_path, text=True).strip()
-    assert f"| `faults` | `{head}` | 0 | **failed** 7 passed, 1 failed |" in (tmp_path / "docs/testing.md").read_text()
+    assert (
+        f"| `faults` | `{head}` | 0 | **failed** 7 passed, 1 failed |"
+        in (tmp_path / "docs/internals/releasing.md").read_text()
+    )
     assert (tmp_path / ".run/release-check/history").read_text().endswith(f"faults: failed at {head} after 0 min\n")
     (tmp_path / ".run/fail-test-full").unlink()
     for expected in "tests/a.py::test_b", "fault-transactions":  # the failed test, and then the whole step
@@ -73,9 +76,6 @@ def test_a_step_is_repeated_only_after_a_failure_or_a_change_of_its_subject(tmp_
     (tmp_path / ".run/output-test-full").write_text("1 skipped: the Patroni cluster\n7 passed, 0 failed\n")
     assert check("faults").returncode == 1, "a step that has skipped a part has not passed"
 
-    (tmp_path / "docs/pictures").mkdir()
-    (tmp_path / "docs/pictures/soak-volume.svg").write_text("a step has drawn it")
-    assert check("lint").returncode == 0
     (tmp_path / "sql/function.sql").write_text("not committed")
     assert "sql/function.sql" in check("lint").stderr
 

@@ -1,4 +1,4 @@
-"""pgcursus.sql in a database that already has the schema (docs/operations/deployment.md#schema-ownership)."""
+"""pgcursus.sql in a database that already has the schema (docs/operations/installing.md#schema-ownership)."""
 
 import concurrent.futures
 import re

@@ -1,4 +1,4 @@
-"""read_from_standbys with real standbys (docs/operations/standby-reads.md).
+"""read_from_standbys with real standbys (docs/operations/high-availability.md#read-replicas).
 
 Most brokers here have no tail cache, so that every read reaches a server. The value of a record names its offset.
 """

@@ -385,7 +385,7 @@ VIEW_ON_FUNCTIONS = """
     SELECT r.payload_text, s.event_type FROM pgcursus.records('own') r, pgcursus.read_stream('own', 'k') s
 """
 
-# As docs/operations/authorization.md describes for a role that is a member of none of ours.
+# As docs/operations/security.md#acls describes for a role that is a member of none of ours.
 GRANT_HELPERS = r"""
     GRANT USAGE ON SCHEMA pgcursus_internal TO analyst;
     GRANT SELECT ON pgcursus_internal.caller_tickets TO analyst;

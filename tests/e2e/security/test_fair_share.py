@@ -1,4 +1,4 @@
-"""One principal cannot occupy all of a broker's database connections (docs/operations/limits.md)."""
+"""One principal cannot occupy all of a broker's database connections (docs/operations/sizing.md)."""
 
 import concurrent.futures
 import contextlib

@@ -1,4 +1,4 @@
-"""Limits per principal (docs/operations/limits.md), and the rights and limits of Nack."""
+"""Limits per principal (docs/operations/sizing.md), and the rights and limits of Nack."""
 
 import base64
 import concurrent.futures

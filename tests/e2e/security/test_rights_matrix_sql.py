@@ -1,7 +1,7 @@
 """Runs every public SQL function on a topic, bucket or object store against the broker's table of rights.
 
 Each trial creates its role and ACL entries in a transaction that is rolled back. A denial is an error, which also
-undoes the statement, so it changes nothing and leaves no row in the audit log (docs/operations/audit.md).
+undoes the statement, so it changes nothing and leaves no row in the audit log (docs/operations/security.md#audit-log).
 """
 
 import functools

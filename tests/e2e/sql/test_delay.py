@@ -1,4 +1,4 @@
-"""Delayed delivery through a broker, for every protocol (docs/guides/delayed-delivery.md)."""
+"""Delayed delivery through a broker, for every protocol (docs/guides/queues.md#send-a-message-later)."""
 
 import contextlib
 import json

@@ -1,4 +1,4 @@
-"""maintain(): relaying and housekeeping without a broker (docs/guides/outbox.md#running-without-a-broker)."""
+"""maintain(): relaying and housekeeping without a broker (docs/guides/sql.md#running-without-a-broker)."""
 
 import concurrent.futures
 import contextlib

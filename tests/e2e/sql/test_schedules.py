@@ -1,4 +1,4 @@
-"""Schedules through brokers (docs/guides/recurring-jobs.md). The tests move the stored time of the next run."""
+"""Schedules through brokers (docs/guides/queues.md#recurring-jobs-create-a-cron-job). The tests move the stored time of the next run."""
 
 import concurrent.futures
 import re

@@ -1,4 +1,4 @@
-"""max_storage_bytes. See docs/operations/limits.md#storage-limit."""
+"""max_storage_bytes. See docs/operations/disk-space.md#storage-limit."""
 
 import contextlib
 import os

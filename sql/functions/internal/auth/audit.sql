@@ -11,7 +11,7 @@
 --   from client_audit_events().
 --
 --   Logins, reads, denials and failed changes have no such transaction, so brokers send them to record_audit_events()
---   in batches. Housekeeping calls expire_audit_events(). See docs/operations/audit.md.
+--   in batches. Housekeeping calls expire_audit_events(). See docs/operations/security.md#audit-log.
 --
 -- Invariants
 --   * A change and its event commit together. The exception is a full disk, on which audit() only warns for the

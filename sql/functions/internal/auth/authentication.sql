@@ -11,7 +11,7 @@
 --   clients (KIP-554). require_authentication() makes authentication mandatory for the whole cluster.
 --
 --   create_delegation_token() and change_delegation_token() implement KIP-48, and housekeeping calls
---   expire_delegation_tokens(). The broker authorizes those requests. See docs/operations/authentication.md.
+--   expire_delegation_tokens(). The broker authorizes those requests. See docs/operations/security.md#authentication.
 --
 -- Invariants
 --   * No password or token secret is stored, only SCRAM credentials and a digest. Every user has at least one

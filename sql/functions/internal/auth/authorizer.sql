@@ -13,7 +13,7 @@
 --
 --   The fast paths of publish(), take(), acknowledge() and decode_payload() inline open_to_all(), and skip the authorizer
 --   if it returns a row. require_acls() and waive_acls_as() set whether a resource without entries is closed. See
---   docs/operations/authorization.md.
+--   docs/operations/security.md#acls.
 --
 -- Invariants
 --   * open_to_all() returns a row only if find_denial() would allow every caller. A new reason for denial must be added

@@ -13,7 +13,7 @@
 --   The limits on objects are enforced here. principal_limit() chooses between the user's quota, the default quota and
 --   the brokers' setting. charge_principal() counts the objects whose column created_by names the user of
 --   current_client(). check_group_size() and check_subject_size() limit the size of one object. See
---   docs/operations/limits.md.
+--   docs/operations/sizing.md.
 --
 -- Invariants
 --   * charge_principal() updates a row of limit_locks before it counts, so the creations of one principal are

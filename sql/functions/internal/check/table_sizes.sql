@@ -7,7 +7,7 @@
 -- Design
 --   check_table_sizes() estimates the size of each large table's rows from a sample, and advises the operator to call
 --   shrink_table(). That function rewrites the table with CLUSTER, which can follow the primary key and read only the
---   remaining rows. See docs/operations/runbook.md#shrinking-tables.
+--   remaining rows. See docs/operations/disk-space.md#shrinking-tables.
 --
 -- Invariants
 --   * shrinkable_tables() excludes the storage tables, and log_epoch_marker, because log_epoch_is_over() depends on the
@@ -48,7 +48,7 @@ BEGIN
 END
 $$;
 
--- shrink_table: rewrites a table and its indexes without their free space; see docs/operations/runbook.md#shrinking-tables.
+-- shrink_table: rewrites a table and its indexes without their free space; see docs/operations/disk-space.md#shrinking-tables.
 --
 -- Arguments: _name  of a table in pgcursus_internal, other than a storage table.
 -- Errors:    undefined_table; lock_not_available: try again.

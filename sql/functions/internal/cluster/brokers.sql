@@ -11,7 +11,7 @@
 --   that do not return. broker_number() gives each advertised address the integer ID that Kafka clients need.
 --
 --   Every broker calls terminate_stalled_sessions(), which compares the results of broker_sessions() over several
---   calls, and terminates the sessions with which a frozen broker holds locks. See docs/reference/availability.md.
+--   calls, and terminates the sessions with which a frozen broker holds locks. See docs/operations/high-availability.md.
 --
 -- Invariants
 --   * At most one session holds a broker ID, through the advisory lock of register_broker().

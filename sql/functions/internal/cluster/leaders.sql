@@ -12,7 +12,7 @@
 --
 --   A restore takes every log back to an earlier state. after_restore_as() therefore begins a new log epoch, revokes
 --   the restored tokens and sessions, and skips schema IDs that clients may still use. See
---   docs/reference/availability.md#partition-leaders-and-coordinators and
+--   docs/operations/high-availability.md#add-a-broker and
 --   docs/operations/backup.md#resuming-after-a-restore.
 --
 -- Invariants

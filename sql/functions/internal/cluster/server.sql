@@ -9,7 +9,7 @@
 --   read_server() reads one subject at a time, and returns NULL and the error message if that fails. postgresql_stats()
 --   combines several subjects for the metrics. snapshot_holders() lists the sessions, prepared transactions, standbys
 --   and slots that keep VACUUM from removing dead rows, each with advice on how to end it. See
---   docs/operations/managed-postgresql.md#unavailable-functions.
+--   docs/operations/installing.md#unavailable-functions.
 --
 -- Invariants
 --   * read_server() catches every error except a cancellation, so its callers must accept NULL for any subject.

@@ -9,7 +9,7 @@
 --   A connector is a row of connector_definitions. Brokers call change_connector() for every action, and the SQL API
 --   calls it through change_connector_as(), which converts the errors to SQLSTATEs. connector_settings() validates the
 --   configs and applies the defaults, both here and in every step. check_connector() also checks the table or function,
---   its grant (connector/gateway_grants.sql) and the topics. See docs/guides/connectors.md.
+--   its grant (connector/gateway_grants.sql) and the topics. See docs/guides/experimental.md#connectors.
 --
 -- Invariants
 --   * change_connector() stores only configs that check_connector() accepts.
@@ -129,7 +129,7 @@ $$;
 
 -- connector_settings: validates a connector's configs and applies the defaults.
 --
--- Arguments: _config  an object whose values are strings or numbers; docs/guides/connectors.md lists the keys.
+-- Arguments: _config  an object whose values are strings or numbers; docs/guides/experimental.md#connectors lists the keys.
 -- Errors:    as reject_connector().
 CREATE OR REPLACE FUNCTION pgcursus_internal.connector_settings(_config jsonb)
 RETURNS pgcursus_internal.connector_settings

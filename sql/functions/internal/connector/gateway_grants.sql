@@ -10,7 +10,7 @@
 --   object's schema that belongs to the object's owner. The gateway is the only record of the grant, and a revocation
 --   drops it. connector_gateways() finds it through pg_depend. find_connector_object() resolves a connector's config to
 --   the object, the gateway and the owner. connector/gateway_calls.sql calls the gateway. See
---   docs/guides/connectors.md#privileges.
+--   docs/guides/experimental.md#privileges-of-a-connector.
 --
 -- Invariants
 --   * Only a role with the owner's privileges can grant or revoke, and it waits for a step in progress on the advisory

@@ -13,7 +13,7 @@
 --
 --   A partition's leader epoch is log_epoch() plus partition_states.leader_epoch. epoch_of_offset(), end_of_epoch() and
 --   offsets_for_leader_epochs() answer the clients, and log_version() tells a broker whether a standby has the same
---   history. See docs/reference/availability.md#leader-epochs.
+--   history. See docs/operations/high-availability.md#leader-epochs.
 --
 -- Invariants
 --   * A new log epoch exceeds every leader epoch in the database, and is at least the number of seconds since 2026. It

@@ -11,7 +11,7 @@
 --   retries. begin_durable_appends() lets the transaction continue, so that append() can return a status for each row.
 --
 --   A topic's min.insync.replicas is compared with durable_copies(), by append() for the writes of brokers and by
---   admit_record() for those of SQL clients. See docs/operations/failover.md#durability.
+--   admit_record() for those of SQL clients. See docs/operations/high-availability.md#durability.
 --
 -- Invariants
 --   * The standbys are checked once per transaction. With a check per row, a producer's second batch could be appended

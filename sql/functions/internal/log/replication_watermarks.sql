@@ -11,7 +11,7 @@
 --   A broker advances a limit in two transactions. await_replication() reads the log end offsets and waits for the
 --   standbys, and advance_high_watermarks() then stores those offsets. Housekeeping finds the remaining partitions with
 --   find_unreplicated(). Before a broker cancels a waiting commit, it calls hold_high_watermarks(). See
---   docs/reference/availability.md#the-high-watermark.
+--   docs/operations/high-availability.md#the-high-watermark.
 --
 -- Invariants
 --   * The current row of a partition is the last by version and high_watermark (latest_watermark()). A change inserts a

@@ -7,7 +7,7 @@
 -- Design
 --   Housekeeping calls measure_storage(), which sets the sequence storage_over_limit. A publish only reads that sequence, and calls
 --   check_storage_limit() if it is set. Storage tables count with their files, and the other tables with a sample of their live
---   rows. See docs/operations/limits.md#storage-limit.
+--   rows. See docs/operations/disk-space.md#storage-limit.
 --
 -- Invariants
 --   * The second copies of moved rows do not count, so housekeeping never causes a rejection.

@@ -7,7 +7,7 @@
 --
 -- Design
 --   bytes_of() converts a key or a payload in the public function, with the caller's privileges. publishable_topic()
---   authorizes the caller, and admit_record() applies the limits of docs/operations/limits.md#rules-for-records.
+--   authorizes the caller, and admit_record() applies the limits of docs/operations/sizing.md#rules-for-records.
 --   choose_partition() applies the topic's partitioner, with murmur2() for Kafka's default and partition_of_key() for
 --   hash_key.
 --
@@ -111,7 +111,7 @@ BEGIN
 END
 $$;
 
--- admit_record: applies the rules for records to one from SQL (docs/operations/limits.md#rules-for-records).
+-- admit_record: applies the rules for records to one from SQL (docs/operations/sizing.md#rules-for-records).
 --
 -- Arguments: _topic; _max_batch_bytes, _min_in_sync  the topic's own configs, which may be NULL;
 --            _bytes  the record_size(); _header_count, _idempotency_key_bytes  NULL if there are none;

@@ -9,7 +9,7 @@
 --   schedule_as() stores a row of schedule_definitions, with the caller's roles and the time of the next run
 --   (outbox/schedule_cron.sql). The relay calls run_due_schedules(), and run_schedule() inserts the latest due run into
 --   the outbox and counts earlier ones as missed. An error is stored in the row, which is retried a minute later.
---   wake_schedules() has the next run computed again after the clock was set back. See docs/guides/recurring-jobs.md.
+--   wake_schedules() has the next run computed again after the clock was set back. See docs/guides/queues.md#recurring-jobs-create-a-cron-job.
 --
 -- Invariants
 --   * run_schedule() inserts the record and advances the schedule in one transaction, under the schedule's row lock.

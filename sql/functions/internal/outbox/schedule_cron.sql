@@ -8,7 +8,7 @@
 -- Design
 --   parse_cron() converts the syntax of crontab(5) into the values of each field. cron_runs() lists the runs in a
 --   period, and next_cron_run() searches day by day for the first one. check_time_zone() accepts only UTC and the names
---   of regions. See docs/guides/recurring-jobs.md#daylight-saving-time.
+--   of regions. See docs/guides/queues.md#daylight-saving-time.
 --
 -- Invariants
 --   * parse_cron() accepts only expressions that match some date, so the loop in next_cron_run() ends.
@@ -106,7 +106,7 @@ $$;
 
 -- cron_runs: returns the runs of a cron expression that are later than _after and not later than _until, unordered.
 --
--- It applies the rules of docs/guides/recurring-jobs.md#daylight-saving-time. AT TIME ZONE moves a skipped local time
+-- It applies the rules of docs/guides/queues.md#daylight-saving-time. AT TIME ZONE moves a skipped local time
 -- forward, and chooses the second occurrence of a repeated one (appendix B.2 of the PostgreSQL manual). The first
 -- occurrence has the UTC offset of the day before.
 CREATE OR REPLACE FUNCTION pgcursus_internal.cron_runs(

@@ -9,7 +9,7 @@
 --   set_test_database_as() stores test_database_mark() in cluster_settings, and check_test_database() compares the two.
 --   reset_topics_as() truncates topics and their dead-letter topics, and deletes their published and delayed records.
 --   pending_records_as() needs no test database, and returns the rows of outbox_records and delayed_records that carry
---   the transaction's ID. See docs/guides/testing.md.
+--   the transaction's ID. See docs/guides/frameworks.md#test-in-ci-without-a-broker.
 --
 -- Invariants
 --   * The mark consists of the server's system identifier and the OID of a table, so it survives CREATE DATABASE ...

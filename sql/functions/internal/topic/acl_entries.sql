@@ -7,7 +7,7 @@
 -- Design
 --   add_acl_entries() and remove_acl_entries() change acl_entries for brokers, and add_acl_entry_as() and
 --   drop_acl_entry_as() call them for SQL clients. They compare the working outboxes before and after the change, which
---   is why they are in this layer and not with auth/authorizer.sql. See docs/operations/authorization.md#acls.
+--   is why they are in this layer and not with auth/authorizer.sql. See docs/operations/security.md#acls.
 --
 -- Invariants
 --   * A change after which a working outbox could no longer publish is rejected (check_outboxes_work()).
