@@ -219,7 +219,7 @@ static bool history_read(struct migration *migration, struct history *history) {
 
 static const struct schema_file *find_migration(int version) {
   for (size_t i = 0; i < schema_migration_count(); i++) {
-    if (schema_file_version(&embedded_checksums[i]) == version) return &embedded_checksums[i];
+    if (schema_file_version(embedded_checksums[i].name) == version) return &embedded_checksums[i];
   }
   return NULL;
 }
@@ -251,8 +251,10 @@ static bool check_history(struct migration *migration, const struct history *his
   return true;
 }
 
-static bool migration_is_applied(const struct history *history, const struct schema_file *file) {
-  int version = schema_file_version(file);
+/* Returns false for a file that is no migration. */
+static bool migration_is_applied(const struct history *history, const char *name) {
+  int version = schema_file_version(name);
+  if (version <= SCHEMA_BASELINE_VERSION) return version > 0 && history->exists;
   for (int row = 0; row < PQntuples(history->applied); row++) {
     if (atoi(PQgetvalue(history->applied, row, 0)) == version) return true;
   }
@@ -262,7 +264,7 @@ static bool migration_is_applied(const struct history *history, const struct sch
 /* Returns the first missing migration, or NULL. */
 static const struct schema_file *next_migration(const struct history *history) {
   for (size_t i = 0; i < schema_migration_count(); i++) {
-    if (!migration_is_applied(history, &embedded_checksums[i])) return &embedded_checksums[i];
+    if (!migration_is_applied(history, embedded_checksums[i].name)) return &embedded_checksums[i];
   }
   return NULL;
 }
@@ -329,6 +331,7 @@ static bool run_script(struct migration *migration, const struct history *histor
   service_notify_waiting("migrating the database");
   if (!begin(migration)) return false;
   for (struct schema_step step = {0}; schema_next_step(&step);) {
+    if (migration_is_applied(history, step.name)) continue; /* saves a round trip in the pause */
     if (!run_step(migration, &step)) return false;
     bool commits = strcmp(step.name, "roles.sql") == 0;
     if (commits && !(execute(migration, "COMMIT", step.name) && begin(migration))) return false;
@@ -337,7 +340,7 @@ static bool run_script(struct migration *migration, const struct history *histor
   size_t total = schema_migration_count();
   unsigned missing = 0;
   for (size_t i = 0; i < total; i++)
-    missing += !migration_is_applied(history, &embedded_checksums[i]);
+    missing += !migration_is_applied(history, embedded_checksums[i].name);
   char count[16];
   snprintf(count, sizeof count, "%u", missing);
   report_event(REPORT_INFO, "schema migrated", "migrations_applied", count, "newest",

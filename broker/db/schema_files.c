@@ -6,20 +6,20 @@
 #include <stdlib.h>
 #include <string.h>
 
-int schema_file_version(const struct schema_file *file) {
+int schema_file_version(const char *name) {
   static const char folder[] = "migrations/";
-  if (strncmp(file->name, folder, strlen(folder)) != 0) return 0;
-  return (int)strtol(file->name + strlen(folder), NULL, 10);
+  if (strncmp(name, folder, strlen(folder)) != 0) return 0;
+  return (int)strtol(name + strlen(folder), NULL, 10);
 }
 
 size_t schema_migration_count(void) {
   size_t count = 0;
-  while (schema_file_version(&embedded_checksums[count]) != 0) count++;
+  while (schema_file_version(embedded_checksums[count].name) != 0) count++;
   return count;
 }
 
 int schema_newest_version(void) {
-  return schema_file_version(&embedded_checksums[schema_migration_count() - 1]);
+  return schema_file_version(embedded_checksums[schema_migration_count() - 1].name);
 }
 
 bool schema_next_step(struct schema_step *step) {

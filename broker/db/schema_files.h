@@ -14,7 +14,7 @@
 enum { SCHEMA_BASELINE_VERSION = 56 };
 
 /* "migrations/0058_shared_database.sql" is version 58. Returns 0 for another kind of file. */
-int schema_file_version(const struct schema_file *file);
+int schema_file_version(const char *name);
 
 /* The number of migrations, with which embedded_checksums begins. */
 size_t schema_migration_count(void);
