@@ -545,8 +545,8 @@ CREATE TABLE delayed_counts (
   CONSTRAINT delayed_counts_pkey PRIMARY KEY (log_id, version)
 );
 
--- Delayed delivery (docs/guides/queues.md#send-a-message-later): records that are not due yet. The relay moves them to the
--- outbox in deliver_due_records(). Other publishes never touch this table.
+-- Delayed delivery (docs/guides/queues.md#send-a-message-later): records that are not due yet. The relay moves
+-- them to the outbox in deliver_due_records(). Other publishes never touch this table.
 CREATE TABLE delayed_records (
   -- From the sequence of outbox_records, so that publish() returns one series of numbers.
   id bigint NOT NULL DEFAULT nextval('outbox_records_id_seq'::regclass),
