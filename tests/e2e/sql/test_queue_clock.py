@@ -1,4 +1,4 @@
-"""Work queues after PostgreSQL's clock was set back (docs/internals/queues.md, "Bounds")."""
+"""Work queues after PostgreSQL's clock was set back (sql/functions/internal/queue/bounds.sql)."""
 
 import psycopg
 import pytest

@@ -41,6 +41,17 @@
 --   prefetched outside the bound that already covers it: it only splits or extends a leased row, or leases a prefetched
 --   one that is in leased_offsets already (queue/windows.sql). None of the three rules depends on a clock.
 --
+--   These costs still grow under an old snapshot:
+--
+--     * Each extend(), retry or postponement of one job leaves an index entry at that job's offset.
+--     * The sets are limited to about 256 ranges of leases and 150 stuck or redriven keys, beyond which they include settled jobs.
+--     * When the oldest unsettled job finishes, one call moves rows_from past the jobs that have finished since. In an ordered
+--       queue, a redriven job likewise passes the later jobs of its key.
+--     * A cancelled backoff can stay within backoff_ends until its end. Only the views and the metrics read that far.
+--
+--   If the clock is before the position's last change, it was set back. after_clock_step() then makes tighten_bounds() due, and
+--   closes the window.
+--
 -- Invariants
 --   * Every row of queue_deliveries is within the bound of its state, or has a note beyond changes_horizon that covers it.
 --   * Once its note is applied, a row is below next_offset, where the undelivered jobs begin, and spans at most widest_row

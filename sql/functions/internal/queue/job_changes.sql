@@ -10,7 +10,11 @@
 --   records the cancellation in job_outcomes. A job in the log is held by two shared cancellation locks, one for the
 --   partition and one for its block of offsets (cancellation_stripe()). A job in queue_deliveries is removed from its
 --   row by detach_job(). end_job_backoff() detaches a job in the same way, and inserts it again as available. See
---   "Cancellation" in docs/internals/queues.md.
+--   docs/internals/queues.md#cancellation.
+--
+--   A worker that moves the position tries the partition's cancellation lock in claim_next_jobs(). If that is busy, the worker
+--   locks the blocks ahead, and stops at a busy one. Overlapping cancellations therefore cannot keep workers from the rest of a
+--   backlog. Blocks that are a multiple of 1,024 offsets apart share a lock, as do those of different partitions.
 --
 -- Invariants
 --   * detach_job() checks the lease under the row's lock, so a running job is never changed.

@@ -8,7 +8,7 @@
 --   count_jobs() computes the backlog in the log from offsets, and subtracts the cancelled jobs. It adds the rows of
 --   queue_deliveries (count_deliveries()) and the records that await the relay (count_unappended_jobs()).
 --   queue_backlog() sums the partitions by topic, and adds the scheduled jobs and count_dead_letters().
---   unsettled_jobs() returns the jobs themselves, for the view jobs. See docs/internals/queues.md.
+--   unsettled_jobs() returns the jobs themselves, for the view jobs. See docs/internals/queues.md#state.
 --
 -- Invariants
 --   * These functions are STABLE and lock no queue, so a job that moves between two places is counted once.

@@ -15,6 +15,8 @@
 --   key_floors, so that keyed_from can move on without it. change_order() converts the rows when a queue becomes ordered or
 --   unordered.
 --
+--   A partition stops prefetching at 10,000 undelivered jobs, because the monitoring views read all rows of queue_deliveries.
+--
 -- Invariants
 --   * The order depends on key_blockers() alone. The marks only save work.
 --   * A key with a blocked row also has a row that is not blocked, or a note in queue_changes.

@@ -8,8 +8,9 @@
 -- Design
 --   Two housekeeping steps do this. clean_queues() finds the partitions that have such rows, and drop_deleted_jobs()
 --   removes the rows under the same locks as a worker. expire_job_states() visits the partitions in job_state_cleanups,
---   and forget_job_states() deletes their rows of record_ids and job_outcomes. See "Deleted jobs" in
---   docs/internals/queues.md.
+--   and forget_job_states() deletes their rows of record_ids and job_outcomes.
+--
+--   clean_queues() also applies the queue_changes of an idle ordered queue, because they have hashes of keys.
 --
 -- Invariants
 --   * drop_deleted_jobs() skips a partition instead of waiting for the lock of the group or the partition.

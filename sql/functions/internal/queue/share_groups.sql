@@ -9,7 +9,7 @@
 --   share_member_heartbeat() maintains the member's row under the lock of the group's row. Every member may acquire
 --   from all partitions of its topics, so there is no assignment. share_member_acquire() and share_member_acknowledge()
 --   call the functions that SQL workers use, with the member ID as the holder of the lease. share_member_release()
---   returns all records of a member in some partitions. See docs/internals/queues.md.
+--   returns all records of a member in some partitions.
 --
 -- Invariants
 --   * share_member_heartbeat() never waits for the advisory lock of an existing queue.

@@ -8,7 +8,7 @@
 -- Design
 --   Removal has two steps. advance_log_start() first raises the local log start offset, which hides the records from
 --   all readers. Retention later calls remove_retired_batches(), which deletes the rows in chunks, or leaves them to
---   the truncation of their storage table (docs/internals/storage.md).
+--   the truncation of their storage table (retention/storage_life_cycle.sql).
 --
 --   Retention and offloading remove whole segments with remove_segments(). DeleteRecords enters through
 --   trim_partitions(). Its trim_local_records() shortens the segment that contains the offset, and cut_batch() rewrites

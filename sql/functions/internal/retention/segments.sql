@@ -293,7 +293,7 @@ $$;
 -- Errors:    none.
 -- Tables:    none.
 --
--- A record expires with its segment, so this time is a part of the erasure delay; see docs/internals/storage.md.
+-- A record expires with its segment, so this time is a part of the erasure delay; see erasure_share().
 CREATE OR REPLACE FUNCTION pgcursus_internal.segment_roll_ms(_settings pgcursus_internal.housekeeping_settings)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE

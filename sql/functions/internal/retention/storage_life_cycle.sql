@@ -18,7 +18,7 @@
 --
 --   assess_storage_table() reads the first and last row of each partition, to see whether any is retained. If something has
 --   changed, measure_storage_table() adds up the sizes for the policy. release_storage_table() saves what duplicate detection
---   and transactions still need of an expired table. docs/internals/storage.md has the details.
+--   and transactions still need of an expired table.
 --
 -- Invariants
 --   * A removed row never becomes retained again.
@@ -38,7 +38,7 @@
 -- Errors:    disk_full, when releasing the disk reserve has not made enough room.
 -- Tables:    housekeeping_progress, storage_tables (read, written), and as the functions it calls.
 --
--- docs/internals/storage.md describes the states and steps. The row of housekeeping_progress lets one step run at a time.
+-- The module's header describes the states and steps. The row of housekeeping_progress lets one step run at a time.
 --
 -- Each rotation also triggers a retention pass, so disk usage stays near the retention limits at any write rate. So does
 -- each release, because only retention can remove a row's keys from the compaction index.

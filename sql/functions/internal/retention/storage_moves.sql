@@ -16,6 +16,8 @@
 --   * A move locks the partition's row in partition_states and the topic's row, and skips a partition if it cannot.
 --   * A move ends with the table closed again. Only an assessment decides that no retained row is left.
 --   * A table that receives rows is marked as having retained ones, so that a running assessment cannot let it expire.
+--   * Rows can be merged at any time, so SQL code must locate a row and read from it in the same snapshot. A broker splits a
+--     merged row into its original batches (log_batch_split()), so its cache and the protocols never see one.
 
 -- move_batches: one step of moving the retained rows out of a storage table.
 --
