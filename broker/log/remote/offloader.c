@@ -2,7 +2,10 @@
  * to finish_offload(), which removes the records from PostgreSQL.
  *
  * A HEAD request would show neither a changed object, nor one that the broker cannot read because
- * of its storage class or its encryption key. */
+ * of its storage class or its encryption key.
+ *
+ * An object that is lost between this read and finish_offload() is not noticed, like one that is
+ * lost later. */
 #include <stdlib.h>
 #include <sys/param.h>
 

@@ -2,7 +2,10 @@
  * finish_upload() adds it to the log.
  *
  * The memory for each step is charged before that step. During a shortage the object ends after the
- * current block. */
+ * current block.
+ *
+ * A single row may exceed each of the sizes below. As for any read, its copies are not charged
+ * while it is received or unpacked. */
 #include <openssl/sha.h>
 #include <sys/param.h>
 

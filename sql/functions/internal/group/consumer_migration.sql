@@ -10,8 +10,7 @@
 --   decode_classic_partitions() into rows of group_assignments. The remaining classic members are then reconciled like
 --   any other. consumer_group_classic_join() treats JoinGroup as a heartbeat, consumer_group_classic_sync() returns the
 --   current assignment, and consumer_group_classic_must_rejoin() decides when Heartbeat asks for another join.
---   consumer_group_downgrade() reverses the conversion when only classic members are left. See
---   docs/internals/groups.md.
+--   consumer_group_downgrade() reverses the conversion when only classic members are left.
 --
 -- Invariants
 --   * In a consumer group, a member is classic exactly if its row has protocols. Its generation is its member epoch.

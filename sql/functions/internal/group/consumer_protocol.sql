@@ -12,7 +12,9 @@
 --
 --   Topics with the same subscribers form a pool (consumer_group_pools()). The range assignor divides each topic
 --   separately. The uniform assignor balances one pool at a time against the members' partitions in the other pools.
---   See docs/internals/groups.md.
+--   See docs/internals/groups.md#regular-expressions.
+--
+--   Because each heartbeat compares topic_metadata_hash(), topic operations need not know which groups subscribe to a topic.
 --
 -- Invariants
 --   * The assignors never write the owner of a partition, and consumer_group_assign() deletes only rows without an

@@ -9,7 +9,7 @@
 --   (target) and the member that may be consuming it (owner). A heartbeat runs under the group's lock.
 --   identify_member() checks its sender, and admit_member() or depart_member() handles a join or a leave. After a
 --   change, bump_group_epoch() marks the target assignment as out of date. reconcile_member() then revokes the
---   partitions outside the member's target, or grants those that have become free. See docs/internals/groups.md.
+--   partitions outside the member's target, or grants those that have become free. See docs/internals/groups.md#state.
 --
 -- Invariants
 --   * A partition has at most one owner, by the primary key of group_assignments. reconcile_member() grants only a

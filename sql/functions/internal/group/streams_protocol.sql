@@ -11,7 +11,7 @@
 --   reconcile_streams_member(). streams_heartbeat_response() builds the response as JSON.
 --
 --   Active tasks are rows of group_assignments, whose source_id is the number of the subtopology. Standby tasks are
---   rows of streams_standby_tasks. See docs/internals/groups.md.
+--   rows of streams_standby_tasks.
 --
 -- Invariants
 --   * reconcile_streams_member() grants a task only while no other member of the same process owns it in either role.

@@ -9,7 +9,7 @@
 --   streams_subtopologies. refresh_streams_group() runs in each heartbeat, and calls resolve_streams_topology() when
 --   topic_metadata_hash() has changed. That function propagates the partition counts to the repartition topics
 --   (streams_repartition_counts()), aligns co-partitioned topics (streams_copartition()), and compares the result with
---   the existing topics. The broker creates the missing internal topics. See docs/internals/groups.md.
+--   the existing topics. The broker creates the missing internal topics.
 --
 -- Invariants
 --   * The topology of a streams group does not change. register_streams_group() rejects a member with a later topology

@@ -11,7 +11,7 @@
 --   of a block, without a broker.
 --
 --   An SQL function that would need an offloaded record calls fail_offloaded(), and the view records
---   fail_offloaded_record(). See docs/internals/tiered-storage.md#reading.
+--   fail_offloaded_record().
 --
 -- Invariants
 --   * The lookups use only objects in the state stored, which cover their range of offsets without gaps or overlaps.

@@ -7,8 +7,7 @@
 -- Design
 --   Deletion has two steps. Retention calls retire_objects(), which raises the log start offset past the expired
 --   objects, and set_log_start() marks their rows as retired. After the deletion delay, begin_deletions() leases their
---   keys to a broker. The broker deletes the objects, and finish_deletions() then deletes the rows. See
---   docs/internals/tiered-storage.md#retention.
+--   keys to a broker. The broker deletes the objects, and finish_deletions() then deletes the rows.
 --
 -- Invariants
 --   * begin_deletions() returns keys only to a broker of the database that owns the store, and only those that were

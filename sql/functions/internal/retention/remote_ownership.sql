@@ -13,7 +13,14 @@
 --   claim_remote_storage().
 --
 --   confirm_store_address() then decides whether the broker's address leads to the current store or to a copy. A store
---   replaces the confirmed addresses only if it has objects_to_find(). See docs/internals/tiered-storage.md#ownership.
+--   replaces the confirmed addresses only if it has objects_to_find().
+--
+--   An unknown token makes the state foreign, as does another system identifier or database OID. Reads then continue, and
+--   uploads and deletions stop. A missing object "owner" is claimed only while the database has no objects.
+--   claim_remote_storage() takes over regardless of the token. after_restore() does not claim, because clones run it too.
+--
+--   A clone wins only if the original has written no token between the clone's backup and the end of the clone's wait. The
+--   original then becomes foreign and raises an alert, and the deletion delay leaves time to react.
 --
 -- Invariants
 --   * owns_remote_store() is true only in the state owner, for a confirmed address, and with the server identity that
@@ -154,7 +161,7 @@ BEGIN
 END
 $$;
 
--- advance_ownership (private): the state machine of check_remote_store(); see docs/internals/tiered-storage.md#ownership.
+-- advance_ownership (private): the state machine of check_remote_store().
 --
 -- Arguments: _store  the locked row; _url, _address, _token  as check_remote_store();
 --            _has_objects  the store has objects_to_find(); NULL: unknown;

@@ -16,6 +16,9 @@
 --   below the local log start offset (retention/log_start.sql). See
 --   docs/internals/architecture.md#retention-and-storage.
 --
+--   The limits apply to the local segments of a tiered topic whether or not they are uploaded, so an outage of the store does
+--   not stop retention.
+--
 -- Invariants
 --   * retire_segments() never passes the last stable offset or the high watermark (cleanable_end()), nor the offset
 --     that hold_for_queues() allows, nor a dead letter that a queue still has (sweep_dead_letters()).
