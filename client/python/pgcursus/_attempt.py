@@ -1,6 +1,9 @@
 """The work that a coroutine task has started, which cancelling the task does not stop.
 
 The next attempt of a job must not overlap this one, so the process reports a failure only after that work has ended.
+
+Finding that work depends on four public methods of the loop, and on the variables of anyio's threads. If those change,
+no job fails, but the next attempt may overlap the work.
 """
 
 import asyncio

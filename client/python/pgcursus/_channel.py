@@ -1,6 +1,14 @@
 """The messages between the worker and one of its processes. Each is pickled, and follows its length.
 
-docs/internals/python-worker.md explains how a job begins.
+A process whose event loop is blocked or has ended cannot begin a job. The worker must then give the job to another
+process, without any risk that both run it:
+
+1. The worker sends Offer with a deadline, and then Run with the job.
+2. The process reads the offer, sends Begun, and only then reads the clock. After the deadline, it sends Declined.
+3. The worker reads the clock, and only then its messages. Without Begun after the deadline, it releases the job.
+
+The timeout starts at Begun. That message precedes the payload, so a job that is too large for its process is charged for
+the crash. A process reads one offer per turn of its loop, so the jobs behind a blocking coroutine have not begun.
 """
 
 import dataclasses

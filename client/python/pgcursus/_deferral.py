@@ -5,6 +5,19 @@ does not help: it is again the first to ask when the delay ends. The worker ther
 calls of take() skip it. The job stays at the front of the queue, where the next take() of any other worker finds it.
 
 Each call pays for the jobs that it skips, so they are few. The rest are postponed, and come back to replace them.
+A deferred job never reaches a slot, and uses no attempt. The queue has no state for any of this.
+
+How long a job is skipped depends on whether the queue has other workers (_peers.py). When the wait for a retry ends, the
+worker runs the job itself. A job that fails everywhere alternates between the workers without waiting.
+
+The rule has these limits:
+
+* A worker with a listening session does not notice workers that have none: those behind a pooler without
+  --listen-database, and other clients of the queue.
+* Two bad workers can use up a job's attempts between them. A worker that restarts has forgotten its failures.
+* A worker that lacks the task counts as present. The last attempt of a job that only one worker knows, and fails, waits
+  for BUSY_WORKER_SECONDS.
+
 Times are on the monotonic clock. docs/internals/python-worker.md lists the deadlines.
 """
 
