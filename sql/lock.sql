@@ -1,5 +1,21 @@
 -- Decides what an installation, upgrade or repair replaces, and takes its locks.
--- docs/internals/migrations.md explains it, and lists the settings that it reads and writes.
+-- docs/internals/migrations.md explains the gate, and lists the settings that this file reads and writes.
+--
+-- An attempt to take the locks has three phases:
+--
+--   1. It waits until the transactions that hold a lock now have ended. It requests no lock meanwhile, so a pg_dump causes no
+--      pause. If that took over a second, it waits for the next ones too. Their length raises the limit of phase 3, and above
+--      eight seconds this phase repeats.
+--   2. It locks the tables that are being vacuumed, in a mode that cancels an autovacuum and blocks no read or write.
+--   3. It takes the exclusive locks within two seconds, or releases all of them. The next attempt begins with the relation that
+--      it did not get. If that was already the first, the limit doubles, up to eight seconds.
+--
+-- From the fourth attempt on, it skips the tables and unchanged views that a transaction at the gate has already read. If a
+-- migration needs one of them after all, it fails at once, and a broker starts over.
+--
+-- A waiting session looks for a deadlock once, after deadlock_timeout, and is the victim if it finds one. A cycle through the
+-- migrator exists only while the migrator waits. Once it has an exclusive lock, it therefore waits only at times at which
+-- pg_locks.waitstart shows that no such check is near, and otherwise polls. It allows for the deadlock_timeout of every role.
 
 -- Replacing a function takes no lock, but replacing a view does.
 DO $$
