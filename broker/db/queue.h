@@ -8,7 +8,10 @@
  *
  * Every item belongs to a principal. The principals are served in turn, and the items of each keep
  * their arrival order, even when retried. A principal occupies at most `connections` connections,
- * so the reserve is left for the others however slow its statements are. */
+ * so the reserve is left for the others however slow its statements are.
+ *
+ * The broker's own work counts as one principal, and includes the queries that several principals
+ * share. */
 #ifndef PGCURSUS_DB_QUEUE_H
 #define PGCURSUS_DB_QUEUE_H
 

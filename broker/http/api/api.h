@@ -1,7 +1,7 @@
 /* JSON over HTTP: the management API and the REST API under /api/v1, and the Confluent-compatible
  * schema registry API.
  *
- * Each endpoint is a row in a table of console/, rest/ or registry_api/ (see routes.c), with its
+ * Each endpoint is a row in a table of management/, rest/ or registry_api/ (see routes.c), with its
  * path, operations, parameters, and either an SQL statement or a handler. Dispatch, validation and
  * the reference pages are all derived from that row. A call embeds a request (server/request.h), so
  * authorization and database queries work as in the other protocols. */

@@ -12,8 +12,7 @@
 --   cursor through fetch_gateway_result().
 --
 --   gateway_query() builds the cursor's query, which checks the gateway's catalog row again during planning and just
---   before the call. The gateway itself calls check_connector_step(), which applies the owner's role_settings(). See
---   docs/internals/architecture.md#connectors.
+--   before the call. The gateway itself calls check_connector_step(), which applies the owner's role_settings().
 --
 -- Invariants
 --   * The gateway is called only inside the ANALYZE of run_in_gateway(), so PostgreSQL forbids or undoes its lasting

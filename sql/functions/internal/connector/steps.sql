@@ -11,8 +11,7 @@
 --   in connector_definitions. After an error it halves the batch, until the bad record is alone.
 --
 --   The housekeeping step terminate_overdue_connectors() finds the steps that have outlasted their timeout.
---   fail_overdue_connector() records the failure, and a later call terminates the session. See
---   docs/internals/architecture.md#connectors.
+--   fail_overdue_connector() records the failure, and a later call terminates the session.
 --
 -- Invariants
 --   * A step holds the connector's advisory lock until it commits. claim_connector() skips a locked

@@ -9,8 +9,7 @@
 --   `pgcursus import` calls these functions directly. import_topic() creates a read-only topic and follows the source's
 --   partition count and configs. import_positions() tells the client where to resume. Each transaction calls
 --   advance_import(), and then append_at() for records and skip_to_offset() for a gap at the end.
---   import_group_offsets() copies committed offsets, and cut_over_topic() makes the topic writable. See
---   docs/internals/architecture.md#import.
+--   import_group_offsets() copies committed offsets, and cut_over_topic() makes the topic writable.
 --
 -- Invariants
 --   * While topic_definitions.is_importing is set, append_rejection() rejects all other writers.

@@ -10,7 +10,8 @@
 --   the last revision and inserts the next ones. Brokers call it with a batch of their clients' writes, and wait only
 --   briefly for the lock. The SQL API calls it through change_key(), which authorizes the caller and compares the
 --   expected revision. drop_bucket_as() deletes only the row of kv_buckets, and leaves the entries to kv/cleanup.sql.
---   See docs/internals/architecture.md#buckets-and-objects.
+--
+--   A bucket's watchers wait in the broker's log/wake.c, and are woken by the same notifications as fetchers.
 --
 -- Invariants
 --   * Every function that inserts into kv_entries holds lock_bucket() until it commits, so a bucket's revisions are

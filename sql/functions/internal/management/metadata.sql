@@ -10,7 +10,7 @@
 --   unfiltered views every_NAME, and the broker authorizes the client. To list schedules, the broker passes
 --   the topics that the client may see. scheduled_topics() returns the topics that it has to check
 --   for show_schedules(). reset_group_offsets() converts the errors of reset_offset() into errors that a broker can
---   pass on. See docs/internals/architecture.md#console-statistics-and-housekeeping.
+--   pass on.
 --
 -- Invariants
 --   * These functions check no ACL for the broker's client, so readers and writers must not be allowed to execute them.

@@ -12,8 +12,7 @@
 --
 --   import_schema() keeps the ID and version of another registry, and skips the compatibility check.
 --   delete_subject_versions() deletes softly or permanently. The row of subject_settings whose subject is '' has the
---   global settings and the last schema ID, and subject_rules() merges it with the row of a subject. See
---   docs/internals/architecture.md#schema-registry.
+--   global settings and the last schema ID, and subject_rules() merges it with the row of a subject.
 --
 -- Invariants
 --   * Every change first locks the global row of subject_settings, through lock_subject() or, in reserve_schema_id(),

@@ -13,8 +13,7 @@
 --   retain_partition() processes one partition under lock_cleaner_state(). It measures the segments
 --   (retention/segments.sql), retires offloaded objects (retention/remote_deletion.sql), and calls retire_segments()
 --   for the local segments. It then schedules the next transfer of a tiered topic, and deletes a chunk of the rows
---   below the local log start offset (retention/log_start.sql). See
---   docs/internals/architecture.md#retention-and-storage.
+--   below the local log start offset (retention/log_start.sql).
 --
 --   The limits apply to the local segments of a tiered topic whether or not they are uploaded, so an outage of the store does
 --   not stop retention.
@@ -28,6 +27,8 @@
 --     condition in retention_due().
 --   * retain_logs() replaces only the entries of retention_schedule that it has seen, and a partition stays due while a
 --     transaction holds its append lock. A concurrent append is therefore never left without an entry.
+--   * Retention and compaction lock only the partition's row in partition_states, which appends and reads never lock, and skip
+--     a partition whose row is locked.
 
 -- retain_logs: a housekeeping step that applies time and size retention to all topics.
 --
