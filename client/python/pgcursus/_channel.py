@@ -7,8 +7,8 @@ process, without any risk that both run it:
 2. The process reads the offer, sends Begun, and only then reads the clock. After the deadline, it sends Declined.
 3. The worker reads the clock, and only then its messages. Without Begun after the deadline, it releases the job.
 
-The timeout starts at Begun. That message precedes the payload, so a job that is too large for its process is charged for
-the crash. A process reads one offer per turn of its loop, so the jobs behind a blocking coroutine have not begun.
+The timeout starts at Begun. That message precedes the payload, so a job that is too large for its process is charged
+for the crash. A process reads one offer per turn of its loop, so the jobs behind a blocking coroutine have not begun.
 """
 
 import dataclasses

@@ -7,8 +7,8 @@ calls of take() skip it. The job stays at the front of the queue, where the next
 Each call pays for the jobs that it skips, so they are few. The rest are postponed, and come back to replace them.
 A deferred job never reaches a slot, and uses no attempt. The queue has no state for any of this.
 
-How long a job is skipped depends on whether the queue has other workers (_peers.py). When the wait for a retry ends, the
-worker runs the job itself. A job that fails everywhere alternates between the workers without waiting.
+How long a job is skipped depends on whether the queue has other workers (_peers.py). When the wait for a retry ends,
+the worker runs the job itself. A job that fails everywhere alternates between the workers without waiting.
 
 The rule has these limits:
 

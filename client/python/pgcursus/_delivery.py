@@ -4,10 +4,10 @@ A crash, a blocked loop and a MemoryError may be the fault of any job that has s
 attempt, but never as the last one (Outcome.may_be_last). The same holds for the jobs of a worker that dies, through the
 argument `concurrent` of take().
 
-A job beyond its max_attempts is in an extra attempt, which must decide, so the job runs alone (Isolation). If the worker
-gives that up, its death does not dead-letter the job. From the third extra attempt on, an isolation is never given up, so
-a job that slowly kills its worker ends as well. A worker with one slot runs every job alone, and declares the last
-regular attempt.
+A job beyond its max_attempts is in an extra attempt, which must decide, so the job runs alone (Isolation). If the
+worker gives that up, its death does not dead-letter the job. From the third extra attempt on, an isolation is never
+given up, so a job that slowly kills its worker ends as well. A worker with one slot runs every job alone, and declares
+the last regular attempt.
 
 Times are on the monotonic clock. None stands for an event that has not happened or is not planned.
 """

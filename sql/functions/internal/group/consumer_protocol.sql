@@ -12,7 +12,6 @@
 --
 --   Topics with the same subscribers form a pool (consumer_group_pools()). The range assignor divides each topic
 --   separately. The uniform assignor balances one pool at a time against the members' partitions in the other pools.
---   See docs/internals/groups.md#regular-expressions.
 --
 --   Because each heartbeat compares topic_metadata_hash(), topic operations need not know which groups subscribe to a topic.
 --
@@ -22,7 +21,8 @@
 --   * consumer_group_assign() reads topic_metadata_hash() before the partition counts, so a topic that changes
 --     meanwhile causes another assignment.
 --   * PostgreSQL never evaluates a member's regular expression. If the stored matches are out of date,
---     consumer_group_heartbeat() returns regex_needed before the member receives any partition.
+--     consumer_group_heartbeat() returns regex_needed before the member receives any partition. See
+--     docs/internals/groups.md#regular-expressions.
 
 -- consumer_group_heartbeat: handles ConsumerGroupHeartbeat (KIP-848); see docs/internals/groups.md.
 --

@@ -19,9 +19,6 @@
 --   The jobs of a small or concurrent take() get a row each (delivery_rows()), because they are acknowledged in separate
 --   transactions.
 --
---   A worker that finds a partition locked waits briefly for it, unless the only work there is the one job that the other
---   worker is taking.
---
 -- Invariants
 --   * A job below the position's next_offset is unsettled exactly if it has a row in queue_deliveries, or is in `skipped`.
 --   * next_offset advances in the transaction that inserts the rows of the jobs that it passes.

@@ -44,13 +44,12 @@
 --   These costs still grow under an old snapshot:
 --
 --     * Each extend(), retry or postponement of one job leaves an index entry at that job's offset.
---     * The sets are limited to about 256 ranges of leases and 150 stuck or redriven keys, beyond which they include settled jobs.
+--     * The bounds have a limited number of ranges (limit_ranges()) and of key_floors. Beyond that, they include settled jobs.
 --     * When the oldest unsettled job finishes, one call moves rows_from past the jobs that have finished since. In an ordered
 --       queue, a redriven job likewise passes the later jobs of its key.
 --     * A cancelled backoff can stay within backoff_ends until its end. Only the views and the metrics read that far.
 --
---   If the clock is before the position's last change, it was set back. after_clock_step() then makes tighten_bounds() due, and
---   closes the window.
+--   If the clock is set back, after_clock_step() discards the times that the position has planned.
 --
 -- Invariants
 --   * Every row of queue_deliveries is within the bound of its state, or has a note beyond changes_horizon that covers it.
