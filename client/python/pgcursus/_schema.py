@@ -73,7 +73,7 @@ def packaged_migration() -> int:
 def check_owner(db: Database, script: str) -> None:
     """Warns an administrator who is going to use an installation that a role with fewer rights can change."""
     query(db, "SET LOCAL pgcursus.only_serves = on")
-    query(db, script.split("\n-- check_owner.sql\n")[1].split("\n-- roles.sql\n")[0])
+    query(db, script.split("\n--> check_owner.sql\n")[1].split("\n--> ")[0])
 
 
 def owner_warning(db: Database) -> str | None:

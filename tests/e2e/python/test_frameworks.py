@@ -219,6 +219,14 @@ def test_an_older_schema_is_upgraded_by_its_owner_once_its_brokers_have_stopped(
     assert sql(old, "SELECT count(*) FROM pgcursus.topics WHERE topic = 'default'") == [["1"]]
 
 
+def test_a_role_with_the_documented_rights_can_set_up_its_queues(set_up, database):
+    grants = re.findall(r"(?m)^    (GRANT .*) TO shop;", (ROOT / "docs/guides/python.md").read_text())
+    sql(database, "DROP ROLE IF EXISTS deployer; CREATE ROLE deployer LOGIN; GRANT CREATE ON SCHEMA public TO deployer")
+    sql(database, "".join(f"{grant} TO deployer;" for grant in grants))
+    assert "created the topic" in set_up(dsn_with(database, user="deployer"))
+    sql(database, "DROP OWNED BY deployer; DROP ROLE deployer")
+
+
 def test_a_newer_schema_is_left_alone(set_up, database, tmp_path):
     later = shutil.copytree(ROOT / "sql", tmp_path / "sql")
     (later / "migrations/9000_nothing.sql").write_text("-- Only a later number.\n")
