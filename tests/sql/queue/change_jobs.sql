@@ -44,6 +44,12 @@ SELECT is(change_jobs('q', 't', 'retry', ARRAY[:dead, :retrying, :waiting, :dead
 
 SELECT is(pg_temp.change('retry', 'a'), '460 changed, 0 skipped, in 4 calls', 'a_task_is_retried_page_by_page');
 SELECT is(cardinality(pg_temp.ids('dead')), 4, 'other_tasks_stay_dead');
+SAVEPOINT with_dead_jobs;
+SELECT run_job_now('q', 't', id) FROM unnest(pg_temp.ids('retrying')) id \g /dev/null
+SELECT count(*) FROM take('q', 't', 1000) \g /dev/null
+SELECT change_jobs('q', 't', 'retry', event_type => 'b')::text AS first_call \gset
+ROLLBACK TO with_dead_jobs;
+SELECT is(:'first_call'::text, '(4,0,)', 'without_retrying_jobs_the_first_call_retries_dead_ones');
 SELECT is(pg_temp.change('discard', NULL), '4 changed, 0 skipped, in 1 calls', 'all_dead_jobs_are_discarded');
 SELECT is(pg_temp.change('cancel', NULL), '466 changed, 0 skipped, in 3 calls', 'all_other_jobs_are_cancelled');
 SELECT is(pg_temp.ids(NULL), '{}', 'none_remains');

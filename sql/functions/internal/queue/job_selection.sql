@@ -116,6 +116,11 @@ BEGIN
     END IF;
     next_page := coalesce(_listed.next_page, CASE WHEN _action = 'retry' AND _state IS NULL AND NOT _is_dead THEN 'letters:' END);
     _count := cardinality(_listed.jobs);
+    IF _count = 0 AND next_page = 'letters:' AND _may_read_letters THEN  -- an empty result would suggest that no job has failed
+      SELECT r.* INTO changed, skipped, next_page, unsettled_ids, dead_ids, problem
+        FROM change_selected_jobs(_queue, _topic, _letters, _action, NULL, _event_type, NULL, 'letters:', _page_size, _may_write, true) r;
+      RETURN;
+    END IF;
     _ids := ARRAY(SELECT j.id FROM unnest(_listed.jobs) j WHERE j.id IS NOT NULL);  -- a letter that a client wrote has none
   END IF;
 
