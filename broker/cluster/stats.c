@@ -531,7 +531,7 @@ static size_t write_summaries(const PGresult *rows, struct buffer *out) {
       "A queue's dead letters that have not been redriven or discarded, up to 10,000 per topic.",
       "group");
   write_summary_gauge(out, "pgcursus_queue_dead_letter_age_seconds", rows, SUMMARY_DEAD_LETTER_AGE,
-                      "Age of the newest of those dead letters.", "group");
+                      "Age of a queue's newest dead letter.", "group");
   write_summary_gauge(
       out, "pgcursus_queue_held_bytes", rows, SUMMARY_HELD_BYTES,
       "Space that a queue's unsettled and dead jobs keep from retention or compaction.", "group");

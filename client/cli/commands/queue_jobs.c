@@ -509,7 +509,7 @@ int cmd_queue_retry(struct cli *cli, int argc, char **argv) {
           "attempt 1. The backoff of a retrying job ends." SELECTION,
       .examples =
           "  pgcursus queue retry mailers 4711\n"
-          "  pgcursus queue retry mailers --task send_welcome\n"
+          "  pgcursus queue retry mailers --task tasks.send_mail\n"
           "  pgcursus queue retry mailers --all\n",
   };
   return change_jobs(cli, argc, argv, usage, &retry);
@@ -523,7 +523,7 @@ int cmd_queue_cancel(struct cli *cli, int argc, char **argv) {
           "receive them." SELECTION,
       .examples =
           "  pgcursus queue cancel mailers 4711 4712\n"
-          "  pgcursus queue cancel mailers --task send_welcome\n",
+          "  pgcursus queue cancel mailers --task tasks.send_mail\n",
   };
   return change_jobs(cli, argc, argv, usage, &cancel);
 }

@@ -466,8 +466,9 @@ $$;
 --            page      the next_page of the previous call; NULL: the first page.
 -- Returns:   changed    the number of jobs that this call has changed;
 --            skipped    the number of selected jobs whose state does not allow the action;
---            next_page  NULL after the last page. Workers wait during a call, so commit before the next one.
--- Example:   SELECT * FROM pgcursus.change_jobs('mailers', 'mails', 'retry', event_type => 'send_welcome');
+--            next_page  NULL after the last page. A call changes a few hundred jobs, and may change none, so repeat it until
+--              then. Workers wait during a call, so commit before the next one.
+-- Example:   SELECT * FROM pgcursus.change_jobs('mailers', 'mails', 'retry', event_type => 'tasks.send_mail');
 -- Errors:    as cancel_job() and list_jobs().
 -- Tables:    as change_selected_jobs().
 --
