@@ -447,7 +447,6 @@ bench-throughput: ## the raw-SQL floor and the broker under the same load, as ra
 	@tools/install-packages test
 	@$(MAKE) --no-print-directory build $(BUILD)/pgcursus-bench $(BUILD)/pgcursus-floor $(BUILD)/kafka-load
 	@bench/run $(BENCH_OPTIONS)
-	@$(if $(BENCH_OPTIONS),,bench/scale)
 
 .PHONY: bench-kafka
 bench-kafka: ## pgcursus and Apache Kafka under the same load, from Kafka's own tools
@@ -455,11 +454,11 @@ bench-kafka: ## pgcursus and Apache Kafka under the same load, from Kafka's own 
 	@$(MAKE) --no-print-directory build
 	@bench/kafka $(BENCH_OPTIONS)
 
-.PHONY: bench-estate
-bench-estate: ## the cost of many quiet topics, groups and clients, on pgcursus and Apache Kafka
-	@tools/install-packages test java
-	@$(MAKE) --no-print-directory build
-	@bench/estate $(BENCH_OPTIONS)
+.PHONY: figures
+figures: deps-clients ## measure docs/reference/figures.md again, or only its SECTIONS; needs an idle machine
+	@tools/install-packages java bench
+	@$(MAKE) --no-print-directory build $(BUILD)/pgcursus-bench $(BUILD)/pgcursus-floor $(BUILD)/kafka-load
+	@PGCURSUS_BUILD=$(BUILD) bench/figures $(SECTIONS)
 
 .PHONY: fuzz
 fuzz: ## every fuzz target for FUZZ_SECONDS (30) each

@@ -95,7 +95,7 @@ class Clients:
         print(request_id, *request, sep="\t", file=self.process.stdin, flush=True)
         return future
 
-    def produce(self, address, topic, records, settings, rate=-1, transaction_ms=None):
+    def produce(self, address, topic, records, settings, rate=-1):
         """Runs ProducerPerformance. `settings` are producer configs, and `rate` is in records per second."""
 
         def parse(output):
@@ -109,8 +109,6 @@ class Clients:
 
         arguments = ["--bootstrap-server", address, "--topic", topic, "--num-records", records, "--print-metrics"]
         arguments += ["--throughput", rate, "--payload-file", self.payload_file]
-        if transaction_ms:
-            arguments += ["--transactional-id", topic, "--transaction-duration-ms", transaction_ms]
         properties = [f"{name}={value}" for name, value in settings.items()]
         return self._start(parse, "produce", *arguments, "--command-property", *properties)
 

@@ -5,15 +5,9 @@ import dataclasses
 import itertools
 import os
 import pathlib
-import queue
-import socket
-import subprocess
-import threading
 import time
-from urllib.parse import quote
 
 import apache_kafka
-import deployment
 import harness
 import kafka_wire
 import psutil
@@ -29,7 +23,6 @@ KAFKA_JVM = (
     "-XX:MaxInlineLevel=15",
     "-XX:-UseDynamicNumberOfCompilerThreads",
 )
-SLOW_COMMITS = "-c commit_delay=5000 -c commit_siblings=0"
 TOPIC_NUMBERS = itertools.count(1)
 
 
@@ -66,42 +59,6 @@ class Postgres(harness.Cluster):
         return total
 
 
-def forward(source, target, delay):
-    """Copies one direction of a connection, and lets each piece arrive `delay` seconds later."""
-    pieces = queue.SimpleQueue()
-
-    def send():
-        with contextlib.suppress(OSError):
-            for due, piece in iter(pieces.get, None):
-                time.sleep(max(due - time.monotonic(), 0))
-                target.sendall(piece)
-            target.shutdown(socket.SHUT_WR)
-
-    target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    threading.Thread(target=send, daemon=True).start()
-    with contextlib.suppress(OSError):
-        while piece := source.recv(1 << 20):
-            pieces.put((time.monotonic() + delay, piece))
-    pieces.put(None)
-
-
-@contextlib.contextmanager
-def distant_port(port, round_trip):
-    """Yields a local port that leads to `port`, with a round-trip time in seconds."""
-
-    def accept():
-        with contextlib.suppress(OSError):
-            while True:
-                ends = listener.accept()[0], socket.create_connection(("127.0.0.1", port))
-                for source, target in ends, ends[::-1]:
-                    threading.Thread(target=forward, args=(source, target, round_trip / 2), daemon=True).start()
-
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        threading.Thread(target=accept, daemon=True).start()
-        yield listener.getsockname()[1]
-        listener.shutdown(socket.SHUT_RDWR)
-
-
 class Pgcursus:
     """One broker with its default settings."""
 
@@ -121,16 +78,6 @@ class Pgcursus:
         self.__exit__()
         self.__enter__()
 
-    @contextlib.contextmanager
-    def distant_database(self):
-        """Within the block, each of the broker's commits takes 5 ms longer, and a round trip to PostgreSQL 1 ms."""
-        with distant_port(deployment.port_of_dsn(self.postgres.dsn), 0.001) as port:
-            self.dsn = harness.dsn_with(self.postgres.dsn, port=port, options=quote(SLOW_COMMITS))
-            self.drop_cache()
-            yield
-            self.dsn = self.postgres.dsn
-            self.drop_cache()
-
     def write_buffers(self):
         """Makes PostgreSQL pay now for the writes that it would leave to its next checkpoint."""
         harness.sql(self.postgres.dsn, "CHECKPOINT")
@@ -144,45 +91,6 @@ class Pgcursus:
             "disk_bytes": self.postgres.number(tables),
             "wal_bytes": self.postgres.number("SELECT pg_current_wal_lsn() - '0/0'"),
         }
-
-
-class Nisshi(Pgcursus):
-    """One Nisshi broker with its default settings, in another database of the same PostgreSQL server."""
-
-    def __init__(self, program, postgres, directory):
-        super().__init__(postgres, directory)
-        self.program, self.log_path, self.address = (
-            program,
-            directory / "nisshi.log",
-            f"127.0.0.1:{harness.free_port()}",
-        )
-        harness.sql(postgres.dsn, "CREATE DATABASE nisshi")
-        self.dsn = f"postgres://{postgres.dsn.partition('://')[2].rpartition('/')[0]}/nisshi"
-
-    def __enter__(self):
-        url = f"tcp://{self.address}"
-        options = ["--listener-url", url, "--advertised-listener-url", url, "--storage-engine", self.dsn, "--silent"]
-        with open(self.log_path, "a") as log:
-            self.broker = subprocess.Popen(
-                [self.program, "broker", *options, "--group-initial-rebalance-delay", "100ms"],
-                stdout=log,
-                stderr=log,
-                preexec_fn=harness.die_with_parent,
-            )
-        harness.wait_until(self._is_listening, what=f"Nisshi (see {self.log_path})")
-        return self
-
-    def _is_listening(self):
-        with contextlib.suppress(OSError), contextlib.closing(kafka_wire.Client(self.address)):
-            return True
-
-    def __exit__(self, *_):
-        self.broker.kill()
-        self.broker.wait()
-
-    def storage(self):
-        [[size]] = harness.sql(self.dsn, "SELECT pg_database_size(current_database())")
-        return super().storage() | {"disk_bytes": int(size)}
 
 
 class Kafka(apache_kafka.ApacheKafka):
@@ -253,13 +161,8 @@ class System:
     def measure(self, records):
         """Yields a dict that afterwards has the block's cost per record, in microseconds of CPU time and in bytes."""
         os.sync()  # the previous measurement's writes must not slow this one down
-        cost, storage, network, cpu = {}, self.server.storage(), loopback_bytes(), self.server.cpu()
+        cost, storage, cpu = {}, self.server.storage(), self.server.cpu()
         yield cost
         cost |= {name: (value - cpu[name]) * 1e6 / records for name, value in self.server.cpu().items()}
         cost["cpu"] = cost["broker_cpu"] + cost["postgres_cpu"]
-        cost["network_bytes"] = (loopback_bytes() - network) / records
         cost |= {name: (value - storage[name]) / records for name, value in self.server.storage().items()}
-
-
-def loopback_bytes():
-    return psutil.net_io_counters(pernic=True)["lo"].bytes_sent

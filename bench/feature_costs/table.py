@@ -57,6 +57,10 @@ class Result:
     ratio: float
     target: float | None
 
+    @property
+    def verdict(self) -> str:
+        return "**missed**" if self.target is not None and self.ratio > self.target else "met"
+
 
 ROWS: list[Row] = []
 
@@ -143,7 +147,7 @@ def amount(size: int, unit: str) -> str:
 def as_markdown(results: list[Result]) -> str:
     lines = ["| ratio | feature | interface | input | ACLs | µs | reference | its µs | target |", "|---" * 9 + "|"]
     for result in results:
-        verdict = "" if result.target is None else f"{result.target}{' miss' if result.ratio > result.target else ''}"
+        verdict = "" if result.target is None else f"{result.target}, {result.verdict}"
         cells = [
             f"{result.ratio:.1f}",
             result.feature,

@@ -1,4 +1,4 @@
-"""The database, brokers and CPU meter of bench/scale and bench/features."""
+"""The database, brokers and CPU meter of bench/features and bench/compaction."""
 
 import contextlib
 import pathlib
@@ -78,12 +78,3 @@ class Rig(contextlib.ExitStack):
             return sum(max(used - before.get(pid, 0), 0) for pid, used in meter().items()) / calls / units
 
         return measure
-
-    def compare(self, case, reference, target, rounds=5):
-        """Prints a row. `case` and `reference` are pairs of a name and a result of cost()."""
-        costs = alternate(case[1], reference[1], rounds)
-        ratio = costs[0] / costs[1]
-        verdict = "" if target is None else f"{target}{'' if ratio <= target else ' miss'}"
-        print(
-            f"| {case[0]} | {reference[0]} | {costs[0]:,.0f} | {costs[1]:,.0f} | {ratio:.2f} | {verdict} |", flush=True
-        )
