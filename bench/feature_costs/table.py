@@ -145,19 +145,21 @@ def amount(size: int, unit: str) -> str:
 
 
 def as_markdown(results: list[Result]) -> str:
-    lines = ["| ratio | feature | interface | input | ACLs | µs | reference | its µs | target |", "|---" * 9 + "|"]
-    for result in results:
-        verdict = "" if result.target is None else f"{result.target}, {result.verdict}"
-        cells = [
-            f"{result.ratio:.1f}",
-            result.feature,
-            result.interface,
-            amount(result.size, result.unit),
-            "yes" if result.has_acls else "no",
-            f"{result.cost_us:,.0f}",
-            result.reference,
-            f"{result.reference_us:,.0f}",
-            verdict,
-        ]
-        lines.append(f"| {' | '.join(cells)} |")
-    return "\n".join(lines)
+    """Leaves out the columns for ACLs and targets if they would be empty."""
+    rows = [
+        {
+            "ratio": f"{result.ratio:.1f}",
+            "feature": result.feature,
+            "interface": result.interface,
+            "input": amount(result.size, result.unit),
+            "ACLs": "yes" if result.has_acls else "",
+            "µs": f"{result.cost_us:,.0f}",
+            "reference": result.reference,
+            "its µs": f"{result.reference_us:,.0f}",
+            "target": "" if result.target is None else f"{result.target}, {result.verdict}",
+        }
+        for result in results
+    ]
+    columns = [name for name in (rows[0] if rows else ()) if any(cells[name] for cells in rows)]
+    lines = [f"| {' | '.join(cells[name] for name in columns)} |" for cells in rows]
+    return "\n".join([f"| {' | '.join(columns)} |", "|---" * len(columns) + "|", *lines])
