@@ -44,7 +44,7 @@ bootstrap:
         max_connections: 200
         shared_buffers: 4GB
         max_wal_size: 8GB
-        # These two keep small writes fast beside bulk ingest (docs/operations/performance.md).
+        # These two keep small writes fast beside bulk ingest.
         min_wal_size: 4GB
         backend_flush_after: 2MB
         # The WAL that is kept for a member that is down. If it misses more, rebuild it with `patronictl reinit`.
