@@ -368,6 +368,8 @@ def resume_clients(broker):
 # ---- the dump ------------------------------------------------------------------------------------
 
 RELEASE_DUMPS = sorted(ROOT.glob("tests/vectors/schema-*.sql.xz"))
+# The newest dump that needs an upgrade.
+PREVIOUS_DUMP = [dump for dump in RELEASE_DUMPS if (ROOT / "VERSION").read_text().strip() not in dump.name][-1]
 
 
 def read_dump(path=RELEASE_DUMPS[0]):

@@ -141,7 +141,7 @@ def upgrade(daemon, dsn, ways):
 @pytest.mark.parametrize("way", ["migrate", "script"])
 def test_the_last_release_is_upgraded_beside_saturated_workers(cluster, way, number):
     dsn = cluster.create_database(template=None)
-    sql(dsn, populated.read_dump(populated.RELEASE_DUMPS[-1]))
+    sql(dsn, populated.read_dump(populated.PREVIOUS_DUMP))
     sql(dsn, OBJECTS)
     sql(dsn, "COMMENT ON SCHEMA pgcursus_internal IS 'Roles: pgcursus_*. Owner: pgcursus_owner'")  # it is no copy
     steps = [work, work_and_publish, publish_and_work, publish] * 2
@@ -192,7 +192,7 @@ def test_a_migration_pauses_no_call_for_transactions_that_are_too_long(database,
 
 
 def test_a_python_worker_of_the_last_release_loses_no_attempt_to_the_upgrade(cluster, tmp_path):
-    dump = populated.RELEASE_DUMPS[-1]
+    dump = populated.PREVIOUS_DUMP
     releases.extract(dump.name.removeprefix("schema-").removesuffix(".sql.xz"), tmp_path, "client/python")
     dsn = cluster.create_database(template=None)
     sql(dsn, populated.read_dump(dump))

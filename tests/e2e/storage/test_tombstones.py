@@ -40,7 +40,7 @@ def test_the_tombstone_of_any_client_deletes_the_value_of_any_other(start_broker
     assert len(sql(database, "SELECT key_text FROM pgcursus.records('people')")) == len(pairs)
 
 
-# Both values survive the compaction of earlier releases: one is its producer's latest record, and one is in a CRS2 transaction.
+# Both values survive the compaction of 0.4.0 and 0.5.0: one is its producer's latest record, and one is in a CRS2 transaction.
 KEPT_VALUES = """
     SET search_path = pgcursus_internal, pgcursus;
     SELECT log_id FROM topic_definitions WHERE name = 'people' \\gset
@@ -54,7 +54,7 @@ KEPT_VALUES = """
 """
 
 
-@pytest.mark.parametrize("dump", populated.RELEASE_DUMPS, ids=lambda dump: dump.name)
+@pytest.mark.parametrize("dump", populated.RELEASE_DUMPS[:2], ids=lambda dump: dump.name)
 def test_an_upgrade_removes_the_values_that_compaction_has_kept(start_broker, cluster, dump):
     database = cluster.create_database(template=None)
     sql(database, populated.read_dump(dump))
