@@ -3173,7 +3173,11 @@ CREATE TYPE housekeeping_result AS (
   -- The task has a large backlog, so its next step follows without a pause.
   is_behind boolean,
   -- The duration of the step.
-  took interval
+  took interval,
+  -- From housekeeping_tasks(), so that the schedule need not call it again.
+  interval_ms bigint,
+  -- Likewise.
+  flags text[]
 );
 
 -- The state of plan_housekeeping().

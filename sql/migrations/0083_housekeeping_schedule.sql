@@ -27,7 +27,9 @@ CREATE TYPE pgcursus_internal.housekeeping_result AS (
   abort_reason text,     -- Likewise.
   connector    text,     -- As in terminate_overdue_connectors().
   is_behind    boolean,  -- The task has a large backlog, so its next step follows without a pause.
-  took         interval  -- The duration of the step.
+  took         interval, -- The duration of the step.
+  interval_ms  bigint,   -- From housekeeping_tasks(), so that the schedule need not call it again.
+  flags        text[]    -- Likewise.
 );
 
 ALTER TABLE pgcursus_internal.stand_in_tasks ADD COLUMN is_behind boolean NOT NULL DEFAULT false;

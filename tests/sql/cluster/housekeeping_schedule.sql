@@ -11,8 +11,10 @@ CREATE FUNCTION pg_temp.due(VARIADIC _names text[]) RETURNS housekeeping_schedul
   SELECT array_agg((name, due_at, due_at, false)::scheduled_task), '{}'::text[], now(), NULL::timestamptz
     FROM unnest(_names) WITH ORDINALITY AS t (name, n), LATERAL (SELECT now() - interval '1 s' / n) AS d (due_at)
 $$;
-CREATE FUNCTION pg_temp.result(_columns jsonb) RETURNS housekeeping_result LANGUAGE sql AS $$
-  SELECT jsonb_populate_record(NULL::housekeeping_result, '{"done": 0, "more": false, "took": "0"}' || _columns)
+CREATE FUNCTION pg_temp.result(_task text, _columns jsonb) RETURNS housekeeping_result LANGUAGE sql AS $$
+  SELECT jsonb_populate_record(NULL::housekeeping_result, '{"done": 0, "more": false, "took": "0"}' || to_jsonb(t) || _columns)
+    FROM housekeeping_tasks() t
+   WHERE t.name = _task
 $$;
 CREATE FUNCTION pg_temp.shown(_task text, _wait_us bigint) RETURNS text LANGUAGE sql AS $$
   SELECT format('%s in %s ms', coalesce(_task, 'check'), _wait_us / 1000)
@@ -21,7 +23,7 @@ $$;
 CREATE FUNCTION pg_temp.after(_names text[], _columns jsonb, _is_idle boolean DEFAULT false, _is_stand_in boolean DEFAULT false)
 RETURNS text LANGUAGE sql AS $$
   SELECT pg_temp.shown(p.task, p.wait_us)
-    FROM plan_housekeeping(pg_temp.due(VARIADIC _names), now(), _is_idle, _names[1], pg_temp.result(_columns),
+    FROM plan_housekeeping(pg_temp.due(VARIADIC _names), now(), _is_idle, _names[1], pg_temp.result(_names[1], _columns),
                            _is_stand_in => _is_stand_in) p
 $$;
 
@@ -39,7 +41,7 @@ SELECT is(pg_temp.after('{removed_logs}', '{"done": 1}', true), 'removed_logs in
 SELECT is(pg_temp.after('{compaction}', '{}', true), 'compaction in 800 ms', 'other_tasks_are_never_late');
 SELECT is(pg_temp.after('{compaction}', '{}', false, true), 'compaction in 1000 ms', 'maintain_runs_a_task_at_most_once_a_second');
 SELECT is((SELECT ((p.schedule).tasks)[1].idle_due_at - now()
-             FROM plan_housekeeping(pg_temp.due('retention'), now(), false, 'retention', pg_temp.result('{}'), _is_stand_in => true) p),
+             FROM plan_housekeeping(pg_temp.due('retention'), now(), false, 'retention', pg_temp.result('retention', '{}'), _is_stand_in => true) p),
           interval '10 s', 'maintain_bounds_queues_soon_after_a_write');
 
 -- ---- pauses
@@ -51,8 +53,8 @@ SELECT is(pg_temp.after('{compaction}', '{"more": true, "is_behind": true, "took
 SELECT is(pg_temp.after('{compaction,retention}', '{"more": true, "is_behind": true}'), 'retention in 0 ms', 'but_lets_the_others_run');
 SELECT is((SELECT pg_temp.shown(q.task, q.wait_us)
              FROM plan_housekeeping(pg_temp.due('compaction', 'retention', 'removed_logs'), now(), false, 'compaction',
-                                    pg_temp.result('{"more": true, "is_behind": true}')) p,
-                  plan_housekeeping(p.schedule, now(), false, 'retention', pg_temp.result('{"took": "20 ms"}')) q),
+                                    pg_temp.result('compaction', '{"more": true, "is_behind": true}')) p,
+                  plan_housekeeping(p.schedule, now(), false, 'retention', pg_temp.result('retention', '{"took": "20 ms"}')) q),
           'compaction in 0 ms', 'and_runs_in_their_pauses');
 
 -- ---- failures

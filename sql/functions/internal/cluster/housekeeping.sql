@@ -96,7 +96,7 @@ $$;
 -- run_housekeeping_task: runs one step of a task in housekeeping_tasks().
 --
 -- Arguments: _name; _is_stand_in  the caller is maintain().
--- Returns:   the columns that the task's function has, and the step's duration.
+-- Returns:   the columns that the task's function has, the step's duration, and the task's interval and flags.
 -- Errors:    no_data_found for an unknown task; as the task's function.
 -- Tables:    as the task's function.
 --
@@ -115,9 +115,11 @@ DECLARE
   _result   pgcursus_internal.housekeeping_result;
 BEGIN
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that the call is a constant
-  SELECT t.call, t.settings INTO STRICT _task FROM housekeeping_tasks() t WHERE t.name = _name;
+  SELECT t.call, t.settings, t.interval_ms, t.flags INTO STRICT _task FROM housekeeping_tasks() t WHERE t.name = _name;
   EXECUTE format('SELECT to_jsonb(r) FROM %s r', _task.call) INTO _columns USING _task.settings, _is_stand_in;
   _result := jsonb_populate_record(_result, _columns);
+  _result.interval_ms := _task.interval_ms;
+  _result.flags := _task.flags;
   _result.took := clock_timestamp() - _began_at;
   RETURN _result;
 END

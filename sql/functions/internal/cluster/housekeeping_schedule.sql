@@ -103,15 +103,16 @@ DECLARE
   _error_delay    CONSTANT interval := interval '1 s';
   _soon_delay     CONSTANT interval := interval '10 s';    -- after a write, in maintain()
   _min_delay      CONSTANT interval := CASE WHEN _is_stand_in THEN interval '1 s' ELSE '250 ms' END;  -- overdue work may be locked
-  _interval       interval;
-  _flags          text[];
+  _flags          CONSTANT text[] := _result.flags;
+  _interval       interval := _result.interval_ms * interval '1 ms';
   _delay          interval;
   _idle_delay     interval;
 BEGIN
   IF _result.more THEN
     RETURN (_task, _ended_at, _ended_at, _result.is_behind IS TRUE)::scheduled_task;
+  ELSIF _sqlstate IS NOT NULL THEN
+    SELECT t.interval_ms * interval '1 ms' INTO _interval FROM housekeeping_tasks() t WHERE t.name = _task;
   END IF;
-  SELECT t.interval_ms * interval '1 ms', t.flags INTO _interval, _flags FROM housekeeping_tasks() t WHERE t.name = _task;
   IF _is_stand_in THEN
     _interval := greatest(_interval, _min_delay);
   END IF;
