@@ -30,6 +30,7 @@ CREATE TEMP TABLE valid_values (name, value) AS VALUES
   ('upload', object_begin('s', 'n')::text), ('resource_type', 'topic'), ('resource_name', 'other'), ('principal', 'User:a'),
   ('drop_user.principal', 'old'), ('operation', 'read'), ('permissions', '{}'), ('scram_sha256', pg_temp.credential(256, 1)), ('scram_sha512', NULL),
   ('append_stream_batch.event_types', '{e}'), ('version', '0'), ('erase.topic', 'plain'),
+  ('action', 'retry'), ('change_jobs.event_type', NULL),
   ('groups', '{g}'), ('topics', '{t}'), ('client_id', ''), ('rates', '{"request_rate": 1}'), ('enforces', 'true'), ('retention', '1 day');
 
 -- Every argument is also tried with NULL. The long text cannot be compressed into an index entry.
