@@ -110,6 +110,8 @@ AS $$
 #print_strict_params off
 DECLARE
   _began_at CONSTANT pg_catalog.timestamptz := clock_timestamp();
+  -- The clock may be set during the step, which must not postpone the schedule. A longer step has the same pause.
+  _max_took CONSTANT pg_catalog.interval := interval '1 s';
   _task     pg_catalog.record;
   _columns  pg_catalog.jsonb;
   _result   pgcursus_internal.housekeeping_result;
@@ -120,7 +122,7 @@ BEGIN
   _result := jsonb_populate_record(_result, _columns);
   _result.interval_ms := _task.interval_ms;
   _result.flags := _task.flags;
-  _result.took := clock_timestamp() - _began_at;
+  _result.took := least(greatest(clock_timestamp() - _began_at, interval '0'), _max_took);
   RETURN _result;
 END
 $$;
