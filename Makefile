@@ -45,7 +45,8 @@ FORTIFY   := $(if $(findstring -fsanitize,$(OPTIMIZE) $(CFLAGS))$(findstring _FO
 HARDENING := -fstack-protector-strong -fstack-clash-protection -fPIE $(FORTIFY)
 
 # CPPFLAGS, CFLAGS and LDFLAGS are the caller's, and come last. OWN_* are set per target.
-ALL_CFLAGS  = -std=c17 $(OPTIMIZE) $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDES) -pthread $(OWN_CFLAGS) $(CPPFLAGS) $(CFLAGS)
+# The language is C23. Debian 12's GCC, which builds the packages and the image for that system, knows it only as c2x.
+ALL_CFLAGS  = -std=c2x $(OPTIMIZE) $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDES) -pthread $(OWN_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 ALL_LDFLAGS = $(OPTIMIZE) -pthread -Wl,-z,relro,-z,now,-z,noexecstack $(OWN_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 OWN_LDFLAGS := -pie
 CODEC_LIBS  := -lz -llz4 -lsnappy -lzstd -lisal

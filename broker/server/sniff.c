@@ -35,8 +35,8 @@ static void respond_text(struct buffer *out) {
 
 /* The first matching row wins. */
 static const struct sniff_foreign {
-  uint8_t bytes[SNIFF_LENGTH];
-  uint8_t length;     /* significant bytes */
+  const char *bytes;
+  uint8_t length;     /* at most SNIFF_LENGTH */
   const char *reason; /* for the log */
   sniff_responder *respond;
 } sniff_foreign_protocols[] = {
@@ -48,13 +48,13 @@ static const struct sniff_foreign {
     {"OPTI", 4, "it looks like HTTP", respond_http},
     {"PATC", 4, "it looks like HTTP", respond_http},
     {"PRI ", 4, "it looks like HTTP", respond_http},
-    {{0x16, 0x03}, 2, "it looks like TLS, which is off here (see use_tls)", NULL},
+    {"\x16\x03", 2, "it looks like TLS, which is off here (see use_tls)", NULL},
     {"\r\n\r\n", 4,
      "it looks like the PROXY protocol, but the address is not in proxy_protocol_from", NULL},
     {"PROX", 4, "it looks like PROXY protocol version 1, which is not supported", NULL},
-    {{0xBA, 0x7C}, 2, WIRE_V1_REASON, respond_text},
+    {"\xBA\x7C", 2, WIRE_V1_REASON, respond_text},
     /* A length prefix below 16 MiB. */
-    {{0x00}, 1, WIRE_V1_REASON, respond_text},
+    {"\x00", 1, WIRE_V1_REASON, respond_text},
 };
 
 static const struct sniff_foreign *sniff_find_foreign(const uint8_t *first) {

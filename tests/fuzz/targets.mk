@@ -5,7 +5,7 @@ FUZZ_CC ?= clang
 OUT := build-fuzz
 
 WARNINGS := -Wall -Wextra -Wformat=2 -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Werror
-FLAGS := -std=c17 -O1 -g -D_GNU_SOURCE $(WARNINGS) -Ibroker -Iclient -Iclient/cli -Itests/fuzz \
+FLAGS := -std=c2x -O1 -g -D_GNU_SOURCE $(WARNINGS) -Ibroker -Iclient -Iclient/cli -Itests/fuzz \
   -I$(OUT)/gen -I$(shell pg_config --includedir) -fno-sanitize-recover=undefined
 LIBRARIES := -lz -llz4 -lsnappy -lzstd -lisal -ljson-c -lpcre2-8 -lcjose -lcrypto -lm
 
