@@ -272,44 +272,41 @@ deps-run:
 	@tools/install-packages run $$(CC='$(CC)' CPPFLAGS='$(CPPFLAGS)' tools/check-libraries 2>/dev/null || echo build) \
 	  $$(tools/private-postgres programs >/dev/null 2>&1 || echo server)
 
-# Debian's Python, when another one comes first on the path and lacks the packages.
-TEST_PYTHON = $$(python3 -c 'import psycopg, pytest' 2>/dev/null && echo python3 || echo /usr/bin/python3)
-
 # Debian's Kafka clients for Python are too old, so these come from PyPI, into the build folder.
 .PHONY: deps-clients
 deps-clients:
 	@tools/install-packages test
-	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import kafka_clients; kafka_clients.download()'
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support tools/test-python -B -c 'import kafka_clients; kafka_clients.download()'
 
 # Debian has no small S3 server. The tests that need one are skipped if it cannot be installed.
 .PHONY: deps-s3
 deps-s3:
 	@tools/private-s3 install >/dev/null || true
 
-# The oldest and the newest supported Python come from the path or from conda-forge, and their frameworks from PyPI.
+# The frameworks of the Python package's examples, and Cursus's client, come from PyPI.
 .PHONY: deps-examples
 deps-examples:
 	@tools/install-packages test node
-	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import python_frameworks; python_frameworks.download()'
-	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import cursus_sdk; cursus_sdk.download()'
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support tools/test-python -B -c 'import python_frameworks; python_frameworks.download()'
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support tools/test-python -B -c 'import cursus_sdk; cursus_sdk.download()'
 
 # Debian has neither pyarrow nor DuckDB.
 .PHONY: deps-query-engines
 deps-query-engines:
 	@tools/install-packages test bucket
-	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import query_engines; query_engines.download()'
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support tools/test-python -B -c 'import query_engines; query_engines.download()'
 
 # moto and botocore, against which the S3 client's credentials are tested.
 .PHONY: deps-aws-tools
 deps-aws-tools:
 	@tools/install-packages test
-	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import aws_tools; aws_tools.download()'
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support tools/test-python -B -c 'import aws_tools; aws_tools.download()'
 
 # Debian 12's Patroni can lose acknowledged commits, so Patroni comes from PyPI, into the build folder.
 .PHONY: deps-cluster
 deps-cluster:
 	@tools/install-packages cluster
-	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import patroni; patroni.program("patroni")'
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support tools/test-python -B -c 'import patroni; patroni.program("patroni")'
 
 # Debian's ESLint is too old to parse the console, and Debian 12 has no Prettier.
 .PHONY: deps-javascript
@@ -321,7 +318,7 @@ deps-javascript:
 .PHONY: deps-mypy
 deps-mypy:
 	@tools/install-packages lint
-	@tools/python-environment python3 build/mypy tools/mypy/requirements.txt
+	@tools/python-environment "$$(tools/find-python)" build/mypy tools/mypy/requirements.txt
 
 # Debian's MkDocs is too old to check anchors, and Debian has no Mermaid.
 .PHONY: deps-site
@@ -397,7 +394,7 @@ SOAK_SECONDS ?= 1800
 soak: deps-clients deps-s3 ## all clients under all faults for SOAK_SECONDS (1800); SEED (random), FAULTS and SLOWDOWN are optional
 	@tools/install-packages java
 	@$(MAKE) --no-print-directory build
-	@PGCURSUS_BUILD=$(BUILD) $(TEST_PYTHON) -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
+	@PGCURSUS_BUILD=$(BUILD) tools/test-python -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
 	  --streams-application --python-workers --check-growth --seed $(or $(SEED),$$SRANDOM) $(if $(FAULTS),--faults $(FAULTS)) \
 	  $(if $(SLOWDOWN),--slowdown $(SLOWDOWN))
 
@@ -407,16 +404,16 @@ PLOT ?= .run/soak-volume/soak-volume.svg
 soak-volume: deps-clients ## 20 million records and 500,000 jobs in SOAK_SECONDS (1800), without faults; draws PLOT
 	@tools/install-packages bench
 	@$(MAKE) --no-print-directory build
-	@status=0; PGCURSUS_BUILD=$(BUILD) $(TEST_PYTHON) -B tests/fault/volume.py --seconds $(SOAK_SECONDS) \
+	@status=0; PGCURSUS_BUILD=$(BUILD) tools/test-python -B tests/fault/volume.py --seconds $(SOAK_SECONDS) \
 	  $(if $(SLOWDOWN),--slowdown $(SLOWDOWN)) || status=$$?; \
-	  $(TEST_PYTHON) -B tests/fault/volume_plot.py $(PLOT); exit $$status
+	  /usr/bin/python3 -B tests/fault/volume_plot.py $(PLOT); exit $$status
 
 FAILOVERS ?= 20
 
 .PHONY: failovers
 failovers: deps-clients deps-cluster ## the fault checker on a Patroni cluster, until FAILOVERS (20) have happened; needs root
 	@$(MAKE) --no-print-directory build
-	@PGCURSUS_BUILD=$(BUILD) $(TEST_PYTHON) -B tests/fault/combined.py --patroni --failovers $(FAILOVERS) \
+	@PGCURSUS_BUILD=$(BUILD) tools/test-python -B tests/fault/combined.py --patroni --failovers $(FAILOVERS) \
 	  --faults primary_killed,switchover,primary_isolated
 
 .PHONY: pictures

@@ -89,6 +89,9 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - name: Install the project's packages
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE" && make deps
       # The tests use the newest installed server.

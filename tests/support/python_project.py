@@ -1,4 +1,4 @@
-"""Runs an application of the Python library in one of the environments of python_frameworks.py."""
+"""Runs an application of the Python library in the environment of python_frameworks.py."""
 
 import functools
 import json
@@ -85,8 +85,8 @@ class Project:
 
 
 @functools.cache
-def python_of(versions):
+def frameworks_python():
     try:
-        return python_frameworks.python(versions)
+        return python_frameworks.python()
     except python_frameworks.Unavailable as reason:
-        pytest.skip(f"cannot install the {versions} supported Python and frameworks: {reason}")
+        pytest.skip(f"cannot install the Python frameworks: {reason}")

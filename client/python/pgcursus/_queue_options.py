@@ -82,7 +82,7 @@ class CommandParser(Parser):
     _is_parsing = False
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
-        if self._is_parsing:  # in older versions of Python, parse_known_intermixed_args() calls this method
+        if self._is_parsing:  # in Debian 12's Python, which runs tests, parse_known_intermixed_args() calls this method
             return super().parse_known_args(args, namespace)
         self._is_parsing = True
         try:

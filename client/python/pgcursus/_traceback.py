@@ -93,12 +93,9 @@ def without_package(frames: list[Frame]) -> list[Frame]:
     return [frame for frame in frames if not frame.file.startswith(PACKAGE_FOLDER)]
 
 
-def first_member(error: Any) -> BaseException | None:
-    """For the ExceptionGroup of a TaskGroup, the error that has ended it. Python 3.10 has the class as a backport."""
-    if not type(error).__name__.endswith("ExceptionGroup"):
-        return None
-    members = getattr(error, "exceptions", None)
-    return members[0] if members and isinstance(members[0], BaseException) else None
+def first_member(error: BaseException) -> BaseException | None:
+    """For the ExceptionGroup of a TaskGroup, the error that has ended it."""
+    return error.exceptions[0] if isinstance(error, BaseExceptionGroup) else None
 
 
 def direct_cause(error: BaseException) -> BaseException | None:

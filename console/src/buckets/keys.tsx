@@ -47,8 +47,10 @@ export function PutKey({ bucket, edited }: { bucket: string; edited?: { key: str
       if (entry?.value === form.value && entry.bytes === bytesOf(form.value).length)
         return `${key} already has this value, as revision ${entry.revision}.`; // as after a lost response
       setConflict(entry && { key, entry });
-      if (!entry) throw new Error(`${key} was deleted in the meantime. Nothing was saved.`);
-      throw new Error(`${key} ${edited ? 'was changed in the meantime' : 'already exists'}. Nothing was saved.`);
+      if (!entry) throw new Error(`${key} was deleted in the meantime. Nothing was saved.`, { cause: failure });
+      throw new Error(`${key} ${edited ? 'was changed in the meantime' : 'already exists'}. Nothing was saved.`, {
+        cause: failure,
+      });
     }
   }
   return (
@@ -84,7 +86,10 @@ export function DeleteKey({ bucket, name, entries }: { bucket: string; name: str
       });
     } catch (failure) {
       if (!hasCode(failure, 'key_revision_conflict')) throw failure;
-      throw new Error(`${name} was changed in the meantime. Nothing was deleted. Close this dialog to see the change.`);
+      throw new Error(
+        `${name} was changed in the meantime. Nothing was deleted. Close this dialog to see the change.`,
+        { cause: failure },
+      );
     }
     return { message: `Deleted key ${name}.`, address: bucketPage(bucket) };
   }

@@ -48,7 +48,7 @@ async function serialize(name: 'key' | 'value', { format, schema, text, message 
     const body = { json: text, message: schema.type === 'PROTOBUF' ? message.trim() : undefined };
     return { [`${name}_base64`]: (await ask<{ base64: string }>(`/schemas/${schema.id}/encode`, body)).base64 };
   } catch (failure) {
-    throw new Error(`${name === 'key' ? 'Key' : 'Payload'}: ${messageOf(failure)}`);
+    throw new Error(`${name === 'key' ? 'Key' : 'Payload'}: ${messageOf(failure)}`, { cause: failure });
   }
 }
 

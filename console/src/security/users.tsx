@@ -99,6 +99,7 @@ function EditUser({ user }: { user: User }): ReactNode {
       setRevision(users.find((each) => each.principal === name)?.revision ?? revision);
       throw new Error(
         `Nothing was saved, because ${name} was changed in the meantime and may have a new password. Save again to replace it.`,
+        { cause: failure },
       );
     }
     return `Saved user ${name}.`;

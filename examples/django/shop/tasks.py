@@ -1,9 +1,5 @@
 from django.contrib.auth.models import User
-
-try:
-    from django.tasks import task
-except ImportError:  # before Django 6
-    from django_tasks import task
+from django.tasks import task
 
 
 @task

@@ -1,7 +1,4 @@
-"""The Python library as pip installs it: its README and guide, the examples, and applications with real frameworks.
-
-A test runs with the newest supported Python and packages, and with `@both` also with the oldest.
-"""
+"""The Python library as pip installs it: its README and guide, the examples, and applications with real frameworks."""
 
 import concurrent.futures
 import functools
@@ -24,12 +21,9 @@ import pytest
 import populated
 import python_frameworks
 from harness import BUILD, DUE_TIMES_CHANGED, ROOT, SLOWNESS, dsn_with, free_port, sql, wait_until
-from python_project import Project, python_of
+from python_project import Project, frameworks_python
 
 pytestmark = pytest.mark.slow
-
-both = pytest.mark.parametrize("versions", ["oldest", "newest"])
-oldest = pytest.mark.parametrize("versions", ["oldest"])
 
 CASES = pathlib.Path(__file__).with_name("frameworks")
 GUIDE = ROOT / "docs/guides/python.md"
@@ -57,33 +51,23 @@ def sdist(tmp_path_factory):
     source = shutil.copytree(ROOT / "client/python", tree / "client/python")
     for name in "LICENSE", "broker", "sql", "tools":
         (tree / name).symlink_to(ROOT / name)
-    Project(source, python_of("newest")).run("-c", "from setuptools import build_meta; build_meta.build_sdist('dist')")
+    Project(source, frameworks_python()).run("-c", "from setuptools import build_meta; build_meta.build_sdist('dist')")
     return next(source.glob("dist/*.tar.gz"))
 
 
 @pytest.fixture(scope="module")
-def install(sdist, tmp_path_factory):
-    """install(python) returns a folder into which that interpreter's pip has installed the package."""
-
-    @functools.cache
-    def install(python):
-        folder = tmp_path_factory.mktemp("installed")
-        options = ["--no-index", "--no-deps", "--no-build-isolation", "--no-cache-dir", "--target", folder]
-        Project(sdist.parent, python).run("-m", "pip", "install", *options, sdist)
-        return folder
-
-    return install
+def installed(sdist, tmp_path_factory):
+    """A folder into which pip has installed the package."""
+    folder = tmp_path_factory.mktemp("installed")
+    options = ["--no-index", "--no-deps", "--no-build-isolation", "--no-cache-dir", "--target", folder]
+    Project(sdist.parent, frameworks_python()).run("-m", "pip", "install", *options, sdist)
+    return folder
 
 
 @pytest.fixture
-def versions():
-    return "newest"
-
-
-@pytest.fixture
-def project(versions, install, tmp_path):
-    project = Project(tmp_path, python_of(versions))
-    project.environment["PYTHONPATH"] = str(install(project.python))
+def project(installed, tmp_path):
+    project = Project(tmp_path, frameworks_python())
+    project.environment["PYTHONPATH"] = str(installed)
     yield project
     project.close()
 
@@ -239,7 +223,6 @@ def test_a_newer_schema_is_left_alone(set_up, database, tmp_path):
 # ---- drivers -----------------------------------------------------------------------------------------
 
 
-@both
 @pytest.mark.parametrize("file", ["driver_cases.py", "sqlalchemy_cases.py", "url_cases.py"])
 def test_connections_and_sessions(project, empty_database, file):
     shutil.copy(CASES / file, project.directory)
@@ -254,7 +237,6 @@ def start_worker(project, dsn, tasks, *options):
     return project.start("-m", "pgcursus", "worker", "tasks", *options)
 
 
-@both
 def test_coroutine_tasks_can_share_an_engine_on_asyncpg(project, database):
     tasks = """
         import os, sqlalchemy.ext.asyncio
@@ -279,7 +261,6 @@ def test_coroutine_tasks_can_share_an_engine_on_asyncpg(project, database):
     assert "await db.execute(sqlalchemy.text(" in error and "UndefinedTableError" in error
 
 
-@both
 def test_a_thread_of_anyio_ends_with_its_job(project, database):
     tasks = """
         import os, time, anyio.to_thread
@@ -299,7 +280,6 @@ def test_a_thread_of_anyio_ends_with_its_job(project, database):
     assert not os.path.exists(f"/proc/{project.notes()[0]}")
 
 
-@oldest
 def test_a_worker_runs_under_gevent(project, database):
     tasks = """
         from gevent import monkey
@@ -330,7 +310,6 @@ def check_statement_ends(project, task):
     wait_until(lambda: not sql(project.dsn, SLEEPING), what="the end of the statement")
 
 
-@both
 @pytest.mark.parametrize("task", ["tasks.on_psycopg2", "tasks.on_asyncpg"])
 def test_a_killed_task_leaves_no_statement_running(project, database, task):
     tasks = """
@@ -387,12 +366,10 @@ def serve(project, *command):
     return request
 
 
-@both
 def test_the_tests_of_the_fastapi_example(project, empty_database):
     assert "2 passed" in project.copy_example("fastapi").connect_to(empty_database).run("-m", "pytest")
 
 
-@both
 def test_the_fastapi_example_runs_each_job_once_and_in_the_trace_of_its_request(project, database, carrier_url):
     project.copy_example("fastapi").connect_to(database)
     project.environment |= {"CARRIER_URL": carrier_url, "OTEL_TRACES_EXPORTER": "console"}
@@ -420,7 +397,6 @@ def test_the_fastapi_example_runs_each_job_once_and_in_the_trace_of_its_request(
 # ---- examples/django ---------------------------------------------------------------------------------
 
 
-@both
 def test_the_django_backend_and_the_tests_of_the_example(project, cluster):
     sql(cluster.dsn, "CREATE ROLE developer LOGIN CREATEDB; ALTER ROLE developer SET TimeZone = 'Asia/Tokyo'")
     shutil.copy(CASES / "django_cases.py", project.directory / "test_backend.py")
@@ -471,7 +447,6 @@ def sign_up(project, database, count):
     return [job for [job] in jobs]
 
 
-@both
 def test_the_django_example_runs_each_job_once(project, database, mail_server):
     jobs = sign_up(project.connect_to(database), database, JOBS)
     worker = project.start("manage.py", "pgcursus_worker")
@@ -527,7 +502,6 @@ def start_django_worker(shop, *options):
     return shop.start("manage.py", "pgcursus_worker", *options)
 
 
-@both
 def test_the_admin_and_the_queue_command_of_django(shop):
     shutil.copy(CASES / "admin_cases.py", shop.directory)
     shop.run("-m", "pytest", "--ds=admin_settings", "admin_cases.py")
@@ -539,7 +513,6 @@ def test_two_backends_cannot_share_a_queue(shop):
         assert 'queue "default" is declared twice in the setting TASKS' in shop.run("manage.py", command, status=1)
 
 
-@oldest
 def test_a_project_needs_neither_the_admin_nor_users(shop):
     shop.append("bare.py", 'from settings import DATABASES, TASKS\nINSTALLED_APPS = ["pgcursus.django"]\n')
     shop.run("manage.py", "migrate", "--settings=bare")
@@ -548,7 +521,6 @@ def test_a_project_needs_neither_the_admin_nor_users(shop):
     assert "usage:" in shop.run("manage.py", "pgcursus_queue", "retry", status=2)
 
 
-@both
 def test_a_project_on_sqlite_can_migrate_and_run_its_tests(shop):
     shop.append("settings.py", 'DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "db"}}\n')
     shop.run("manage.py", "migrate")
@@ -557,14 +529,7 @@ def test_a_project_on_sqlite_can_migrate_and_run_its_tests(shop):
         assert 'jobs need PostgreSQL, but database "default" uses sqlite' in shop.run(*command, status=1)
     assert "jobs need PostgreSQL" in shop.run("manage.py", "pgcursus_queue", "list", status=2)
 
-    shop.append(
-        "settings.py",
-        """
-        import django
-        PACKAGE = "django.tasks" if django.VERSION >= (6, 0) else "django_tasks"
-        TASKS = {"default": {"BACKEND": f"{PACKAGE}.backends.immediate.ImmediateBackend"}}
-        """,
-    )
+    shop.append("settings.py", 'TASKS = {"default": {"BACKEND": "django.tasks.backends.immediate.ImmediateBackend"}}')
     shop.append(
         "shop/tests.py",
         """
@@ -585,19 +550,18 @@ def test_a_project_on_sqlite_can_migrate_and_run_its_tests(shop):
     assert shop.notes() == ["immediately"]
 
 
-@oldest  # since Python 3.14, the processes of a pool are not forks, and the task itself must set Django up in them
 def test_a_django_task_can_use_a_process_pool(shop):
     shop.append(
         "shop/tasks.py",
         """
-        import multiprocessing
+        import django, multiprocessing
 
         def square(number):
             return number * number
 
         @task
         def squares():
-            with multiprocessing.Pool(1) as pool:
+            with multiprocessing.Pool(1, initializer=django.setup) as pool:
                 note(pool.map(square, [1, 2, 3]))
         """,
     )
@@ -606,7 +570,6 @@ def test_a_django_task_can_use_a_process_pool(shop):
     assert shop.notes() == ["[1, 4, 9]"]
 
 
-@both
 def test_the_django_worker_reconnects_with_a_new_password(shop, make_cluster):
     cluster = make_cluster()
     rules = cluster.directory / "data/pg_hba.conf"
@@ -654,7 +617,6 @@ def test_a_killed_django_task_leaves_no_statement_running(shop, task):
     check_statement_ends(shop, task)
 
 
-@both
 def test_concurrent_django_coroutines_share_a_loop_and_leave_no_connections(shop):
     shop.append("settings.py", 'DATABASES["default"]["CONN_MAX_AGE"] = None')
     shop.append(
@@ -775,7 +737,6 @@ def test_a_record_runs_no_task_of_another_queue_and_imports_no_module(shop):
     shop.wait_for(shop.publish("shop.tasks.refund", queue="staff"), "completed", queue="staff")
 
 
-@both
 def test_the_hooks_schedules_and_options_of_django_tasks(shop):
     hooks = {name: f"shop.tasks.{name}" for name in ("lifespan", "around_enqueue", "around_job")}
     shop.append("settings.py", f'TASKS["default"]["OPTIONS"] |= {hooks}')

@@ -43,7 +43,7 @@ static struct config *load_list(char **error, va_list list) {
 }
 
 /* Arguments end with NULL. */
-static struct config *load(const char *unused, ...) {
+static struct config *load([[maybe_unused]] const char *unused, ...) {
   char *error = NULL;
   va_list list;
   va_start(list, unused);

@@ -1,4 +1,4 @@
-"""A Django application with a backend for django.tasks, or for its backport django-tasks."""
+"""A Django application with a backend for django.tasks."""
 
 import importlib
 import pkgutil
@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 
 from django.apps import apps as registry  # the submodule apps.py takes that name
 from django.core.exceptions import ImproperlyConfigured
+from django.tasks import task_backends
 from django.utils.module_loading import module_has_submodule
 
 from .._queue import Queue, distinct_queues
@@ -17,7 +18,7 @@ T = TypeVar("T")
 
 def load_queues() -> list[Queue]:
     """Imports the module or package `tasks` of each application, and returns the queues in the setting TASKS."""
-    from .backend import Backend, tasks
+    from .backend import Backend
 
     for app in registry.get_app_configs():
         if module_has_submodule(app.module, "tasks"):
@@ -25,7 +26,7 @@ def load_queues() -> list[Queue]:
             for part in pkgutil.iter_modules(getattr(module, "__path__", [])):
                 if not part.name.startswith(("test", "conftest", "__")):
                     importlib.import_module(f"{module.__name__}.{part.name}")
-    backends = [backend for backend in tasks.task_backends.all() if isinstance(backend, Backend)]
+    backends = [backend for backend in task_backends.all() if isinstance(backend, Backend)]
     try:
         return distinct_queues(queue for backend in backends for queue in backend._job_queues.values())
     except ValueError as error:

@@ -4,14 +4,16 @@ import collections
 import dataclasses
 import functools
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-import django
 from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction, sync_to_async
-from django.apps import apps
+from django import tasks
 from django.core.exceptions import ImproperlyConfigured
 from django.db import close_old_connections, connection, connections, reset_queries
+from django.tasks import base, exceptions, signals
+from django.tasks.backends.base import BaseTaskBackend
 from django.utils import timezone
+from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
 from .._declaration import Schedule
@@ -21,20 +23,6 @@ from .._queue import Queue
 from .._task import Policy, Task, finish_call, finish_call_now
 from .._traceback import describe
 
-if TYPE_CHECKING or django.VERSION < (6, 0) or apps.is_installed("django_tasks"):
-    import django_tasks as tasks
-    from django_tasks import base, exceptions, signals
-    from django_tasks.backends.base import BaseTaskBackend
-    from django_tasks.utils import normalize_json
-else:
-    from django import tasks
-    from django.tasks import base, exceptions, signals
-    from django.tasks.backends.base import BaseTaskBackend
-    from django.utils.json import normalize_json
-
-__all__ = ["Backend", "tasks"]
-
-_InvalidTask = getattr(exceptions, "InvalidTask", None) or exceptions.InvalidTaskError
 _HOOKS = "lifespan", "around_enqueue", "around_job"
 
 # By backend and queue. Django creates a backend for each thread.
@@ -62,7 +50,7 @@ class Backend(BaseTaskBackend):
         self.validate_task(task)
         declared = self._job_queues[task.queue_name]._find_task(task.module_path)
         if declared is None:
-            raise _InvalidTask(
+            raise exceptions.InvalidTask(
                 f'task "{task.module_path}" is not declared for queue "{task.queue_name}" of backend "{self.alias}": '
                 "assign the result of using() to a global variable in the module of the task"
             )
@@ -73,7 +61,7 @@ class Backend(BaseTaskBackend):
 
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
         job = self._as_task(task).enqueue(connection, *args, **kwargs)
-        arguments = normalize_json({"args": args, "kwargs": kwargs})
+        arguments: Any = normalize_json({"args": args, "kwargs": kwargs})
         result = _task_result(task, job.id, arguments, status=base.TaskResultStatus.READY, enqueued_at=timezone.now())
         signals.task_enqueued.send(type(self), task_result=result)
         return result
@@ -194,7 +182,7 @@ class _DjangoTask(Task[..., Any]):
             worker_ids=[""] * job.attempt,  # Django counts the attempts by this list
         )
         signals.task_started.send(Backend, task_result=result)
-        context = [base.TaskContext(task_result=result)] if self.declaration.takes_context else []
+        context: list[Any] = [base.TaskContext(task_result=result)] if self.declaration.takes_context else []
         return result, context
 
 

@@ -105,20 +105,16 @@ def sqlalchemy_sync(driver, kind):
     return orm.Session(engine) if kind == "session" else orm.scoped_session(orm.sessionmaker(engine))
 
 
-def raw_cursor(name):
-    return getattr(psycopg, name, None) or pytest.skip("needs psycopg 3.2")
-
-
 KINDS = "connection", "session", "scoped_session"
 ASYNCHRONOUS = {
     "asyncpg": asyncpg_connection,
     "asyncpg-pool": asyncpg_pool_with_json_codecs,
     "psycopg": psycopg_async,
-    "psycopg-raw": lambda: psycopg_async(cursor_factory=raw_cursor("AsyncRawCursor")),
+    "psycopg-raw": lambda: psycopg_async(cursor_factory=psycopg.AsyncRawCursor),
     **{f"{d}-{k}": lambda d=d, k=k: sqlalchemy_async(d, k) for d in ("asyncpg", "psycopg") for k in KINDS},
 }
 SYNCHRONOUS = {
-    "psycopg-raw": lambda: psycopg.connect(cursor_factory=raw_cursor("RawCursor")),
+    "psycopg-raw": lambda: psycopg.connect(cursor_factory=psycopg.RawCursor),
     "psycopg2": lambda: psycopg2.connect("", cursor_factory=psycopg2.extras.RealDictCursor),
     **{f"{d}-{k}": lambda d=d, k=k: sqlalchemy_sync(d, k) for d in ("psycopg", "psycopg2") for k in KINDS},
 }
