@@ -1,7 +1,6 @@
 """The Python library as pip installs it: its README and guide, the examples, and applications with real frameworks."""
 
 import concurrent.futures
-import functools
 import http.server
 import json
 import os
