@@ -160,6 +160,18 @@ def migrate(dsn):
     assert done.returncode == 0, done.stderr
 
 
+def notifications_from_others(connection):
+    """A list that collects the notifications of a psycopg connection, except the one that listen() itself sends."""
+    received, own_pid = [], connection.info.backend_pid
+
+    def receive(notification):
+        if notification.pid != own_pid:
+            received.append(notification)
+
+    connection.add_notify_handler(receive)
+    return received
+
+
 class SqlSession:
     """An open psql session, for transactions and locks that span statements."""
 

@@ -10,7 +10,7 @@ import pytest
 
 from crs2_consumer import Consumer
 from crs2client import BrokerError
-from harness import SLOWNESS, Load, SqlSession, dsn_with, sql, status_of, wait_until
+from harness import SLOWNESS, Load, SqlSession, dsn_with, notifications_from_others, sql, status_of, wait_until
 
 IDLE_CONNECTIONS = 4
 SCRAPE_STATEMENTS = 7  # with which the housekeeping leader collects statistics for a request to /metrics
@@ -155,8 +155,7 @@ def test_idle_brokers_hold_four_connections_and_send_few_statements(start_broker
     assert count_backends(database) == 2 * IDLE_CONNECTIONS
     # The tasks that an idle broker skips resume when they have something to watch.
     with psycopg.connect(database, autocommit=True) as listener:
-        notifications = []
-        listener.add_notify_handler(notifications.append)
+        notifications = notifications_from_others(listener)
         listener.execute("SELECT pgcursus.listen('t')")
         wait_until(lambda: listener.execute("SELECT 1") and notifications, what="a notification")
 

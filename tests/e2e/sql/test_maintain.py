@@ -15,7 +15,17 @@ import pytest
 import kafka_wire
 from cli_command import run
 from deployment import PgBouncer
-from harness import BROKER, DUE_TIMES_CHANGED, ROOT, SLOWNESS, dsn_with, migrate, sql, wait_until
+from harness import (
+    BROKER,
+    DUE_TIMES_CHANGED,
+    ROOT,
+    SLOWNESS,
+    dsn_with,
+    migrate,
+    notifications_from_others,
+    sql,
+    wait_until,
+)
 
 INTERNAL = "pgcursus_internal"
 IS_IDLE = f"SELECT last_value = 1 FROM {INTERNAL}.outbox_relay_idle"
@@ -94,8 +104,8 @@ class Caller:
 
 class Listener:
     def __init__(self, dsn, statement):
-        self.db, self.received = connect(dsn), []
-        self.db.add_notify_handler(self.received.append)
+        self.db = connect(dsn)
+        self.received = notifications_from_others(self.db)
         self.db.execute(statement)
 
     def drain(self):

@@ -6,7 +6,7 @@ import threading
 import psycopg
 import pytest
 
-from harness import SEED, sql, wait_until
+from harness import SEED, notifications_from_others, sql, wait_until
 from rest_client import Rest
 from srwv_worker import Worker
 
@@ -154,8 +154,7 @@ def test_a_listening_session_is_notified_of_a_free_slot(broker, new_name, occupy
     name = new_name()
     create_queue(broker.dsn, name, 1, jobs=5)
     with psycopg.connect(broker.dsn, autocommit=True) as db, psycopg.connect(broker.dsn, autocommit=True) as listener:
-        notifications = []
-        listener.add_notify_handler(notifications.append)
+        notifications = notifications_from_others(listener)
 
         def wait_for_notification():
             wait_until(lambda: listener.execute("SELECT") and notifications, what="a notification")

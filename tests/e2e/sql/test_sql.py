@@ -138,14 +138,18 @@ def test_a_sql_publish_is_consumed_after_commit_and_not_before(shared, client, t
 
 def test_a_listening_session_is_notified_of_new_records(shared, client, topic):
     with SqlSession(shared.dsn) as session:
-
-        def is_notified():
-            return any(f'with payload "{topic}"' in line for line in session.run("SELECT 1"))
-
         session.run(f"SELECT pgcursus.listen('{topic}')")
-        wait_until(is_notified, what="the notification at the beginning")
         client.publish(topic, "x")
-        wait_until(is_notified, what="the notification of a record")
+        wait_until(lambda: f'with payload "{topic}"' in "".join(session.run("SELECT 1")), what="the notification")
+
+
+@pytest.mark.parametrize("create, listen", [("create_topic", "listen"), ("create_bucket", "kv_listen")])
+def test_every_new_listener_is_notified_at_the_start(database, create, listen):
+    """A restarted worker must find its backlog although nothing has changed since the last notification."""
+    sql(database, f"SELECT pgcursus.{create}('work')")
+    for _ in range(2):
+        with SqlSession(database) as session:
+            assert 'with payload "work"' in "".join(session.run(f"SELECT pgcursus.{listen}('work')"))
 
 
 def test_a_rolled_back_sql_publish_leaves_no_trace(shared, client, topic):

@@ -246,11 +246,8 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 DECLARE
-  _source  pg_catalog.text := '_kv_' || (bucket_for_role(verified_caller(_ticket), 'read_bucket', kv_listen_as.bucket)).name;
-  _channel pg_catalog.text := topic_channel(_source);
+  _bucket pg_catalog.text := (bucket_for_role(verified_caller(_ticket), 'read_bucket', kv_listen_as.bucket)).name;
 BEGIN
-  PERFORM register_listener(_source);
-  EXECUTE format('LISTEN %I', _channel);
-  RETURN _channel;
+  RETURN register_listener('_kv_' || _bucket, _bucket);
 END
 $$;

@@ -10,22 +10,30 @@
 --   calls wake_listeners(), which looks for changes in those topics.
 --
 -- Invariants
---   * A notification is sent in a transaction of its own, which does not wait for a standby.
+--   * A notification of new records is sent in a transaction of its own, which does not wait for a standby.
 --   * A notification is only a hint. A listener that misses one finds the records in its next call.
 
--- register_listener: makes the session count as a listener until it ends.
+-- register_listener: makes the session a listener until it ends, and sends its first notification.
 --
--- Arguments: _name  of a topic, or _kv_ and the name of a bucket.
--- Tables:    as notify_brokers().
+-- Arguments: _name     of a topic, or _kv_ and the name of a bucket;
+--            _payload  the name of the topic or bucket.
+-- Returns:   the channel.
+-- Tables:    as topic_channel() and notify_brokers().
 --
--- The notification ends the dormancy of wake_listeners(). If prepared transactions are enabled, that task is never dormant.
-CREATE OR REPLACE FUNCTION pgcursus_internal.register_listener(_name text)
-RETURNS void
+-- The first notification announces what is already there, which wake_listeners() does not see as a change. The one for the
+-- brokers ends the dormancy of that task. If prepared transactions are enabled, it is never dormant.
+CREATE OR REPLACE FUNCTION pgcursus_internal.register_listener(_name text, _payload text)
+RETURNS text
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _channel CONSTANT pg_catalog.text := topic_channel(_name);
 BEGIN
   PERFORM pg_advisory_lock_shared(lock_class('listener'), hashtext(_name));
   PERFORM notify_brokers('control', 'listener') WHERE current_setting('max_prepared_transactions') = '0';
+  EXECUTE format('LISTEN %I', _channel);
+  PERFORM pg_notify(_channel, _payload);
+  RETURN _channel;
 END
 $$;
 

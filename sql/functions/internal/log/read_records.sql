@@ -295,11 +295,8 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 DECLARE
-  _topic   pg_catalog.text := (readable_topic(verified_caller(_ticket), 'fetch', listen_as.topic, NULL)).name;
-  _channel pg_catalog.text := topic_channel(_topic);
+  _topic pg_catalog.text := (readable_topic(verified_caller(_ticket), 'fetch', listen_as.topic, NULL)).name;
 BEGIN
-  PERFORM register_listener(_topic);
-  EXECUTE format('LISTEN %I', _channel);
-  RETURN _channel;
+  RETURN register_listener(_topic, _topic);
 END
 $$;
