@@ -6,8 +6,7 @@ SECRET_KEY = "example"
 ALLOWED_HOSTS = ["127.0.0.1"]
 ROOT_URLCONF = "shop.views"
 DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": os.environ.get("PGDATABASE", "shop")}}
-EMAIL_HOST = "127.0.0.1"
-EMAIL_PORT = int(os.environ.get("EMAIL_PORT", 25))
+MAILERS = {"default": {"OPTIONS": {"host": "127.0.0.1", "port": int(os.environ.get("EMAIL_PORT", 25))}}}
 
 INSTALLED_APPS = ["django.contrib.auth", "django.contrib.contenttypes", "pgcursus.django", "shop"]
 TASKS = {"default": {"BACKEND": "pgcursus.django.backend.Backend", "OPTIONS": {"max_attempts": 10}}}

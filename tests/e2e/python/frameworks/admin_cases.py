@@ -96,15 +96,14 @@ def test_an_empty_or_unconfirmed_selection_changes_nothing():
 
 
 def test_a_long_action_continues_in_further_requests(monkeypatch):
-    monkeypatch.setattr(_operations, "JOBS_PER_TRANSACTION", 2)
     monkeypatch.setattr(admin, "_CHANGE_SECONDS", 0)
-    ids = enqueue("other") + enqueue(count=3)
+    ids = enqueue("other") + enqueue(count=_operations.JOBS_PER_TRANSACTION + 1)
     client = staff("change_queue")
     form = {"apply_to_all": "cancel", "state": "waiting", "task": "send", "confirmed": "yes"}
     start = client.post(APPLY, form).context["change"].start
-    assert states(ids) == ["waiting", "cancelled", "cancelled", "waiting"]
+    assert states([ids[0], ids[1], ids[-1]]) == ["waiting", "cancelled", "waiting"]
     assert client.post(APPLY, form | {"start": start}).status_code == 302
-    assert states(ids) == ["waiting", "cancelled", "cancelled", "cancelled"]
+    assert states(ids) == ["waiting"] + ["cancelled"] * (len(ids) - 1)
 
 
 def test_the_pages_of_jobs_read_no_more_rows_in_a_larger_backlog(settings):

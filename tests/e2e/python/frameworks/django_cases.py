@@ -7,13 +7,14 @@ import sys
 import pytest
 from django.core.management import call_command
 from django.db import connection, transaction
+from django.tasks import signals, task
+from django.tasks.exceptions import InvalidTask
 
 import pgcursus
 from pgcursus._database import query
 from pgcursus.django import as_task, options
-from pgcursus.django.backend import _InvalidTask, signals, tasks
 
-task, calls = tasks.task, []
+calls = []
 
 
 @task(takes_context=True)
@@ -130,7 +131,7 @@ def test_as_task_has_the_options_of_a_plain_task(run_jobs):
 def test_using_selects_only_a_queue_that_the_module_declares(db, settings, monkeypatch):
     settings.TASKS = {"default": settings.TASKS["default"] | {"QUEUES": ["urgent", "default"]}}
     call_command("migrate")
-    with pytest.raises(_InvalidTask, match='not declared for queue "urgent"'):
+    with pytest.raises(InvalidTask, match='not declared for queue "urgent"'):
         fragile.using(queue_name="urgent").enqueue()
     monkeypatch.setitem(globals(), "urgent", fragile.using(queue_name="urgent"))
     result = fragile.using(queue_name="urgent").enqueue()
