@@ -127,15 +127,14 @@ def test_retry_runs_a_dead_job_again_and_ends_a_backoff(mails, rows):
 
 
 @pytest.mark.parametrize(
-    "command, counted, count", [("retry", "retried", 8), ("discard", "discarded", 5), ("cancel", "cancelled", 10)]
+    "command, counted, count", [("retry", "retried", 8), ("discard", "discarded", 5), ("cancel", "cancelled", 403)]
 )
-def test_an_action_by_task_covers_all_pages_and_no_other_task(mails, rows, monkeypatch, command, counted, count):
-    monkeypatch.setattr(_operations, "JOBS_PER_TRANSACTION", 2)
+def test_an_action_by_task_covers_all_pages_and_no_other_task(mails, rows, command, counted, count):
     others = mails.fail("dead", task="other")
     mails.fail("dead", count=5)
     mails.fail("retrying", count=3)
     others += mails.enqueue("other")
-    mails.enqueue(count=7)
+    mails.enqueue(count=400)  # change_jobs() takes 200 at a time
     assert rows(command, "mails", "--task=send") == [{"topic": "mails", counted: count, "skipped": 0}]
     assert mails.states(*others) == ["dead", "waiting"]
 
