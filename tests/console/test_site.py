@@ -78,12 +78,16 @@ def test_the_search_has_the_right_page_among_its_first_two(browser, site, words)
     assert SEARCHES[words] in pages[:2], pages
 
 
-def test_the_home_page_has_the_introduction_picture_and_example_of_the_readme(browser, site):
+def test_the_home_page_has_the_introduction_and_example_of_the_readme(browser, site):
     browser.driver.get(site)
     article = browser.driver.find_element(By.TAG_NAME, "article")
     for text in "for teams that already run PostgreSQL", "SELECT pgcursus.publish('sales'", "Quickstart":
         assert text in article.text
-    assert article.find_element(By.TAG_NAME, "img").get_property("naturalWidth") > 0
+
+
+def test_a_picture_is_shown(browser, site):
+    browser.driver.get(f"{site}operations/monitoring/")
+    assert browser.driver.find_element(By.CSS_SELECTOR, "article img").get_property("naturalWidth") > 0
 
 
 @pytest.mark.parametrize("page", PAGES_WITH_DIAGRAMS)
