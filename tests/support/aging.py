@@ -21,6 +21,10 @@ IS_SETTLED = """
        AND NOT EXISTS (SELECT FROM retention_schedule WHERE due_at > '-infinity' AND due_at < now() - interval '1 minute')
        AND NOT EXISTS (SELECT FROM storage_tables
                         WHERE due_at < now() - interval '1 minute' OR step IS NOT NULL OR state IN ('moving', 'expired', 'released'))"""
+IS_BROKER_IDLE = """
+    SELECT NOT EXISTS (SELECT FROM pg_stat_activity
+                        WHERE datname = current_database() AND state = 'active' AND backend_type = 'client backend'
+                          AND pid <> pg_backend_pid())"""
 
 # Autovacuum's formula, for a table or its TOAST table.
 DUE_FOR_VACUUM = """
@@ -163,7 +167,9 @@ class Installation:
         """It may return early, just before the broker begins more work."""
 
         def is_settled():
-            self.clock.advance(1)  # shortens the waits for the broker's own snapshots
+            # This shortens the waits for the broker's own snapshots. During a step, it would lengthen the next pause.
+            if self.value(IS_BROKER_IDLE):
+                self.clock.advance(1)
             return self.value(IS_SETTLED)
 
         wait_until(is_settled, every=0.03, what="the end of housekeeping")

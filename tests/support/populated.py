@@ -302,7 +302,8 @@ def public_columns(dsn):
         SELECT c.relname, string_agg(format('%I', a.attname), ', ' ORDER BY a.attnum)
           FROM pg_class c
           JOIN pg_attribute a ON a.attrelid = c.oid
-         WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'v' AND a.attname <> 'age'
+         WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'v'
+           AND a.attname NOT IN ('age', 'oldest_unread_age')
            AND c.relname NOT IN ('brokers', 'help', 'partition_holders')
          GROUP BY c.relname""",
         )

@@ -413,8 +413,9 @@ def test_an_upgrade_keeps_the_grants_and_views_on_the_functions_that_read(make_c
     assert len(sql(database, "SET ROLE analyst; SELECT * FROM pgcursus.records('own', key => 'k', last => 1)")) == 1
 
 
-@pytest.mark.parametrize("dump", populated.RELEASE_DUMPS, ids=lambda dump: dump.name)
+@pytest.mark.parametrize("dump", populated.RELEASE_DUMPS[:2], ids=lambda dump: dump.name)
 def test_an_upgrade_keeps_the_grants_and_views_on_the_configuration_of_queues(make_cluster, dump):
+    """In 0.4.0 and 0.5.0, configure_queue() had another signature, and needed no grants on internal functions."""
     database = restore(make_cluster(), dump)
     sql(
         database,
