@@ -29,8 +29,7 @@ def compile_files(directory, files):
     pool = descriptor_pool.DescriptorPool()
     for descriptor in descriptors:
         pool.Add(descriptor)
-    factory = message_factory.MessageFactory(pool)
-    return lambda name: factory.GetPrototype(pool.FindMessageTypeByName(name)), descriptors[-1]
+    return lambda name: message_factory.GetMessageClass(pool.FindMessageTypeByName(name)), descriptors[-1]
 
 
 def body(rng, is_proto2, messages):
@@ -105,7 +104,7 @@ def fill(rng, message, depth=0):
                     fill(rng, target[key], depth + 1)
                 else:
                     target[key] = scalar(rng, entry[1])
-        elif field.label == field.LABEL_REPEATED:
+        elif field.is_repeated:
             for _ in range(rng.randrange(4)):
                 fill(rng, target.add(), depth + 1) if field.message_type else target.append(scalar(rng, field))
         elif field.message_type:
@@ -139,7 +138,7 @@ def expected(message):
                 else str(key).lower(): expected_value(entry[1], item)
                 for key, item in value.items()
             }
-        elif field.label == field.LABEL_REPEATED:
+        elif field.is_repeated:
             result[field.name] = [expected_value(field, item) for item in value]
         elif not (field.containing_oneof or field.message_type) or message.HasField(field.name):
             result[field.name] = expected_value(field, value)

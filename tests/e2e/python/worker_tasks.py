@@ -232,7 +232,8 @@ main.task(name="statement_with_timeout", timeout=3, max_attempts=1)(statement.fu
 def like_a_script(name):
     asyncio.run(asyncio.sleep(0))
     signal.signal(signal.SIGALRM, signal.SIG_DFL)  # works only in the main thread
-    child = multiprocessing.get_context().Process(target=lambda: None)  # a lambda needs the start method fork
+    assert multiprocessing.get_start_method() == multiprocessing.get_all_start_methods()[0]  # Python's default
+    child = multiprocessing.get_context("fork").Process(target=lambda: None)
     child.start()
     child.join()
     with multiprocessing.Pool(1) as pool:
