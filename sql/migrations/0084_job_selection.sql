@@ -3,3 +3,6 @@ DROP FUNCTION IF EXISTS pgcursus_internal.change_jobs, pgcursus_internal.change_
 
 -- isolate(receipt, alone) gets a default instead.
 DROP FUNCTION IF EXISTS pgcursus.isolate(text);
+
+-- It gains an argument and a result.
+DROP FUNCTION IF EXISTS pgcursus_internal.register_listener(text);
