@@ -33,6 +33,7 @@ class Call:
     after: str = ""
     # The result describes all live rows of a table, so its cost may grow in the state "filled".
     reads_all_rows: bool = False
+    dead_pages: int = 0  # that it cannot avoid beside an old snapshot
 
 
 # ---- applications ----------------------------------------------------------------------------------------------------
@@ -147,7 +148,8 @@ APPLICATION_CALLS = {
     **queue_calls("ordered"),
     **queue_calls("limited"),
     "view_brokers": Call("count(*) FROM brokers"),
-    "view_delayed": Call("* FROM delayed WHERE topic = 'plain'"),
+    # It skips the 1,200 delivered records, but not the 480 cancelled ones whose time is still to come.
+    "view_delayed": Call("* FROM delayed WHERE topic = 'plain'", dead_pages=20),
     "view_group_lag": Call("* FROM group_lag WHERE topic = 'records'"),
     "view_groups": Call("* FROM groups"),
     "view_members": Call("* FROM members"),
@@ -468,7 +470,8 @@ psql(f"DROP OWNED BY {APPLICATION_ROLE}; DROP ROLE {APPLICATION_ROLE}")
 
 for name, call in (APPLICATION_CALLS | BROKER_CALLS).items():
     limit = 2 * young[name] + SLACK
-    ok(aged[name] <= limit, f"{name}_is_cheap_beside_an_old_snapshot", f"{young[name]} buffers, then {aged[name]}")
+    is_cheap = aged[name] <= limit + call.dead_pages
+    ok(is_cheap, f"{name}_is_cheap_beside_an_old_snapshot", f"{young[name]} buffers, then {aged[name]}")
     if not call.reads_all_rows:
         ok(filled[name] <= limit, f"{name}_is_cheap_with_old_plans", f"{young[name]} buffers, then {filled[name]}")
     if not re.fullmatch(COVER_ALL_OBJECTS, name):

@@ -57,7 +57,10 @@ INSERT INTO object_versions (store_id, name, byte_count, state)
 SELECT s.store_id, 'object-' || n, 0, 'current' FROM object_stores s, generate_series(1, :rows) n WHERE s.name = 'large';
 INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)
 SELECT 'finished', 'producer', n, 'committed', now() FROM generate_series(1, :rows) n;
+-- A random sample would miss a different number of the small topics in each run.
+SET default_statistics_target = 300;
 ANALYZE;
+RESET default_statistics_target;
 
 SELECT cmp_ok(pg_temp.buffers(query), '<=', 2 * buffers + 20, name || '_reads_no_other_data') FROM queries;
 SELECT is(ARRAY(SELECT deliver_at FROM delayed WHERE topic = 'large' LIMIT 20),
