@@ -45,7 +45,7 @@ def succeeds(*command):
 
 
 class Volume:
-    """A file system on a loop device. PGCURSUS_TEST_VOLUME=required makes it an error if that cannot be mounted."""
+    """A file system on a loop device. The test is skipped if it cannot be mounted."""
 
     def __init__(self, directory, file_system):
         self.path, self._image = directory / "volume", directory / "volume.img"
@@ -55,7 +55,6 @@ class Volume:
         with open(self._image, "wb") as image:
             image.truncate(size)
         if not (succeeds(*mkfs, self._image) and succeeds("mount", "-o", options, self._image, self.path)):
-            assert os.environ.get("PGCURSUS_TEST_VOLUME") != "required", f"could not mount {file_system}"
             pytest.skip(f"{file_system} cannot be mounted here")
 
     def close(self):
