@@ -127,6 +127,8 @@ def test_the_standalone_image_keeps_its_records_when_it_is_reloaded_stopped_or_k
 
 def test_the_standalone_image_exits_when_one_of_its_servers_does():
     with Standalone(arguments=["--no-such-flag"]) as container:
+        assert container.exit_status() == 2 and "database system" not in container.log_text()
+    with Standalone(arguments=["--listen=*:5432"]) as container:  # PostgreSQL has that port
         assert container.exit_status() == 1 and "database system is shut down" in container.log_text()
     with Standalone("--env=POSTGRES_OPTIONS=--no_such_parameter=1") as container:
         assert container.exit_status() == 1
