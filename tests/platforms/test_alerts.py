@@ -8,6 +8,7 @@ metrics_max_series (support/crowd.py). promtool then evaluates the rule on the b
 import collections.abc
 import contextlib
 import dataclasses
+import random
 import shutil
 import signal
 import struct
@@ -25,7 +26,7 @@ from certificates import CertificateAuthority
 from credentials import log_in
 from crs2client import HEADER, BrokerError
 from deployment import Standby
-from harness import SqlSession, metric_of, run_transactions, sql, wait_until
+from harness import SEED, SqlSession, metric_of, run_transactions, sql, wait_until
 from kafka_requests import Kafka, batch, produce_request
 from monitoring import RULES
 
@@ -408,9 +409,12 @@ def use_a_small_disk(site):
 
 @provokes("PgcursusDiskFull", prepare=use_a_small_disk)
 def fill_the_disk(site):
+    """Only a failed write shows that the disk is full."""
     site.cleanup.callback(site.broker.kill)
     with pytest.raises(OSError, match="No space left on device"), open(f"{site.disk}/other data", "wb") as file:
         file.write(bytes(shutil.disk_usage(site.disk).total))
+    with site.broker.client() as client, pytest.raises(BrokerError):
+        client.publish(crowd.GROUP_TOPIC, random.Random(SEED).randbytes(MIB // 4).hex())
     site.collect_statistics()
 
 
