@@ -13,6 +13,7 @@ from harness import ROOT, wait_until
 # What users search for, in their words, and the page that has the answer.
 SEARCHES = {
     "change retention": "guides/topics",
+    "delete old messages": "guides/topics",
     "delete a record GDPR": "guides/topics",
     "erase customer data": "guides/topics",
     "add partitions": "guides/topics",
@@ -24,6 +25,7 @@ SEARCHES = {
     "query topic with SQL": "guides/sql",
     "transactional outbox": "guides/sql",
     "retry failed job": "guides/queues",
+    "bulk retry": "guides/queues",
     "limit job concurrency": "guides/queues",
     "send message later": "guides/queues",
     "cron job": "guides/queues",
