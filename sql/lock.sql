@@ -196,6 +196,11 @@ BEGIN
           _safe_until := _began_at;
         END IF;
       END LOOP;
+      -- The migration may request a skipped relation at any moment, so the sessions that hold one must be past their check.
+      PERFORM pg_sleep_until(max(wanted.waitstart) + _detection.longest * 1.25)
+         FROM pg_locks held JOIN pg_locks wanted USING (pid, database)
+        WHERE database = _database AND held.relation = ANY (_skipped)
+          AND wanted.waitstart + _detection.longest * 1.25 < clock_timestamp() + _max_delay;
       PERFORM set_config('pgcursus.paused_at', _began_at::text, true),
               set_config('pgcursus.kept_views', (SELECT coalesce(string_agg(format('views/%s.sql', c.relname), ' '), '')
                                                    FROM pg_class c WHERE c.oid = ANY (_skipped) AND c.relkind = 'v'), true),

@@ -88,6 +88,13 @@ def look_and_publish(db):
         db.execute(PUBLISH)
 
 
+def publish_and_look(db):
+    with db.transaction():
+        db.execute(PUBLISH)
+        db.execute("SELECT pg_sleep(0.1)")
+        db.execute("SELECT count(*) FROM pgcursus.topics")
+
+
 def monitor(db):
     db.execute("SELECT waiting FROM pgcursus.queues")
 
@@ -165,6 +172,23 @@ def test_several_migrators_upgrade_beside_a_busy_application(database, later_rel
     sql(database, OBJECTS)
     with saturating(database, steps) as errors:
         upgrade(later_release, database, ["migrate", "script", "migrate"])
+    assert errors == []
+
+
+def test_the_holder_of_a_skipped_view_has_looked_for_a_deadlock_before_the_migration_begins(database):
+    """Otherwise it would be the victim, if the migration requested the view at that moment."""
+    sql(database, OBJECTS.replace("50000", "10"))
+    next_release = """SELECT set_config('pgcursus.schema_version', '9001', true),
+                             set_config('pgcursus.schema_files', jsonb_object_agg(name, checksum)::text, true)
+                        FROM pgcursus_internal.schema_files"""
+    has_looked = """SELECT wanted.waitstart + current_setting('deadlock_timeout')::interval < clock_timestamp()
+                      FROM pg_locks held JOIN pg_locks wanted USING (pid)
+                     WHERE held.relation = 'pgcursus.topics'::regclass AND held.granted AND NOT wanted.granted"""
+    steps = [look_and_publish] + [publish_and_look] * 3  # no order of locks suits both
+    with saturating(database, steps) as errors, psycopg.connect(database) as migrator:
+        migrator.execute(next_release)
+        migrator.execute((ROOT / "sql/lock.sql").read_text())
+        assert migrator.execute(has_looked).fetchall() == [(True,)]
     assert errors == []
 
 
