@@ -172,8 +172,10 @@ BEGIN
 EXCEPTION WHEN insufficient_privilege THEN
   RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
     MESSAGE = format('role "%s" may not install or upgrade pgcursus: %s', current_user, SQLERRM),
-    HINT = format('Migrate as a superuser, or as the owner of the database. If the schema already has an owner, a superuser may run: GRANT %I TO %I',
-                  coalesce(_owner.rolname, 'pgcursus_owner'), current_user);
+    HINT = concat('Migrate as a superuser, or as the owner of the database. See docs/operations/installing.md#schema-ownership.',
+                  (SELECT format(' A superuser may also run: GRANT %s TO %I', n.nspowner::regrole, current_user)
+                     FROM pg_namespace n
+                    WHERE n.nspname = 'pgcursus' AND NOT pg_has_role(n.nspowner, 'MEMBER')));
 END
 $$;
 

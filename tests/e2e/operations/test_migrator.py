@@ -239,7 +239,9 @@ def test_without_createrole_everything_belongs_to_the_owner_of_the_database(clus
 
 
 def test_a_role_that_does_not_own_the_database_cannot_install(empty_database, outsider):
-    assert "may not install" in rejection(dsn_with(empty_database, user=outsider))
+    message = rejection(dsn_with(empty_database, user=outsider))
+    assert "may not install" in message
+    assert "GRANT" not in message, "no schema exists whose owner could be granted"
 
 
 @pytest.mark.slow
