@@ -11,6 +11,7 @@ import subprocess
 import psycopg
 import pytest
 
+import harness
 from credentials import credential
 from crs2client import BrokerError
 from deployment import Process, Standby, dsn_of_both
@@ -144,6 +145,18 @@ def test_the_documented_options_admit_a_client_under_another_address(start_broke
     kcat = ["kcat", "-b", address, *(f"-X{setting}" for setting in login.split())]
     subprocess.run([*kcat, "-P", "-t", "orders"], input=b"one\n", check=True, timeout=30 * SLOWNESS)
     assert f" at {address}" in subprocess.check_output([*kcat, "-L"], text=True)
+
+
+def test_the_documented_roles_open_an_installation_without_createrole(make_cluster):
+    cluster = make_cluster()
+    sql(cluster.dsn, "CREATE ROLE shop LOGIN; CREATE ROLE billing LOGIN; CREATE DATABASE events OWNER shop")
+    owner, billing = (dsn_with(cluster.dsn, dbname="events", user=user) for user in ("shop", "billing"))
+    harness.migrate(owner)
+    sql(owner, "SELECT pgcursus.create_topic('invoices')")
+    sql(cluster.dsn, "\n".join(examples("installing.md", "Installing without CREATEROLE")))
+    harness.migrate(owner)
+    sql(billing, "SELECT pgcursus.publish_now('invoices', 'k', 'paid')")
+    assert sql(billing, "SELECT payload_text FROM pgcursus.records") == [["paid"]]
 
 
 def test_the_documented_options_change_both_ports(start_broker, database):
