@@ -62,17 +62,21 @@ def container_runtime():
 
 def write_image(archive, name, programs, **config):
     """Writes an image with these programs of the machine in /usr/local/bin, and the libraries that they load."""
-    libraries = re.findall(r"(/\S+) \(0x", subprocess.check_output(["ldd", *programs], text=True))
+    listing = subprocess.check_output(["ldd", *programs], text=True)
+    libraries = set(map(os.path.normpath, re.findall(r"(/\S+) \(0x", listing)))
+    # The image has no ld.so.cache, through which the machine finds libraries outside the standard directories.
+    library_path = ":".join(sorted({os.path.dirname(library) for library in libraries}))
+    environment = ["PATH=/usr/local/bin", f"LD_LIBRARY_PATH={library_path}", *config.get("Env", [])]
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w", dereference=True) as tar:
         for program in programs:
             tar.add(program, f"usr/local/bin/{os.path.basename(program)}")
-        for library in set(libraries):
+        for library in libraries:
             tar.add(library)
     image = {
         "architecture": subprocess.check_output(["dpkg", "--print-architecture"], text=True).strip(),
         "os": "linux",
-        "config": config | {"Env": ["PATH=/usr/local/bin", *config.get("Env", [])]},
+        "config": config | {"Env": environment},
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer.getvalue()).hexdigest()}"]},
     }
     manifest = [{"Config": "config.json", "RepoTags": [name], "Layers": ["layer.tar"]}]
