@@ -88,6 +88,10 @@ BEGIN
     IF _owner.rolname <> _current || '_owner' THEN
       RAISE WARNING 'roles %_* belong to another database: this one now belongs to role "%"', _current, _owner.rolname
         USING HINT = 'Grant its roles to its users. See docs/operations/installing.md#several-installations-in-one-cluster.';
+    ELSIF _prefix IS NULL AND to_regnamespace('pgcursus') IS NULL AND NOT EXISTS (
+      SELECT FROM pg_roles r, unnest(ARRAY['_broker', '_reader', '_writer']) suffix WHERE r.rolname = 'pgcursus_' || _name || suffix) THEN
+      RAISE WARNING 'role "%" may not create roles: this installation has no reader and writer roles to grant to other users', current_user
+        USING HINT = 'See docs/operations/installing.md#installing-without-createrole.';
     END IF;
   END IF;
 

@@ -238,6 +238,17 @@ def test_without_createrole_everything_belongs_to_the_owner_of_the_database(clus
     assert "owns the schemas of pgcursus" in rejection(dsn_with(dsn, user=outsider))
 
 
+@pytest.mark.slow
+def test_an_installation_warns_once_if_it_has_no_roles(cluster):
+    sql(cluster.dsn, "CREATE ROLE lodger LOGIN; CREATE ROLE pgcursus_furnished_reader")
+    sql(cluster.dsn, "CREATE DATABASE bare OWNER lodger; CREATE DATABASE furnished OWNER lodger")
+    bare, furnished = (dsn_with(cluster.dsn, dbname=name, user="lodger") for name in ("bare", "furnished"))
+    assert "may not create roles" in migrate(bare)
+    sql(bare, "UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name = 'grants.sql'")
+    assert "may not create roles" not in migrate(bare)
+    assert "may not create roles" not in migrate(furnished)
+
+
 def test_a_role_that_does_not_own_the_database_cannot_install(empty_database, outsider):
     message = rejection(dsn_with(empty_database, user=outsider))
     assert "may not install" in message
