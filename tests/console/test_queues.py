@@ -81,6 +81,16 @@ def test_the_empty_pages_say_how_to_start(browser, start_broker, database):
     browser.check_page("schedules-empty")
 
 
+def test_a_list_shows_only_the_first_line_of_an_error(browser, mailers):
+    error = r"E'ValueError: no address\nTraceback (most recent call last):'"
+    sql(mailers.dsn, f"SELECT pgcursus.reject(receipt, reason => {error}) FROM pgcursus.take('mailers', 'mails', 1)")
+    browser.open(mailers)
+    browser.see("mailers (1)")
+    browser.click("mailers")
+    browser.see("Dead jobs", "ValueError: no address")
+    browser.see_no("Traceback")
+
+
 def test_dead_letters_are_on_the_overview_until_they_are_retried_or_discarded(browser, mailers):
     reject(mailers, 27)
     browser.open(mailers)

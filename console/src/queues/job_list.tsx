@@ -34,7 +34,11 @@ function columnsOf(state: ListedState, deadLetterTopic?: string): Column<Job>[] 
   const payload: Column<Job> = { title: 'Payload', kind: 'mono clipped', cell: summaryOf };
   const optionalPayload = { ...payload, kind: 'mono clipped optional' };
   const attempts: Column<Job> = { title: 'Attempts', kind: 'number optional', cell: (job) => count(job.attempts) };
-  const error: Column<Job> = { title: 'Last error', kind: 'clipped', cell: (job) => job.error ?? unknown('No error') };
+  const error: Column<Job> = {
+    title: 'Last error',
+    kind: 'clipped',
+    cell: (job) => job.error?.split('\n', 1)[0] ?? unknown('No error'),
+  };
   const next: Column<Job> = {
     title: 'Next',
     kind: state === 'scheduled' ? 'number' : 'number optional',
