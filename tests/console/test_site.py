@@ -29,6 +29,7 @@ SEARCHES = {
     "limit job concurrency": "guides/queues",
     "send message later": "guides/queues",
     "cron job": "guides/queues",
+    "unique job": "guides/queues",
     "replay from timestamp": "guides/topics",
     "slow consumer": "guides/topics",
     "add topic to consumer group": "guides/topics",
@@ -45,6 +46,7 @@ SEARCHES = {
     "read replica": "operations/high-availability",
     "enable TLS": "operations/security",
     "create user password": "operations/security",
+    "permission denied for schema pgcursus": "operations/security",
     "disk full": "operations/disk-space",
     # A common word, another form of a word, "message" for "record", and a word that is not yet complete.
     "run on RDS": "operations/installing",
