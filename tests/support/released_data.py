@@ -276,6 +276,7 @@ def store_everything(site):
 VOLATILE_VIEWS = {"brokers", "help", "partition_holders"}
 VOLATILE_COLUMNS = {
     "connectors": {"broker", "last_step_at"},
+    "group_lag": {"oldest_unread_age"},
     "jobs": {"until"},
     "members": {"last_heartbeat"},
     "partitions": {"leader_epoch"},
