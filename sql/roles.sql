@@ -23,6 +23,7 @@ DECLARE
                                   ELSE md5(current_database()) END;
   _caller   CONSTANT text := current_setting('role');
   _creates_roles CONSTANT boolean := (SELECT r.rolsuper OR r.rolcreaterole FROM pg_roles r WHERE r.rolname = current_user);
+  _is_new   CONSTANT boolean := to_regnamespace('pgcursus') IS NULL;
   _owner     pg_roles;
   _current   text;  -- the prefix of the schema's present owner
   _kept      text;  -- the prefix of a schema that was restored without its owner
@@ -88,10 +89,6 @@ BEGIN
     IF _owner.rolname <> _current || '_owner' THEN
       RAISE WARNING 'roles %_* belong to another database: this one now belongs to role "%"', _current, _owner.rolname
         USING HINT = 'Grant its roles to its users. See docs/operations/installing.md#several-installations-in-one-cluster.';
-    ELSIF _prefix IS NULL AND to_regnamespace('pgcursus') IS NULL AND NOT EXISTS (
-      SELECT FROM pg_roles r, unnest(ARRAY['_broker', '_reader', '_writer']) suffix WHERE r.rolname = 'pgcursus_' || _name || suffix) THEN
-      RAISE WARNING 'role "%" may not create roles: this installation has no reader and writer roles to grant to other users', current_user
-        USING HINT = 'See docs/operations/installing.md#installing-without-createrole.';
     END IF;
   END IF;
 
@@ -131,6 +128,33 @@ BEGIN
     END IF;
   END IF;
 
+  -- IF NOT EXISTS would require CREATE on the database even if the schema exists.
+  FOREACH _schema IN ARRAY ARRAY['pgcursus', 'pgcursus_internal'] LOOP
+    IF to_regnamespace(_schema) IS NULL THEN
+      EXECUTE format('CREATE SCHEMA %I AUTHORIZATION %I', _schema, _owner.rolname);
+      FOR _role IN  -- undo ALTER DEFAULT PRIVILEGES; grants.sql handles PUBLIC
+        SELECT a.grantee::regrole
+          FROM pg_namespace n, aclexplode(n.nspacl) a
+         WHERE n.nspname = _schema AND a.grantee NOT IN (0, n.nspowner)
+      LOOP
+        EXECUTE format('REVOKE ALL ON SCHEMA %I FROM %s', _schema, _role);
+      END LOOP;
+    ELSIF to_regnamespace(_schema)::oid <> ALL (current_setting('pgcursus.checked_schemas')::oid[]) THEN  -- see check_owner.sql
+      RAISE EXCEPTION 'another session has created schema "%" during the installation', _schema
+        USING ERRCODE = 'serialization_failure', HINT = 'Try again.';
+    ELSIF (SELECT pg_get_userbyid(n.nspowner) <> _owner.rolname FROM pg_namespace n WHERE n.nspname = _schema) THEN
+      EXECUTE format('ALTER SCHEMA %I OWNER TO %I', _schema, _owner.rolname);
+    END IF;
+  END LOOP;
+
+  -- The advice comes last, so that a user who may not install gets only the error.
+  IF _is_new AND _prefix IS NULL AND to_regrole(quote_ident('pgcursus_' || _name || '_reader')) IS NULL THEN
+    RAISE WARNING 'role "%" may not create roles: this installation has no reader and writer roles to grant to other users', current_user
+      USING HINT = format('If they need access, ask an administrator to create %I and %I, and then repeat this command. '
+                          'See docs/operations/installing.md#installing-without-createrole.',
+                          'pgcursus_' || _name || '_reader', 'pgcursus_' || _name || '_writer');
+  END IF;
+
   -- Standbys are visible only with pg_read_all_stats. Without it the in-sync replica count is 1, so topics that require
   -- more reject acks=all. Some managed services allow only pg_monitor to be granted, which includes it.
   FOREACH _role IN ARRAY ARRAY['pg_read_all_stats', 'pg_monitor'] LOOP
@@ -154,25 +178,6 @@ BEGIN
     RAISE NOTICE 'role "%" owns the database but may not read the tables of pgcursus: its pg_dump needs --exclude-schema=''pgcursus*''', _role
       USING HINT = 'See "Dumps by the application''s role" in docs/operations/backup.md.';
   END IF;
-
-  -- IF NOT EXISTS would require CREATE on the database even if the schema exists.
-  FOREACH _schema IN ARRAY ARRAY['pgcursus', 'pgcursus_internal'] LOOP
-    IF to_regnamespace(_schema) IS NULL THEN
-      EXECUTE format('CREATE SCHEMA %I AUTHORIZATION %I', _schema, _owner.rolname);
-      FOR _role IN  -- undo ALTER DEFAULT PRIVILEGES; grants.sql handles PUBLIC
-        SELECT a.grantee::regrole
-          FROM pg_namespace n, aclexplode(n.nspacl) a
-         WHERE n.nspname = _schema AND a.grantee NOT IN (0, n.nspowner)
-      LOOP
-        EXECUTE format('REVOKE ALL ON SCHEMA %I FROM %s', _schema, _role);
-      END LOOP;
-    ELSIF to_regnamespace(_schema)::oid <> ALL (current_setting('pgcursus.checked_schemas')::oid[]) THEN  -- see check_owner.sql
-      RAISE EXCEPTION 'another session has created schema "%" during the installation', _schema
-        USING ERRCODE = 'serialization_failure', HINT = 'Try again.';
-    ELSIF (SELECT pg_get_userbyid(n.nspowner) <> _owner.rolname FROM pg_namespace n WHERE n.nspname = _schema) THEN
-      EXECUTE format('ALTER SCHEMA %I OWNER TO %I', _schema, _owner.rolname);
-    END IF;
-  END LOOP;
 EXCEPTION WHEN insufficient_privilege THEN
   RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
     MESSAGE = format('role "%s" may not install or upgrade pgcursus: %s', current_user, SQLERRM),

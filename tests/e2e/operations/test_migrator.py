@@ -253,6 +253,7 @@ def test_a_role_that_does_not_own_the_database_cannot_install(empty_database, ou
     message = rejection(dsn_with(empty_database, user=outsider))
     assert "may not install" in message
     assert "GRANT" not in message, "no schema exists whose owner could be granted"
+    assert "message from PostgreSQL" not in message, "no advice about an installation that does not happen"
 
 
 @pytest.mark.slow
