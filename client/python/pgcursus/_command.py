@@ -144,6 +144,8 @@ def open_database(option: str | None) -> psycopg.Connection[Any]:
 def print_warning(notice: psycopg.errors.Diagnostic) -> None:
     if notice.severity_nonlocalized == "WARNING":
         print(printable_lines(notice.message_primary or ""), file=sys.stderr)
+        if notice.message_hint:
+            print(printable_lines(f"HINT: {notice.message_hint}"), file=sys.stderr)
 
 
 def set_up(queues: list[Queue], database: str | None) -> None:

@@ -136,6 +136,13 @@ def test_the_first_example_of_the_guide_works(project, empty_database):
     assert len(printed) == 2 and set(printed) < set(output.splitlines())
 
 
+def test_setup_names_the_next_step_if_it_cannot_create_roles(project, make_cluster):
+    cluster = make_cluster()
+    sql(cluster.dsn, "CREATE ROLE guest LOGIN; CREATE DATABASE hosted OWNER guest")
+    write_files_of(GUIDE, project.connect_to(dsn_with(cluster.dsn, dbname="hosted", user="guest")))
+    assert "create pgcursus_hosted_reader" in project.run("-m", "pgcursus", "setup", "tasks")
+
+
 def test_the_guide_leads_from_a_failed_job_to_its_retry(project, database):
     write_files_of(GUIDE, project.connect_to(database))
     assert project.run("-m", "pgcursus", "--version").split() == ["pgcursus", (ROOT / "VERSION").read_text().strip()]
