@@ -296,6 +296,28 @@ def test_appends_keep_rotating_although_no_table_fits_into_the_allowance(make_cl
         site.assert_retained_records_are_present("history")
 
 
+@pytest.mark.slow
+def test_a_table_that_has_outgrown_all_others_returns_its_space(make_cluster):
+    """An old snapshot leaves such a table. It would stay for ever if the rows of younger tables kept moving into it."""
+    cluster = make_cluster(movable_clock=True, autovacuum="off")
+    use_small_wal_segments(cluster)
+    with Installation(cluster.create_database(), cluster.clock, table_bytes=2 * MIB) as site:
+        site.run_housekeeping = site.run_tasks_and_vacuums
+        site.create_topic("history", FOREVER)
+        site.create_topic("orders", retention(5 * HOUR))
+        site.create_topic("clicks", retention(HOUR))
+        site.publish("clicks", 400)
+        for _ in range(14):
+            site.publish("clicks", 16)
+            site.publish("orders", 16)
+            site.publish("history", 1, size=8192)
+            site.let_pass(HOUR)
+            invariants.check(site.session)
+        assert has_small_files(site)
+        site.assert_retained_records_are_present("history")
+        site.assert_retained_records_are_present("orders", retention=5 * HOUR)
+
+
 # ---- erasure
 
 ERASURES = {

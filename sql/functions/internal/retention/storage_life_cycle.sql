@@ -74,8 +74,7 @@ BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);
   PERFORM measure_storage(_limit);
   PERFORM restore_disk_reserve(_is_needed => true) WHERE is_reserve_released();
-  -- An operator may stop the writers before freeing the disk, so a failed write is remembered for longer here.
-  _is_urgent := is_disk_full('1 hour') OR is_reserve_released() OR coalesce(pg_sequence_last_value('storage_over_limit'), 0) > 0;
+  _is_urgent := is_space_urgent();
   IF _limit > 0 THEN  -- space returns one table at a time, so eight must fit into the limit
     _table_bytes := least(_table_bytes, greatest(_limit / 8, 1048576));
   END IF;

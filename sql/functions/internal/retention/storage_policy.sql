@@ -24,7 +24,8 @@
 --   Where it can, destination_table() keeps the two kinds apart, so that the expiry of one kind does not move the other again.
 --
 --   A move needs space before it frees any, and may borrow only an allowance (log/disk_budget.sql). If a table's rows exceed
---   that, prepare_free_pages() deletes its removed rows in place and has their pages vacuumed. Another table then moves into them.
+--   that, prepare_free_pages() deletes its removed rows in place and has their pages vacuumed. Another table then moves into them,
+--   unless that would keep an outsized table alive (offered_bytes()).
 --
 -- Invariants
 --   * No move begins while another table is moving, expired or released, because its rows take space twice until the TRUNCATE.
@@ -93,7 +94,7 @@ $$;
 -- Arguments: _is_permanent  as partition_lifetime(); _table_bytes  as maintain_storage_tables().
 -- Returns:   the number of a closed table; NULL if all others are being emptied too.
 -- Errors:    none.
--- Tables:    storage_tables (written), and as reusable_bytes().
+-- Tables:    storage_tables (written), and as offered_bytes().
 --
 -- Permanent and expiring rows go to different tables, so that the expiry of one kind does not make the other move again.
 --
@@ -111,7 +112,7 @@ DECLARE
   _tables   record;
   _number   int;
 BEGIN
-  SELECT s.table_number INTO _number FROM storage_tables s, reusable_bytes(s) AS r (bytes) WHERE r.bytes > 0 ORDER BY r.bytes DESC LIMIT 1;
+  SELECT s.table_number INTO _number FROM storage_tables s, offered_bytes(s) AS r (bytes) WHERE r.bytes > 0 ORDER BY r.bytes DESC LIMIT 1;
   IF FOUND THEN
     RETURN _number;
   END IF;
@@ -232,6 +233,17 @@ LANGUAGE sql IMMUTABLE
 RETURN CASE _name WHEN 'segment' THEN 1.0 / 8 WHEN 'move' THEN 5.0 / 8 WHEN 'erase' THEN 6.0 / 8
                   WHEN 'stalled_move' THEN 1.0 / 16 WHEN 'assessment' THEN 1.0 / 32 END;
 
+-- is_space_urgent: whether appends are failing for lack of space.
+--
+-- An operator may stop the writers before freeing the disk, so a failed write is remembered for longer here.
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_space_urgent()
+RETURNS boolean
+LANGUAGE sql VOLATILE
+AS $$
+  SELECT pgcursus_internal.is_disk_full('1 hour') OR pgcursus_internal.is_reserve_released()
+         OR coalesce(pg_sequence_last_value('pgcursus_internal.storage_over_limit'), 0) > 0
+$$;
+
 -- is_sparse: whether a storage table has lost a third of its size. A move then copies at most twice what it gains.
 CREATE OR REPLACE FUNCTION pgcursus_internal.is_sparse(_storage pgcursus_internal.storage_tables)
 RETURNS boolean
@@ -322,7 +334,33 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.free_page_bytes(_storage int)
 RETURNS bigint
 LANGUAGE sql VOLATILE
 AS $$
-  SELECT sum(pgcursus_internal.reusable_bytes(s))::bigint FROM pgcursus_internal.storage_tables s WHERE s.table_number <> _storage
+  SELECT sum(pgcursus_internal.offered_bytes(s))::bigint FROM pgcursus_internal.storage_tables s WHERE s.table_number <> _storage
+$$;
+
+-- offered_bytes (private): how much may move into the free pages of a storage table.
+--
+-- Arguments: _storage  its row of storage_tables.
+-- Returns:   reusable_bytes(), or 0 for an outsized table that should be emptied instead.
+-- Tables:    storage_tables (read), and as the functions it calls.
+--
+-- An old snapshot stops the rotation, and can leave one table larger than all others together. Their rows would never fill it,
+-- but each would postpone its truncation. So it receives none, unless its permanent rows keep it anyway or appends are failing.
+CREATE OR REPLACE FUNCTION pgcursus_internal.offered_bytes(_storage pgcursus_internal.storage_tables)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _bytes CONSTANT bigint := reusable_bytes(_storage);
+BEGIN
+  IF _bytes = 0 OR is_space_urgent() OR move_size(_storage.permanent_bytes) > disk_allowance() THEN
+    RETURN _bytes;
+  END IF;
+  IF storage_table_size(_storage.table_number) > (SELECT sum(storage_table_size(s.table_number)) FROM storage_tables s
+                                                   WHERE s.table_number <> _storage.table_number) THEN
+    RETURN 0::bigint;
+  END IF;
+  RETURN _bytes;
+END
 $$;
 
 -- prepare_free_pages (private): one step of making room without using disk space, when no table can move.
