@@ -32,6 +32,16 @@ def site(aging_cluster):
     aging_cluster.discard_database(dsn)
 
 
+@pytest.fixture
+def tight_site(make_cluster):
+    """Its tables are larger than housekeeping's allowance, and are vacuumed when due."""
+    cluster = make_cluster(movable_clock=True, autovacuum="off")
+    use_small_wal_segments(cluster)
+    with Installation(cluster.create_database(), cluster.clock, table_bytes=2 * MIB) as site:
+        site.run_housekeeping = site.run_tasks_and_vacuums
+        yield site
+
+
 def retention(seconds):
     return {"retention.ms": seconds * 1000}
 
@@ -276,46 +286,40 @@ def test_a_few_large_rows_among_many_small_ones_are_not_mistaken_for_free_space(
 
 
 @pytest.mark.slow
-def test_appends_keep_rotating_although_no_table_fits_into_the_allowance(make_cluster):
+def test_appends_keep_rotating_although_no_table_fits_into_the_allowance(tight_site):
     """Half of the records are permanent. Without the last empty table, the newest would never be closed again."""
-    cluster = make_cluster(movable_clock=True, autovacuum="off")
-    use_small_wal_segments(cluster)
-    with Installation(cluster.create_database(), cluster.clock, table_bytes=2 * MIB) as site:
-        site.run_housekeeping = site.run_tasks_and_vacuums
-        site.create_topic("history", FOREVER)
-        site.create_topic("clicks", retention(HOUR))
-        rotations = []
-        for _ in range(60):
-            site.publish("history", 8)
-            site.publish("clicks", 8)
-            site.let_pass(6 * HOUR)
-            rotations.append(site.value("SELECT opened_at FROM storage_tables WHERE state = 'newest'"))
-            invariants.check(site.session)
-        assert len(set(rotations[40:])) > 1
-        assert has_small_files(site)
-        site.assert_retained_records_are_present("history")
+    site = tight_site
+    site.create_topic("history", FOREVER)
+    site.create_topic("clicks", retention(HOUR))
+    rotations = []
+    for _ in range(60):
+        site.publish("history", 8)
+        site.publish("clicks", 8)
+        site.let_pass(6 * HOUR)
+        rotations.append(site.value("SELECT opened_at FROM storage_tables WHERE state = 'newest'"))
+        invariants.check(site.session)
+    assert len(set(rotations[40:])) > 1
+    assert has_small_files(site)
+    site.assert_retained_records_are_present("history")
 
 
 @pytest.mark.slow
-def test_a_table_that_has_outgrown_all_others_returns_its_space(make_cluster):
+def test_a_table_that_has_outgrown_all_others_returns_its_space(tight_site):
     """An old snapshot leaves such a table. It would stay for ever if the rows of younger tables kept moving into it."""
-    cluster = make_cluster(movable_clock=True, autovacuum="off")
-    use_small_wal_segments(cluster)
-    with Installation(cluster.create_database(), cluster.clock, table_bytes=2 * MIB) as site:
-        site.run_housekeeping = site.run_tasks_and_vacuums
-        site.create_topic("history", FOREVER)
-        site.create_topic("orders", retention(5 * HOUR))
-        site.create_topic("clicks", retention(HOUR))
-        site.publish("clicks", 400)
-        for _ in range(14):
-            site.publish("clicks", 16)
-            site.publish("orders", 16)
-            site.publish("history", 1, size=8192)
-            site.let_pass(HOUR)
-            invariants.check(site.session)
-        assert has_small_files(site)
-        site.assert_retained_records_are_present("history")
-        site.assert_retained_records_are_present("orders", retention=5 * HOUR)
+    site = tight_site
+    site.create_topic("history", FOREVER)
+    site.create_topic("orders", retention(5 * HOUR))
+    site.create_topic("clicks", retention(HOUR))
+    site.publish("clicks", 400)
+    for _ in range(14):
+        site.publish("clicks", 16)
+        site.publish("orders", 16)
+        site.publish("history", 1, size=8192)
+        site.let_pass(HOUR)
+        invariants.check(site.session)
+    assert has_small_files(site)
+    site.assert_retained_records_are_present("history")
+    site.assert_retained_records_are_present("orders", retention=5 * HOUR)
 
 
 # ---- erasure
