@@ -23,9 +23,15 @@ TOPIC, GROUP, PARTITIONS, BATCH = "jobs", "workers", 4, 100
 RETRYABLE = 1, 13, 21  # the broker is unavailable, or the outcome is unknown
 GONE = 10, 15, 16  # the member or its lease has expired
 
-# Expires a share of the leases at once, so that the test need not wait for them.
-EXPIRE_LEASES = """UPDATE pgcursus_internal.queue_deliveries SET leased_until = now() WHERE leased_until > now() AND random() < {share};
-          UPDATE pgcursus_internal.queue_positions SET next_expiry = now() WHERE next_expiry > now();"""
+# Expires a share of the leases at once, so that the test need not wait for them. It leaves locked rows to the next call,
+# because waiting for them can deadlock with a broker that acquires from several partitions.
+EXPIRE_LEASES = """
+    UPDATE pgcursus_internal.queue_deliveries SET leased_until = now()
+     WHERE ctid = ANY (ARRAY(SELECT ctid FROM pgcursus_internal.queue_deliveries
+                              WHERE leased_until > now() AND random() < {share} FOR UPDATE SKIP LOCKED));
+    UPDATE pgcursus_internal.queue_positions SET next_expiry = now()
+     WHERE ctid = ANY (ARRAY(SELECT ctid FROM pgcursus_internal.queue_positions
+                              WHERE next_expiry > now() FOR UPDATE SKIP LOCKED));"""
 
 
 class SrwvClient(Client):
@@ -208,7 +214,7 @@ def expire_leases(world):
         try:
             harness.sql(world.dsn, EXPIRE_LEASES.format(share=0.2))
         except RuntimeError:
-            pass  # the session was killed, or lost a deadlock
+            pass  # the session was killed
 
 
 def check_volume(world, record_ids):
