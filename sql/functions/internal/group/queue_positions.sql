@@ -45,13 +45,9 @@ BEGIN
   PERFORM FROM topic_definitions t WHERE t.name = ANY (_topics) ORDER BY t.name FOR SHARE;
   PERFORM check_queue_topics(_topics);
   PERFORM check_declared_queue(_group, _topics);
-  SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group FOR UPDATE;
+  _current := lock_group_row(_group);
   IF _current.registered IS NOT TRUE THEN
-    PERFORM lock_group(_group);
-    SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group;
-  END IF;
-  IF _current.registered IS NOT TRUE THEN
-    _current := store_group(_current, _group, 'queue', '', '{}');
+    _current := store_group(lock_group(_group), _group, 'queue', '', '{}');
   ELSIF _current.selector <> 'queue' THEN
     RETURN NULL;
   END IF;

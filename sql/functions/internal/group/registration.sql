@@ -28,7 +28,7 @@
 --
 -- Returns:   the group's row, even if it is no longer registered; NULL if the name was never registered.
 -- Errors:    serialization_failure above READ COMMITTED after a concurrent change.
--- Tables:    group_definitions (locked), and as classic_group_advance().
+-- Tables:    as lock_group_row() and classic_group_advance().
 --
 -- The row is locked before the advisory lock. Writers thus queue on the row, and offset commits can take the shared
 -- lock between two of them.
@@ -39,15 +39,44 @@ RETURNS pgcursus_internal.group_definitions
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-#print_strict_params off
 DECLARE
-  _found group_definitions;
+  _found CONSTANT group_definitions := lock_group_row(_group);
 BEGIN
-  SELECT g.* INTO _found FROM group_definitions g WHERE g.name = _group FOR UPDATE;
   PERFORM pg_advisory_xact_lock(group_lock_key(_group));
   IF _found.registered AND _found.selector = 'members' AND _found.phase_deadline <= clock_timestamp() THEN
     RETURN classic_group_advance(_found);
   END IF;
+  RETURN _found;
+END
+$$;
+
+-- lock_group_row: locks a group's row or, if there is none, the group's advisory lock, which an insertion needs.
+--
+-- Returns:   as lock_group().
+-- Errors:    serialization_failure above READ COMMITTED after a concurrent change.
+-- Tables:    group_definitions (locked).
+--
+-- If the row is inserted during the wait, the advisory lock is released again. Holding it without the row would invert the
+-- lock order.
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_group_row(_group text)
+RETURNS pgcursus_internal.group_definitions
+LANGUAGE plpgsql VOLATILE
+AS $$
+#print_strict_params off
+DECLARE
+  _found group_definitions;
+BEGIN
+  LOOP
+    SELECT g.* INTO _found FROM group_definitions g WHERE g.name = _group FOR UPDATE;
+    EXIT WHEN FOUND;
+    BEGIN
+      PERFORM pg_advisory_xact_lock(group_lock_key(_group));
+      EXIT WHEN NOT EXISTS (SELECT FROM group_definitions g WHERE g.name = _group);
+      RAISE SQLSTATE 'PC003';
+    EXCEPTION WHEN SQLSTATE 'PC003' THEN
+      NULL;  -- the subtransaction's rollback has released the lock
+    END;
+  END LOOP;
   RETURN _found;
 END
 $$;
