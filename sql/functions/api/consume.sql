@@ -120,7 +120,7 @@ $$;
 --            that is negative, below the committed offset or beyond the log end; object_in_use if the group has members
 --            and the caller is not one; object_not_in_prerequisite_state if the member is fenced or not assigned the
 --            partition; lock_not_available (READ COMMITTED) or serialization_failure (higher levels) on a concurrent
---            rebalance or deletion of the group: retry the transaction.
+--            creation, rebalance or deletion of the group: retry the transaction.
 -- Tables:    offset_commits (written), group_definitions (written on first use).
 --
 -- An unknown group is registered for the topic. A group for which a non-member has committed never expires. Members

@@ -44,6 +44,9 @@
 -- commits, other workers may wait briefly for the partition and then skip it. For work done inside the transaction,
 -- consume() is simpler and exactly-once.
 --
+-- If the call creates the queue, other workers wait until the caller commits. configure_queue() with the topic creates it
+-- in advance.
+--
 -- Without concurrent, records that keep failing are delivered in smaller batches and finally alone, so a short result
 -- does not mean that the queue is empty. After the queue's max_attempts, a record goes to the dead-letter topic TOPIC.dlq.
 CREATE OR REPLACE FUNCTION pgcursus.take(

@@ -10,6 +10,10 @@ def take(queue, topic):
     return f"""SELECT count(*) FROM pgcursus.take("group" => '{queue}', topic => '{topic}')"""
 
 
+def commit(partition):
+    return f"SELECT pgcursus.commit_offset('c', 't', {partition}, 0)"
+
+
 def join(group, member):
     return f"SELECT max(generation) FROM join_group('{group}', '{member}', 't', 600000)"
 
@@ -31,6 +35,10 @@ with Session() as creator, Session() as late, Session() as other, Session() as o
     equal(late.run(take("q", "u")), "0", "a_late_worker_can_change_the_row_without_a_deadlock")
     late.run("COMMIT")
     equal(other.response(), "q", "the_change_continues")
+
+    equal(lose_race(commit(0), commit(1)), "", "a_late_commit_uses_the_new_group")
+    equal(other.run(commit(2)), "", "a_late_commit_does_not_make_other_commits_fail")
+    late.run("COMMIT")
 
     equal(lose_race(join("g", "a"), join("g", "b")), "2", "a_late_member_joins_the_new_group")
     late.run("COMMIT")

@@ -278,6 +278,7 @@ DECLARE
   _fence             pgcursus_internal.commit_fence;
   _error             pg_catalog.jsonb;
   _is_read_committed CONSTANT boolean := current_setting('transaction_isolation') = 'read committed';
+  _locks_row         boolean := NOT _is_read_committed;
 BEGIN
   PERFORM force_synchronous_commit();
   _topic := readable_topic(_caller, 'commit_offsets', commit_offset_as.topic, coalesce(commit_offset_as.partition, -1));
@@ -302,14 +303,15 @@ BEGIN
         FOR SHARE;
   END IF;
   IF NOT FOUND AND commit_offset_as.member IS NULL THEN
-    _current := lock_group(commit_offset_as."group");
-    IF _current.registered IS NOT TRUE THEN
+    _locks_row := true;
+    IF (lock_group_row(commit_offset_as."group")).registered IS NOT TRUE THEN
+      _current := lock_group(commit_offset_as."group");
       PERFORM store_group(_current, commit_offset_as."group", 'topic', _topic.name, ARRAY[_topic.name], _in_sql => true);
     END IF;
   END IF;
   -- An ending transaction releases the row lock just before its advisory lock, so a caller that waited for the row must
   -- wait here too instead of failing. This cannot deadlock: holders of the advisory lock already have the row.
-  IF NOT _is_read_committed THEN
+  IF _locks_row THEN
     PERFORM pg_advisory_xact_lock_shared(group_lock_key(commit_offset_as."group"));
   ELSIF NOT pg_try_advisory_xact_lock_shared(group_lock_key(commit_offset_as."group")) THEN
     RAISE EXCEPTION USING ERRCODE = 'lock_not_available',
