@@ -315,7 +315,7 @@ BEGIN
     PERFORM pg_advisory_xact_lock_shared(group_lock_key(commit_offset_as."group"));
   ELSIF NOT pg_try_advisory_xact_lock_shared(group_lock_key(commit_offset_as."group")) THEN
     RAISE EXCEPTION USING ERRCODE = 'lock_not_available',
-      MESSAGE = format('group "%s" is being rebalanced', commit_offset_as."group"),
+      MESSAGE = format('group "%s" is being rebalanced or created', commit_offset_as."group"),
       HINT = 'Retry the transaction.';
   END IF;
 
