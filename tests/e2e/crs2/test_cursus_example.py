@@ -31,7 +31,9 @@ BEGIN
 END $$;
 CREATE TRIGGER gate BEFORE INSERT ON pgcursus_internal.{table} FOR EACH ROW EXECUTE FUNCTION public.wait_at_gate();
 """
-AT_GATE = "SELECT application_name FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'"
+# Brokers' sessions also sleep for other reasons, but only a writer reads the sequence.
+AT_GATE = """SELECT application_name FROM pg_stat_activity JOIN pg_locks USING (pid)
+              WHERE datname = current_database() AND relation = 'public.gate'::regclass"""
 
 
 @pytest.fixture(scope="module", autouse=True)
