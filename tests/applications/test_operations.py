@@ -230,8 +230,9 @@ def test_partitions_are_added(installation, workload, dsn):
     sql(dsn, "SELECT pgcursus.create_topic('empty', 1)")
     for route, address in installation.routes.items():
         tls = "-X", "security.protocol=SSL", "-X", f"ssl.ca.location={installation.authority.certificate}"
-        visitor = "kcat", "-b", address, *tls, "-e", "-G", f"{route}-librdkafka-consumer", "empty"
-        subprocess.run(visitor, check=True, capture_output=True, timeout=TIMEOUT)
+        # The first host has no broker. Without -E, kcat exits if it tries that one before it has registered the others.
+        visitor = "kcat", "-E", "-b", address, *tls, "-e", "-G", f"{route}-librdkafka-consumer", "empty"
+        subprocess.run(visitor, check=True, timeout=TIMEOUT)
     restart_brokers(installation, workload)
     workload.wait_for_partition(topics, PARTITIONS)
     workload.check(is_rebalance_expected=True)
