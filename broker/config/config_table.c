@@ -55,7 +55,7 @@ const struct config_setting config_settings[] = {
         "Path of a YAML configuration file."),
     ROW(NULL, database, CONFIG_DATABASE, 0, "",
         "libpq connection string or URI; may list several hosts. If empty, the PG* environment "
-        "variables apply."),
+        "variables apply. The broker sets application_name itself."),
     ROW(NULL, listen, CONFIG_ADDRESS, 0, "127.0.0.1:9000",
         "Address of the client listener. The host * binds all interfaces."),
     PORT_OF("broker_port", listen, "9000", 1, "Port of --listen (Cursus's name for it)."),

@@ -58,22 +58,28 @@ static const char *choose_session_attrs(const struct db_hosts *hosts) {
 }
 
 /* In libpq a later keyword wins, so defaults precede the connection string (expanded from dbname)
- * and required values follow it. Keywords with a NULL value are ignored. */
+ * and required values follow it. Keywords with a NULL value are ignored. The application name is
+ * required, because SQL recognizes a broker's sessions by it. */
 static PGconn *start(const struct db_hosts *hosts, const struct db_host *host,
                      const char *channel_binding) {
   bool is_expanded = host->host || host->address;
   char *narrowed = is_expanded ? narrow_conninfo(hosts->conninfo, host) : NULL;
-  const char *const keywords[] = {"tcp_user_timeout",          "keepalives_idle",
-                                  "keepalives_interval",       "keepalives_count",
-                                  "fallback_application_name", "dbname",
-                                  "client_encoding",           "channel_binding",
-                                  "target_session_attrs",      NULL};
+  const char *const keywords[] = {"tcp_user_timeout",
+                                  "keepalives_idle",
+                                  "keepalives_interval",
+                                  "keepalives_count",
+                                  "dbname",
+                                  "application_name",
+                                  "client_encoding",
+                                  "channel_binding",
+                                  "target_session_attrs",
+                                  NULL};
   const char *const values[] = {"10000",
                                 "10",
                                 "5",
                                 "3",
-                                hosts->application_name,
                                 narrowed ? narrowed : hosts->conninfo,
+                                hosts->application_name,
                                 "UTF8",
                                 channel_binding,
                                 choose_session_attrs(hosts),

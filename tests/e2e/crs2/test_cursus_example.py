@@ -12,7 +12,7 @@ import cursus_sdk
 from balanced_brokers import port_of
 from cursus_sdk import EXAMPLE, Adapter
 from deployment import BEHIND_HAPROXY, HAProxy, Process
-from harness import BUILD, ROOT, SLOWNESS, dsn_with, free_port, sql, wait_until
+from harness import BUILD, ROOT, SLOWNESS, free_port, sql, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -31,7 +31,7 @@ BEGIN
 END $$;
 CREATE TRIGGER gate BEFORE INSERT ON pgcursus_internal.{table} FOR EACH ROW EXECUTE FUNCTION public.wait_at_gate();
 """
-# Brokers' sessions also sleep for other reasons, but only a writer reads the sequence.
+# A broker's sessions can sleep for other reasons, but only a writer reads the sequence.
 AT_GATE = """SELECT application_name FROM pg_stat_activity JOIN pg_locks USING (pid)
               WHERE datname = current_database() AND relation = 'public.gate'::regclass"""
 
@@ -46,7 +46,7 @@ def test_the_example_survives_a_broker_that_is_killed_during_a_write(start_broke
     sql(database, GATE.format(table=table))
     # The session timeout removes a member whose JOIN_GROUP response was lost.
     settings = BEHIND_HAPROXY | {"consumer_session_timeout_ms": 30000}
-    brokers = {name: start_broker(dsn_with(database, application_name=name), **settings) for name in ("one", "two")}
+    brokers = {f"pgcursus {name}": start_broker(database, broker_id=name, **settings) for name in ("one", "two")}
     ports = [(port_of(broker.listen), port_of(broker.http)) for broker in brokers.values()]
     with (
         HAProxy(ports, tmp_path, balance="roundrobin") as haproxy,

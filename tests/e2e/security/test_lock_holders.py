@@ -199,3 +199,14 @@ def test_a_migrator_names_the_holder_of_its_lock(site, key, end):
         output = migrator.stdout.read()
     assert ("a prepared transaction, role guest" if end else f"process {holder.pid}, role guest, address") in output
     assert ("ROLLBACK PREPARED 'p'" if end else f"pg_terminate_backend({holder.pid})") in output
+
+
+@pytest.mark.parametrize("source", ["connection string", "environment"])
+def test_a_broker_is_recognized_although_an_application_name_is_set(start_broker, database, source):
+    if source == "environment":
+        broker = start_broker(database, broker_id="one", environment={"PGAPPNAME": "shop"})
+    else:
+        broker = start_broker(dsn_with(database, application_name="shop"), broker_id="one")
+    leader = "SELECT leader FROM pgcursus_internal.cluster_state()"
+    wait_until(lambda: sql(database, leader) == [["one"]], what="the name of the leader")
+    assert findings(broker) == []
