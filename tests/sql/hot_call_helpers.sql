@@ -130,11 +130,12 @@ BEGIN
   PERFORM classic_group_join_member('classic', '', 'member', NULL, '', '', 3600000, 3600000, 'kafka', 'consumer',
                                     '{range}', '{x}', '{records}', false, true, 0);
   PERFORM classic_group_sync_member('classic', 'member', NULL, 1, NULL, NULL, '{member}', '{x}');
+  -- A member gets the session timeout that its group has when it joins.
+  PERFORM set_group_configs('consumer', '{"consumer.session.timeout.ms": "3600000"}', false, false);
+  PERFORM set_group_configs('shared', '{"share.session.timeout.ms": "3600000"}', false, false);
   PERFORM consumer_group_heartbeat('consumer', 'member', 0, NULL, NULL, '', '', 3600000, '{records}', NULL, NULL, '{}', '{}',
                                    0, NULL);
   PERFORM share_member_heartbeat('shared', 'member', 0, '{shared}', NULL, NULL, NULL, false);
-  PERFORM set_group_configs('consumer', '{"consumer.session.timeout.ms": "3600000"}', false, false);
-  PERFORM set_group_configs('shared', '{"share.session.timeout.ms": "3600000"}', false, false);
   PERFORM store_housekeeping_settings('{"consumer_session_timeout_ms": 3600000, "idempotency_key_ttl_ms": 1}');
   -- These steps delete their rows at once, so that the result does not depend on when a minute has passed.
   FOREACH _step IN ARRAY '{clean_transactions,expire_buckets,remove_objects,trim_buckets}'::regproc[] LOOP
