@@ -272,59 +272,39 @@ deps-run:
 	@tools/install-packages run $$(CC='$(CC)' CPPFLAGS='$(CPPFLAGS)' tools/check-libraries 2>/dev/null || echo build) \
 	  $$(tools/private-postgres programs >/dev/null 2>&1 || echo server)
 
-# Debian's Kafka clients for Python are too old, so these come from PyPI, into the build folder.
-.PHONY: deps-clients
-deps-clients:
-	@tools/install-packages test
-	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support tools/test-python -B -c 'import kafka_clients; kafka_clients.download()'
+# Every recipe finds the Python of tools/python-environment first. pyproject.toml has its groups of packages.
+export PATH := $(CURDIR)/build/python/bin:$(PATH)
+
+.PHONY: lock
+lock: ## update requirements.lock to the latest releases
+	@tools/python-environment lock
+	@(echo '# The versions of the groups in pyproject.toml. `make lock` writes this file.'; \
+	  uv pip compile --quiet --no-header --no-annotate $(addprefix --group=,slow-test bench lint dist coverage lock)) > build/requirements.lock
+	@mv build/requirements.lock .
 
 # Debian has no small S3 server. The tests that need one are skipped if it cannot be installed.
-.PHONY: deps-s3
-deps-s3:
+.PHONY: deps-test
+deps-test:
+	@tools/install-packages test
+	@tools/python-environment test
 	@tools/private-s3 install >/dev/null || true
 
-# The frameworks of the Python package's examples, and Cursus's client, come from PyPI.
-.PHONY: deps-examples
-deps-examples:
-	@tools/install-packages test node
-	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support tools/test-python -B -c 'import python_frameworks; python_frameworks.download()'
-	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support tools/test-python -B -c 'import cursus_sdk; cursus_sdk.download()'
+.PHONY: deps-test-full
+deps-test-full: deps-test
+	@tools/install-packages slow-test
+	@tools/python-environment slow-test
 
-# Debian has neither pyarrow nor DuckDB.
-.PHONY: deps-query-engines
-deps-query-engines:
-	@tools/install-packages test bucket
-	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support tools/test-python -B -c 'import query_engines; query_engines.download()'
-
-# moto and botocore, against which the S3 client's credentials are tested.
-.PHONY: deps-aws-tools
-deps-aws-tools:
-	@tools/install-packages test
-	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support tools/test-python -B -c 'import aws_tools; aws_tools.download()'
-
-# Debian 12's Patroni can lose acknowledged commits, so Patroni comes from PyPI, into the build folder.
-.PHONY: deps-cluster
-deps-cluster:
-	@tools/install-packages cluster
-	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support tools/test-python -B -c 'import patroni; patroni.program("patroni")'
+.PHONY: deps-bench
+deps-bench:
+	@tools/install-packages test java
+	@tools/python-environment bench
 
 # Debian's ESLint is too old to parse the console, and Debian 12 has no Prettier.
-.PHONY: deps-javascript
-deps-javascript:
-	@tools/install-packages lint
+.PHONY: deps-lint
+deps-lint:
+	@tools/install-packages development lint
+	@tools/python-environment lint
 	@tools/javascript/install build/javascript
-
-# mypy and the stubs are pinned, because each version has other findings.
-.PHONY: deps-mypy
-deps-mypy:
-	@tools/install-packages lint
-	@tools/python-environment "$$(tools/find-python)" build/mypy tools/mypy/requirements.txt
-
-# Debian's MkDocs is too old to check anchors, and Debian has no Mermaid.
-.PHONY: deps-site
-deps-site:
-	@tools/install-packages site
-	@tools/site/install build/site-tools
 
 .PHONY: run
 run: deps-run ## a private PostgreSQL under .run/ and one broker on 127.0.0.1:9000, HTTP on 9080
@@ -339,81 +319,87 @@ run-tiered: deps-run ## like `make run`, with a private S3 server for tiered sto
 .PHONY: demo
 demo: ## the traffic of a small web shop, for the broker of `make run`; Ctrl-C stops it
 	@tools/install-packages demo
+	@tools/python-environment demo
 	@tools/demo
 
 .PHONY: cluster
-cluster: deps-cluster ## three PostgreSQL servers under Patroni, three brokers and HAProxy on 127.0.0.1:9000
+cluster: ## three PostgreSQL servers under Patroni, three brokers and HAProxy on 127.0.0.1:9000
+	@tools/install-packages cluster
+	@tools/python-environment cluster
 	@$(MAKE) --no-print-directory build
 	@tools/cluster
 
 .PHONY: unit
 unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursusd-toy $(BUILD)/pgcursusd-failing $(BUILD)/pgcursus-bench $(BUILD)/list-operations $(BUILD)/write-object $(BUILD)/s3-driver $(BUILD)/observed-example ## build the unit tests and the programs that only tests run
 
-# tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
-CHECK_SUITES := unit sql smoke
-TEST_SUITES  := unit model sql clients e2e
-FULL_SUITES  := fault-combined applications extended differential third-party fault-groups fault-queues fault-transactions console e2e-exhaustive e2e-slow fault-patroni applications-patroni
-
 # $(call build-quietly,TARGETS)
 build-quietly = $(MAKE) --question $(1) >/dev/null 2>&1 || { echo "building"; $(MAKE) --silent V=$(if $(filter 1,$(V)),1,quiet) $(1); }
 
+# A test often waits for PostgreSQL or for a timer, so there are more workers than cores.
+TEST_JOBS ?= $(shell jobs=$$(($$(nproc) + 2)); echo $$((jobs < 12 ? jobs : 12)))
+
+# $(call run-tests,TIERS,DEFAULT PATHS[,PREFIX]). TESTS has other paths, and options for pytest; see tests/README.md.
+# pytest compiles each test module once, if it may keep the result.
 define run-tests
 	+@$(call build-quietly,installable unit)
-	@PGCURSUS_BUILD=$(BUILD) tests/run $(or $(TESTS),$(1))
+	@PGCURSUS_BUILD=$(BUILD) PYTHONDONTWRITEBYTECODE= $(3) pytest --quiet --numprocesses=$(TEST_JOBS) $(addprefix --tier=,$(1)) \
+	  $(or $(TESTS),$(2))
 endef
 
-.PHONY: check
-check: ## unit tests, SQL tests and one smoke test per protocol
-	@tools/install-packages test
-	$(call run-tests,$(CHECK_SUITES))
-
 .PHONY: test
-test: deps-clients deps-s3 ## unit, SQL and end-to-end tests
-	$(call run-tests,$(TEST_SUITES))
+test: deps-test ## the quick tests: of C modules, of SQL functions, and end to end
+	$(call run-tests,quick,tests)
+
+.PHONY: test-gate
+test-gate: deps-test-full ## the tests that CI adds to `make test`
+	$(call run-tests,gate,tests)
 
 .PHONY: test-full
-test-full: deps-clients deps-cluster deps-examples deps-query-engines deps-aws-tools deps-s3 ## the long suites that `make test` leaves out
-	@tools/install-packages console java $(if $(filter third-party tests/third_party%,$(or $(TESTS),$(FULL_SUITES))),frameworks)
-	$(call run-tests,$(FULL_SUITES))
+test-full: deps-test-full ## all tests that run on one machine
+	$(call run-tests,quick gate slow,tests)
+
+TIMES ?= 1
+
+.PHONY: stress
+stress: $(if $(TESTS),deps-test-full,deps-test) ## `make test`, or any TESTS, TIMES (1) times, beside a busy loop and with paused servers
+	$(call run-tests,$(if $(TESTS),quick gate slow,quick),tests,tests/stress --times=$(TIMES))
 
 .PHONY: test-containers
-test-containers: ## build the images, and run them and the Compose files; needs Docker
-	@tools/install-packages test
+test-containers: deps-test-full ## build the images, and run them and the Compose files; needs Docker
 	docker compose --file deploy/patroni/compose.yaml build
 	docker build --tag pgcursus-standalone --target standalone .
-	$(call run-tests,containers)
+	$(call run-tests,platform,tests/containers)
 
 .PHONY: test-platforms
-test-platforms: deps-clients ## Debian 12 and 13, arm64, Kubernetes, Keycloak and managed PostgreSQL; needs root and micromamba
-	@tools/install-packages java platforms
-	$(call run-tests,platforms)
+test-platforms: deps-test-full ## Debian 12 and 13, arm64, Kubernetes, Keycloak and managed PostgreSQL; needs root and micromamba
+	@tools/install-packages platforms
+	$(call run-tests,platform,tests/platforms)
 
 SOAK_SECONDS ?= 1800
 
 .PHONY: soak
-soak: deps-clients deps-s3 ## all clients under all faults for SOAK_SECONDS (1800); SEED (random), FAULTS and SLOWDOWN are optional
+soak: deps-test ## all clients under all faults for SOAK_SECONDS (1800); SEED (random), FAULTS and SLOWDOWN are optional
 	@tools/install-packages java
 	@$(MAKE) --no-print-directory build
-	@PGCURSUS_BUILD=$(BUILD) tools/test-python -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
+	@PGCURSUS_BUILD=$(BUILD) python3 tests/fault/combined.py --seconds $(SOAK_SECONDS) \
 	  --streams-application --python-workers --check-growth --seed $(or $(SEED),$$SRANDOM) $(if $(FAULTS),--faults $(FAULTS)) \
 	  $(if $(SLOWDOWN),--slowdown $(SLOWDOWN))
 
 PLOT ?= .run/soak-volume/soak-volume.svg
 
 .PHONY: soak-volume
-soak-volume: deps-clients ## 20 million records and 500,000 jobs in SOAK_SECONDS (1800), without faults; draws PLOT
-	@tools/install-packages bench
+soak-volume: deps-bench ## 20 million records and 500,000 jobs in SOAK_SECONDS (1800), without faults; draws PLOT
 	@$(MAKE) --no-print-directory build
-	@status=0; PGCURSUS_BUILD=$(BUILD) tools/test-python -B tests/fault/volume.py --seconds $(SOAK_SECONDS) \
+	@status=0; PGCURSUS_BUILD=$(BUILD) python3 tests/fault/volume.py --seconds $(SOAK_SECONDS) \
 	  $(if $(SLOWDOWN),--slowdown $(SLOWDOWN)) || status=$$?; \
-	  /usr/bin/python3 -B tests/fault/volume_plot.py $(PLOT); exit $$status
+	  python3 tests/fault/volume_plot.py $(PLOT); exit $$status
 
 FAILOVERS ?= 20
 
 .PHONY: failovers
-failovers: deps-clients deps-cluster ## the fault checker on a Patroni cluster, until FAILOVERS (20) have happened; needs root
+failovers: deps-test-full ## the fault checker on a Patroni cluster, until FAILOVERS (20) have happened; needs root
 	@$(MAKE) --no-print-directory build
-	@PGCURSUS_BUILD=$(BUILD) tools/test-python -B tests/fault/combined.py --patroni --failovers $(FAILOVERS) \
+	@PGCURSUS_BUILD=$(BUILD) python3 tests/fault/combined.py --patroni --failovers $(FAILOVERS) \
 	  --faults primary_killed,switchover,primary_isolated
 
 .PHONY: pictures
@@ -421,67 +407,60 @@ pictures: ## update the screenshots in docs/ from the demo
 	@CONSOLE_PICTURES=$(CURDIR)/docs/pictures $(MAKE) --no-print-directory test-full TESTS=tests/console/test_pictures.py
 
 .PHONY: asan
-asan: ## `make test` and `make test-full` under AddressSanitizer and UBSan
-	@$(MAKE) --no-print-directory SANITIZE=1 test-full TESTS="$(or $(TESTS),$(TEST_SUITES) $(FULL_SUITES))"
+asan: ## `make test-full` under AddressSanitizer and UBSan
+	@$(MAKE) --no-print-directory SANITIZE=1 test-full
 
 .PHONY: coverage
-coverage: ## line coverage of C and SQL by `make test` and the suite `extended`, in build-coverage/report
-	@tools/install-packages test coverage
+coverage: deps-test ## line coverage of C and SQL by the tests of CI, in build-coverage/report
+	@tools/python-environment coverage
 	+@$(call build-quietly,COVERAGE=1 installable unit)
 	@find build-coverage/obj -name '*.gcda' -delete # the counts of earlier runs, and of programs that the build ran
 	@rm -rf build-coverage/profiles build-coverage/report
-	@status=0; $(MAKE) --no-print-directory COVERAGE=1 test TESTS="$(or $(TESTS),$(TEST_SUITES) extended)" || status=$$?; \
+	@status=0; $(MAKE) --no-print-directory COVERAGE=1 --jobs=1 --keep-going test test-gate || status=$$?; \
 	  PGCURSUS_BUILD=build-coverage python3 -B tests/support/line_coverage.py; exit $$status
 
 .PHONY: bench
-bench: ## each feature's CPU time against plain SQL, worst first; without BENCH_OPTIONS, then bench-throughput
-	@tools/install-packages test
+bench: deps-bench ## each feature's CPU time against plain SQL, worst first; without BENCH_OPTIONS, then bench-throughput
 	@$(MAKE) --no-print-directory build
 	@bench/features $(BENCH_OPTIONS)
 	@$(if $(BENCH_OPTIONS),,$(MAKE) --no-print-directory bench-throughput)
 
 .PHONY: bench-throughput
-bench-throughput: ## the raw-SQL floor and the broker under the same load, as ratios
-	@tools/install-packages test
+bench-throughput: deps-bench ## the raw-SQL floor and the broker under the same load, as ratios
 	@$(MAKE) --no-print-directory build $(BUILD)/pgcursus-bench $(BUILD)/pgcursus-floor $(BUILD)/kafka-load
 	@bench/run $(BENCH_OPTIONS)
 
 .PHONY: bench-kafka
-bench-kafka: ## pgcursus and Apache Kafka under the same load, from Kafka's own tools
-	@tools/install-packages development java bench
+bench-kafka: deps-bench ## pgcursus and Apache Kafka under the same load, from Kafka's own tools
 	@$(MAKE) --no-print-directory build
 	@bench/kafka $(BENCH_OPTIONS)
 
 .PHONY: figures
-figures: deps-clients ## measure docs/reference/figures.md again, or only its SECTIONS; needs an idle machine
-	@tools/install-packages java bench
+figures: deps-bench ## measure docs/reference/figures.md again, or only its SECTIONS; needs an idle machine
 	@$(MAKE) --no-print-directory build $(BUILD)/pgcursus-bench $(BUILD)/pgcursus-floor $(BUILD)/kafka-load
 	@PGCURSUS_BUILD=$(BUILD) bench/figures $(SECTIONS)
 
 .PHONY: fuzz
-fuzz: ## every fuzz target for FUZZ_SECONDS (30) each
+fuzz: deps-test ## every fuzz target for FUZZ_SECONDS (30) each
 	@tools/install-packages fuzz
 	@$(MAKE) --no-print-directory installable
 	@tests/fuzz/run
 	@PGCURSUS_TEST_SEED=$${PGCURSUS_TEST_SEED:-$$RANDOM} FUZZ_SECONDS=$${FUZZ_SECONDS:-30} \
-	  tests/run tests/e2e/security/test_request_limits.py::test_no_generated_request_exhausts_memory_or_holds_the_event_loop
+	  pytest tests/e2e/security/test_request_limits.py::test_no_generated_request_exhausts_memory_or_holds_the_event_loop
 
 C_FILES := $(shell find broker client bench examples tests -name '*.[ch]' 2>/dev/null | LC_ALL=C sort)
 
-# Scripts without a suffix are found by their first line.
-PYTHON_FILES = $(sort $(shell git ls-files '*.py'; git grep -l '^\#!/usr/bin/.*python3'))
-
 .PHONY: fmt
-fmt: deps-javascript ## format the C, Python and TypeScript sources
+fmt: deps-lint ## format the C, Python and TypeScript sources
 	@clang-format -i $(C_FILES)
-	@black --quiet $(PYTHON_FILES)
+	@tools/format-python
 	@build/javascript/node_modules/.bin/prettier --log-level warn --write console/src console/assets/*.js
 
 # The programs whose output tools/docs turns into pages.
 LISTERS := $(patsubst tools/list_%.c,$(BUILD)/list-%,$(wildcard tools/list_*.c)) $(BUILD)/pgcursus
 
 .PHONY: lint
-lint: deps deps-javascript deps-mypy ## formatting, types, static analysis, and generated pages
+lint: deps-lint ## formatting, types, static analysis, and generated pages
 	+@$(call build-quietly,$(LISTERS))
 	@tools/lint
 
@@ -493,11 +472,15 @@ analyze: ## the static analyzer at full depth, on FILES or (for half an hour) on
 
 .PHONY: docs
 docs: $(LISTERS) ## regenerate the pages in docs/reference, and docs/internals/schema.sql; needs PostgreSQL
+	@tools/python-environment test
 	@tools/docs
 
 .PHONY: site
-site: deps-site ## the documentation as a web site in build/site; fails on a broken link
-	@NO_MKDOCS_2_WARNING=1 build/site-tools/bin/python -B -m mkdocs build --config-file tools/site/mkdocs.yml
+site: ## the documentation as a web site in build/site; fails on a broken link
+	@tools/install-packages site
+	@tools/python-environment site
+	@tools/site/install build/site-tools
+	@NO_MKDOCS_2_WARNING=1 python3 -B -m mkdocs build --config-file tools/site/mkdocs.yml
 
 # ---------------------------------------------------------------- installing
 PREFIX     ?= /usr/local
@@ -512,7 +495,7 @@ COMPLETION := bash-completion/completions/pgcursus zsh/site-functions/_pgcursus 
 MANUAL := $(addprefix $(BUILD)/man/,pgcursus.1 libpgcursus.3 pgcursusd.8)
 $(MANUAL): tools/manual-page $(LIBRARY_HEADERS) $(BUILD)/pgcursusd $(BUILD)/pgcursus
 	$(call say,MAN,$@)mkdir -p $(@D)
-	$(Q)tools/manual-page $(BUILD) $(@F) > $@.tmp && mv $@.tmp $@
+	$(Q)python=$$(tools/find-python); "$$python" tools/manual-page $(BUILD) $(@F) > $@.tmp && mv $@.tmp $@
 
 .PHONY: installable
 installable: build $(BUILD)/$(SHARED_LIBRARY) $(MANUAL)
@@ -542,6 +525,7 @@ uninstall: ## remove the files of `make install`
 .PHONY: dist
 dist: ## source archive, Debian and Python packages, schema, SBOM and checksums in build/dist
 	@tools/install-packages dist
+	@tools/python-environment dist
 	@tools/dist $(BUILD)/dist
 
 .PHONY: test-dist

@@ -1,6 +1,6 @@
 """Shared fixtures: PostgreSQL, brokers, clients and unique topic names.
 
-tests/run gives each file a process of its own, so files share nothing. Most tests of a file share two brokers and are
+Files share no database and no broker. Most tests of a file share two brokers and are
 isolated by topic name. A test that needs other settings, or that looks at a whole database, uses `start_broker` and
 `database`. Teardown stops every broker and checks that it exited cleanly.
 """
@@ -10,7 +10,6 @@ import itertools
 import os
 import pathlib
 import re
-import signal
 import tempfile
 
 import pytest
@@ -24,16 +23,6 @@ from fleet import Fleet
 pytest_plugins = ["balanced_brokers", "cli_fixture", "cli_process", "object_store", "record_readers"]
 
 
-def pytest_configure():
-    # Handle SIGTERM like Ctrl-C, so that teardown runs.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-
-
-def pytest_collection_modifyitems(items):
-    if os.environ.get("PGCURSUS_TEST_ORDER") == "reversed":
-        items.reverse()
-
-
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item):
     """Adds the shared brokers' recent warnings to a failure."""
@@ -45,14 +34,14 @@ def pytest_runtest_makereport(item):
             report.sections.append((f"warnings of broker {broker.listen}", "\n".join(warnings[-10:])))
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def scratch(request):
     """A directory for logs and other files. It is kept if a test fails."""
-    directory = tempfile.mkdtemp(prefix="e2e-pgcursus-")
+    directory, failed_before = tempfile.mkdtemp(prefix=f"{request.path.stem}-"), request.session.testsfailed
     # PostgreSQL may run as another user, which needs search permission.
     os.chmod(directory, 0o755)
     yield pathlib.Path(directory)
-    if not request.session.testsfailed:
+    if request.session.testsfailed == failed_before:
         disposable.remove_directory(directory)
 
 
@@ -90,12 +79,11 @@ def make_shared_cluster(scratch):
         yield make
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def cluster(scratch):
     """The cluster of this file. A test must not stop or reconfigure it."""
-    cluster = disposable.ReusedCluster(os.environ.get("PGCURSUS_TEST_CLUSTER", scratch / "postgres"))
-    yield cluster
-    cluster.release(scratch)
+    with disposable.reused_cluster(scratch) as cluster:
+        yield cluster
 
 
 @pytest.fixture
@@ -167,7 +155,7 @@ class SharedBrokers:
                 raise
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def shared(cluster, scratch):
     brokers = SharedBrokers(cluster, scratch)
     yield brokers

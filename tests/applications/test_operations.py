@@ -20,6 +20,8 @@ from installation import HOSTS, Installation, wait_until_not_ready
 from upgrade_scenario import IS_PAUSED, IS_UPGRADED
 from workload import PARTITIONS, TIMEOUT, Workload
 
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
+
 SHORT_OUTAGE = 5  # seconds
 DAY = 86400
 # Records, transactional IDs and offsets are kept for seven days, and a producer's state for a day after its records.

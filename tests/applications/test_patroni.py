@@ -7,6 +7,8 @@ from harness import wait_until
 from installation import Installation, wait_until_not_ready
 from workload import Workload
 
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
+
 
 @pytest.fixture(scope="module")
 def postgres(scratch):

@@ -8,7 +8,6 @@ import sys
 import threading
 
 import java_programs
-import kafka_clients
 import psycopg
 from harness import BUILD, ROOT, SLOWNESS, die_with_parent, sql, wait_until
 from reports import Application, CountedFlow, Flow, OrderedFlow
@@ -48,7 +47,7 @@ class Workload(contextlib.ExitStack):
         self._writers, self._senders, self._members = [], [], []  # have input, have a send(), are in a group
         self._problems, self._rebalances = [], []  # (application or flow, text), since the last check()
         self._input_count, self._input_lock = 0, threading.Lock()
-        path = [kafka_clients.install(), PROGRAMS, ROOT / "tests/support", ROOT / "client/python"]
+        path = [PROGRAMS, ROOT / "tests/support", ROOT / "client/python"]
         self._environment = os.environ | {"PYTHONPATH": os.pathsep.join(map(str, path)), "DATABASE_URL": dsn}
 
     # ---- starting

@@ -8,6 +8,8 @@ from browser import NEXT_FRAME
 from credentials import set_user
 from harness import sql, wait_until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def settings(start_broker, database):

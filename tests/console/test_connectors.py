@@ -8,6 +8,8 @@ from connectors import SINK, SOURCE, STORE, Application
 from credentials import set_user
 from harness import sql, wait_until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def application(start_broker, database):

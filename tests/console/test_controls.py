@@ -3,7 +3,11 @@
 import pathlib
 import re
 
+import pytest
+
 from controls import SOURCES, controls_in
+
+pytestmark = pytest.mark.slow
 
 
 def test_every_control_is_checked_by_some_test_file():

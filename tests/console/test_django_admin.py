@@ -8,14 +8,16 @@ import socket
 import pytest
 
 from harness import ROOT, free_port, sql, wait_until
-from python_project import Project, frameworks_python
+from python_project import Project
+
+pytestmark = pytest.mark.slow
 
 TASK = "shop.tasks.send_welcome"
 
 
 @pytest.fixture
 def shop(tmp_path, database):
-    project = Project(tmp_path, frameworks_python()).copy_example("django").connect_to(database)
+    project = Project(tmp_path).copy_example("django").connect_to(database)
     project.environment["PYTHONPATH"] = str(ROOT / "client/python")
     project.append("settings.py", 'TASKS["default"]["OPTIONS"]["max_attempts"] = 1\n')
     yield project

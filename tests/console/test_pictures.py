@@ -11,6 +11,8 @@ import pytest
 from fleet import Fleet
 from harness import ROOT, die_with_parent
 
+pytestmark = pytest.mark.slow
+
 FOLDER = os.environ.get("CONSOLE_PICTURES")
 CHART_SECONDS = 120  # of traffic before the first screenshot
 

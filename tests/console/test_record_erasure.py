@@ -5,6 +5,8 @@ import pytest
 from harness import sql, wait_until
 from record_pages import allow, open_records, produce_batch, see_offsets
 
+pytestmark = pytest.mark.slow
+
 IS_READY = "return !document.querySelector('dialog button.main').disabled"
 
 

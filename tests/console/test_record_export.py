@@ -14,6 +14,8 @@ from harness import SqlSession, sql, wait_until
 from record_pages import listed, offsets, open_records, orders, page_to_the_end, produce, produce_batch
 from serialized_records import AVRO, BIG, PAYLOADS
 
+pytestmark = pytest.mark.slow
+
 FOR_PRODUCE = "JSON Lines for pgcursus produce"
 
 

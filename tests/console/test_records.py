@@ -12,6 +12,8 @@ from harness import SqlSession, sql, wait_until
 from record_pages import listed, offsets, open_records, orders, page_to_the_end, produce, produce_batch, see_offsets
 from serialized_records import BIG
 
+pytestmark = pytest.mark.slow
+
 
 def newest_first(count):
     return range(count - 1, -1, -1)

@@ -11,6 +11,8 @@ from credentials import set_user
 from deployment import Process, listening_socket
 from harness import sql, wait_until
 
+pytestmark = pytest.mark.slow
+
 LOGIN_ENDED = "Your login has ended"
 
 

@@ -10,6 +10,8 @@ from selenium.webdriver.common.by import By
 
 from harness import ROOT, wait_until
 
+pytestmark = pytest.mark.slow
+
 # What users search for, in their words, and the page that has the answer.
 SEARCHES = {
     "change retention": "guides/topics",

@@ -10,6 +10,8 @@ from api_client import Api
 from harness import sql, wait_until
 from record_pages import allow, produce, see_actions
 
+pytestmark = pytest.mark.slow
+
 HOUR = 3_600_000
 OVERFLOWING = """
 return [...document.querySelectorAll(arguments[0])].filter((node) => {

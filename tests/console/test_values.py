@@ -10,6 +10,8 @@ import pytest
 from controls import SOURCES
 from harness import SEED, sql
 
+pytestmark = pytest.mark.slow
+
 SECOND, MINUTE, HOUR, DAY = 1000, 60_000, 3_600_000, 86_400_000
 
 

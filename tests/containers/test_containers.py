@@ -15,10 +15,12 @@ import urllib.request
 import pytest
 import tiering
 from deployment import Process
-from harness import BUILD, CLI, ROOT, SLOWNESS, conda_programs, dsn_with, free_port, sql, wait_until
+from harness import CLI, ROOT, SLOWNESS, conda_programs, dsn_with, free_port, sql, wait_until
 from later_release import build_later_release
 from steady_load import SteadyLoad
 from upgrade_scenario import upgrade_with_faults
+
+pytestmark = pytest.mark.platform
 
 TIMEOUT = 60 * SLOWNESS  # seconds
 PROJECT = f"test-{os.getpid()}"  # keeps the tests apart from a user's volumes
@@ -139,10 +141,9 @@ def test_the_standalone_image_exits_when_one_of_its_servers_does():
 
 
 def test_the_testcontainers_example_passes():
-    example, environment = ROOT / "examples/testing/testcontainers", BUILD / "testcontainers"
-    run(ROOT / "tools/python-environment", sys.executable, environment, example / "requirements.txt")
+    example = ROOT / "examples/testing/testcontainers"
     # The example removes its container, so the image of Testcontainers' cleanup service need not be pulled.
-    python = ["env", "TESTCONTAINERS_RYUK_DISABLED=true", environment / "bin/python", "-B"]
+    python = ["env", "TESTCONTAINERS_RYUK_DISABLED=true", sys.executable, "-B"]
     assert "1 passed" in run(*python, "-m", "pytest", "-p", "no:cacheprovider", example)
 
 

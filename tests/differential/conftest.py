@@ -5,6 +5,7 @@ import os
 
 import pytest
 
+import disposable
 import harness
 from apache_kafka import ApacheKafka
 from comparison import Comparison, Pair
@@ -54,8 +55,10 @@ def with_sasl_listener(kafka):
 
 
 @pytest.fixture(scope="session")
-def comparison(cluster, scratch):
+def comparison(tmp_path_factory):
+    scratch = tmp_path_factory.mktemp("differential")
     with contextlib.ExitStack() as stack:
+        cluster = stack.enter_context(disposable.reused_cluster(scratch))
         plain, _, secure = os.environ.get("PGCURSUS_TEST_KAFKA", "").partition(",")
         if not plain:
             kafka = ApacheKafka(scratch / "kafka", KAFKA_SETTINGS)
@@ -73,7 +76,3 @@ def comparison(cluster, scratch):
             ),
             Pair(plain, *(fleet.start(shared, **PGCURSUS_SETTINGS) for _ in range(2))),
         )
-
-
-def pytest_collection_modifyitems(items):
-    items.sort(key=lambda item: item.path.name == "test_totals.py")

@@ -13,6 +13,8 @@ from certificates import CertificateAuthority
 from fleet import Fleet
 from harness import sql, wait_until
 
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
+
 SUBJECTS = [
     r"/CN=billing\/api",
     "/C=GB/ST=Greater London/L=London/O=Example, Inc./OU=ServiceUsers/CN=Billing",

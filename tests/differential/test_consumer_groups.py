@@ -2,8 +2,12 @@
 
 import itertools
 
+import pytest
+
 from comparison import boundary_values, scenario
 from steps import MINUTES_MS, assign_immediately, commit, committed, filled_topic
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 
 class Consumer:

@@ -2,6 +2,8 @@
 
 import itertools
 
+import pytest
+
 import kafka_codecs
 import kafka_wire
 from comparison import boundary_values, scenario
@@ -22,6 +24,8 @@ from steps import (
     produce,
     produce_request,
 )
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 
 # There is no response with acks=0, and Kafka sends none if the records are null.

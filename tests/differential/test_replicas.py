@@ -1,7 +1,11 @@
 """Replicas, leaders and the metadata quorum."""
 
+import pytest
+
 from comparison import boundary_values, scenario
 from steps import MINUTES_MS, SHORT_TIMEOUTS, TOPIC, create_topic, filled_topic
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 
 @boundary_values("describe_topic_partitions", skip="topics=none")  # that lists the topics of all other tests

@@ -1,7 +1,11 @@
 """SASL, ACLs, client quotas and SCRAM credentials."""
 
+import pytest
+
 from comparison import boundary_values, scenario
 from session import PLAIN_LOGIN
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 ANY, LITERAL, PREFIXED = 1, 3, 4
 SHA_256 = 1

@@ -4,10 +4,14 @@ import base64
 import hashlib
 import itertools
 
+import pytest
+
 import harness
 from comparison import boundary_values, scenario
 from session import batch
 from steps import GROUP, MINUTES_MS, filled_topic, produce, set_config
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 

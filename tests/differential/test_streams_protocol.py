@@ -1,8 +1,12 @@
 """Streams groups (KIP-1071)."""
 
+import pytest
+
 from comparison import scenario
 from session import versions_of
 from steps import GROUP, MINUTES_MS, filled_topic, set_config
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 NO_TASKS = {"active_tasks": [], "standby_tasks": [], "warmup_tasks": []}
 

@@ -2,7 +2,11 @@
 
 import hashlib
 
+import pytest
+
 from comparison import boundary_values
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 
 def instance(s):

@@ -1,7 +1,11 @@
 """Delegation tokens (KIP-48)."""
 
+import pytest
+
 from comparison import boundary_values, scenario
 from steps import MINUTES_MS
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 
 def renewers(s):

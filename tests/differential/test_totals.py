@@ -2,7 +2,11 @@
 
 import contextlib
 
+import pytest
+
 import kafka_wire
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 
 def test_every_advertised_version_was_compared(comparison):

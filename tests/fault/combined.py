@@ -31,6 +31,7 @@ import combined_erasure
 import combined_faults
 import combined_idle
 import combined_jobs
+import combined_kafka
 import combined_library
 import combined_mistakes as mistakes
 import combined_packed
@@ -47,10 +48,8 @@ import combined_workloads as workloads
 import disposable
 import harness
 import invariants
-import kafka_clients
 import network
 import object_store
-import pytest
 import python_rules
 import srwv_wire
 import streams_application
@@ -380,18 +379,6 @@ class Run:
     def report(self, text):
         print(f"{time.monotonic() - self.began:6.1f} s  {text}", flush=True)
 
-    def load_kafka_clients(self):
-        try:
-            kafka_clients.install()
-        except pytest.skip.Exception as reason:
-            print(f"SKIPPED the Kafka workloads: {reason}")
-            return
-        import combined_kafka  # only now is its library importable
-
-        self.modules.append(combined_kafka)
-        self.required_coverage.append("partition ownerships confirmed")
-        logging.basicConfig(filename=self.folder / "kafka.log", format="%(asctime)s %(message)s")
-
     def load_tiering(self):
         self.cluster.has_store = object_store.is_available()
         if self.cluster.has_store:
@@ -402,7 +389,9 @@ class Run:
             self.options.faults = [kind for kind in self.options.faults if kind not in STORE_FAULTS]
 
     def execute(self):
-        self.load_kafka_clients()
+        self.modules.append(combined_kafka)
+        self.required_coverage.append("partition ownerships confirmed")
+        logging.basicConfig(filename=self.folder / "kafka.log", format="%(asctime)s %(message)s")
         self.load_tiering()
         self.cluster.start()
         self.create_topics()

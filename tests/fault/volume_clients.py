@@ -5,14 +5,11 @@ import syslog
 import threading
 import time
 
+import confluent_kafka
 import psycopg
 
 import harness
-import kafka_clients
 import volume_rules as rules
-
-kafka_clients.install()
-import confluent_kafka  # noqa: E402
 
 QUEUE = "workers"
 MEMBERS = 2

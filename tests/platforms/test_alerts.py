@@ -30,6 +30,8 @@ from harness import SEED, SqlSession, metric_of, run_transactions, sql, wait_unt
 from kafka_requests import Kafka, batch, produce_request
 from monitoring import RULES
 
+pytestmark = pytest.mark.platform
+
 MINUTE, HOUR = 60, 3600
 MIB = 1 << 20
 FIRST = {"instance": "first"}

@@ -10,6 +10,8 @@ import pytest
 
 from harness import BUILD, ROOT, SLOWNESS
 
+pytestmark = pytest.mark.platform
+
 FOLDER = BUILD / "arm64"
 SYSROOT, PROGRAMS, WRAPPERS = FOLDER / "sysroot", FOLDER / "programs", FOLDER / "wrappers"
 EMULATOR = f"qemu-aarch64 -L {shlex.quote(str(SYSROOT))}"

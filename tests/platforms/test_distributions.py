@@ -11,6 +11,8 @@ import pytest
 
 from harness import ROOT, SLOWNESS, free_port, wait_until
 
+pytestmark = pytest.mark.platform
+
 RELEASES = ("bookworm", "trixie")  # Debian 12 and 13
 # The root reaches the package indexes in the same way as this machine.
 HOST_FILES = "/etc/hosts /etc/resolv.conf /etc/pip.conf /usr/local/share/ca-certificates"

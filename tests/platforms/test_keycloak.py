@@ -15,12 +15,13 @@ import urllib.parse
 import pytest
 
 import java_programs
-import kafka_clients
 from api_client import Api
 from certificates import CertificateAuthority
 from fleet import Fleet
 from harness import BUILD, ROOT, SLOWNESS, metric_of, sql, wait_until
 from keycloak import Keycloak
+
+pytestmark = pytest.mark.platform
 
 GUIDE = (ROOT / "docs/operations/security.md").read_text()
 DEADLINE = 30 * SLOWNESS
@@ -148,7 +149,6 @@ class Java:
 
 class Librdkafka:
     def __init__(self, site, client="billing"):
-        kafka_clients.install()
         [properties] = site.examples("librdkafka clients", client)
         self.errors = []
         self.settings = dict(line.split("=", 1) for line in properties.splitlines() if not line.startswith("#")) | {

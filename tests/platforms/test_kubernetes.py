@@ -30,6 +30,8 @@ from kubernetes_release import (
 from later_release import build_later_release
 from upgrade_scenario import upgrade_with_faults
 
+pytestmark = pytest.mark.platform
+
 UPGRADE = "helm upgrade events . --reset-then-reuse-values"
 COMMANDS = helm_chart.readme_commands()
 SECTIONS = {}

@@ -20,6 +20,8 @@ from deployment import Process, port_of_dsn
 from harness import ROOT, sql, wait_until
 from kafka_requests import Kafka
 
+pytestmark = pytest.mark.platform
+
 GUIDE = (ROOT / "docs/operations/installing.md").read_text()
 NOT_ENOUGH_REPLICAS = 19
 ACCESS = "local all all trust\nhost all,replication postgres all trust\nhostssl shop shop all scram-sha-256\n"

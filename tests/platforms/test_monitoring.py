@@ -20,6 +20,8 @@ from harness import SLOWNESS, free_port, sql, wait_until
 from kafka_requests import Kafka
 from monitoring import ALERT_TESTS, ALERTS, DASHBOARD, GUIDE, LABEL, QUERIES, RULES
 
+pytestmark = pytest.mark.platform
+
 # ---- alerts --------------------------------------------------------------------------------------
 
 # The cases of one installation without the label. The tests below repeat them next to a second installation.

@@ -278,7 +278,7 @@ $$;
 
 CREATE PROCEDURE public.finish_ageing() LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM pg_sleep(0.001);  -- the last short backoff
+  PERFORM advance_clock('1 ms');  -- the last short backoff
   CALL relay();
   -- The view jobs should list as many rows as in the young database.
   PERFORM cancel_job('ordered', 'ordered', j.id)

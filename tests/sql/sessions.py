@@ -8,8 +8,9 @@ import os
 import pathlib
 import subprocess
 import sys
-import threading
 import time
+
+from psql import SqlSession
 
 URI = os.environ.get("PGCURSUS_TEST_URI", "")
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
@@ -45,60 +46,15 @@ def database(name):
     return URI.rpartition("/")[0] + "/" + name
 
 
-class Session:
-    """One psql session: statements are sent without waiting, so that one may be left waiting for a lock."""
-
-    MARK = "--done--"
+class Session(SqlSession):
+    """A session whose responses are single strings."""
 
     def __init__(self, uri=None):
-        self.process = subprocess.Popen(
-            ["psql", "-X", "-q", "-A", "-t", "-v", "VERBOSITY=terse", uri or URI],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
-        self.responses = []
-        self.changed = threading.Condition()
-        threading.Thread(target=self._read, daemon=True).start()
+        super().__init__(uri or URI, "-v", "VERBOSITY=terse")
         self.pid = int(self.run("SET search_path = pgcursus_internal, pgcursus, public; SELECT pg_backend_pid()"))
 
-    def _read(self):
-        lines = []
-        for line in self.process.stdout:
-            line = line.rstrip("\n")
-            if line != self.MARK:
-                lines.append(line)
-                continue
-            with self.changed:
-                self.responses.append("\n".join(lines))
-                self.changed.notify_all()
-            lines = []
-
-    def send(self, statements):
-        self.process.stdin.write(f"{statements};\n\\echo {self.MARK}\n")
-        self.process.stdin.flush()
-
-    def response(self, timeout=TIMEOUT):
-        """Returns the output of the oldest statement whose result has not been read."""
-        with self.changed:
-            if not self.changed.wait_for(lambda: self.responses, timeout):
-                raise TimeoutError("no response from psql")
-            return self.responses.pop(0)
-
-    def run(self, statements):
-        self.send(statements)
-        return self.response()
-
-    def close(self):
-        self.process.stdin.close()
-        self.process.wait(TIMEOUT)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.close()
+    def response(self):
+        return "\n".join(super().response())
 
 
 def start_worker(script):

@@ -1,28 +1,11 @@
-"""An environment with cursus-client, and the adapter through which it reaches a broker."""
+"""The adapter through which PyPI's cursus-client reaches a broker."""
 
 import sys
 
-import pytest
-
 import harness
-import python_environment
 from deployment import Process
 
 EXAMPLE = harness.ROOT / "examples/cursus"
-FOLDER = harness.BUILD / f"cursus-client-{python_environment.PYTHON}"
-PYTHON = FOLDER / "bin/python"
-
-
-def download():
-    """Downloads the packages, unless FOLDER has them. Returns False if the package index is unreachable."""
-    return python_environment.create(FOLDER, EXAMPLE / "requirements.txt")
-
-
-def install():
-    """Makes `cursus` importable, or skips the test."""
-    if not download():
-        pytest.skip("cannot install cursus-client: the package index is unreachable")
-    sys.path.insert(0, str(FOLDER / "lib" / python_environment.PYTHON / "site-packages"))
 
 
 class Adapter(Process):

@@ -5,9 +5,9 @@ copies of that cluster and of its migrated database. The template has the counte
 """
 
 import atexit
+import contextlib
 import fcntl
 import functools
-import json
 import mmap
 import os
 import pathlib
@@ -17,6 +17,7 @@ import tempfile
 
 import harness
 import line_coverage
+import psql
 from harness import dsn_with, sql
 
 MIGRATED = "template_migrated"
@@ -85,25 +86,25 @@ class ServerClock:
 class Cluster(harness.Cluster):
     """A cluster without fsync, because the page cache survives a crash of PostgreSQL. power.py turns it on.
 
-    It is a copy of the template, unless `directory` has data. With `is_new` it comes from initdb instead, and so has
+    It is a copy of `template`, by default that of template_data(), unless `directory` has data. With `is_new` it comes from initdb instead, and so has
     its own system identifier, no roles of pgcursus, and only empty databases. With `movable_clock`, the server
     reads the time from `clock`, a ServerClock. Other arguments are PostgreSQL settings.
     """
 
-    def __init__(self, directory, is_new=False, movable_clock=False, **settings):
+    def __init__(self, directory, is_new=False, movable_clock=False, template=None, **settings):
         self.is_new, self.discarded = is_new, []
         for name, value in {"fsync": "off", **settings}.items():
             self.settings += ("--conf", f"{name}={value}")
         data = pathlib.Path(directory) / "data"
         if not is_new and not data.exists():
             data.parent.mkdir(parents=True, exist_ok=True)
-            subprocess.run(["cp", "--archive", template_data(), data], check=True)
+            subprocess.run(["cp", "--archive", template or template_data(), data], check=True)
         if movable_clock:
             self.clock = ServerClock(data.parent)
             self.environment = self.clock.environment
         super().__init__(directory)
 
-    def create_database(self, template=MIGRATED):
+    def create_database(self, template=MIGRATED, setup=""):
         """Returns the connection string of a new database with the schema, or of an empty one for template=None."""
         name, script = self.next_database_name(), ""
         while self.discarded:
@@ -112,9 +113,23 @@ class Cluster(harness.Cluster):
         if self.is_new or template is None:
             script += f"CREATE DATABASE {name};"
         else:
-            script += f"CREATE DATABASE {name} TEMPLATE {template} STRATEGY file_copy;\n\\c {name}\n{NEW_IDENTITY}"
+            script += (
+                f"CREATE DATABASE {name} TEMPLATE {template} STRATEGY file_copy;\n\\c {name}\n{NEW_IDENTITY}{setup}"
+            )
         sql(self.dsn, script + ("" if self.is_new else SHARE_ROLES.format(name)))
-        return dsn_with(self.dsn, dbname=name)
+        dsn = dsn_with(self.dsn, dbname=name)
+        psql.kept_databases.add(dsn)
+        return dsn
+
+    def install_template(self, dsn, name, additions=""):
+        """Installs the schema in an empty database, and makes that the template `name`."""
+        database = dsn.rpartition("dbname=")[2]
+        harness.migrate(dsn)
+        sql(dsn, AGE_SCHEMA + additions)
+        line_coverage.collect(self.directory, database)
+        # Autovacuum skips a database without activity, and nothing else may connect while it is copied.
+        sql(self.dsn, f"ALTER DATABASE {database} IS_TEMPLATE true ALLOW_CONNECTIONS false")
+        sql(self.dsn, f"ALTER DATABASE {database} RENAME TO {name}")
 
     def save_log(self, directory):
         """Copies the server's log to a directory that is kept if a test fails."""
@@ -126,42 +141,41 @@ class Cluster(harness.Cluster):
         self.discarded.append(dsn.rpartition("dbname=")[2])
 
 
-class ReusedCluster(Cluster):
-    """A cluster that serves one test file after another, each in a different process. A file finds no trace of the last."""
+_released = {}  # the running clusters that no file uses, by template, each with its first REMAINING_STATE
 
-    def __init__(self, directory, **settings):
-        self.released = pathlib.Path(directory) / "released"  # exists while no file uses the cluster
-        if not self.released.exists() and os.path.exists(directory):  # the last file's process has died
-            remove_directory(directory)
-        super().__init__(directory, **settings)
 
-    def start(self):
-        if self.released.exists():
-            self.dsn, self.first_state = json.loads(self.released.read_text())
-            self.released.unlink()
-        else:
-            super().start()
-            self.first_state = sql(self.dsn, REMAINING_STATE)
+@contextlib.contextmanager
+def reused_cluster(log_directory, template=None, **settings):
+    """A cluster that serves one test file of this process after another. A file finds no trace of the last.
 
-    def release(self, log_directory):
-        """Drops the file's databases. If the file has changed anything else, removes the whole cluster."""
-        line_coverage.collect(self.directory)
-        self.save_log(log_directory)
+    Afterwards its databases are dropped. If the file has changed anything else, the whole cluster is removed.
+    """
+    cluster, first_state = _released.pop(template, (None, None))
+    if not cluster:
+        directory = tempfile.mkdtemp(prefix="cluster-", dir=run_directory())
+        cluster = Cluster(directory, template=template, **settings)
+        first_state = sql(cluster.dsn, REMAINING_STATE)
+    try:
+        yield cluster
+    finally:
+        line_coverage.collect(cluster.directory)
+        cluster.save_log(log_directory)
+        cluster.discarded.clear()
         try:
-            is_unchanged = sql(self.dsn, DROP_DATABASES + REMAINING_STATE) == self.first_state
+            is_unchanged = sql(cluster.dsn, DROP_DATABASES + REMAINING_STATE) == first_state
         except RuntimeError:  # the file has stopped or broken the cluster
             is_unchanged = False
         if is_unchanged:
-            os.truncate(self.directory / "data" / "server.log", 0)
-            self.released.write_text(json.dumps([self.dsn, self.first_state]))
+            os.truncate(cluster.directory / "data" / "server.log", 0)
+            _released[template] = cluster, first_state
         else:
-            self.crash()
-            remove_directory(self.directory)
+            cluster.crash()
+            remove_directory(cluster.directory)
 
 
 @functools.cache
 def run_directory():
-    """The directory that all processes of a test run share. Without tests/run, this process is the whole run."""
+    """The directory that all processes of a test run share. Without pytest, this process is the whole run."""
     if directory := os.environ.get("PGCURSUS_TEST_RUN"):
         return pathlib.Path(directory)
     directory = pathlib.Path(tempfile.mkdtemp(prefix="pgcursus-test-"))
@@ -171,7 +185,7 @@ def run_directory():
 
 
 def end_run():
-    """Removes the run's directory, unless it belongs to tests/run."""
+    """Removes the run's directory, unless it belongs to pytest."""
     if "PGCURSUS_TEST_RUN" not in os.environ:
         subprocess.run(["rm", "-rf", run_directory()])
 
@@ -204,23 +218,26 @@ def age_cluster(cluster):
     cluster.start()
 
 
-def template_data():
-    """Returns the data directory of the template cluster, which the first caller of a run creates."""
-    template, unfinished = run_directory() / "template", run_directory() / "template.unfinished"
+def add_migrated_database(cluster):
+    age_cluster(cluster)
+    cluster.install_template(cluster.create_database(), MIGRATED)
+    sql(cluster.dsn, SHARE_ROLES.format("pgcursus"))
+
+
+def template_data(name="migrated", prepare=add_migrated_database):
+    """Returns the data directory of a template cluster, which the first caller of a run creates with prepare(cluster).
+
+    The default template comes from initdb, and the others begin as copies of it.
+    """
+    template = run_directory() / f"template-{name}"
+    unfinished = template.with_suffix(".unfinished")
     with open(f"{template}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not template.exists():
             shutil.rmtree(unfinished, ignore_errors=True)
-            cluster = Cluster(unfinished, is_new=True)
+            cluster = Cluster(unfinished, is_new=name == "migrated")
             try:
-                age_cluster(cluster)
-                sql(cluster.dsn, f"CREATE DATABASE {MIGRATED} STRATEGY file_copy")
-                harness.migrate(dsn_with(cluster.dsn, dbname=MIGRATED))
-                sql(dsn_with(cluster.dsn, dbname=MIGRATED), AGE_SCHEMA)
-                line_coverage.collect(unfinished, MIGRATED)
-                # Autovacuum skips a database without activity, and nothing else may connect while it is copied.
-                sql(cluster.dsn, f"ALTER DATABASE {MIGRATED} IS_TEMPLATE true ALLOW_CONNECTIONS false")
-                sql(cluster.dsn, SHARE_ROLES.format("pgcursus"))
+                prepare(cluster)
             finally:
                 cluster.stop()
             (unfinished / "data" / "server.log").unlink()

@@ -17,21 +17,24 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
 import urllib.request
 
 import crs2client as crs2
 import line_coverage
+import psql
+from psql import SqlSession, sql  # noqa: F401
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 BUILD = ROOT / os.environ.get("PGCURSUS_BUILD", "build")
 BROKER, CLI = BUILD / "pgcursusd", BUILD / "pgcursus"
 SANITIZED = "asan" in BUILD.name
 POSTGRES_TOOL = ROOT / "tools" / "private-postgres"
-# The client programs must be as new as the server. Debian's wrapper for them would also triple the cost of sql().
+# The client programs must be as new as the server. The Python environment has programs too, such as Patroni.
 _programs = subprocess.run([POSTGRES_TOOL, "programs"], capture_output=True, text=True).stdout.strip()
-os.environ["PATH"] = os.pathsep.join(filter(None, [_programs, os.environ["PATH"]]))
+os.environ["PATH"] = os.pathsep.join(filter(None, [_programs, os.path.dirname(sys.executable), os.environ["PATH"]]))
 # The seed of all random choices that can change what a test checks.
 SEED = int(os.environ.get("PGCURSUS_TEST_SEED", 1))
 # Deadlines are written for an idle machine and multiplied by this factor.
@@ -110,7 +113,7 @@ _port_reservations = []
 
 
 def free_port():
-    """Returns an unused port of 127.0.0.1 below the ephemeral range. No other test gets it while this process lives."""
+    """Returns an unused port of 127.0.0.1 below the ephemeral range. No other test gets it before release_ports()."""
     while True:
         port, reservation = random.SystemRandom().randrange(10000, 32768), socket.socket(socket.AF_UNIX)
         try:
@@ -123,6 +126,11 @@ def free_port():
         return port
 
 
+def release_ports():
+    while _port_reservations:
+        _port_reservations.pop().close()
+
+
 # ---- PostgreSQL ----------------------------------------------------------------------------------
 
 
@@ -133,20 +141,6 @@ def dsn_with(dsn, **parameters):
         pairs = dict(pair.split("=", 1) for pair in query.split("&") if pair)
         return base + "?" + "&".join(f"{k}={v}" for k, v in (pairs | parameters).items())
     return dsn + "".join(f" {name}={value}" for name, value in parameters.items())
-
-
-def sql(dsn, text):
-    """Runs SQL and returns its rows as lists of strings (NULL is the empty string)."""
-    done = subprocess.run(
-        ["psql", "-XAtq", "-F", "\x1f", "-v", "ON_ERROR_STOP=1", "-d", dsn, "-f", "-"],
-        input=text,
-        capture_output=True,
-        text=True,
-        timeout=30 * SLOWNESS,
-    )
-    if done.returncode:
-        raise RuntimeError(done.stderr.strip())
-    return [line.split("\x1f") for line in done.stdout.splitlines()]
 
 
 def run_transactions(dsn, count):
@@ -172,40 +166,6 @@ def notifications_from_others(connection):
     return received
 
 
-class SqlSession:
-    """An open psql session, for transactions and locks that span statements."""
-
-    def __init__(self, dsn):
-        self.process = subprocess.Popen(
-            ["psql", "-XAtq", "-d", dsn],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            bufsize=1,
-            preexec_fn=die_with_parent,
-            start_new_session=True,
-        )
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.process.stdin.close()
-        self.process.wait(10 * SLOWNESS)
-        self.process.stdout.close()
-
-    def run(self, text):
-        self.process.stdin.write(text.rstrip().rstrip(";") + ";\n\\echo =done=\n")
-        self.process.stdin.flush()
-        lines = []
-        for line in self.process.stdout:
-            if line == "=done=\n":
-                return lines
-            lines.append(line.rstrip("\n"))
-        raise RuntimeError("psql ended: " + " ".join(lines))
-
-
 class Cluster:
     """A private PostgreSQL cluster below `directory`, started and stopped by tools/private-postgres.
 
@@ -224,6 +184,7 @@ class Cluster:
         self.start()
 
     def _call(self, command, directory, *options):
+        psql.close_kept_sessions()
         arguments = [command, directory, *options]
         if command in ("start", "standby"):
             arguments += line_coverage.SERVER_OPTIONS

@@ -5,7 +5,6 @@ import json
 import subprocess
 
 import harness
-import kafka_clients
 import kafka_wire
 from cli_command import ENVIRONMENT, command_line
 
@@ -24,7 +23,6 @@ class Side:
     """The source or the target."""
 
     def __init__(self, address):
-        kafka_clients.install()
         import confluent_kafka.admin
 
         self.kafka, self.address = confluent_kafka, address

@@ -1,35 +1,10 @@
 """A common interface to the Kafka client libraries that the tests use."""
 
 import asyncio
-import pathlib
-import sys
-
-import pytest
 
 import harness
-import python_environment
 
-REQUIREMENTS = pathlib.Path(__file__).with_name("kafka-clients.txt")
 TIMEOUT_MS = 300000  # for sessions and requests; the largest that librdkafka accepts
-PYTHON = python_environment.PYTHON
-FOLDER = harness.BUILD / f"kafka-clients-{PYTHON}"
-
-
-def download():
-    """Downloads the libraries, unless FOLDER has them. Returns False if the package index is unreachable."""
-    return python_environment.create(FOLDER, REQUIREMENTS)
-
-
-def install():
-    """Makes the libraries importable and returns their directory. Skips the test if they cannot be downloaded."""
-    if not download():
-        pytest.skip("cannot install the Kafka clients: the package index is unreachable")
-    packages = str(FOLDER / "lib" / PYTHON / "site-packages")
-    if packages not in sys.path:
-        assert "confluent_kafka" not in sys.modules, "Debian's confluent_kafka was imported before install()"
-        sys.path.insert(0, packages)  # Debian's packages may be too old
-        sys.modules.pop("typing_extensions", None)  # a pytest plugin may have loaded Debian's
-    return packages
 
 
 class Librdkafka:

@@ -2,9 +2,7 @@
 
 import os
 import subprocess
-import sys
 
-import kafka_clients
 from harness import BUILD, ROOT, SANITIZED, make, sql, wait_until
 
 DOCS = ROOT / "docs"
@@ -36,10 +34,6 @@ class Checkout:
         installed = directory / "installed"
         make("install", PREFIX=installed)
         environment = os.environ | {
-            "PATH": os.pathsep.join(
-                [os.path.dirname(sys.executable), os.environ["PATH"]]
-            ),  # the interpreter that has the packages
-            "PYTHONPATH": kafka_clients.install(),
             "PKG_CONFIG_PATH": str(installed / "lib/pkgconfig"),
             "LD_LIBRARY_PATH": str(installed / "lib"),
             "PGCURSUS_BROKER": broker.listen,

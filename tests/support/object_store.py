@@ -257,7 +257,7 @@ class FaultProxy:
         return True
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def object_store(scratch):
     if not is_available():
         pytest.skip("no S3 server: see tools/private-s3")

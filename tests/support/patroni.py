@@ -15,7 +15,6 @@ import subprocess
 import urllib.request
 
 import harness
-import python_environment
 import yaml
 from certificates import CertificateAuthority
 from harness import ROOT, SLOWNESS, free_port, wait_until
@@ -25,14 +24,6 @@ NAMES = ("db1", "db2", "db3")
 DATABASE = ROLE = "pgcursus"
 SIZES = dict(shared_buffers="64MB", min_wal_size="80MB", max_wal_size="256MB", wal_keep_size="512MB")
 TIMEOUT = 30 * SLOWNESS  # seconds
-
-
-def program(name):
-    """Returns the path of patroni or patronictl, which it installs if necessary."""
-    folder = harness.BUILD / f"patroni-{python_environment.PYTHON}"
-    if not python_environment.create(folder, pathlib.Path(__file__).with_name("patroni.txt")):
-        raise RuntimeError("cannot install Patroni: the package index is unreachable")
-    return folder / "bin" / name
 
 
 class Host:
@@ -139,7 +130,7 @@ class Member:
         self.config.write_text(yaml.safe_dump(config))
 
     def start(self):
-        command = [*self.host.prefix, harness.Cluster.tool, "exec", program("patroni"), self.config]
+        command = [*self.host.prefix, harness.Cluster.tool, "exec", "patroni", self.config]
         self.process = _spawn(command, self.log, self.cluster.environment | {"MEMBER_DIRECTORY": str(self.directory)})
 
     def kill(self):
@@ -258,5 +249,5 @@ class PatroniCluster:
 
     def patronictl(self, *arguments):
         """Starts a command and returns its process."""
-        command = [program("patronictl"), "-c", self.members[0].config, *arguments]
+        command = ["patronictl", "-c", self.members[0].config, *arguments]
         return _spawn(command, self.directory / "patronictl.log", self.environment)

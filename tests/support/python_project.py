@@ -1,18 +1,16 @@
-"""Runs an application of the Python library in the environment of python_frameworks.py."""
+"""Runs an application of the Python library."""
 
-import functools
 import json
 import os
 import re
 import shutil
 import subprocess
+import sys
 import textwrap
 
 import psycopg
-import pytest
 from psycopg.conninfo import conninfo_to_dict
 
-import python_frameworks
 from harness import ROOT, SLOWNESS, die_with_parent, sql, wait_until
 
 LIBPQ_VARIABLES = {"host": "PGHOST", "port": "PGPORT", "user": "PGUSER", "dbname": "PGDATABASE"}
@@ -21,8 +19,8 @@ LIBPQ_VARIABLES = {"host": "PGHOST", "port": "PGPORT", "user": "PGUSER", "dbname
 class Project:
     """A folder with an application, and the processes that run in it. They write their output to its log."""
 
-    def __init__(self, directory, python):
-        self.directory, self.python, self.processes = directory, python, []
+    def __init__(self, directory):
+        self.directory, self.python, self.processes = directory, sys.executable, []
         self.environment = {name: value for name, value in os.environ.items() if not re.match("PYTEST_|PYTHON", name)}
         self.append("log", "")
         self.append("notes", "")
@@ -82,11 +80,3 @@ class Project:
         """The lines that tasks have written with note(), once there are at least `count`."""
         wait_until(lambda: (self.directory / "notes").read_text().count("\n") >= count, what=f"{count} notes")
         return (self.directory / "notes").read_text().splitlines()
-
-
-@functools.cache
-def frameworks_python():
-    try:
-        return python_frameworks.python()
-    except python_frameworks.Unavailable as reason:
-        pytest.skip(f"cannot install the Python frameworks: {reason}")

@@ -1,4 +1,4 @@
-"""Reads a Parquet object, and writes the result to standard output as a pickle. Runs in query_engines.interpreter().
+"""Reads a Parquet object, and writes the result to standard output as a pickle.
 
 usage: read_parquet.py pyarrow|duckdb FILE
 

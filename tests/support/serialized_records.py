@@ -8,7 +8,6 @@ import pathlib
 import subprocess
 import sys
 
-import pytest
 
 import kafka_clients
 from harness import SLOWNESS
@@ -50,8 +49,6 @@ def write(broker, topic):
         text=True,
         timeout=300 * SLOWNESS,
     )
-    if "cannot install the Kafka clients" in done.stderr:
-        pytest.skip("cannot install the Kafka clients: the package index is unreachable")
     assert done.returncode == 0, done.stderr
     return [base64.b64decode(line) for line in done.stdout.split()]
 
@@ -74,7 +71,6 @@ def _nested_message():
 
 
 def _main(address, http, topic):
-    kafka_clients.install()
     from confluent_kafka import schema_registry as confluent
     from confluent_kafka.schema_registry.avro import AvroSerializer
     from confluent_kafka.schema_registry.json_schema import JSONSerializer

@@ -18,7 +18,6 @@ import threading
 import time
 import traceback
 
-import kafka_clients
 import psycopg
 from harness import ROOT, SLOWNESS, die_with_parent, wait_until
 
@@ -41,7 +40,7 @@ class SteadyLoad:
 
     def __init__(self, topic, kafka, cli=None, dsn=None, start=start_locally):
         command = shlex.join([sys.executable, "-B", __file__, json.dumps([topic, kafka, cli, dsn])])
-        path = os.pathsep.join(map(str, [kafka_clients.install(), ROOT / "tests/support", ROOT / "client/python"]))
+        path = os.pathsep.join(map(str, [ROOT / "tests/support", ROOT / "client/python"]))
         pipes = dict(stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.process = start(f"exec {command}", environment={"PYTHONPATH": path}, **pipes)
 

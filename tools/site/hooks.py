@@ -8,7 +8,6 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 
 from mkdocs.exceptions import PluginError
 from mkdocs.structure.files import File, InclusionLevel
@@ -103,7 +102,7 @@ def on_files(files, config):
             files.get_file_from_path(site_path(page)).content_string = text
         else:
             files.append(File.generated(config, site_path(page), content=text, inclusion=InclusionLevel.NOT_IN_NAV))
-    files.append(File.generated(config, MERMAID, abs_src_path=f"{sys.prefix}/mermaid.min.js"))
+    files.append(File.generated(config, MERMAID, abs_src_path=str(ROOT / "build/site-tools/mermaid.min.js")))
     files.append(File.generated(config, "assets/site.css", abs_src_path=f"{ROOT}/tools/site/site.css"))
 
 

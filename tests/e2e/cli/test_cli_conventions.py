@@ -11,6 +11,8 @@ import pytest
 from cli_command import ENVIRONMENT, run
 from harness import CLI, ROOT
 
+pytestmark = pytest.mark.gate
+
 
 @functools.cache
 def output_of(*words):

@@ -7,6 +7,8 @@ import pytest
 from harness import sql
 from record_senders import Record, Senders
 
+pytestmark = pytest.mark.gate
+
 STREAMS = ["--event-sourcing"]
 REPLAY = [*STREAMS, "--idempotent", "--aggregate-replay"]
 OF_THE_WRITER = "topic", "offset", "producer_id", "sequence", "epoch", "transactional_id", "transaction_state"

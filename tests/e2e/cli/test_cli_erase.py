@@ -13,6 +13,8 @@ from credentials import set_user
 from harness import SqlSession, sql, wait_until
 from kafka_requests import Kafka
 
+pytestmark = pytest.mark.gate
+
 SECRET = "customer-4711"
 
 

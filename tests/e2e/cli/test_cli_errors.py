@@ -4,6 +4,8 @@ import pytest
 
 from harness import sql
 
+pytestmark = pytest.mark.gate
+
 FOREVER = ("--retry-ms", 86400000)
 
 

@@ -15,6 +15,8 @@ from cli_command import ENVIRONMENT, EXIT_TIMEOUT, command_line, run
 from crs2_consumer import Consumer, fill, remove_records
 from harness import SLOWNESS, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 
 @pytest.fixture
 def member(broker, start):

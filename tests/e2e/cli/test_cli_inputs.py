@@ -20,6 +20,8 @@ from cli_command import ENVIRONMENT, EXIT_TIMEOUT, command_line, completions, ru
 from harness import CLI, SANITIZED, sql, wait_until
 from kafka_wire import MINUTES
 
+pytestmark = pytest.mark.gate
+
 DAEMON = CLI.with_name("pgcursusd")
 CONTROLS = "a\x1b[2J\x07\x7f\x9b31m\rz"
 ESCAPED = r"a\u001b[2J\u0007\u007f\u009b31m"

@@ -9,6 +9,8 @@ import pytest
 from cli_command import ENVIRONMENT, EXIT_TIMEOUT, command_line
 from harness import SEED, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 KEYS = [b"a", b"A", b"ab", b"a ", b"a\0", b"%", b"-a", "\u00e9".encode(), "e\u0301".encode(), b"\xff", b""]
 
 

@@ -8,6 +8,8 @@ from api_client import Api
 from cli_command import run
 from harness import metric_of, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 
 def rows(broker, *arguments):
     status, out, errors = run(broker, "queue", *arguments, "--json")

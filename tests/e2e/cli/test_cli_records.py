@@ -13,6 +13,8 @@ from harness import SANITIZED, SEED, SLOWNESS, sql, wait_until
 from kafka_requests import Kafka, batch
 from rejection import same
 
+pytestmark = pytest.mark.gate
+
 
 @pytest.fixture
 def output(cli):

@@ -11,6 +11,8 @@ from credentials import log_in
 from fleet import Fleet
 from harness import CLI, sql
 
+pytestmark = pytest.mark.gate
+
 ROOT = {"principal": "root", "password": "secret", "permissions": ["*"]}
 
 

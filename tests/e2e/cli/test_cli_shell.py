@@ -11,6 +11,8 @@ import kafka_wire
 from cli_command import EXIT_TIMEOUT, GENEROUS_TIMEOUT, completions
 from harness import CLI, SqlSession, wait_until
 
+pytestmark = pytest.mark.gate
+
 
 @pytest.fixture
 def shell(broker, tmp_path):

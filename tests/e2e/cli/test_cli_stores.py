@@ -10,6 +10,8 @@ import pytest
 from cli_command import command_line, completions
 from harness import SEED, SLOWNESS, sql
 
+pytestmark = pytest.mark.gate
+
 
 def lines(cli, *arguments):
     status, out, errors = cli(*arguments, "--json")

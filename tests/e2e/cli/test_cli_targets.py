@@ -12,6 +12,8 @@ import pytest
 from cli_command import ENVIRONMENT, EXIT_TIMEOUT
 from harness import CLI, ROOT
 
+pytestmark = pytest.mark.gate
+
 BROKER, DATABASE = "127.0.0.1:1", "/named-database"
 OTHER_TARGETS = {"PGCURSUS_BROKER": "127.0.0.1:2", "PGCURSUS_DATABASE": "host=/other-database"}
 CONTEXTS = {"empty": {}, "broker": {"broker": BROKER}, "database": {"database": f"host={DATABASE}"}}

@@ -8,6 +8,8 @@ import pytest
 from cli_command import ENVIRONMENT, EXIT_TIMEOUT
 from harness import CLI
 
+pytestmark = pytest.mark.gate
+
 BOM = b"\xef\xbb\xbf"
 
 

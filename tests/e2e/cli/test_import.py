@@ -22,6 +22,8 @@ from harness import SqlSession, free_port, sql, wait_until
 from importing import WAIT, Side, run_import
 from registry_client import Registry
 
+pytestmark = pytest.mark.gate
+
 
 @pytest.fixture
 def source(broker):

@@ -5,10 +5,10 @@ import os
 import re
 import shlex
 import subprocess
+import sys
 
 import pytest
 
-import cursus_sdk
 from balanced_brokers import port_of
 from cursus_sdk import EXAMPLE, Adapter
 from deployment import BEHIND_HAPROXY, HAProxy, Process
@@ -17,7 +17,7 @@ from harness import BUILD, ROOT, SLOWNESS, free_port, sql, wait_until
 pytestmark = pytest.mark.slow
 
 TIMEOUT = 180 * SLOWNESS  # seconds
-APP = [cursus_sdk.PYTHON, EXAMPLE / "app.py"]
+APP = [sys.executable, EXAMPLE / "app.py"]
 
 # Holds every insert into a table until nextval('gate'). A sequence is visible at any isolation level.
 GATE = """
@@ -34,11 +34,6 @@ CREATE TRIGGER gate BEFORE INSERT ON pgcursus_internal.{table} FOR EACH ROW EXEC
 # A broker's sessions can sleep for other reasons, but only a writer reads the sequence.
 AT_GATE = """SELECT application_name FROM pg_stat_activity JOIN pg_locks USING (pid)
               WHERE datname = current_database() AND relation = 'public.gate'::regclass"""
-
-
-@pytest.fixture(scope="module", autouse=True)
-def sdk():
-    cursus_sdk.install()
 
 
 @pytest.mark.parametrize("table", ["record_batches_1", "offset_commits", "transaction_partitions"])
@@ -87,7 +82,7 @@ def test_the_documented_commands_print_the_documented_output(broker, tmp_path, p
     blocks = re.findall(r"(?ms)^```(\w+)\n(.*?)^```(?:\n```text\n(.*?)^```)?", text)
     assert any(shown for _, _, shown in blocks)
 
-    interpreters = {"sh": ["sh", "-ec"], "python": [cursus_sdk.PYTHON, "-c"]}
+    interpreters = {"sh": ["sh", "-ec"], "python": [sys.executable, "-c"]}
     terminal = {"cwd": tmp_path, "env": os.environ | {"PGCURSUS_BROKER": broker.listen}}
     with contextlib.ExitStack() as background:
         for language, code, shown in blocks:

@@ -27,7 +27,6 @@ TEXTS = [" spaces  around ", "grüße, 세계", "a message=b metadata=c\n", '{"l
 
 @pytest.fixture(scope="module")
 def cursus():
-    cursus_sdk.install()
     return importlib.import_module("cursus")
 
 

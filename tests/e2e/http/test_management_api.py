@@ -11,6 +11,8 @@ from credentials import set_user
 from fleet import HOUR_MS
 from harness import SqlSession, metric_of, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 USERS = json.dumps(
     [
         {"principal": "boss", "token": "secret", "permissions": ["*"]},

@@ -12,6 +12,8 @@ from harness import sql, wait_until
 from registry_client import Registry
 from serialized_records import AVRO, BIG, KEY, PAYLOADS, PROTOBUF
 
+pytestmark = pytest.mark.gate
+
 
 @pytest.fixture
 def api(broker):

@@ -8,6 +8,8 @@ import pytest
 from api_client import Api
 from harness import sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 
 @pytest.fixture
 def api(broker):

@@ -13,6 +13,8 @@ from harness import SqlSession, sql, wait_until
 from kafka_codecs import GZIP, LZ4, NAMES, NONE, SNAPPY, ZSTD
 from kafka_wire import MINUTES
 
+pytestmark = pytest.mark.gate
+
 MESSAGE_TOO_LARGE, INVALID_RECORD = 10, 87
 COMPRESSED = "pgcursus_fetch_compressed_batches_total"
 

@@ -1,7 +1,6 @@
 """The Java and librdkafka consumers with group.protocol=consumer (KIP-848)."""
 
 import collections
-import os
 import subprocess
 import sys
 
@@ -9,7 +8,6 @@ import pytest
 
 import harness
 import java_programs
-import kafka_clients
 from group_member import MINUTES, configure_group
 from harness import sql, wait_until
 
@@ -23,13 +21,12 @@ class Consumers:
     def __init__(self, library, brokers, output):
         arguments = ",".join(broker.listen for broker in brokers), "g", "t"
         if library == "java":
-            command, environment = java_programs.command("GroupConsumers", *arguments), None
+            command = java_programs.command("GroupConsumers", *arguments)
         else:
             command = [sys.executable, harness.ROOT / "tests/support/group_consumers.py", *arguments]
-            environment = os.environ | {"PYTHONPATH": kafka_clients.install()}
         self.dsn, self.output, self.step = brokers[0].dsn, output, 0
         with open(output, "w") as file:
-            self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=file, env=environment, text=True)
+            self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=file, text=True)
 
     def tell(self, *commands):
         print(*commands, sep="\n", file=self.process.stdin, flush=True)

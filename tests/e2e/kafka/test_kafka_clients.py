@@ -22,13 +22,8 @@ def kcat(broker, *arguments, data=""):
     return run("kcat", "-b", broker.listen, "-m", 10 * SLOWNESS, *arguments, data=data)
 
 
-@pytest.fixture(scope="module")
-def libraries():
-    kafka_clients.install()
-
-
 @pytest.fixture(params=[kafka_clients.Librdkafka, kafka_clients.Aiokafka], ids=["librdkafka", "aiokafka"])
-def library(request, libraries):
+def library(request):
     return request.param
 
 
@@ -130,7 +125,7 @@ def test_a_group_moves_between_protocols_and_keeps_its_offsets(library, broker, 
     assert consume_as_kafka(1) == ["5"]
 
 
-def test_an_idempotent_producer_survives_a_broker_kill(libraries, database, start_broker, new_name):
+def test_an_idempotent_producer_survives_a_broker_kill(database, start_broker, new_name):
     from confluent_kafka import Producer
 
     topic, brokers, stored, number = new_name(), [start_broker(database) for _ in range(2)], [], 0
@@ -156,7 +151,7 @@ def test_an_idempotent_producer_survives_a_broker_kill(libraries, database, star
     assert kcat(brokers[1], "-C", "-t", topic, "-e", "-q").split() == [str(n) for n in range(number)]
 
 
-def test_a_transactional_producer_continues_after_epoch_exhaustion(libraries, broker, topic, caplog):
+def test_a_transactional_producer_continues_after_epoch_exhaustion(broker, topic, caplog):
     from confluent_kafka import KafkaException, Producer
 
     def start():
@@ -242,7 +237,7 @@ def protobuf(registry):
 
 
 @pytest.mark.parametrize("language", [avro, json_schema, protobuf])
-def test_confluent_serializers_work_with_the_registry(libraries, language, broker, second_broker, topic):
+def test_confluent_serializers_work_with_the_registry(language, broker, second_broker, topic):
     from confluent_kafka.schema_registry import SchemaRegistryClient
     from confluent_kafka.serialization import MessageField, SerializationContext
 

@@ -10,6 +10,8 @@ import kafka_wire
 import srwv_wire
 from harness import sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 CLIENT_METRICS, DELETE, APPEND = 16, 1, 2
 INVALID_REQUEST, UNSUPPORTED_COMPRESSION, INVALID_RECORD, THROTTLED, UNKNOWN_ID, TOO_LARGE = 42, 76, 87, 89, 117, 118
 INSTANCE = "07" * 16

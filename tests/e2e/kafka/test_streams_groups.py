@@ -14,6 +14,8 @@ from harness import sql, wait_until
 from kafka_wire import MINUTES
 from streams_member import Member, configure, counting_topology, encode_tasks, settle
 
+pytestmark = pytest.mark.gate
+
 UNKNOWN_MEMBER, INVALID_REQUEST, GROUP_NOT_FOUND, SUBSCRIBED = 25, 42, 69, 86
 ILLEGAL_GENERATION, FENCED_EPOCH, UNRELEASED_INSTANCE, STALE_EPOCH, INVALID_TOPOLOGY = 22, 110, 111, 113, 130
 STALE_TOPOLOGY, MISSING_SOURCE, INCORRECTLY_PARTITIONED, MISSING_INTERNAL, SHUTDOWN, DELAYED, MISSING_TAGS = range(7)

@@ -2,8 +2,12 @@
 
 import re
 
+import pytest
+
 from harness import ROOT
 from monitoring import DASHBOARD, GUIDE, LABEL, QUERIES, RULES
+
+pytestmark = pytest.mark.gate
 
 AGGREGATION = r"\b(?:sum|min|max|avg|group|count|count_values|stddev|stdvar|topk|bottomk|quantile)"
 

@@ -8,6 +8,8 @@ import pytest
 import populated
 from harness import BROKER, SLOWNESS, sql
 
+pytestmark = pytest.mark.gate
+
 in_both_ways = pytest.mark.parametrize("way", ["migrate", "script"])
 
 

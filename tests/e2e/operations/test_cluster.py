@@ -15,6 +15,8 @@ from deployment import wait_for_discovery
 from harness import SLOWNESS, sql, wait_until
 from rejection import Text, rejected
 
+pytestmark = pytest.mark.gate
+
 
 def status(client):
     text = client.call("CLUSTER_STATUS").text

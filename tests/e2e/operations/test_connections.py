@@ -20,6 +20,8 @@ from crs2client import Client
 from fleet import Fleet
 from harness import CLI, COST, SANITIZED, SLOWNESS, Broker, SqlSession, sql, status_of, wait_until
 
+pytestmark = pytest.mark.gate
+
 HELLO = crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload())
 HELP = crs2.encode_frame(3, 13, 0, 7, crs2.encode_request())
 

@@ -8,7 +8,6 @@ import json
 
 import pytest
 
-import kafka_clients
 from harness import SLOWNESS, sql, wait_until
 
 pytestmark = pytest.mark.slow
@@ -74,7 +73,6 @@ class Group:
 
 @pytest.fixture
 def group(broker, cli, make_topic):
-    kafka_clients.install()
     group = Group(broker, cli, make_topic())
     yield group
     group.stop_consumers()

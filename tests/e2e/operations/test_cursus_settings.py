@@ -11,6 +11,8 @@ import pytest
 from certificates import CertificateAuthority
 from harness import BROKER, SLOWNESS
 
+pytestmark = pytest.mark.gate
+
 EFFECTIVE = [
     ("broker_port", "broker.port", 9001),
     ("health_check_port", "health.check.port", 9081),

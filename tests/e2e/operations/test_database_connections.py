@@ -12,6 +12,8 @@ from crs2_consumer import Consumer
 from crs2client import BrokerError
 from harness import SLOWNESS, Load, SqlSession, dsn_with, notifications_from_others, sql, status_of, wait_until
 
+pytestmark = pytest.mark.gate
+
 IDLE_CONNECTIONS = 4
 SCRAPE_STATEMENTS = 7  # with which the housekeeping leader collects statistics for a request to /metrics
 FAILURES = "pgcursus_database_connection_failures_total"

@@ -7,6 +7,8 @@ import pytest
 
 from harness import BROKER, CLI, SLOWNESS, dsn_with, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 UNUSUAL = {
     "synchronous_commit": "off",
     "DateStyle": "SQL, DMY",

@@ -1,6 +1,10 @@
 """The tests' own PostgreSQL clusters, whose transaction IDs are about to wrap around."""
 
+import pytest
+
 from harness import sql
+
+pytestmark = pytest.mark.gate
 
 FIRST_NORMAL_XID = 3
 

@@ -349,7 +349,6 @@ def test_an_aggregate_proof_stops_at_the_high_watermark(replicated, start_broker
 
 
 def test_consumers_of_lost_records_learn_where_the_log_diverges(pair, start_broker):
-    kafka_clients.install()
     dsn = pair.create_database()
     broker = start_broker(dsn, enabled_distribution="true")
     partition = create(broker)
@@ -433,7 +432,6 @@ def test_a_crs2_consumer_gets_offset_out_of_range_after_the_log_diverges(pair, s
 
 
 def test_a_consumer_of_a_truncated_topic_learns_that_its_epoch_ended_at_offset_0(database, start_broker):
-    kafka_clients.install()
     from confluent_kafka import Consumer as KafkaConsumer
     from confluent_kafka import TopicPartition
 

@@ -10,7 +10,6 @@ import pytest
 from psycopg.rows import dict_row
 
 import group_member
-import kafka_clients
 import kafka_wire
 import share_consumer
 import srwv_wire
@@ -265,7 +264,6 @@ def check_protocols(broker, groups):
 
 @pytest.mark.slow
 def test_every_kind_of_group_looks_the_same_everywhere(start_broker, database):
-    kafka_clients.install()
     broker = start_broker(database, group_initial_rebalance_delay_ms=0)
     with Scene(broker) as scene:
         groups = {}

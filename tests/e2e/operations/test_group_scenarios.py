@@ -15,6 +15,8 @@ from group_member import age_member, configure_group, set_generous_timeouts
 from harness import SqlSession, metric_of, sql, wait_until
 from kafka_wire import MINUTES
 
+pytestmark = pytest.mark.gate
+
 PARTITIONS = {0, 1, 2, 3}
 
 

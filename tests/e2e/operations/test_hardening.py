@@ -9,6 +9,8 @@ import pytest
 
 from harness import CLI, dsn_with
 
+pytestmark = pytest.mark.gate
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 
 

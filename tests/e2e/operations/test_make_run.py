@@ -13,6 +13,8 @@ import tiering
 from api_client import Api
 from harness import BUILD, ROOT
 
+pytestmark = pytest.mark.gate
+
 VERSION = (ROOT / "VERSION").read_text().strip()
 
 

@@ -9,6 +9,8 @@ import pytest
 
 from harness import BROKER, SANITIZER_REPORT, SLOWNESS, SqlSession, dsn_with, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 
 def run(*arguments, **environment):
     done = subprocess.run(

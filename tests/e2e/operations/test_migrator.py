@@ -8,6 +8,8 @@ import pytest
 import populated
 from harness import BROKER, SLOWNESS, SqlSession, dsn_with, sql
 
+pytestmark = pytest.mark.gate
+
 TIMEOUT = 30 * SLOWNESS
 SCHEMAS = "('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)"
 OUTDATE_A_FUNCTION = "UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name LIKE '%/topic/describe.sql'"

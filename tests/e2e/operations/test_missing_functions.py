@@ -11,6 +11,8 @@ from api_client import Api
 from harness import sql, wait_until
 from server_functions import denied
 
+pytestmark = pytest.mark.gate
+
 
 def findings(broker):
     """Omits shared_roles, which depends on the other databases of the cluster."""

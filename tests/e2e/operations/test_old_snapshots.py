@@ -11,6 +11,8 @@ from api_client import Api
 from deployment import Standby
 from harness import SqlSession, dsn_with, run_transactions, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 TAKE_SNAPSHOT = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1"
 WRITE = "BEGIN; SELECT pg_current_xact_id()"
 

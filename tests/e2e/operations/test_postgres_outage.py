@@ -12,7 +12,6 @@ import urllib.request
 import psycopg
 import pytest
 
-import kafka_clients
 import kafka_wire
 from cli_command import BENCH
 from cli_process import feed
@@ -392,7 +391,6 @@ def test_a_consumer_that_fetches_its_offsets_during_an_outage_resumes(start_brok
 
 
 def subscribe(broker, topic, group):
-    kafka_clients.install()
     import confluent_kafka
 
     settings = {"bootstrap.servers": broker.listen, "group.id": group, "auto.offset.reset": "earliest"}
@@ -439,7 +437,6 @@ def test_kafka_clients_leave_a_broker_that_is_cut_off_from_the_database(start_br
             topic = next(name for name in names if leader(name) == number)
             group = next(name for name in names if client.call("find_coordinator", 2, key=name)["node_id"] == number)
 
-        kafka_clients.install()
         import confluent_kafka
 
         producer = confluent_kafka.Producer({"bootstrap.servers": broker.listen})

@@ -8,6 +8,8 @@ import pytest
 
 import harness
 
+pytestmark = pytest.mark.gate
+
 USERS = [
     {"principal": "root", "token": "r", "permissions": ["*"]},
     {"principal": "reader", "token": "s", "permissions": ["topic.read"]},

@@ -12,6 +12,8 @@ import pytest
 
 from harness import BUILD, ROOT
 
+pytestmark = pytest.mark.gate
+
 MAKEFILE = """
 lint site test test-full test-platforms:
 \t@echo $@ $(TESTS) >>.run/targets; cat .run/output-$@ || true; ! cat .run/fail-$@

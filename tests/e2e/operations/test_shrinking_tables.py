@@ -11,6 +11,8 @@ import pytest
 import cli_command
 from harness import SqlSession, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 BLOATED = ["outbox_records", "queue_deliveries"]
 LARGE_JOBS = 5500  # of 16 kB, whose copies in windows exceed the doctor's minimum
 FULL_DISK_TABLES = "cleaner_states deferred_notifications job_state_cleanups removed_logs retention_schedule".split()

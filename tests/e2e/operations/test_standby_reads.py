@@ -23,6 +23,8 @@ from harness import SqlSession, dsn_with, sql, wait_until
 from rest_client import Rest
 from share_consumer import ACCEPT, RELEASE, Member, set_start
 
+pytestmark = pytest.mark.gate
+
 NEVER = 600000  # for timeouts that must not expire
 OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC = 1, 3
 LZ4, TRANSACTIONAL = 3, 16

@@ -7,12 +7,12 @@ from worker_app import Application, compile_package
 from harness import sql
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def worker_role(cluster, shared):
     sql(shared.dsn, "CREATE ROLE worker LOGIN IN ROLE pgcursus_reader, pgcursus_writer")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def package_directory(tmp_path_factory):
     return compile_package(tmp_path_factory.mktemp("package"))
 

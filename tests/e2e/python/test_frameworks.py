@@ -18,9 +18,8 @@ import psycopg
 import pytest
 
 import populated
-import python_frameworks
 from harness import BUILD, DUE_TIMES_CHANGED, ROOT, SLOWNESS, dsn_with, free_port, sql, wait_until
-from python_project import Project, frameworks_python
+from python_project import Project
 
 pytestmark = pytest.mark.slow
 
@@ -50,7 +49,7 @@ def sdist(tmp_path_factory):
     source = shutil.copytree(ROOT / "client/python", tree / "client/python")
     for name in "LICENSE", "broker", "sql", "tools":
         (tree / name).symlink_to(ROOT / name)
-    Project(source, frameworks_python()).run("-c", "from setuptools import build_meta; build_meta.build_sdist('dist')")
+    Project(source).run("-c", "from setuptools import build_meta; build_meta.build_sdist('dist')")
     return next(source.glob("dist/*.tar.gz"))
 
 
@@ -59,13 +58,13 @@ def installed(sdist, tmp_path_factory):
     """A folder into which pip has installed the package."""
     folder = tmp_path_factory.mktemp("installed")
     options = ["--no-index", "--no-deps", "--no-build-isolation", "--no-cache-dir", "--target", folder]
-    Project(sdist.parent, frameworks_python()).run("-m", "pip", "install", *options, sdist)
+    Project(sdist.parent).run("-m", "pip", "install", *options, sdist)
     return folder
 
 
 @pytest.fixture
 def project(installed, tmp_path):
-    project = Project(tmp_path, frameworks_python())
+    project = Project(tmp_path)
     project.environment["PYTHONPATH"] = str(installed)
     yield project
     project.close()
@@ -93,7 +92,7 @@ def test_the_three_commands_of_the_readme_lead_to_the_first_job(project, sdist, 
     project.connect_to(dsn_with(cluster.dsn, user="shop", dbname="shop"))
     project.run("-m", "venv", "new")
     project.python = project.directory / "new/bin/python"
-    project.environment |= {"PYTHONPATH": "", "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(python_frameworks.WHEELS)}
+    project.environment |= {"PYTHONPATH": "", "PIP_CONSTRAINT": str(ROOT / "requirements.lock")}
     write_files_of(readme, project)
     if readme == MAIN_README:  # it has the call in its text, instead of a file
         [call] = re.findall(r"`(send_mail\.enqueue\(.*?\))`", readme.read_text())

@@ -15,6 +15,8 @@ from harness import ROOT, dsn_with, free_port
 sys.path.insert(0, str(ROOT / "client/python"))
 from pgcursus import _command, _operations  # noqa: E402
 
+pytestmark = pytest.mark.gate
+
 HOSTILE = "a\x1b[2J\r\x7f\x9b\u202e\nb"
 
 

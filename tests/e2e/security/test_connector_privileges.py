@@ -5,6 +5,8 @@ import pytest
 from connectors import FAST, SINK, SOURCE, STORE, Application, create, pairs, wait_for_failure
 from harness import SqlSession, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 
 @pytest.fixture
 def app(broker):

@@ -15,12 +15,13 @@ import subprocess
 
 import pytest
 
-import kafka_clients
 import kafka_wire
 import srwv_wire
 from api_client import Api
 from credentials import begin_scram, credential, log_in, set_user
 from harness import CLI, SEED, SLOWNESS, dsn_with, metric_of, migrate, sql, wait_until
+
+pytestmark = pytest.mark.gate
 
 USERS = [
     {"principal": "root", "password": "root-password", "permissions": ["*"]},
@@ -284,7 +285,6 @@ def test_invalid_credential_changes_are_rejected_per_user(secure, new_name):
 
 @pytest.mark.slow
 def test_a_kafka_admin_client_creates_and_deletes_a_user(secure, new_name):
-    kafka_clients.install()
     from confluent_kafka import admin as api
 
     login = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "root", "sasl.password": "root-password"}

@@ -18,6 +18,8 @@ from deployment import BEHIND_HAPROXY, HAProxy
 from fleet import Fleet
 from harness import BROKER, SLOWNESS, free_port, metric_of, sql, wait_for_database, wait_until
 
+pytestmark = pytest.mark.gate
+
 ANY_PORT = "127.0.0.1:0"
 PROXY = "127.0.0.9"  # the trusted address
 SIGNATURE = b"\r\n\r\n\0\r\nQUIT\n"

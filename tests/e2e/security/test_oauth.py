@@ -8,7 +8,6 @@ import time
 import pytest
 
 import harness
-import kafka_clients
 import kafka_wire
 from api_client import Api
 from certificates import CertificateAuthority
@@ -17,6 +16,8 @@ from harness import SLOWNESS, metric_of, sql, wait_for_database, wait_until
 from kafka_wire import MINUTES
 from oauth_issuer import AUDIENCE, CLIENT_SECRET, ISSUER, Issuer, Key, base64url
 from registry_client import Registry
+
+pytestmark = pytest.mark.gate
 
 USERS = [{"principal": name, "password": "secret", "permissions": ["*"]} for name in ("root", "ann")]
 RSA, P256, P384, P521 = Key("rsa", 2048), Key("p256"), Key("p384", "P-384"), Key("p521", "P-521")
@@ -270,7 +271,6 @@ def test_connections_max_reauth_ms_limits_every_mechanism(start_broker, database
 @pytest.mark.slow
 @pytest.mark.parametrize("mechanism", ["OAUTHBEARER", "SCRAM-SHA-256"])
 def test_librdkafka_logs_in_and_reauthenticates(start_broker, database, users, mechanism):
-    kafka_clients.install()
     from confluent_kafka import Producer
 
     with Issuer([RSA]) as issuer:

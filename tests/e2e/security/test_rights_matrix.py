@@ -283,7 +283,7 @@ def batches():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("protocol, cases", batches())
+@pytest.mark.parametrize("protocol, cases", list(batches()))
 def test_requests_need_exactly_the_rights_in_the_table(database, start_broker, tmp_path, protocol, cases):
     trials = [(case, trial) for case in cases for trial in Plan(case).trials()]
     faults, denials = [], []
@@ -332,7 +332,7 @@ def test_requests_need_exactly_the_rights_in_the_table(database, start_broker, t
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("protocol, cases", batches())
+@pytest.mark.parametrize("protocol, cases", list(batches()))
 def test_entries_apply_to_clients_without_a_login(database, start_broker, protocol, cases):
     trials = [(case, trial) for case in cases for trial in Plan(case).anonymous_trials()]
     with psycopg.connect(database, autocommit=True) as connection:

@@ -18,6 +18,8 @@ import wire_probes as probes
 from certificates import CertificateAuthority
 from harness import CLI, SANITIZER_REPORT, SLOWNESS, Load, dsn_with, metric_of, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 CLI_TIMEOUT = "--timeout-ms", "600000"
 
 

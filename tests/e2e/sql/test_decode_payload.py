@@ -18,6 +18,8 @@ from api_client import Api
 from harness import sql, wait_until
 from registry_client import Registry
 
+pytestmark = pytest.mark.gate
+
 MALFORMED, UNKNOWN_SCHEMA, OVER_LIMIT = "22P03", "42704", "54000"
 loads = functools.partial(json.loads, parse_float=decimal.Decimal)
 

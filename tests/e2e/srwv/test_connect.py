@@ -11,6 +11,8 @@ from cli_command import completions
 from connectors import SINK, SOURCE, Application, create, pairs, status, wait_for_failure
 from harness import SLOWNESS, SqlSession, sql
 
+pytestmark = pytest.mark.gate
+
 # Most conditions here start a PostgreSQL backend.
 wait_until = functools.partial(harness.wait_until, every=0.2)
 

@@ -9,6 +9,8 @@ import pytest
 import cli_command
 from harness import SLOWNESS, SqlSession, metric_of, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 BACKLOG = 'pgcursus_compaction_backlog_bytes{topic="changes"}'
 MIB = 1024 * 1024
 

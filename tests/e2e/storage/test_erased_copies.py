@@ -8,6 +8,8 @@ import pytest
 
 from harness import wait_until
 
+pytestmark = pytest.mark.gate
+
 MINUTE, HOUR, DAY = 60, 3600, 86400
 FAST_HOUSEKEEPING = dict(
     kv_expiry_interval_ms=250,

@@ -89,7 +89,9 @@ def migrate(database, way, copies):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("dump, way", zip(populated.RELEASE_DUMPS, ["migrator", "script"]), ids=["migrator", "script"])
+@pytest.mark.parametrize(
+    "dump, way", list(zip(populated.RELEASE_DUMPS, ["migrator", "script"])), ids=["migrator", "script"]
+)
 @pytest.mark.parametrize("remedy", ["declare", "lower"])
 def test_an_upgrade_stops_before_a_topic_would_reject_writes(cluster, dump, way, remedy):
     database = cluster.create_database(template=None)

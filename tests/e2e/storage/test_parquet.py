@@ -5,10 +5,10 @@ import pickle
 import random
 import struct
 import subprocess
+import sys
 
 import pytest
 
-import query_engines
 from harness import BUILD, ROOT, SEED, SLOWNESS
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine", ["pyarrow", "duckdb"])]
@@ -158,7 +158,7 @@ def check_object(engine, blocks, tmp_path):
     run = {"stdout": subprocess.PIPE, "check": True, "timeout": 30 * SLOWNESS}
     written = subprocess.run([BUILD / "write-object"], input=struct.pack(">i", PARTITION) + b"".join(encoded), **run)
     path.write_bytes(written.stdout)
-    command = [query_engines.interpreter(), "-I", ROOT / "tests/support/read_parquet.py", engine, path]
+    command = [sys.executable, "-I", ROOT / "tests/support/read_parquet.py", engine, path]
     found = pickle.loads(subprocess.run(command, **run).stdout)
 
     groups = [rows for block in blocks if (rows := [row for batch in block for row in batch.rows()])]

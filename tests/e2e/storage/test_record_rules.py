@@ -15,6 +15,8 @@ import srwv_wire
 from harness import ROOT, wait_until
 from record_senders import Record, Rejected, Senders, kafka_batch, kafka_record, srwv_records, unique_name
 
+pytestmark = pytest.mark.gate
+
 MIB, MINUTE_MS = 1 << 20, 60000
 IDENTITY_BYTES = 8 + 64  # the event ID that the senders choose, and the payload digest
 STREAMS = {"event_sourcing": True}

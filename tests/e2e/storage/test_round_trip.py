@@ -24,6 +24,8 @@ from harness import SEED, SLOWNESS, sql, wait_until
 from kafka_wire import sized, varint
 from share_consumer import REJECT, Member, set_start
 
+pytestmark = pytest.mark.gate
+
 INT64_MIN, INT64_MAX = -1 << 63, (1 << 63) - 1
 YEAR_1, YEAR_10000 = -62135596800000, 253402300800000
 TIMESTAMPS = [

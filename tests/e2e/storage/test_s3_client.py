@@ -12,17 +12,19 @@ import re
 import socket
 import ssl
 import subprocess
+import sys
 import threading
 import urllib.parse
 
 import pytest
 
-import aws_tools
 import cli_command
 import harness
 from certificates import CertificateAuthority
 from fleet import HOUR_MS
 from object_store import ObjectStore
+
+pytestmark = pytest.mark.gate
 
 MIB = 1 << 20
 NO_KEYS = dict(AWS_ACCESS_KEY_ID="", AWS_SECRET_ACCESS_KEY="")
@@ -744,7 +746,7 @@ def metadata(object_store, tmp_path):
 
 def run_sdk(home, program, variables):
     environment = isolated_environment(home) | {name: str(value) for name, value in variables.items() if value}
-    return subprocess.check_output([aws_tools.interpreter(), "-I", "-c", program], env=environment, text=True).strip()
+    return subprocess.check_output([sys.executable, "-I", "-c", program], env=environment, text=True).strip()
 
 
 @pytest.mark.slow
@@ -841,7 +843,7 @@ def test_a_broker_without_credentials_says_so(start_broker, database, bucket, me
 @pytest.fixture(scope="module")
 def moto():
     port = harness.free_port()
-    command = [aws_tools.interpreter(), "-I", "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)]
+    command = [sys.executable, "-I", "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)]
     with subprocess.Popen(command, stderr=subprocess.DEVNULL, preexec_fn=harness.die_with_parent) as server:
         url = f"http://127.0.0.1:{port}"
         retries = ["--retry", "120", "--retry-delay", "1", "--retry-connrefused"]

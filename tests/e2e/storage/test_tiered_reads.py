@@ -5,6 +5,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 import threading
 
 import pytest
@@ -12,7 +13,6 @@ import pytest
 import crs2client
 import kafka_wire
 import cli_command
-import query_engines
 import srwv_wire
 import tiering
 from api_client import Api
@@ -21,6 +21,8 @@ from harness import ROOT, SLOWNESS, sql, wait_until
 from record_senders import Record, Senders
 from rest_client import Rest
 from tiering import create_topic, fill, offsets_of, wait_offloaded
+
+pytestmark = pytest.mark.gate
 
 OFFSET_OUT_OF_RANGE, STORAGE_ERROR = 1, 56
 FOREVER_MS = 3600000
@@ -393,7 +395,7 @@ json.dump([[offset, payload.decode()] for offset, _, payload in duck], sys.stdou
 
 @pytest.mark.slow
 def test_query_engines_agree_with_a_consumer(broker, database, bucket, kafka, tmp_path):
-    python = query_engines.interpreter()
+    python = sys.executable
     create_topic(database, "t")
     fill(database, "t", 5000, size=1000)
     for commits in False, True:
@@ -437,7 +439,7 @@ def export_as_in_the_guide(database, folder):
 
 def query_as_in_the_guide(database, bucket, folder):
     """DuckDB downloads its S3 client on first use, so it reads copies of the files here."""
-    python = query_engines.interpreter()
+    python = sys.executable
     assert export_as_in_the_guide(database, folder) == 0
     for key in tiering.object_keys(database, "stored"):
         (folder / key).parent.mkdir(parents=True, exist_ok=True)

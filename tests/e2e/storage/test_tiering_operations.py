@@ -4,11 +4,11 @@ import concurrent.futures
 import json
 import re
 import subprocess
+import sys
 
 import pytest
 
 import cli_command
-import query_engines
 import tiering
 from api_client import Api
 from harness import ROOT, SLOWNESS, free_port, metric_of, sql, wait_until
@@ -290,7 +290,7 @@ def test_duckdb_reads_exactly_the_valid_records_of_the_listed_files(owner, bucke
     view = cli_command.run(owner, "topic", "files", topic, "--duckdb")[1].replace(bucket.url, str(tmp_path))
     query = f'{view} SELECT "partition", "offset" FROM "{topic}" WHERE key IS NULL ORDER BY ALL'
     program = "import duckdb, sys; print(duckdb.sql(sys.argv[1]).fetchall())"
-    output = subprocess.check_output([query_engines.interpreter(), "-c", program, query], timeout=60 * SLOWNESS)
+    output = subprocess.check_output([sys.executable, "-c", program, query], timeout=60 * SLOWNESS)
     assert output.decode().strip() == str([(0, n) for n in range(2, 8)] + [(1, n) for n in range(4)])
 
 

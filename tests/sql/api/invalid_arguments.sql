@@ -1,5 +1,6 @@
 -- No argument of a public function reaches an internal constraint or index. Each function is called with valid arguments,
 -- and then with one of them replaced by each extreme value of its type. Every call is rolled back.
+-- pytest: gate
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();

@@ -12,6 +12,8 @@ after_commit   The caller takes its snapshot, the rival calls and commits, and t
                no race.
 """
 
+# pytest: gate
+
 import dataclasses
 import itertools
 import re

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """A dump of a database that is being written to restores to a consistent one, with every record intact."""
 
+# pytest: gate
+
 import itertools
 import subprocess
 import threading

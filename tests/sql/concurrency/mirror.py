@@ -4,6 +4,8 @@
 PGCURSUS_TEST_SEED selects the statements, and MIRROR_ROUNDS is the number of transactions for each table.
 """
 
+# pytest: gate
+
 import json
 import os
 import random

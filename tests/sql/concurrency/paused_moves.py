@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Records are not moved out of a storage table while an old snapshot would keep their old rows."""
 
+# pytest: gate
+
 from sessions import Session, equal, finish, ok, pages, psql
 
 ROWS = 10000

@@ -155,7 +155,7 @@ with Session() as first, Session() as second, Session() as observer:
 
     # A lease expires while the worker is still processing the record.
     first.run("SELECT receipt AS job FROM pgcursus.take('late', 't', 1, '1 ms') \\gset\n")
-    second.run("SELECT pg_sleep(0.01)")
+    second.run("SELECT advance_clock('10 ms')")
     second.run("BEGIN")
     equal(second.run("SELECT max(delivery) FROM pgcursus.take('late', 't', 2000)"), "2", "another_worker_gets_it")
     first.send("SELECT pgcursus.acknowledge(:'job')")

@@ -65,7 +65,7 @@ def late_commits(kind, settings):
         queue = Queue(f"{name}_{kind}", settings)
         late.run("BEGIN; SELECT " + call.format(queue.start("a")))
         queue.work()
-        late.run("COMMIT; SELECT pg_sleep(0.002)")
+        late.run("COMMIT; SELECT advance_clock('2 ms')")
         equal(queue.counts(), "1|0|0", f"a_late_{name}_is_counted_{kind}")
         equal(list(queue.take()), ["a"], f"and_delivered_{name}_{kind}")
 
@@ -183,10 +183,10 @@ def rollback_beside_many_leases():
     queue.publish(" ".join(["x"] * 3000))
     worker.run(f"SELECT count(*) FROM take('many', 'many', 3000, '{LONG}', concurrent => true)")
     queue.take()
-    late.run(f"BEGIN; SELECT acknowledge('{queue.start('a', '1 ms')}'), pg_sleep(0.002)")
+    late.run(f"BEGIN; SELECT acknowledge('{queue.start('a', '1 ms')}'), advance_clock('2 ms')")
     worker.run(f"UPDATE queue_positions SET tighten_at = now() + interval '50 s' WHERE {queue.position}")
     equal(queue.take(), {}, "an_expired_lease_waits_for_its_acknowledgement")
-    late.run("ROLLBACK; SELECT pg_sleep(1)")
+    late.run("ROLLBACK; SELECT advance_clock('1 s')")
     equal(list(queue.take()), ["a"], "and_returns_a_second_after_the_rollback_beside_many_leases")
 
 

@@ -74,14 +74,14 @@ def open_outcomes():
 
     create("late", 1, topics=2)
     [receipt] = take(admin, "late", lease="1 ms")
-    first.run(f"SELECT pg_sleep(0.002); BEGIN; SELECT extend('1 h', '{receipt}')")
+    first.run(f"SELECT advance_clock('2 ms'); BEGIN; SELECT extend('1 h', '{receipt}')")
     equal(take(admin, "late") + take(admin, "late", topic=1), [], "an_expired_lease_that_is_being_extended_counts")
     first.run("COMMIT")
     equal(take(admin, "late"), [], "and_keeps_its_slot")
 
     create("dead", 2, topics=2)
     take(admin, "dead", 2, lease="1 ms")
-    first.run("SELECT pg_sleep(0.002); BEGIN")
+    first.run("SELECT advance_clock('2 ms'); BEGIN")
     take(first, "dead", topic=1)
     equal(len(take(admin, "dead", 9, topic=1)), 1, "an_open_transaction_takes_over_only_the_expired_slot_that_it_needs")
     first.run("COMMIT")

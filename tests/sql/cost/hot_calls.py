@@ -9,6 +9,8 @@ filled   the sessions have made their plans while the tables were analyzed and e
 wide     like young, beside the many other objects of ../wide_estate.sql. It is compared with "narrow", which has a few.
 """
 
+# pytest: gate
+
 import dataclasses
 import json
 import os
@@ -64,8 +66,12 @@ def queue_calls(queue):
         "queues_with_work": Call(f"count(*) FROM queues_with_work('{{{queue}}}', '{{{queue}}}')"),
         "take_a_backlog": Call(f"acknowledge(receipt) FROM take({names}, 25)", f"CALL add_jobs('{queue}', 25)"),
         "take_from_a_backlog": Call(job, f"CALL add_jobs('{queue}', 25); SELECT {job}", finished),
-        "take_an_expired_job": Call(job, f"{added}; SELECT FROM take({names}, 1, '1 ms'); SELECT pg_sleep(0.002)"),
-        "take_a_retried_job": Call(job, f"{added}; SELECT retry(receipt, '1 ms'), pg_sleep(0.002) FROM take({names})"),
+        "take_an_expired_job": Call(
+            job, f"{added}; SELECT FROM take({names}, 1, '1 ms'); SELECT advance_clock('2 ms')"
+        ),
+        "take_a_retried_job": Call(
+            job, f"{added}; SELECT retry(receipt, '1 ms'), advance_clock('2 ms') FROM take({names})"
+        ),
         "acknowledge": Call("acknowledge('$1')", taken),
         "extend": Call("extend('1 hour', '$1')", taken, acknowledged),
         "isolate": Call("isolate('$1')", taken, acknowledged),
@@ -323,7 +329,7 @@ BROKER_CALLS = {
     "deliver_due_records": Call(
         "* FROM deliver_due_records()",
         "SELECT publish('records', payload => 'v'::text, deliver_at => clock_timestamp() + interval '5 ms');"
-        " SELECT pg_sleep(0.005)",
+        " SELECT advance_clock('5 ms')",
         RELAY,
     ),
     "check_outbox_delay": Call("* FROM check_outbox_delay()", PUBLISHED, RELAY),
@@ -353,7 +359,9 @@ BROKER_CALLS = {
 }
 # The pause exceeds the helpers' times to live of 1 ms. Otherwise the machine's speed decides whether a task is due.
 for task in psql("SELECT name FROM pgcursus_internal.housekeeping_tasks()").split():
-    BROKER_CALLS[f"housekeeping_of_{task}"] = Call(f"* FROM run_housekeeping_task('{task}')", "SELECT pg_sleep(0.002)")
+    BROKER_CALLS[f"housekeeping_of_{task}"] = Call(
+        f"* FROM run_housekeeping_task('{task}')", "SELECT advance_clock('2 ms')"
+    )
 
 # ---- measuring -------------------------------------------------------------------------------------------------------
 

@@ -1,4 +1,5 @@
 -- The guides' queries beside large topics, buckets and backlogs, with current statistics and PostgreSQL's default settings.
+-- pytest: gate
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();

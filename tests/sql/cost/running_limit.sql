@@ -1,4 +1,5 @@
 -- A queue without max_running runs none of its code, even beside a queue that has it.
+-- pytest: gate
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """A request costs what it touches: it reads no more rows beside many other objects than beside few."""
 
+# pytest: gate
+
 import json
 
 from sessions import Session, equal, finish, ok

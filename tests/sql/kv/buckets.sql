@@ -146,7 +146,7 @@ SELECT is_empty($$SELECT FROM kv_changes('eternal', 1)$$, 'no_change_follows_the
 SELECT throws_ok($$SELECT FROM kv_changes('eternal', 2)$$, '22023', 'revision 2 is beyond the last revision of bucket "eternal" (1)',
                  'a_revision_of_an_earlier_bucket_is_rejected');
 
-SELECT pg_temp.run_steps('expire_buckets()'), create_bucket('brief', ttl => '1 ms'), pg_sleep(0.002) \g /dev/null
+SELECT pg_temp.run_steps('expire_buckets()'), create_bucket('brief', ttl => '1 ms'), advance_clock('2 ms') \g /dev/null
 UPDATE kv_cleaner_states u SET expires_at = now() FROM kv_buckets b WHERE b.name = 'brief' AND u.bucket_id = b.bucket_id;
 SELECT is((expire_buckets()).more, false, 'an_idle_bucket_leaves_no_more_work');
 SELECT * FROM finish();

@@ -1,4 +1,5 @@
 -- The size of a record counts every column. An imported record may have any number of headers.
+-- pytest: gate
 BEGIN;
 \ir ../helpers.sql
 \ir ../outbox_helpers.sql

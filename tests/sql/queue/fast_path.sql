@@ -79,7 +79,7 @@ SELECT configure_queue('g', paused => true) \g /dev/null
 SELECT is(pg_temp.take('g', 'w', 1), '', 'a_pause_applies_at_once');
 SELECT configure_queue('g', paused => false) \g /dev/null
 SELECT is((SELECT uses_windows FROM queue_policy('g')), true, 'a_resumed_queue_uses_windows_again');
-SELECT count(*), pg_sleep(0.002) FROM take('g', 'w', 1, '1 ms') \g /dev/null
+SELECT count(*), advance_clock('2 ms') FROM take('g', 'w', 1, '1 ms') \g /dev/null
 SELECT is(pg_temp.take('g', 'w', 1), 'j8', 'a_shorter_lease_expires_in_time');
 SELECT is((SELECT (first_offset, last_offset)::text
              FROM queue_worker_acquire('g', 'abc', ARRAY[(SELECT log_id FROM topic_definition('w'))], '{0}', 3, 9999, false, 0, 0)),

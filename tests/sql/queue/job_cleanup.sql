@@ -33,7 +33,7 @@ SELECT is(pg_temp.status('later', 'part', 'p1'), 'unknown', 'nor_completed_when_
 
 -- Jobs that a queue skips
 SELECT create_topic('skip', 1), pg_temp.publish('skip', 's0 s1 s2 s3 s4'), relay_outbox() \g /dev/null
-SELECT pg_sleep(0.01), set_group_configs(q, jsonb_build_object('share.auto.offset.reset', start), false, false), pg_temp.take(q, 'skip')
+SELECT advance_clock('10 ms'), set_group_configs(q, jsonb_build_object('share.auto.offset.reset', start), false, false), pg_temp.take(q, 'skip')
   FROM (VALUES ('latest', 'latest'), ('recent', 'by_duration:PT0.001S')) AS c (q, start) \g /dev/null
 SELECT is(pg_temp.status(q, 'skip', 's0'), 'unknown', 'a_job_before_the_start_is_not_completed_' || q) FROM unnest('{latest,recent}'::text[]) q;
 SELECT alter_queue_offsets('created', '{skip}', '{0}', '{1}', true) \g /dev/null

@@ -11,7 +11,7 @@ DECLARE
   _first  CONSTANT bigint := (SELECT t."offset" FROM take(_name, _name, 1, '1 ms') t);
   _second queued_record;
 BEGIN
-  PERFORM pg_sleep(0.002);
+  PERFORM advance_clock('2 ms');
   SELECT t.* INTO STRICT _second FROM take(_name, _name, 1, '1 h') t WHERE t."offset" = _first;
   PERFORM acknowledge(_second.receipt);
 END

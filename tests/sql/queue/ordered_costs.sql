@@ -1,4 +1,5 @@
 -- The cost of a job in an ordered queue does not depend on the jobs that wait, with plans for empty tables.
+-- pytest: gate
 BEGIN;
 \ir ../helpers.sql
 \ir ../cost_helpers.sql

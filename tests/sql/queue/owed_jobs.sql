@@ -6,7 +6,7 @@ SET client_min_messages = error;
 -- Each row is a segment, and every record has expired, unless its topic has a limit of its own.
 CREATE FUNCTION pg_temp.clean() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM FROM append_outbox_records(ARRAY(SELECT id FROM outbox_records)), pg_sleep(0.01);
+  PERFORM FROM append_outbox_records(ARRAY(SELECT id FROM outbox_records)), advance_clock('10 ms');
   UPDATE housekeeping_progress SET reviewed_limits = NULL;
   WHILE (retain_logs(168, 0, 1, 1)).more LOOP END LOOP;
   WHILE (compact_logs(0, 1, 1)).more LOOP END LOOP;

@@ -12,7 +12,7 @@ SELECT retry(receipt, '1 hour') FROM taken WHERE name = 'backoff' \g /dev/null
 SELECT count(*) FROM names n, generate_series(1, 2), take(n.name, n.name) WHERE n.name <> 'expired' \g /dev/null
 SELECT release(receipt) FROM taken WHERE name = 'released' \g /dev/null
 SELECT publish_now('old_table', 'k', 'v', 1), rotate_storage_table(0, _force => true) \g /dev/null
-SELECT publish_now('new', 'k', 'v', 0), pg_sleep(1) \g /dev/null
+SELECT publish_now('new', 'k', 'v', 0), advance_clock('1 s') \g /dev/null
 
 SELECT results_eq($$SELECT w.topic COLLATE "default" FROM queues_with_work(ARRAY(TABLE names), ARRAY(TABLE names)) w$$,
                   '{new,released,expired,old_table}'::text[], 'only_queues_with_a_job_are_returned_in_the_given_order');

@@ -32,7 +32,7 @@ $$;
 
 SELECT pg_temp.create_topic('t', 1), pgcursus.alter_topic('t', settings => '{"retention.bytes": 0}') \g /dev/null
 SELECT pg_temp.append('t', ARRAY[p || p]) FROM unnest('{a,b,c,d,e}'::text[]) p \g /dev/null
-SELECT configure_queue('g', topic => 't', max_hold => '7 days'), configure_queue('other', max_hold => '7 days'), pg_sleep(0.01), pg_temp.clean() \g /dev/null
+SELECT configure_queue('g', topic => 't', max_hold => '7 days'), configure_queue('other', max_hold => '7 days'), advance_clock('10 ms'), pg_temp.clean() \g /dev/null
 SELECT is(pg_temp.start('t'), 0::bigint, 'a_queue_holds_back_retention_before_its_first_take');
 SELECT ok((SELECT held_since IS NOT NULL FROM queues) AND (SELECT held_seconds > 0 FROM group_lag_stats(9)), 'the_hold_is_visible');
 SELECT pg_temp.work('g', 't', 1) \g /dev/null
@@ -61,14 +61,14 @@ SELECT is((SELECT count(*) FROM redriven_records), 0::bigint, 'settled_jobs_leav
 
 -- An abandoned queue with more segments and jobs than one step handles.
 SELECT pg_temp.append('t', '{x,y,z}') FROM generate_series(1, 450) \g /dev/null
-SELECT remove_group('g'), pg_sleep(0.01), pg_temp.clean() \g /dev/null
+SELECT remove_group('g'), advance_clock('10 ms'), pg_temp.clean() \g /dev/null
 UPDATE queue_holds SET held_since = now() - interval '8 days';
 SELECT pg_temp.clean(), pg_temp.relay() \g /dev/null
 SELECT is((SELECT (count(*), count(DISTINCT "offset"), pg_temp.start('t'))::text FROM dead_letters WHERE "group" = 'other'),
           '(1350,1350,1355)', 'one_max_hold_frees_the_whole_partition');
 SELECT is(redrive('other', 't'), 1350::bigint, 'redrive_has_no_limit');
 SELECT is((SELECT count(*) FROM take('other', 't', 9999)), 1350::bigint, 'all_are_delivered');
-SELECT pg_temp.append('t', '{new}'), pg_sleep(0.01), pg_temp.clean() \g /dev/null
+SELECT pg_temp.append('t', '{new}'), advance_clock('10 ms'), pg_temp.clean() \g /dev/null
 SELECT is(pg_temp.start('t'), 1355::bigint, 'a_later_hold_has_its_own_max_hold');
 UPDATE topic_definitions SET configs = configs - 'retention.bytes' WHERE name = 't';
 SELECT pg_temp.clean() \g /dev/null
@@ -78,7 +78,7 @@ SELECT is_empty('SELECT FROM queue_holds', 'a_hold_ends_when_the_limit_is_raised
 SELECT pg_temp.create_topic('b', 1), pgcursus.alter_topic('b', settings => '{"retention.bytes": 0}'), configure_queue('b', topic => 'b', max_hold => '7 days') \g /dev/null
 CREATE FUNCTION pg_temp.fail_then(_payload text, _days int) RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.append('b', ARRAY[_payload]);
-  SELECT retry(receipt, '1 h', 'busy'), pg_sleep(0.01) FROM take('b', 'b');
+  SELECT retry(receipt, '1 h', 'busy'), advance_clock('10 ms') FROM take('b', 'b');
   SELECT pg_temp.clean();
   UPDATE queue_holds SET held_since = held_since - _days * interval '1 day';
   UPDATE redriven_records SET copied_at = copied_at - _days * interval '1 day' WHERE letter_offset IS NULL;
@@ -93,7 +93,7 @@ SELECT remove_group('b') \g /dev/null
 -- Compaction
 SELECT pg_temp.create_topic('c', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('c', ARRAY[p], _keys => '{k}') FROM unnest('{a,b,c,d}'::text[]) p \g /dev/null
-SELECT pg_temp.work('k', 'c', 1), pg_sleep(0.01), pg_temp.clean() \g /dev/null
+SELECT pg_temp.work('k', 'c', 1), advance_clock('10 ms'), pg_temp.clean() \g /dev/null
 SELECT is(pg_temp.contents('c'), '1:b 2:c 3:d', 'compaction_stops_at_an_unsettled_job');
 SELECT is((SELECT cleanup FROM queue_holds), 'compaction', 'and_that_is_a_hold');
 SELECT pg_temp.work('k', 'c'), pg_temp.clean() \g /dev/null

@@ -66,7 +66,7 @@ UPDATE queue_positions SET window_until = 'infinity' WHERE window_until < 'infin
 SELECT configure_queue('window', max_running => 2) \g /dev/null
 SELECT is(pg_temp.take('window', 'b', 5), 1, 'an_open_window_does_not_bypass_a_new_limit');
 
-SELECT configure_queue('expiring', max_running => 1), pg_temp.take('expiring', 'b', 1, '1 ms'), pg_sleep(0.002) \g /dev/null
+SELECT configure_queue('expiring', max_running => 1), pg_temp.take('expiring', 'b', 1, '1 ms'), advance_clock('2 ms') \g /dev/null
 SELECT is(pg_temp.take('expiring', 'a', 5), 1, 'a_lease_that_has_expired_in_another_topic_frees_its_slot');
 SELECT throws_like($$SELECT extend('1 hour', pg_temp.receipt('expiring'))$$, '%no longer held', 'and_cannot_be_revived');
 SELECT acknowledge(receipt) FROM held WHERE queue = 'expiring' ORDER BY n DESC LIMIT 1 \g /dev/null

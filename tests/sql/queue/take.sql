@@ -54,7 +54,7 @@ SELECT lives_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 4))$$, 'a_
 SELECT extend('1 h', VARIADIC pg_temp.receipts('eve', 6)) \g /dev/null
 SELECT is(pg_temp.got('ann', 1), '2:c:3', 'records_with_an_expired_lease_are_redelivered');
 SELECT is(pg_temp.got('ann', 9), '5:f:2 7:h:1', 'records_with_an_extended_lease_are_not_redelivered');
-SELECT extend('1 ms', VARIADIC pg_temp.receipts('eve', 6)), pg_sleep(0.01) \g /dev/null
+SELECT extend('1 ms', VARIADIC pg_temp.receipts('eve', 6)), advance_clock('10 ms') \g /dev/null
 SELECT is(pg_temp.got('ann', 9), NULL, 'extend_never_shortens_a_lease');
 SELECT throws_ok($$SELECT extend('1 h', VARIADIC pg_temp.receipts('eve', 5))$$, '55000', NULL, 'too_late_to_extend');
 SELECT is(pg_temp.got('ann', 9), NULL, 'nothing_is_left');

@@ -22,7 +22,7 @@ SELECT is(pg_temp.findings(), NULL, 'until_it_is_cancelled');
 -- Tombstones
 SELECT create_topic('split', 2, '{"cleanup.policy": "compact"}') \g /dev/null
 SELECT publish_now('split', 'k', 'v', 0), publish_now('split', 'k', NULL::text, 1), publish_now('split', 'x', 'v', n) FROM generate_series(0, 1) n \g /dev/null
-SELECT pg_sleep(0.01), pg_temp.run_steps('compact_logs(0, 1, 1)') \g /dev/null
+SELECT advance_clock('10 ms'), pg_temp.run_steps('compact_logs(0, 1, 1)') \g /dev/null
 SELECT alike(pg_temp.findings(), 'Topic split has a tombstone whose key has a value in another partition.', 'a_misplaced_tombstone_is_named');
 SELECT drop_topic('split') \g /dev/null
 

@@ -2,10 +2,14 @@
 
 import contextlib
 
+import pytest
+
 from comparison import boundary_values, scenario
 from responses import error_codes
 from session import Session
 from steps import BROKER, GROUP, MINUTES_MS, SHORT_TIMEOUTS, TOPIC, create_topic, filled_topic, set_config
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 
 def describe_topic(s):

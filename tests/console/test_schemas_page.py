@@ -10,6 +10,8 @@ from record_pages import allow, see_actions
 from registry_client import Registry
 from serialized_records import CUSTOMER
 
+pytestmark = pytest.mark.slow
+
 
 def with_field(name="age", **field):
     return json.dumps(CUSTOMER | {"fields": [*CUSTOMER["fields"], {"name": name, "type": "int"} | field]})

@@ -8,6 +8,8 @@ from credentials import log_in, set_user
 from harness import sql, wait_until
 from kafka_requests import Kafka
 
+pytestmark = pytest.mark.slow
+
 TOPIC, PREFIXED, READ, ALLOW = 2, 4, 3, 3  # Kafka's codes (KIP-140)
 TOPIC_AUTHORIZATION_FAILED = 29
 

@@ -2,6 +2,8 @@
 
 import itertools
 
+import pytest
+
 from comparison import boundary_values, scenario
 from session import batch
 from steps import (
@@ -16,6 +18,8 @@ from steps import (
     offsets,
     produce,
 )
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 # The latest versions of Produce, TxnOffsetCommit and EndTxn in each version of the transaction protocol.
 VERSIONS = {1: (11, 4, 4), 2: (13, 6, 5)}

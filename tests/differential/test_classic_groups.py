@@ -2,9 +2,13 @@
 
 import itertools
 
+import pytest
+
 import kafka_wire
 from comparison import boundary_values, scenario
 from steps import MINUTES_MS, commit, committed, create_topic, filled_topic, offsets
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 
 def subscription(*topics):

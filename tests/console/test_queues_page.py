@@ -1,15 +1,15 @@
 """The pages of work queues, jobs and schedules."""
 
 import contextlib
-import sys
 
 import pytest
 
-import kafka_clients
 import share_consumer
 from credentials import set_user
 from harness import DUE_TIMES_CHANGED, ROOT, sql, wait_until
 from python_project import Project
+
+pytestmark = pytest.mark.slow
 
 FIRST_ID = 2**53 + 1  # JavaScript would round it and every second one after it
 TAKE = "FROM pgcursus.take('mailers', 'mails', {})"
@@ -293,7 +293,6 @@ def test_jobs_are_listed_by_state_and_can_be_retried_and_cancelled(browser, mail
 
 
 def test_a_kafka_share_consumer_is_a_member_that_holds_jobs(browser, mailers):
-    kafka_clients.install()
     from confluent_kafka import ShareConsumer
 
     settings = {"bootstrap.servers": mailers.listen, "group.id": "mailers", "client.id": "mailer-1"}
@@ -369,7 +368,7 @@ def test_the_dialogs_say_what_a_reset_does_to_retried_and_discarded_jobs(browser
 
 
 def test_deleting_a_queue_names_its_python_worker_its_jobs_and_its_schedules(browser, mailers, tmp_path):
-    with contextlib.closing(Project(tmp_path, sys.executable).connect_to(mailers.dsn)) as project:
+    with contextlib.closing(Project(tmp_path).connect_to(mailers.dsn)) as project:
         project.environment["PYTHONPATH"] = str(ROOT / "client/python")
         project.append(
             "tasks.py",

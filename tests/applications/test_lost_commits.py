@@ -15,6 +15,8 @@ from fleet import Fleet
 from harness import BUILD, SLOWNESS, die_with_parent, sql, wait_until
 from library_driver import Failure, Library
 
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
+
 PARTITIONS = 2
 TIMEOUT = 60 * SLOWNESS  # seconds; a member that the restore has brought back must expire first
 WITHDRAWAL = b"-10"

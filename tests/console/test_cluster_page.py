@@ -3,6 +3,7 @@
 import contextlib
 import threading
 
+import pytest
 from selenium.webdriver import ActionChains
 
 from api_client import Api
@@ -11,6 +12,8 @@ from deployment import port_of_dsn
 from harness import Load, SqlSession, dsn_with, metric_of, run_transactions, sql, wait_until
 from kafka_requests import Kafka
 from server_functions import denied
+
+pytestmark = pytest.mark.slow
 
 PUBLISH = "SELECT pgcursus.publish_now('orders', 'k', 'v', 0)"
 

@@ -4,17 +4,17 @@ import contextlib
 
 import pytest
 
-import kafka_clients
 from api_client import Api
 from credentials import set_user
 from harness import sql, wait_until
 from kafka_clients import Librdkafka
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def shop(start_broker, database):
     """A broker whose topic orders has 6 records in each of 2 partitions. The group billing has read 4 of each."""
-    kafka_clients.install()
     sql(database, "SELECT pgcursus.create_topic('orders', 2)")
     publish(database, "orders", 6, partitions=2)
     commit(database, "billing", "orders", 4)

@@ -1,7 +1,11 @@
 """Streams groups (KIP-1071)."""
 
+import pytest
+
 from comparison import boundary_values
 from steps import MINUTES_MS, assign_immediately, filled_topic
+
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 TASKS = ("active_tasks", "standby_tasks", "warmup_tasks")
 # Kafka creates internal topics asynchronously.

@@ -3,12 +3,16 @@
 import json
 import subprocess
 
+import pytest
+
 import serialized_records
 from api_client import Api
 from harness import sql
 from record_pages import allow, open_records, see_actions, see_offsets
 from registry_client import Registry
 from serialized_records import AVRO, PROTOBUF
+
+pytestmark = pytest.mark.slow
 
 IS_IN_VIEW = """
 const { x, y, width, height } = document.querySelector(arguments[0]).getBoundingClientRect();
