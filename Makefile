@@ -276,11 +276,10 @@ deps-run:
 export PATH := $(CURDIR)/build/python/bin:$(PATH)
 
 .PHONY: lock
-lock: ## update requirements.lock to the latest releases
+lock: ## update requirements.lock after a change of pyproject.toml; with UPGRADE=1, to the latest releases
 	@tools/python-environment lock
-	@(echo '# The versions of the groups in pyproject.toml. `make lock` writes this file.'; \
-	  uv pip compile --quiet --no-header --no-annotate $(addprefix --group=,slow-test bench lint dist coverage lock)) > build/requirements.lock
-	@mv build/requirements.lock .
+	@uv pip compile --quiet --no-annotate --custom-compile-command='make lock' --output-file=requirements.lock $(if $(UPGRADE),--upgrade) \
+	  $(addprefix --group=,slow-test bench lint dist coverage lock)
 
 # Debian has no small S3 server. The tests that need one are skipped if it cannot be installed.
 .PHONY: deps-test
@@ -335,13 +334,14 @@ unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursusd-toy $(BUILD)/pgcursusd-failing $(BUILD
 # $(call build-quietly,TARGETS)
 build-quietly = $(MAKE) --question $(1) >/dev/null 2>&1 || { echo "building"; $(MAKE) --silent V=$(if $(filter 1,$(V)),1,quiet) $(1); }
 
+TESTED := installable unit
 # A test often waits for PostgreSQL or for a timer, so there are more workers than cores.
 TEST_JOBS ?= $(shell jobs=$$(($$(nproc) + 2)); echo $$((jobs < 12 ? jobs : 12)))
 
 # $(call run-tests,TIERS,DEFAULT PATHS[,PREFIX]). TESTS has other paths, and options for pytest; see tests/README.md.
 # pytest compiles each test module once, if it may keep the result.
 define run-tests
-	+@$(call build-quietly,installable unit)
+	+@$(call build-quietly,$(TESTED))
 	@PGCURSUS_BUILD=$(BUILD) PYTHONDONTWRITEBYTECODE= $(3) pytest --quiet --numprocesses=$(TEST_JOBS) $(addprefix --tier=,$(1)) \
 	  $(or $(TESTS),$(2))
 endef
@@ -357,6 +357,21 @@ test-gate: deps-test-full ## the tests that CI adds to `make test`
 .PHONY: test-full
 test-full: deps-test-full ## all tests that run on one machine
 	$(call run-tests,quick gate slow,tests)
+
+.PHONY: smoke-asan
+smoke-asan: ## a broker under AddressSanitizer and UBSan, with the tests that are marked `smoke`
+	@$(MAKE) --no-print-directory SANITIZE=1 TESTED=build test TESTS='tests/e2e -m smoke'
+
+POSTGRES_VERSIONS ?= 16 17 18 19
+
+.PHONY: test-versions
+test-versions: ## `make test` and `make test-gate` on POSTGRES_VERSIONS: major versions, or directories with their programs
+	@for version in $(POSTGRES_VERSIONS); do \
+	  for programs in $$version /usr/lib/postgresql/$$version/bin; do [ ! -x $$programs/initdb ] || break; done; \
+	  [ -x $$programs/initdb ] || programs=$$(tools/conda-environment postgresql=$$version); \
+	  $$programs/postgres --version; \
+	  PGCURSUS_POSTGRES_BIN=$$programs $(MAKE) --no-print-directory --jobs=1 test test-gate; \
+	done
 
 TIMES ?= 1
 
@@ -532,10 +547,6 @@ dist: ## source archive, Debian and Python packages, schema, SBOM and checksums 
 test-dist: dist ## install, start, upgrade and purge the packages in a clean Debian system; needs root
 	@tools/install-packages test-dist
 	@tests/packages/run $(BUILD)/dist
-
-.PHONY: release-check
-release-check: ## the checks of a release that are still due, or STEPS; takes several hours, and can be resumed
-	@tools/release-check $(STEPS)
 
 .PHONY: clean
 clean: ## remove what was built (never .run/)

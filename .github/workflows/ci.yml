@@ -46,24 +46,27 @@ jobs:
             image: debian:13
             runner: ubuntu-24.04-arm
           - name: PostgreSQL 16
-            arguments: test TESTS='$(TEST_SUITES) extended'
+            arguments: --jobs=1 test test-gate
             postgresql: 16
           - name: PostgreSQL 17
-            arguments: test TESTS='$(TEST_SUITES) extended'
+            arguments: --jobs=1 test test-gate
             postgresql: 17
           - name: PostgreSQL 18
-            arguments: test TESTS='$(TEST_SUITES) extended'
+            arguments: --jobs=1 test test-gate
             postgresql: 18
-          - name: Slow suites
+          - name: PostgreSQL 19
+            arguments: --jobs=1 test test-gate
+            postgresql: 19
+          - name: All tiers
             arguments: test-full
           - name: Monitoring, Keycloak, managed PostgreSQL and arm64
             arguments: >-
               test-platforms TESTS="$(ls tests/platforms/test_*.py | grep -v -e kubernetes -e distributions | xargs)"
           - name: clang
-            packages: clang
-            arguments: check CC=clang
+            packages: clang-22
+            arguments: test CC=clang-22
           - name: ASan and UBSan
-            arguments: test TESTS='$(TEST_SUITES) extended' SANITIZE=1
+            arguments: --jobs=1 test test-gate SANITIZE=1
           - name: Fuzzing
             arguments: fuzz FUZZ_SECONDS=20
             artifact: build-fuzz/artifacts
@@ -84,7 +87,7 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0  # for the commits in RELEASES
-      # For the S3 server, Helm and other versions of Python.
+      # For GCC, Python, the S3 server and Helm.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

@@ -3,7 +3,7 @@
 The model does not know about rows, segments or storage tables. Where housekeeping has a choice (how far retention advances,
 which superseded records compaction removes), the model checks that the result is permitted and then adopts it.
 
-    STORAGE_MODEL_SECONDS=600 tests/run tests/fault/test_storage_model.py     a longer run; the default is 25
+    STORAGE_MODEL_SECONDS=600 pytest tests/fault/test_storage_model.py        a longer run; the default is 25
     PGCURSUS_TEST_SEED=123                                                    makes other choices
     STORAGE_MODEL_SHRINK=1                                                    shortens a failing sequence
 """

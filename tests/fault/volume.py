@@ -285,7 +285,6 @@ def print_levels(run):
 
 
 def print_summary(run, clients):
-    """tools/release-check shows the first line."""
     record, job = rules.cost_level(run, rules.RECORD_CPU), rules.cost_level(run, rules.JOB_CPU)
     storage = rules.storage_level(run)
     print(f"measured: {clients.consumed_records():,} records and {clients.settled_jobs():,} jobs")

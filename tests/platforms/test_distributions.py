@@ -1,9 +1,10 @@
-"""The README's commands and `make dist`, each in a new root of Debian that has only Git and make."""
+"""The README's commands and `make dist`, each in a new root of Debian that has only Git, make and micromamba."""
 
 import contextlib
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import tempfile
 
@@ -29,12 +30,13 @@ class System:
 
     def __init__(self, release, directory):
         self.root = pathlib.Path(directory) / release
-        create = ["mmdebstrap", "--quiet", "--variant=apt", "--include=git,make", release, self.root]
+        create = ["mmdebstrap", "--quiet", "--variant=apt", "--include=git,make,ca-certificates", release, self.root]
         subprocess.run(["unshare", "--mount", *create], check=True)
         subprocess.run(["cp", "-rL", "--parents", *filter(os.path.exists, HOST_FILES.split()), self.root], check=True)
         policy = self.root / "usr/sbin/policy-rc.d"  # as in a container, packages start no services
         policy.write_text("#!/bin/sh\nexit 101\n")
         policy.chmod(0o755)
+        shutil.copy(shutil.which("micromamba"), self.root / "usr/bin")
         self.clone = self.root / "root/pgcursus"
         subprocess.run(["git", "clone", "--quiet", ROOT, self.clone], check=True)
 
@@ -88,13 +90,11 @@ def test_make_run_serves_records_that_are_not_ascii(system, tmp_path):
     assert output.endswith("crème\n")
 
 
-def test_make_test_passes(system, record_property):
+def test_make_test_passes(system):
     output = system.run(readme_command("test"))
     print(output)
-    totals = re.search(r"^The tests took (\d+) s\.\n(\d{4,} passed), 0 failed\n\Z", output, re.MULTILINE)
-    assert totals
-    record_property(f"make test on {system.root.name}", f"{totals[2]} in {totals[1]} s")
-    assert not [line for line in re.findall(r"^\d+ skipped: .*", output, re.MULTILINE) if "S3" not in line]
+    assert re.search(r"(?m)^\d{4,} passed, 0 failed\n\Z", output)
+    assert "SKIPPED" not in output
 
 
 def test_make_dist_builds_packages_that_the_same_system_can_install(system):

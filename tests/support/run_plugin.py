@@ -52,6 +52,10 @@ def pytest_unconfigure(config):
         print(f"The logs of the failed tests are in {directory}")
     else:
         subprocess.run(["rm", "-rf", directory], stderr=subprocess.DEVNULL)
+    if not totals.total() and config.option.tier and not config.option.collectonly:
+        print(
+            f"No test of the tiers {config.option.tier} has run. `make test-full TESTS=...` includes the slower tiers."
+        )
     print("{passed} passed, {failed} failed".format_map(totals))
 
 

@@ -98,6 +98,7 @@ def read(dsn, isolation="read_committed"):
 # ---- the high watermark --------------------------------------------------------------------------
 
 
+@pytest.mark.gate
 def test_no_consumer_reads_a_record_before_the_synchronous_standby_has_it(replicated, start_broker):
     dsn = replicated.create_database()
     brokers = [start_broker(dsn, high_watermark_check_interval_ms=200) for _ in range(2)]
@@ -173,6 +174,7 @@ def test_the_poll_wakes_a_consumer_for_records_that_no_notification_announces(re
         assert values(consumer.finish_fetch()) == [str(offset)]
 
 
+@pytest.mark.gate
 def test_the_high_watermark_does_not_decrease_in_a_failover(pair, start_broker):
     sql(
         pair.primary.dsn, "ALTER SYSTEM SET wal_writer_delay = '10s'; SELECT pg_reload_conf()"
@@ -348,6 +350,7 @@ def test_an_aggregate_proof_stops_at_the_high_watermark(replicated, start_broker
 # ---- leader epochs -------------------------------------------------------------------------------
 
 
+@pytest.mark.gate
 def test_consumers_of_lost_records_learn_where_the_log_diverges(pair, start_broker):
     dsn = pair.create_database()
     broker = start_broker(dsn, enabled_distribution="true")

@@ -14,7 +14,7 @@ import harness
 import pytest
 import yaml
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("etcd"), reason="run `make deps-cluster`")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("etcd"), reason="run `make deps-test-full`")]
 
 TOOL = harness.ROOT / "tools" / "cluster"
 TIMEOUT = 40 * harness.SLOWNESS  # seconds

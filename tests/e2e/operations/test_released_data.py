@@ -207,7 +207,7 @@ def verified_load(site, folder):
 # ---- tests ---------------------------------------------------------------------------------------
 
 
-@every_release
+@pytest.mark.parametrize("version", [*VERSIONS[:-1], pytest.param(VERSIONS[-1], marks=pytest.mark.gate)])
 def test_an_upgrade_under_load_keeps_everything(start_release, dsn, bucket, tmp_path, version):
     store = bucket.direct_settings | dict(remote_storage_check_interval_ms=500)
     old = start_release(version, dsn, **store)

@@ -344,6 +344,7 @@ def restore(cluster, dump):
     return database
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("dump", populated.RELEASE_DUMPS, ids=lambda dump: dump.name)
 def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster, dump):
     database = restore(cluster, dump)

@@ -282,7 +282,7 @@ def batches():
             yield pytest.param(protocol, cases[start : start + BATCH_SIZE], id=f"{protocol}-{start // BATCH_SIZE}")
 
 
-@pytest.mark.slow
+@pytest.mark.gate
 @pytest.mark.parametrize("protocol, cases", list(batches()))
 def test_requests_need_exactly_the_rights_in_the_table(database, start_broker, tmp_path, protocol, cases):
     trials = [(case, trial) for case in cases for trial in Plan(case).trials()]
@@ -331,7 +331,7 @@ def test_requests_need_exactly_the_rights_in_the_table(database, start_broker, t
     assert not faults, "\n".join(faults)
 
 
-@pytest.mark.slow
+@pytest.mark.gate
 @pytest.mark.parametrize("protocol, cases", list(batches()))
 def test_entries_apply_to_clients_without_a_login(database, start_broker, protocol, cases):
     trials = [(case, trial) for case in cases for trial in Plan(case).anonymous_trials()]
@@ -359,7 +359,7 @@ def test_entries_apply_to_clients_without_a_login(database, start_broker, protoc
     assert not faults, "\n".join(faults)
 
 
-@pytest.mark.slow
+@pytest.mark.gate
 def test_a_reference_needs_describe_on_its_subject(database, start_broker):
     world = World(next(numbers))
     write = Entry("topic", "_schema_referrer", "literal", "write")

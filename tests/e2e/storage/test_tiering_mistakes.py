@@ -156,7 +156,7 @@ def test_two_addresses_of_one_store_both_write(start, bucket):
 
 def test_the_guide_moves_the_store_to_another_endpoint(start, database, bucket, other_server):
     if not shutil.which("rclone"):
-        pytest.skip("no rclone: make deps-query-engines")
+        pytest.skip("no rclone: make deps-test-full")
     guide = (ROOT / "docs/operations/tiered-storage.md").read_text().partition("## Moving the store")[2]
     copy, finish = re.findall(r"```sh\n(.*?)```", guide.replace("shop-events/pgcursus", bucket.url[5:]), re.S)[:2]
     environment = cli_command.ENVIRONMENT | {"PATH": f"{CLI.parent}:{os.environ['PATH']}"}
