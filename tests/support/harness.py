@@ -143,6 +143,12 @@ def dsn_with(dsn, **parameters):
     return dsn + "".join(f" {name}={value}" for name, value in parameters.items())
 
 
+def wait_until_blocking(session):
+    """Waits until another session waits for a lock of this SqlSession."""
+    waiters = "SELECT pid FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))"
+    wait_until(lambda: session.run(waiters), what="a session that waits for the lock")
+
+
 def run_transactions(dsn, count):
     """Uses up transaction IDs, which makes the existing snapshots older."""
     sql(dsn, f"DO $$ BEGIN FOR n IN 1 .. {count} LOOP PERFORM pg_current_xact_id(); ROLLBACK; END LOOP; END $$")

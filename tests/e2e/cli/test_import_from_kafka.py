@@ -9,7 +9,7 @@ import kafka_wire
 import streams_member
 from apache_kafka import ApacheKafka
 from cli_process import start  # noqa: F401
-from harness import SqlSession, sql, wait_until
+from harness import SqlSession, sql, wait_until, wait_until_blocking
 from importing import WAIT, Side, run_import
 
 pytestmark = pytest.mark.slow
@@ -96,8 +96,7 @@ def kill_in_a_transaction(start, source, target):  # noqa: F811
             " FROM pgcursus_internal.topic_definition('bulk');"
         )
         command = start(None, "import", "--from", source.address, "--database", target.dsn)
-        waiting = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'advisory' AND datname = current_database()"
-        wait_until(lambda: sql(target.dsn, waiting), WAIT, what="the import's transaction")
+        wait_until_blocking(session)
         command.process.kill()
         command.process.wait()
 

@@ -265,7 +265,8 @@ def test_one_append_wakes_all_long_polls(unpolled_broker):
 def test_the_request_timeout_ends_a_long_poll_without_an_error(start_broker, database):
     sql(database, "SELECT pgcursus.create_topic('t', 1)")
     broker = start_broker(database, movable_clock=True, client_request_timeout_ms=25000, wait_poll_interval_ms=3600000)
-    reading_now = "SELECT pid FROM pg_stat_activity WHERE state = 'active' AND datname = current_database() OFFSET 1"
+    reading_now = """SELECT pid FROM pg_stat_activity
+                      WHERE datname = current_database() AND application_name ^@ 'pgcursus ' AND state = 'active'"""
     with broker.client() as client, broker.client() as other:
         client.consume("t")
         request_id = client.send("CONSUME", request_of("t", {"wait_ms": 30000}))

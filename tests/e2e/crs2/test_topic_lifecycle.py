@@ -8,7 +8,7 @@ import pytest
 from crs2_producer import Txn
 from crs2_timeouts import EXPIRING_REQUESTS, expire_request, is_pending
 from crs2client import BrokerError
-from harness import SLOWNESS, SqlSession, sql, wait_until
+from harness import SLOWNESS, SqlSession, sql, wait_until, wait_until_blocking
 from parallel import on_connections
 from rejection import Text, check, rejected
 
@@ -338,7 +338,7 @@ def test_delete_waits_for_a_publishing_sql_transaction(broker, client, make_topi
     with SqlSession(broker.dsn) as session, broker.client() as other:
         session.run(f"BEGIN; SELECT pgcursus.publish_now('{name}', NULL, 'from SQL', partition => 1)")
         request = client.send("DELETE", {"topic": name})
-        time.sleep(0.3)
+        wait_until_blocking(session)
         other.call("METADATA", topic=name)
         session.run("COMMIT")
         assert client.response(request).text == f"OK topic={name} deleted=true"

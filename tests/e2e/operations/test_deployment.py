@@ -199,8 +199,8 @@ def test_a_large_publish_waiting_for_the_standby_does_not_block_shutdown(replica
         client.call("CREATE", topic="t", partitions=1)
         with replicated.standby.stopped_receiver():
             client.send("PUBLISH", dict(topic="t", partition=0, message=b"x" * (3 << 20), producerId="p", acks="all"))
-            waiting = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
-            wait_until(lambda: sql(replicated.primary.dsn, waiting), 10 * SLOWNESS, what="a waiting commit")
+            waiting = "SELECT 1 FROM pgcursus.partition_holders JOIN pg_stat_activity USING (pid) WHERE wait_event = 'SyncRep'"
+            wait_until(lambda: sql(broker.dsn, waiting), 10 * SLOWNESS, what="a waiting commit")
             broker.stop(within=5)
 
 

@@ -315,11 +315,14 @@ def test_a_broker_starts_after_a_crash_while_a_notifying_commit_waits_for_the_st
     pair.primary.crash()
     pair.primary.start()
     with subprocess.Popen(
-        ["psql", "-X", dsn, "-c", "CREATE TABLE orders (); NOTIFY application"], stdout=subprocess.DEVNULL
+        ["psql", "-X", dsn, "-c", "SET application_name = shop; CREATE TABLE orders (); NOTIFY application"],
+        stdout=subprocess.DEVNULL,
     ) as application:
         try:
             wait_until(
-                lambda: sql(dsn, "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"),
+                lambda: sql(
+                    dsn, "SELECT 1 FROM pg_stat_activity WHERE application_name = 'shop' AND wait_event = 'SyncRep'"
+                ),
                 what="a commit that waits",
             )
             broker = start_broker(dsn)

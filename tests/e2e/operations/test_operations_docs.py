@@ -186,8 +186,8 @@ def test_the_failover_guide_s_statements_add_remove_and_promote_a_standby(make_c
             client.publish("strict", "replicated", acks="all")
             with standby.stopped_receiver():
                 client.send("PUBLISH", dict(topic="t", partition=0, producerId="p", acks="all", message="waits"))
-                waiting = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
-                wait_until(lambda: sql(primary.dsn, waiting), what="a commit that waits for the standby")
+                waiting = "SELECT 1 FROM pgcursus.partition_holders JOIN pg_stat_activity USING (pid) WHERE wait_event = 'SyncRep'"
+                wait_until(lambda: sql(broker.dsn, waiting), what="a commit that waits for the standby")
                 follow("When the synchronous standby fails", primary)
                 assert client.response().json["last_offset"] == 0
                 with pytest.raises(BrokerError, match="insufficient_in_sync_replicas"):

@@ -16,7 +16,9 @@ GROUP, MEMBER_ID_REQUIRED = 32, 79
 LOCK = 4711
 SLOW_LOG = "(SELECT d.log_id FROM topic_definitions d WHERE d.name = 'slow')"
 REQUESTS = 12  # more than any kind of work has connections, or pipelines on them
-BLOCKED = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'"
+BLOCKED = (
+    f"SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND (classid, objid) = (0, {LOCK}) AND NOT granted"
+)
 
 
 def list_offsets(client, name, number):

@@ -160,7 +160,8 @@ def test_a_sink_that_ignores_its_timeout_is_terminated_and_blocks_no_other(datab
         app.publish("t", "a")
         endless = "LOOP BEGIN PERFORM pg_sleep(600); EXCEPTION WHEN query_canceled THEN NULL; END; END LOOP"
         app.sink(client, "t", {"timeout.ms": 5000}, body=endless)
-        sleeping = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database()"
+        sleeping = """SELECT pid FROM pg_stat_activity
+                       WHERE datname = current_database() AND query ~ 'run_connector_step' AND wait_event = 'PgSleep'"""
         wait_until(lambda: sql(database, sleeping) or status(client, app.name)[0] == "Failed")
         sql(database, "UPDATE pgcursus_internal.connector_definitions SET permanent_failure_count = 4")
         other.sink(client, "t")

@@ -7,7 +7,7 @@ import uuid
 
 import pytest
 
-from harness import SLOWNESS, SqlSession, metric_of, sql, wait_until
+from harness import SLOWNESS, SqlSession, metric_of, sql, wait_until, wait_until_blocking
 from srwv_wire import Client, Rejected
 
 
@@ -67,7 +67,7 @@ def test_pipelined_puts_are_applied_in_order(broker, first, make_bucket):
         application.run("BEGIN")
         application.run(f"SELECT pgcursus.kv_put('{bucket}', 'other', '')")
         requests = [first.begin("kv_put", bucket=bucket, key="k", value=value) for value in values[:10]]
-        time.sleep(0.1)  # lets the first put block on the lock
+        wait_until_blocking(application)
         requests += [first.begin("kv_put", bucket=bucket, key="k", value=value) for value in values[10:]]
         application.run("COMMIT")
     for request in requests:
@@ -83,7 +83,7 @@ def test_large_puts_to_a_locked_bucket_block_no_other_requests(broker, first, ma
         application.run("BEGIN")
         application.run(f"SELECT pgcursus.kv_put('{bucket}', 'other', '')")
         requests = [client.begin("kv_put", bucket=bucket, key="k", value=bytes(200_000)) for client in clients]
-        time.sleep(0.1)
+        wait_until_blocking(application)
         first.call("kv_create_bucket", name=new_name())  # completes while the lock is still held
         application.run("COMMIT")
     assert sorted(client.finish(request)["revision"] for client, request in zip(clients, requests)) == list(
