@@ -10,14 +10,18 @@ endif
 .DEFAULT_GOAL := build
 .SECONDARY: # keep the objects of test programs
 
-# ---------------------------------------------------------------- flavours
-# make SANITIZE=1 ... builds into build-asan/ with AddressSanitizer and UBSan.
-# `make coverage` sets COVERAGE=1, which tests that call make inherit through the environment.
+# ---------------------------------------------------------------- compiler
+# The first recipe that uses CC looks for GCC 16, so other targets neither need nor install it. Exporting CC would
+# expand it for every recipe; scripts and tests call tools/find-compiler themselves.
 ifeq ($(origin CC),default)
-CC       := gcc
+CC = $(eval CC := $(or $(shell tools/find-compiler),$(error no compiler)))$(CC)
 endif
 # With a cross compiler as CC, this command runs the programs that the build itself needs.
 EMULATOR ?=
+
+# ---------------------------------------------------------------- flavours
+# make SANITIZE=1 ... builds into build-asan/ with AddressSanitizer and UBSan.
+# `make coverage` sets COVERAGE=1, which tests that call make inherit through the environment.
 SANITIZE ?= 0
 ifeq ($(SANITIZE),1)
 BUILD    := build-asan
@@ -45,8 +49,7 @@ FORTIFY   := $(if $(findstring -fsanitize,$(OPTIMIZE) $(CFLAGS))$(findstring _FO
 HARDENING := -fstack-protector-strong -fstack-clash-protection -fPIE $(FORTIFY)
 
 # CPPFLAGS, CFLAGS and LDFLAGS are the caller's, and come last. OWN_* are set per target.
-# The language is C23. Debian 12's GCC, which builds the packages and the image for that system, knows it only as c2x.
-ALL_CFLAGS  = -std=c2x $(OPTIMIZE) $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDES) -pthread $(OWN_CFLAGS) $(CPPFLAGS) $(CFLAGS)
+ALL_CFLAGS  = -std=c23 $(OPTIMIZE) $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDES) -pthread $(OWN_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 ALL_LDFLAGS = $(OPTIMIZE) -pthread -Wl,-z,relro,-z,now,-z,noexecstack $(OWN_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 OWN_LDFLAGS := -pie
 CODEC_LIBS  := -lz -llz4 -lsnappy -lzstd -lisal

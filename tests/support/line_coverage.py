@@ -14,6 +14,8 @@ import sys
 import tempfile
 import uuid
 
+import compiler
+
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 BUILD = ROOT / os.environ.get("PGCURSUS_BUILD", "build")
 IS_ACTIVE = BUILD.name == "build-coverage"
@@ -117,6 +119,7 @@ def report_c():
         if source.startswith(("broker/", "client/")) and not (ROOT / source).exists():
             notes.unlink()  # the source was renamed or deleted since an earlier run
     command = ["gcovr", BUILD / "obj", "--filter", "broker/", "--filter", "client/"]
+    command += ["--gcov-executable", "gcov".join(compiler.command().rsplit("gcc", 1))]  # of the same version
     command += ["--html-details", REPORT / "index.html", "--json-summary", REPORT / "c.json"]
     subprocess.run(command, cwd=ROOT, check=True)
     rows = [

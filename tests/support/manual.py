@@ -3,6 +3,7 @@
 import os
 import subprocess
 
+import compiler
 from harness import BUILD, ROOT, SANITIZED, make, sql, wait_until
 
 DOCS = ROOT / "docs"
@@ -42,8 +43,8 @@ class Checkout:
         self.shell = subprocess.Popen(
             ["bash"], cwd=directory, env=environment, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE
         )
-        if SANITIZED:
-            self.enter("sh", 'cc() { command cc -fsanitize=address,undefined "$@"; }\n')
+        sanitizers = "-fsanitize=address,undefined" if SANITIZED else ""
+        self.enter("sh", f'cc() {{ command {compiler.command()} {sanitizers} "$@"; }}\n')
 
     def enter(self, language, code):
         """Runs a code block and returns its output, after waiting for the outbox to empty and open transactions to

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 
+import compiler
 from harness import ROOT
 
 COMMITS = dict(line.split() for line in (ROOT / "RELEASES").read_text().splitlines() if not line.startswith("#"))
@@ -29,7 +30,7 @@ def build(version: str) -> pathlib.Path:
         if not (folder / "built").exists():
             extract(version, folder)
             # The variables of an enclosing make, such as SANITIZE and WERROR, must not reach this one.
-            command = ["make", "OPTIMIZE=-O0", "build/pgcursusd", "build/pgcursus"]
+            command = ["make", f"CC={compiler.command()}", "OPTIMIZE=-O0", "build/pgcursusd", "build/pgcursus"]
             subprocess.run(command, cwd=folder, env={"PATH": os.environ["PATH"]}, stdout=subprocess.DEVNULL, check=True)
             (folder / "built").touch()
     return folder / "build"

@@ -50,7 +50,7 @@ def test_flags_from_the_environment_and_the_command_line_are_added():
     flags = dict(CC="other-cc", CPPFLAGS="-D_FORTIFY_SOURCE=3", CFLAGS="-Os", LDFLAGS="-Wl,-O1")
     for compile_, link in commands(**flags), commands(*map("=".join, flags.items())):
         assert compile_[0] == link[0] == "other-cc"
-        assert {"-D_FORTIFY_SOURCE=3", "-Os", "-std=c2x", "-fstack-protector-strong"} <= set(compile_)
+        assert {"-D_FORTIFY_SOURCE=3", "-Os", "-std=c23", "-fstack-protector-strong"} <= set(compile_)
         assert "-D_FORTIFY_SOURCE=2" not in compile_
         assert {"-Wl,-O1", "-pie"} <= set(link)
 

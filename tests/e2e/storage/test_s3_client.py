@@ -19,6 +19,7 @@ import urllib.parse
 import pytest
 
 import cli_command
+import compiler
 import harness
 from certificates import CertificateAuthority
 from fleet import HOUR_MS
@@ -754,7 +755,7 @@ def run_sdk(home, program, variables):
 def test_the_source_of_credentials_and_its_requests_are_those_of_botocore(connect, bucket, metadata, tmp_path, source):
     """Each source is configured together with all that it takes precedence over."""
     library = tmp_path / "link_local.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, harness.ROOT / "tests/support/link_local.c"], check=True)
+    compiler.run("-shared", "-fPIC", "-o", library, harness.ROOT / "tests/support/link_local.c")
     (tmp_path / "token").write_text("from-file")
     keys = [f"{name.lower()} = {metadata.keys[name]}" for name in NO_KEYS]
     (tmp_path / "keys").write_text("\n".join(["[default]", *keys, "aws_session_token = file"]))
