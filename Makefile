@@ -41,6 +41,7 @@ WARNINGS := -Wall -Wextra -Wformat=2 -Wconversion -Wshadow -Wstrict-prototypes -
 DEFINES  := -D_GNU_SOURCE
 PG_CFLAGS := $(shell pkg-config --cflags libpq 2>/dev/null)
 INCLUDES := -Ibench -Ibroker -Iclient -Iclient/cli -Iclient/lib -Itests/unit/support -I$(BUILD)/gen $(PG_CFLAGS)
+EMBED_PATH := --embed-dir=sql --embed-dir=console --embed-dir=$(BUILD)
 
 # _FORTIFY_SOURCE needs optimisation, and hides calls from AddressSanitizer. A packager's own level is kept.
 OPTIMIZED := $(filter-out -O0,$(lastword $(filter -O%,$(OPTIMIZE) $(CFLAGS))))
@@ -49,7 +50,7 @@ FORTIFY   := $(if $(findstring -fsanitize,$(OPTIMIZE) $(CFLAGS))$(findstring _FO
 HARDENING := -fstack-protector-strong -fstack-clash-protection -fPIE $(FORTIFY)
 
 # CPPFLAGS, CFLAGS and LDFLAGS are the caller's, and come last. OWN_* are set per target.
-ALL_CFLAGS  = -std=c23 $(OPTIMIZE) $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDES) -pthread $(OWN_CFLAGS) $(CPPFLAGS) $(CFLAGS)
+ALL_CFLAGS  = -std=c23 $(OPTIMIZE) $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDES) $(EMBED_PATH) -pthread $(OWN_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 ALL_LDFLAGS = $(OPTIMIZE) -pthread -Wl,-z,relro,-z,now,-z,noexecstack $(OWN_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 OWN_LDFLAGS := -pie
 CODEC_LIBS  := -lz -llz4 -lsnappy -lzstd -lisal
@@ -79,13 +80,12 @@ CLI_SOURCES    := $(shell find client/cli -name '*.c' | LC_ALL=C sort)
 UNIT_SOURCES   := $(shell find tests/unit -name 'test_*.c' 2>/dev/null | LC_ALL=C sort)
 UNIT_SUPPORT   := $(filter-out %/append_fixture.c,$(wildcard tests/unit/support/*.c))
 SQL_FILES      := $(shell find sql -name '*.sql' | LC_ALL=C sort)
-PAGE_FILES     := index.html $(addprefix assets/,icon.svg main.js style.css theme.js)
 
 # Structs and layouts are generated for the protocols that have a message table.
 MESSAGES       := $(patsubst broker/protocol/%/wire/messages.tsv,%_messages.h,$(wildcard broker/protocol/*/wire/messages.tsv))
 
 object = $(patsubst %.c,$(BUILD)/obj/%.o,$(1))
-BROKER_OBJECTS  := $(call object,$(BROKER_SOURCES)) $(BUILD)/obj/gen/sql_files.o $(BUILD)/obj/gen/pages.o $(BUILD)/obj/gen/openapi.o $(MESSAGES:%.h=$(BUILD)/obj/gen/%.o)
+BROKER_OBJECTS  := $(call object,$(BROKER_SOURCES)) $(MESSAGES:%.h=$(BUILD)/obj/gen/%.o)
 LIBRARY_OBJECTS := $(patsubst %.c,$(BUILD)/obj/library/%.o,$(LIBRARY_SOURCES))
 CLI_OBJECTS     := $(call object,$(CLI_SOURCES)) $(BUILD)/obj/gen/command_fields.o $(BUILD)/obj/gen/check_names.o
 UNIT_PROGRAMS   := $(patsubst tests/unit/%.c,$(BUILD)/tests/%,$(UNIT_SOURCES))
@@ -125,36 +125,25 @@ $(BUILD)/pgcursus.sql: $(SCHEMA_SOURCES)
 	$(call say,SQL,$@)mkdir -p $(@D)
 	$(Q)tools/schema-script sql > $@.tmp && mv $@.tmp $@
 
-$(BUILD)/gen/sql_files.c: tools/embed-sql tools/embed-files $(SCHEMA_SOURCES)
-	$(call say,SQL,$@)mkdir -p $(@D)
-	$(Q)tools/embed-sql sql > $@.tmp && mv $@.tmp $@
+# $(call checksum-rows,FOLDER) prints the rows of embedded_checksums.
+checksum-rows = tools/schema-script --checksums $(1) | sed 's/^\([^ ]*\) \(.*\)/{"\2", "\1"},/'
+
+$(call object,broker/db/embedded_sql.c): $(BUILD)/pgcursus.sql $(BUILD)/gen/schema_checksum_rows.h
+$(BUILD)/gen/schema_checksum_rows.h: $(SCHEMA_SOURCES)
+	$(call say,GEN,$@)mkdir -p $(@D)
+	$(Q)$(call checksum-rows,sql) > $@.tmp && mv $@.tmp $@
 
 # The console's modules and React are bundled into one file. esbuild drops the types, which `make lint` checks.
 export NODE_MODULES ?= /usr/share/nodejs
-$(BUILD)/console/assets/main.js: $(wildcard console/src/*.tsx console/src/*/*.ts console/src/*/*.tsx) | $(BUILD)/libraries-found
+$(call object,broker/http/management/pages.c): $(BUILD)/console.js
+$(BUILD)/console.js: $(wildcard console/src/*.tsx console/src/*/*.ts console/src/*/*.tsx) | $(BUILD)/libraries-found
 	$(call say,JS,$@)NODE_PATH=$(NODE_MODULES) esbuild console/src/main.tsx --bundle --minify --format=esm --jsx=automatic \
 	  --define:process.env.NODE_ENV='"production"' --log-level=warning --outfile=$@
-
-$(BUILD)/console/%: console/%
-	$(Q)install -D -m 644 $< $@
-
-$(BUILD)/gen/pages.c: tools/embed-files $(addprefix $(BUILD)/console/,$(PAGE_FILES))
-	$(call say,PAGES,$@)mkdir -p $(@D)
-	$(Q)(echo '#include "http/management/pages.h"'; echo 'const struct embedded_file embedded_pages[] = {'; \
-	  cd $(BUILD)/console && "$(CURDIR)"/tools/embed-files $(PAGE_FILES); echo '};'; \
-	  echo 'const size_t embedded_page_count = sizeof embedded_pages / sizeof *embedded_pages;') > $@.tmp
-	$(Q)mv $@.tmp $@
 
 $(call object,broker/topic/topic_configs.c): $(BUILD)/gen/topic_config_rows.h
 $(BUILD)/gen/topic_config_rows.h: tools/generate-topic-configs sql/functions/internal/topic/settings.sql
 	$(call say,GEN,$@)mkdir -p $(@D)
 	$(Q)$^ > $@.tmp && mv $@.tmp $@
-
-$(BUILD)/gen/openapi.c: broker/http/rest/openapi.yaml tools/embed-files
-	$(call say,GEN,$@)mkdir -p $(@D)
-	$(Q)(echo '#include "base/embedded_file.h"'; echo 'const struct embedded_file embedded_openapi ='; \
-	  tools/embed-files $< | sed '$$s/,$$/;/') > $@.tmp
-	$(Q)mv $@.tmp $@
 
 # A protocol's message structs and their wire layouts. They are generated before anything is compiled.
 $(BUILD)/gen/%_messages.h $(BUILD)/gen/%_messages.c &: tools/generate-messages broker/protocol/%/wire/messages.tsv
@@ -202,8 +191,11 @@ $(BUILD)/pgcursusd: $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a
 # For the upgrade tests: builds the broker OUTPUT with the SQL files in FOLDER.
 .PHONY: next-release
 next-release: $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a
-	$(Q)tools/embed-sql $(FOLDER) > $(OUTPUT).c
-	$(Q)$(CC) $(ALL_CFLAGS) $(ALL_LDFLAGS) $(OUTPUT).c $^ $(BROKER_LIBS) -o $(OUTPUT)
+	$(Q)mkdir -p $(OUTPUT).gen
+	$(Q)tools/schema-script $(FOLDER) > $(OUTPUT).gen/pgcursus.sql
+	$(Q)$(call checksum-rows,$(FOLDER)) > $(OUTPUT).gen/schema_checksum_rows.h
+	$(Q)$(CC) -I$(OUTPUT).gen --embed-dir=$(OUTPUT).gen --embed-dir=$(FOLDER) $(ALL_CFLAGS) -c broker/db/embedded_sql.c -o $(OUTPUT).o
+	$(Q)$(CC) $(ALL_LDFLAGS) $(OUTPUT).o $^ $(BROKER_LIBS) -o $(OUTPUT)
 
 # The broker with the protocol in tests/toy, whose protocol table replaces broker/protocols.c.
 $(BUILD)/pgcursusd-toy: $(call object,$(wildcard tests/toy/*.c)) $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a

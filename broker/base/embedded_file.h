@@ -1,4 +1,5 @@
-/* A text file that is compiled into the daemon: see tools/embed-files. */
+/* A text file that is compiled into the daemon with #embed. The array that holds it is unsigned,
+ * because UTF-8 has bytes above CHAR_MAX, and ends with an added NUL. */
 #ifndef PGCURSUS_BASE_EMBEDDED_FILE_H
 #define PGCURSUS_BASE_EMBEDDED_FILE_H
 

@@ -1,4 +1,4 @@
-/* The schema, compiled into the daemon by tools/embed-sql so that the broker can install it. */
+/* The schema, compiled into the daemon so that the broker can install it. */
 #ifndef PGCURSUS_DB_EMBEDDED_SQL_H
 #define PGCURSUS_DB_EMBEDDED_SQL_H
 

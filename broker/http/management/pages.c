@@ -6,8 +6,32 @@
 
 #include "base/compress.h"
 #include "base/crc32c.h"
+#include "base/embedded_file.h"
 #include "base/memory.h"
 #include "http/exchange.h"
+
+static const unsigned char index_html[] = {
+#embed "index.html"
+    , '\0'};
+static const unsigned char icon_svg[] = {
+#embed "assets/icon.svg"
+    , '\0'};
+static const unsigned char main_js[] = {
+#embed "console.js" /* console/src, bundled by the Makefile */
+    , '\0'};
+static const unsigned char style_css[] = {
+#embed "assets/style.css"
+    , '\0'};
+static const unsigned char theme_js[] = {
+#embed "assets/theme.js"
+    , '\0'};
+
+static const struct embedded_file embedded_pages[] = {
+    {"index.html", (const char *)index_html},    {"assets/icon.svg", (const char *)icon_svg},
+    {"assets/main.js", (const char *)main_js},   {"assets/style.css", (const char *)style_css},
+    {"assets/theme.js", (const char *)theme_js},
+};
+static constexpr size_t embedded_page_count = sizeof embedded_pages / sizeof *embedded_pages;
 
 struct page {
   const struct embedded_file *file;

@@ -1,17 +1,12 @@
-/* Serves the files of console/, which tools/embed-files compiles into the broker. Each file is
- * compressed once and has an ETag for revalidation. */
+/* Serves the files of console/, which are compiled into the broker. Each file is compressed once
+ * and has an ETag for revalidation. */
 #ifndef PGCURSUS_HTTP_MANAGEMENT_PAGES_H
 #define PGCURSUS_HTTP_MANAGEMENT_PAGES_H
-
-#include "base/embedded_file.h"
 
 struct exchange;
 struct pages;
 
 #define PAGES_PATH "/console/"
-
-extern const struct embedded_file embedded_pages[];
-extern const size_t embedded_page_count;
 
 struct pages *pages_open(void) __attribute__((returns_nonnull, warn_unused_result));
 

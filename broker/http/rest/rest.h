@@ -4,14 +4,12 @@
 #ifndef PGCURSUS_HTTP_REST_REST_H
 #define PGCURSUS_HTTP_REST_REST_H
 
-#include "base/embedded_file.h"
 #include "http/api/api.h"
 #include "http/rest/record_json.h"
 
 struct topic;
 
 extern const struct api rest_api; /* routes.c */
-extern const struct embedded_file embedded_openapi;
 
 /* produce.c */
 const char *rest_decode_records(struct api_call *call, struct slice body);

@@ -29,8 +29,11 @@
   }
 
 static void show_specification(struct api_call *call) {
+  static const unsigned char specification[] = {
+#embed "openapi.yaml"
+  };
   call->content_type = "application/yaml";
-  buffer_append_text(&call->reply.body, embedded_openapi.text);
+  buffer_append(&call->reply.body, specification, sizeof specification);
   api_respond(call);
 }
 
