@@ -43,14 +43,14 @@ PG_CFLAGS := $(shell pkg-config --cflags libpq 2>/dev/null)
 INCLUDES := -Ibench -Ibroker -Iclient -Iclient/cli -Iclient/lib -Itests/unit/support -I$(BUILD)/gen $(PG_CFLAGS)
 EMBED_PATH := --embed-dir=sql --embed-dir=console --embed-dir=$(BUILD)
 
-# _FORTIFY_SOURCE needs optimisation, and hides calls from AddressSanitizer. A packager's own level is kept.
-OPTIMIZED := $(filter-out -O0,$(lastword $(filter -O%,$(OPTIMIZE) $(CFLAGS))))
-FORTIFY   := $(if $(findstring -fsanitize,$(OPTIMIZE) $(CFLAGS))$(findstring _FORTIFY_SOURCE,$(CPPFLAGS) $(CFLAGS)),,\
-               $(if $(OPTIMIZED),-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2))
-HARDENING := -fstack-protector-strong -fstack-clash-protection -fPIE $(FORTIFY)
+# -fhardened includes _FORTIFY_SOURCE, which needs optimisation and hides calls from AddressSanitizer. clang lacks the option.
+# With -Wno-hardened, a packager's own flags take precedence without a warning. conda-forge's GCC would choose level 2,
+# because it is configured for an old glibc.
+HARDENED  = -fhardened -Wno-hardened $(if $(findstring _FORTIFY_SOURCE,$(CPPFLAGS) $(CFLAGS)),,-D_FORTIFY_SOURCE=3)
+HARDENING = $(if $(filter -O0 -fsanitize=%,$(OPTIMIZE) $(CFLAGS))$(findstring clang,$(CC)),-fstack-protector-strong,$(HARDENED))
 
 # CPPFLAGS, CFLAGS and LDFLAGS are the caller's, and come last. OWN_* are set per target.
-ALL_CFLAGS  = -std=c23 $(OPTIMIZE) $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDES) $(EMBED_PATH) -pthread $(OWN_CFLAGS) $(CPPFLAGS) $(CFLAGS)
+ALL_CFLAGS  = -std=c23 $(OPTIMIZE) -fPIE $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDES) $(EMBED_PATH) -pthread $(OWN_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 ALL_LDFLAGS = $(OPTIMIZE) -pthread -Wl,-z,relro,-z,now,-z,noexecstack $(OWN_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 OWN_LDFLAGS := -pie
 CODEC_LIBS  := -lz -llz4 -lsnappy -lzstd -lisal

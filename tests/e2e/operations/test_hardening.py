@@ -42,16 +42,16 @@ def test_a_program_is_hardened(program):
 )
 def test_only_an_optimized_build_without_sanitizers_is_fortified(variable, is_fortified):
     compile_, _ = commands(variable)
-    assert ("-D_FORTIFY_SOURCE=2" in compile_) == is_fortified
-    assert "-fstack-clash-protection" in compile_
+    assert ("-fhardened" in compile_) == ("-D_FORTIFY_SOURCE=3" in compile_) == is_fortified
+    assert ("-fstack-protector-strong" in compile_) != is_fortified
 
 
 def test_flags_from_the_environment_and_the_command_line_are_added():
-    flags = dict(CC="other-cc", CPPFLAGS="-D_FORTIFY_SOURCE=3", CFLAGS="-Os", LDFLAGS="-Wl,-O1")
+    flags = dict(CC="other-cc", CPPFLAGS="-D_FORTIFY_SOURCE=2", CFLAGS="-Os", LDFLAGS="-Wl,-O1")
     for compile_, link in commands(**flags), commands(*map("=".join, flags.items())):
         assert compile_[0] == link[0] == "other-cc"
-        assert {"-D_FORTIFY_SOURCE=3", "-Os", "-std=c23", "-fstack-protector-strong"} <= set(compile_)
-        assert "-D_FORTIFY_SOURCE=2" not in compile_
+        assert {"-D_FORTIFY_SOURCE=2", "-Os", "-std=c23", "-fhardened"} <= set(compile_)
+        assert "-D_FORTIFY_SOURCE=3" not in compile_
         assert {"-Wl,-O1", "-pie"} <= set(link)
 
 
