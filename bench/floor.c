@@ -199,7 +199,8 @@ static void send_batch(const struct floor_run *run, struct writer *writer) {
 static void note_latency(struct floor_run *run, int64_t microseconds) {
   if (run->latency_count == run->latency_capacity) {
     run->latency_capacity = run->latency_capacity ? run->latency_capacity * 2 : 4096;
-    run->latencies = memory_resize(run->latencies, run->latency_capacity * sizeof *run->latencies);
+    run->latencies =
+        memory_resize(run->latencies, array_bytes(run->latency_capacity, sizeof *run->latencies));
   }
   run->latencies[run->latency_count++] = (uint32_t)microseconds;
 }

@@ -166,7 +166,7 @@ static void undo_request(struct bench *bench, struct bench_connection *connectio
   if (!is_publisher(bench, connection)) return;
   if (run->again_count == run->again_room) {
     run->again_room = run->again_room ? run->again_room * 2 : 64;
-    run->again = memory_resize(run->again, run->again_room * sizeof *run->again);
+    run->again = memory_resize(run->again, array_bytes(run->again_room, sizeof *run->again));
   }
   run->again[run->again_count++] = request.sent_at;
   bench_resume(bench);

@@ -150,7 +150,7 @@ static const char *build_batch(const struct load *load, int32_t partition,
       .acks = slice_text(options->acks),
       .idempotent = options->idempotent,
       .record_count = (uint32_t)count,
-      .records = arena_try_allocate_zeroed(&arena, count * sizeof *batch.records),
+      .records = arena_try_allocate_zeroed(&arena, array_bytes(count, sizeof *batch.records)),
   };
   uint8_t *messages = arena_try_allocate(&arena, count * size);
   char *keys = arena_try_allocate(&arena, count * (KEY_LENGTH + 1));

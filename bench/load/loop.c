@@ -44,7 +44,7 @@ int bench_open(struct bench *bench, size_t connections) {
     if (bench->epoll_fd < 0) return cli_error("epoll: %s", strerror(errno));
   }
   size_t first = bench->connection_count;
-  size_t size = (first + connections) * sizeof *bench->connections;
+  size_t size = array_bytes(first + connections, sizeof *bench->connections);
   bench->connections = memory_resize(bench->connections, size);
   for (size_t i = first; i < first + connections; i++) {
     int status;
@@ -110,7 +110,7 @@ int bench_note_request(struct bench_connection *connection, enum pgcursus_result
   }
   if (connection->in_flight == connection->capacity) {
     size_t capacity = connection->capacity ? connection->capacity * 2 : 8;
-    struct bench_request *requests = memory_allocate(capacity * sizeof *requests);
+    struct bench_request *requests = memory_allocate(array_bytes(capacity, sizeof *requests));
     for (size_t i = 0; i < connection->in_flight; i++) {
       requests[i] = connection->requests[(connection->first + i) % connection->capacity];
     }

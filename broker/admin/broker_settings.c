@@ -80,7 +80,8 @@ unsigned broker_settings_list(struct request *request, struct broker_setting **s
   unsigned count = sizeof others / sizeof *others, capacity = count, row = 0;
   struct config_view view;
   while (config_next(config, &row, &view)) capacity++;
-  struct broker_setting *list = arena_try_allocate(&request->arena, capacity * sizeof *list);
+  struct broker_setting *list =
+      arena_try_allocate(&request->arena, array_bytes(capacity, sizeof *list));
   if (list == NULL) return 0;
   memcpy(list, others, sizeof others);
   for (row = 0; config_next(config, &row, &view);) {

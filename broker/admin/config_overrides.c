@@ -25,7 +25,8 @@ struct config_overrides config_overrides_listed(struct request *request,
   const PGresult *rows = result->rows;
   struct config_overrides list;
   if (!ROWS_ALLOCATE(request, list, rows)) return list;
-  struct config_override *next = arena_try_allocate(&request->arena, list.count * sizeof *next);
+  struct config_override *next =
+      arena_try_allocate(&request->arena, array_bytes(list.count, sizeof *next));
   if (next == NULL) return (struct config_overrides){0};
   list.count = 0;
   for (int row = 0; row < PQntuples(rows); row++) {
@@ -120,8 +121,9 @@ struct group_configs config_overrides_of_group(struct request *request,
   const PGresult *rows = result->rows;
   struct db_rows found = db_find_rows(rows, GROUP_CONFIG_GROUP, group);
   struct group_configs configs = {
-      .items = arena_try_allocate(&request->arena,
-                                  (size_t)(found.end - found.first + 1) * sizeof *configs.items)};
+      .items = arena_try_allocate(
+          &request->arena,
+          array_bytes((size_t)(found.end - found.first) + 1, sizeof *configs.items))};
   if (configs.items == NULL) return configs;
   for (int row = found.first; row < found.end; row++) {
     struct slice type = db_get_bytes(rows, row, GROUP_CONFIG_TYPE);

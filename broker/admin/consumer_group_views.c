@@ -75,7 +75,8 @@ bool consumer_group_views_find(struct request *request, const struct control_res
       .epoch = db_get_int8(rows, found.first, VIEW_GROUP_EPOCH),
       .assignment_epoch = db_get_int8(rows, found.first, VIEW_ASSIGNMENT_EPOCH),
       .assignor = db_get_bytes(rows, found.first, VIEW_ASSIGNOR),
-      .members = arena_try_allocate(&request->arena, (size_t)count * sizeof *group->members),
+      .members =
+          arena_try_allocate(&request->arena, array_bytes((size_t)count, sizeof *group->members)),
       .member_count = count};
   if (group->members == NULL) group->member_count = 0;
   for (int32_t i = 0; i < group->member_count; i++) {

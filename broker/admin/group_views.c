@@ -61,8 +61,8 @@ static struct group_member_view member_decode(struct arena *arena, const PGresul
       .metadata = db_get_bytes(rows, row, VIEW_METADATA),
       .assignment = db_get_bytes(rows, row, VIEW_ASSIGNMENT),
       .subscription = rows_array_to_names(arena, db_get_bytes(rows, row, VIEW_SUBSCRIPTION)),
-      .topics = arena_try_allocate(arena, count * sizeof *member.topics),
-      .partitions = arena_try_allocate(arena, count * sizeof *member.partitions),
+      .topics = arena_try_allocate(arena, array_bytes(count, sizeof *member.topics)),
+      .partitions = arena_try_allocate(arena, array_bytes(count, sizeof *member.partitions)),
       .partition_count = count};
   if (member.partitions == NULL) return (struct group_member_view){0};
   for (uint32_t i = 0; i < count; i++) {
@@ -76,13 +76,14 @@ struct group_views group_views_decode(struct request *request,
                                       const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct group_views groups = {.count = db_count_runs(rows, VIEW_NAME)};
-  groups.items = arena_try_allocate(&request->arena, (size_t)groups.count * sizeof *groups.items);
+  groups.items =
+      arena_try_allocate(&request->arena, array_bytes((size_t)groups.count, sizeof *groups.items));
   if (groups.items == NULL) return (struct group_views){0};
   for (int i = 0, row = 0, end; i < groups.count; i++, row = end) {
     end = db_run_end(rows, row, VIEW_NAME);
     int32_t count = db_is_null(rows, row, VIEW_MEMBER_ID) ? 0 : end - row;
     struct group_member_view *members =
-        arena_try_allocate(&request->arena, (size_t)count * sizeof *members);
+        arena_try_allocate(&request->arena, array_bytes((size_t)count, sizeof *members));
     if (members == NULL) return (struct group_views){0};
     for (int32_t m = 0; m < count; m++) members[m] = member_decode(&request->arena, rows, row + m);
     groups.items[i] =
@@ -135,11 +136,12 @@ void group_lags_query(struct request *request, const struct name_list *names,
 
 static struct group_lag lag_decode(struct arena *arena, const PGresult *rows, int first, int end) {
   int32_t count = db_is_null(rows, first, LAG_TOPIC) ? 0 : end - first;
-  struct partition_lag *partitions = arena_try_allocate(arena, (size_t)count * sizeof *partitions);
+  struct partition_lag *partitions =
+      arena_try_allocate(arena, array_bytes((size_t)count, sizeof *partitions));
   struct group_lag group = {
       .name = db_get_bytes(rows, first, LAG_GROUP),
       .state = db_get_bytes(rows, first, LAG_STATE),
-      .topics = arena_try_allocate(arena, (size_t)count * sizeof *group.topics),
+      .topics = arena_try_allocate(arena, array_bytes((size_t)count, sizeof *group.topics)),
       .partition_count = count,
       .member_count = db_get_int4(rows, first, LAG_MEMBERS)};
   if (group.topics == NULL) return (struct group_lag){0};
@@ -168,7 +170,8 @@ static struct group_lag lag_decode(struct arena *arena, const PGresult *rows, in
 
 struct group_lags group_lags_decode(struct request *request, const struct control_result *result) {
   struct group_lags groups = {.count = db_count_runs(result->rows, LAG_GROUP)};
-  groups.items = arena_try_allocate(&request->arena, (size_t)groups.count * sizeof *groups.items);
+  groups.items =
+      arena_try_allocate(&request->arena, array_bytes((size_t)groups.count, sizeof *groups.items));
   if (groups.items == NULL) return (struct group_lags){0};
   for (int i = 0, row = 0, end; i < groups.count; i++, row = end) {
     end = db_run_end(result->rows, row, LAG_GROUP);

@@ -92,8 +92,8 @@ static void on_read(struct table_cache *table, const PGresult *rows) {
   if (rows == NULL) return;
   arena_release(&cache->arena);
   cache->arena = (struct arena){0};
-  cache->items =
-      arena_try_allocate(&cache->arena, ((size_t)PQntuples(rows) + 1) * sizeof *cache->items);
+  cache->items = arena_try_allocate(&cache->arena,
+                                    array_bytes((size_t)PQntuples(rows) + 1, sizeof *cache->items));
   cache->count = 0;
   for (int row = 0; row < PQntuples(rows); row++) {
     struct metrics_subscription item = {

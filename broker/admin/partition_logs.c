@@ -252,7 +252,7 @@ struct topic_sizes partition_logs_measured(struct request *request,
   const PGresult *rows = result->rows;
   struct topic_sizes list;
   if (!ROWS_ALLOCATE(request, list, rows)) return list;
-  int64_t *bytes = arena_try_allocate(&request->arena, list.count * sizeof *bytes);
+  int64_t *bytes = arena_try_allocate(&request->arena, array_bytes(list.count, sizeof *bytes));
   if (bytes == NULL) return (struct topic_sizes){0};
   list.count = 0;
   for (int row = 0; row < PQntuples(rows); row++) {

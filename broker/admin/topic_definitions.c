@@ -57,7 +57,7 @@ struct partition_states topic_definitions_partitions(struct request *request,
   if (count == 0 || db_is_null(rows, 0, TOPIC_PARTITION)) return (struct partition_states){0};
   bool has_since = PQnfields(rows) > DESCRIBE_SINCE_OFFSET;
   struct partition_state *items =
-      arena_try_allocate(&request->arena, (size_t)count * sizeof *items);
+      arena_try_allocate(&request->arena, array_bytes((size_t)count, sizeof *items));
   if (items == NULL) count = 0;
   for (int row = 0; row < count; row++) {
     items[row] = (struct partition_state){

@@ -111,7 +111,7 @@ static struct txn_description read_description(struct request *request, const PG
   struct cursor topics, partitions;
   uint32_t count = db_array_open(&topics, db_get_bytes(rows, row, SESSION_TOPICS));
   if (db_array_open(&partitions, db_get_bytes(rows, row, SESSION_PARTITIONS)) != count) return txn;
-  txn.partitions = arena_try_allocate(&request->arena, count * sizeof *txn.partitions);
+  txn.partitions = arena_try_allocate(&request->arena, array_bytes(count, sizeof *txn.partitions));
   if (txn.partitions == NULL) return txn;
   while (txn.partition_count < count) {
     txn.partitions[txn.partition_count++] =

@@ -60,7 +60,7 @@ void group_topics_put(struct group_topics *groups, struct slice name, const PGre
   if (HASH_COUNT(groups->known) >= MAX_GROUPS) forget_all(groups);
   group = memory_allocate_zeroed(1, sizeof *group);
   group->name = memory_copy_slice(name);
-  group->topics = memory_allocate((size_t)count * sizeof *group->topics);
+  group->topics = memory_allocate(array_bytes((size_t)count, sizeof *group->topics));
   for (int row = 0; row < count; row++) {
     group->topics[group->count++] =
         (struct group_topic){.name = memory_copy_slice(db_get_bytes(rows, row, GROUP_TOPICS_NAME)),

@@ -242,7 +242,7 @@ unsigned quotas_list(struct quotas *quotas, struct arena *arena, struct quota_us
   const struct bucket *bucket, *other;
   unsigned capacity = HASH_COUNT(quotas->quotas), count = 0;
   for (int i = 0; i < QUOTA_DIRECTIONS; i++) capacity += HASH_COUNT(quotas->buckets[i]);
-  *uses = arena_try_allocate_zeroed(arena, capacity * sizeof **uses + 1);
+  *uses = arena_try_allocate_zeroed(arena, array_bytes(capacity, sizeof **uses) + 1);
   if (*uses == NULL) return 0;
   for (quota = quotas->quotas; quota; quota = quota->hh.next) {
     list_key(quotas, arena, quota->key, quota->hh.keylen, &(*uses)[count++]);

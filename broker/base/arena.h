@@ -13,6 +13,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "base/memory.h"
 #include "base/slice.h"
 
 struct arena_chunk;
@@ -35,7 +36,8 @@ static inline bool arena_is_full(const struct arena *arena) {
 }
 
 /* Returns uninitialized memory, aligned for any type and valid until arena_release(), or NULL at
- * the ceiling. In libpgcursus, every function here may return NULL; see base/memory.h. */
+ * the ceiling. In libpgcursus, every function here may return NULL; see base/memory.h. Compute the
+ * size of an array with array_bytes(). */
 void *arena_try_allocate(struct arena *arena, size_t size) __attribute__((warn_unused_result));
 
 /* As above, zeroed. */

@@ -10,9 +10,19 @@
 #ifndef PGCURSUS_BASE_MEMORY_H
 #define PGCURSUS_BASE_MEMORY_H
 
+#include <stdckdint.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "base/slice.h"
+
+/* The size of an array, for the functions below and for those of base/arena.h. A product that is
+ * too large becomes PTRDIFF_MAX, which no allocation can have. Unlike SIZE_MAX, that value does not
+ * wrap around when the caller adds the size of a header. */
+static inline size_t array_bytes(size_t count, size_t item_size) {
+  ptrdiff_t bytes;
+  return ckd_mul(&bytes, count, item_size) ? PTRDIFF_MAX : (size_t)bytes;
+}
 
 /* Uninitialised, zeroed, and resized blocks; release with free(). */
 void *memory_allocate(size_t size) __attribute__((malloc, warn_unused_result));

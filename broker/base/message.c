@@ -133,7 +133,7 @@ void *message_allocate(struct arena *arena, const struct message_layout *layout)
 
 void *message_try_allocate(struct arena *arena, const struct message_layout *layout,
                            int32_t count) {
-  void *items = arena_try_allocate_zeroed(arena, (size_t)count * layout->size);
+  void *items = arena_try_allocate_zeroed(arena, array_bytes((size_t)count, layout->size));
   return items ? message_initialize(items, layout, count) : NULL;
 }
 
@@ -315,7 +315,7 @@ static void message_read_field(struct reading *reading, const struct message_fie
   size_t size = message_element_size(field);
   array->items = field->type == MESSAGE_STRUCT
                      ? message_try_allocate(reading->arena, field->members, count)
-                     : arena_try_allocate_zeroed(reading->arena, (size_t)count * size);
+                     : arena_try_allocate_zeroed(reading->arena, array_bytes((size_t)count, size));
   if (array->items == NULL) reading->cursor->failed = true;
   for (int32_t i = 0; i < count && !reading->cursor->failed; i++) {
     message_read_value(reading, field, (char *)array->items + (size_t)i * size);

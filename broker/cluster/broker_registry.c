@@ -127,7 +127,7 @@ struct broker_registry {
 
 struct registration_list registration_list_read(const PGresult *rows, struct arena *arena) {
   struct registration_list list = {.count = (size_t)PQntuples(rows)};
-  list.entries = arena_try_allocate(arena, list.count * sizeof *list.entries);
+  list.entries = arena_try_allocate(arena, array_bytes(list.count, sizeof *list.entries));
   if (list.entries == NULL) return (struct registration_list){0};
   for (int row = 0; row < (int)list.count; row++) {
     list.entries[row] = (struct broker_registration){
@@ -162,7 +162,7 @@ struct registration_list broker_registry_list(const struct broker_registry *regi
                                               struct arena *arena) {
   const struct registration_list *all = &registry->list;
   struct registration_list list = {
-      .entries = arena_try_allocate(arena, all->count * sizeof *list.entries)};
+      .entries = arena_try_allocate(arena, array_bytes(all->count, sizeof *list.entries))};
   if (list.entries == NULL) return list;
   for (size_t i = 0; i < all->count; i++) {
     if (!entry_matches(all, i, endpoint)) continue;

@@ -73,7 +73,7 @@ static const struct broker_registration *spread_leader(const struct broker_regis
                                                        size_t count, struct slice topic,
                                                        size_t partition) {
   bool *is_taken = memory_allocate_zeroed(count, sizeof *is_taken);
-  const struct broker_registration **leaders = memory_allocate(count * sizeof *leaders);
+  const struct broker_registration **leaders = memory_allocate(array_bytes(count, sizeof *leaders));
   size_t next = 0, alive = 0;
   for (size_t i = 0; i < count; i++) alive += brokers[i].is_alive;
   for (; next <= partition || (next < alive && !leaders[partition]->is_alive); next++) {

@@ -145,8 +145,8 @@ struct stats {
 
 static void read_groups(struct stats *stats, const PGresult *rows) {
   int count = PQntuples(rows);
-  struct stats_group *groups =
-      arena_try_allocate(&stats->statistics[GROUPS].arena, (size_t)count * sizeof *groups);
+  struct stats_group *groups = arena_try_allocate(&stats->statistics[GROUPS].arena,
+                                                  array_bytes((size_t)count, sizeof *groups));
   for (int row = 0; row < count; row++) {
     groups[row] = (struct stats_group){.group = PQgetvalue(rows, row, 0),
                                        .topic = PQgetvalue(rows, row, 1),
@@ -163,8 +163,8 @@ static void read_groups(struct stats *stats, const PGresult *rows) {
 }
 
 static void read_dead_letters(struct stats *stats, const PGresult *rows) {
-  struct stats_dead_letters *queues = arena_try_allocate(&stats->statistics[SUMMARIES].arena,
-                                                         (size_t)PQntuples(rows) * sizeof *queues);
+  struct stats_dead_letters *queues = arena_try_allocate(
+      &stats->statistics[SUMMARIES].arena, array_bytes((size_t)PQntuples(rows), sizeof *queues));
   size_t count = 0;
   for (int row = 0; queues && row < PQntuples(rows); row++) {
     if (db_get_int8(rows, row, SUMMARY_DEAD_LETTERS) == 0) continue;
@@ -201,8 +201,8 @@ static void read_topics(struct stats *stats, const PGresult *rows,
                         const struct stats_results *before) {
   int count = PQntuples(rows);
   double seconds = before->taken_us ? (double)(clock_monotonic_us() - before->taken_us) / 1e6 : NAN;
-  struct stats_topic *topics =
-      arena_try_allocate(&stats->statistics[TOPICS].arena, (size_t)count * sizeof *topics);
+  struct stats_topic *topics = arena_try_allocate(&stats->statistics[TOPICS].arena,
+                                                  array_bytes((size_t)count, sizeof *topics));
   size_t position = 0;
   for (int row = 0; row < count; row++) {
     topics[row] = (struct stats_topic){.topic = PQgetvalue(rows, row, 0),
@@ -273,8 +273,8 @@ static double traffic_rate(const struct stats_broker *broker, const struct stats
 static void read_brokers(struct stats *stats, const PGresult *rows,
                          const struct stats_results *before) {
   int count = PQntuples(rows);
-  struct stats_broker *brokers =
-      arena_try_allocate(&stats->statistics[BROKERS].arena, (size_t)count * sizeof *brokers);
+  struct stats_broker *brokers = arena_try_allocate(&stats->statistics[BROKERS].arena,
+                                                    array_bytes((size_t)count, sizeof *brokers));
   for (int row = 0; row < count; row++) {
     struct stats_broker *broker = &brokers[row];
     *broker = (struct stats_broker){.id = PQgetvalue(rows, row, 0),
@@ -593,7 +593,7 @@ static void write_compacted_topics(const struct stats_topic **topics, size_t cou
 static void write_topics(const struct stats_results *results, size_t limit, struct buffer *out) {
   static const char records[] = "pgcursus_topic_records", bytes[] = "pgcursus_topic_bytes";
   size_t count = results->topic_count;
-  const struct stats_topic **topics = memory_allocate((count + 1) * sizeof *topics);
+  const struct stats_topic **topics = memory_allocate(array_bytes(count + 1, sizeof *topics));
   for (size_t i = 0; i < count; i++) topics[i] = &results->topics[i];
   qsort(topics, count, sizeof *topics, compare_sizes);
   if (count > limit) count = limit;

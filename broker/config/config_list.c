@@ -131,7 +131,8 @@ static struct config_group_topic *group_topic(struct config_group *group, const 
   for (unsigned i = 0; i < group->topic_count; i++) {
     if (strcmp(group->topics[i].topic, name) == 0) return &group->topics[i];
   }
-  group->topics = memory_resize(group->topics, (group->topic_count + 1) * sizeof *group->topics);
+  group->topics =
+      memory_resize(group->topics, array_bytes(group->topic_count + 1, sizeof *group->topics));
   struct config_group_topic *topic = &group->topics[group->topic_count++];
   *topic = (struct config_group_topic){.topic = memory_copy_text(name)};
   return topic;

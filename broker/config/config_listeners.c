@@ -45,7 +45,7 @@ static char *add_proxies(struct config_listener *listener, const char *text) {
           (int)word.length, (const char *)word.data);
     }
     listener->proxies =
-        memory_resize(listener->proxies, (listener->proxy_count + 1) * sizeof subnet);
+        memory_resize(listener->proxies, array_bytes(listener->proxy_count + 1, sizeof subnet));
     listener->proxies[listener->proxy_count++] = subnet;
     text += length;
   }

@@ -11,8 +11,8 @@
 extern char **environ;
 
 void config_add_warning(struct config *config, char *text) {
-  config->warnings =
-      memory_resize(config->warnings, (config->warning_count + 1) * sizeof *config->warnings);
+  config->warnings = memory_resize(
+      config->warnings, array_bytes(config->warning_count + 1, sizeof *config->warnings));
   config->warnings[config->warning_count++] = text;
 }
 

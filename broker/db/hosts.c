@@ -110,7 +110,7 @@ static char *element(const char *list, unsigned number) {
 
 /* Takes ownership of the strings. */
 static void add(struct db_hosts *hosts, char *host, char *address, char *port) {
-  hosts->list = memory_resize(hosts->list, (hosts->count + 1) * sizeof *hosts->list);
+  hosts->list = memory_resize(hosts->list, array_bytes(hosts->count + 1, sizeof *hosts->list));
   hosts->list[hosts->count++] = (struct db_host){.host = host, .address = address, .port = port};
 }
 

@@ -164,12 +164,12 @@ void db_pool_assign(struct db_pool *pool, struct db_connection *connection) {
   size_t count = 0;
   while (slot->setup && slot->setup[count]) count++;
   for (const char *const *sql = options->setup; *sql; sql++) {
-    slot->setup = memory_resize(slot->setup, (count + 2) * sizeof *slot->setup);
+    slot->setup = memory_resize(slot->setup, array_bytes(count + 2, sizeof *slot->setup));
     slot->setup[count++] = *sql;
     slot->setup[count] = NULL;
   }
   count = slot->options.statement_count + options->statement_count;
-  slot->statements = memory_resize(slot->statements, count * sizeof *slot->statements);
+  slot->statements = memory_resize(slot->statements, array_bytes(count, sizeof *slot->statements));
   for (unsigned i = 0; i < options->statement_count; i++) {
     slot->statements[slot->options.statement_count++] = options->statements[i];
   }

@@ -33,7 +33,7 @@ struct db_race {
 struct db_race *db_race_start(const struct db_hosts *hosts,
                               const struct db_wait_limit *wait_limit) {
   struct db_race *race =
-      memory_allocate_zeroed(1, sizeof *race + hosts->count * sizeof *race->runners);
+      memory_allocate_zeroed(1, sizeof *race + array_bytes(hosts->count, sizeof *race->runners));
   race->hosts = hosts;
   race->wait_limit = wait_limit;
   race->descriptors = memory_allocate_zeroed(hosts->count, sizeof *race->descriptors);

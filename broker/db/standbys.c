@@ -327,7 +327,8 @@ static void add_hosts(struct standbys *standbys) {
       free(address);
       continue;
     }
-    standbys->list = memory_resize(standbys->list, ++standbys->count * sizeof *standbys->list);
+    standbys->list =
+        memory_resize(standbys->list, array_bytes(++standbys->count, sizeof *standbys->list));
     standbys->list[i] = (struct standby){
         .standbys = standbys, .address = address, .database = *standbys->options.database};
     standbys->list[i].database.standby_host = number;

@@ -155,7 +155,8 @@ struct event_range event_stream_range(struct request *request,
                                       const struct control_result *result) {
   const PGresult *rows = result->rows;
   int32_t count = db_get_int4(rows, 0, RANGE_COUNT);
-  struct range_event *events = arena_try_allocate(&request->arena, (size_t)count * sizeof *events);
+  struct range_event *events =
+      arena_try_allocate(&request->arena, array_bytes((size_t)count, sizeof *events));
   if (events == NULL) count = 0;
   struct cursor sequences, offsets, ids, types, payloads;
   db_array_open(&sequences, db_get_bytes(rows, 0, RANGE_SEQUENCES));

@@ -100,7 +100,7 @@ struct member_assignment assigned_group_assignment(struct request *request,
   const PGresult *rows = result->rows;
   int count = db_is_null(rows, 0, ASSIGNMENT_PARTITION) ? 0 : PQntuples(rows);
   struct assigned_partition *partitions =
-      arena_try_allocate(&request->arena, (size_t)count * sizeof *partitions);
+      arena_try_allocate(&request->arena, array_bytes((size_t)count, sizeof *partitions));
   if (partitions == NULL) count = 0;
   for (int row = 0; row < count; row++) {
     partitions[row] = (struct assigned_partition){db_get_bytes(rows, row, ASSIGNMENT_TOPIC),
@@ -183,9 +183,10 @@ struct assigned_group_status assigned_group_described(struct request *request,
       .partition_count = db_get_int8(rows, 0, GROUP_PARTITION_COUNT),
       .has_rebalanced = !db_is_null(rows, 0, GROUP_LAST_REBALANCE),
       .last_rebalance_us = db_get_time(rows, 0, GROUP_LAST_REBALANCE),
-      .members = arena_try_allocate(&request->arena, (size_t)count * sizeof *group.members)};
+      .members =
+          arena_try_allocate(&request->arena, array_bytes((size_t)count, sizeof *group.members))};
   struct assigned_partition *partitions =
-      arena_try_allocate(&request->arena, (size_t)count * sizeof *partitions);
+      arena_try_allocate(&request->arena, array_bytes((size_t)count, sizeof *partitions));
   if (partitions == NULL) count = 0;
   struct assigned_member_status *member = NULL;
   for (int row = 0; row < count; row++) {

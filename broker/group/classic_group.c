@@ -112,8 +112,8 @@ static void classic_read_members(struct request *request, const PGresult *rows,
   outcome->member_count = db_array_open(&members, db_get_bytes(rows, 0, CLASSIC_COLUMN_MEMBERS));
   db_array_open(&instances, db_get_bytes(rows, 0, CLASSIC_COLUMN_INSTANCES));
   db_array_open(&metadata, db_get_bytes(rows, 0, CLASSIC_COLUMN_METADATA));
-  outcome->members =
-      arena_try_allocate(&request->arena, outcome->member_count * sizeof *outcome->members);
+  outcome->members = arena_try_allocate(
+      &request->arena, array_bytes(outcome->member_count, sizeof *outcome->members));
   if (outcome->members == NULL) outcome->member_count = 0;
   for (uint32_t i = 0; i < outcome->member_count; i++) {
     outcome->members[i] = (struct classic_member){.id = db_array_next(&members),
@@ -377,7 +377,7 @@ static void leave_on_result(struct request *request, const struct control_result
     return;
   }
   enum classic_status *statuses =
-      arena_try_allocate(&request->arena, (leave->count + 1) * sizeof *statuses);
+      arena_try_allocate(&request->arena, array_bytes(leave->count + 1, sizeof *statuses));
   if (statuses == NULL) {
     const struct control_result failure = request_limit_result(request);
     leave->on_done(request, classic_status_of_failure(&failure), NULL);

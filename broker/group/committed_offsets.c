@@ -50,7 +50,7 @@ struct committed_offsets committed_offsets_decode(struct request *request,
                                                   const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct committed_offset *partitions =
-      arena_try_allocate(&request->arena, (size_t)PQntuples(rows) * sizeof *partitions);
+      arena_try_allocate(&request->arena, array_bytes((size_t)PQntuples(rows), sizeof *partitions));
   if (partitions == NULL) return (struct committed_offsets){0};
   for (int row = 0; row < PQntuples(rows); row++) {
     partitions[row] =
@@ -63,7 +63,7 @@ struct committed_offsets committed_offsets_decode(struct request *request,
   }
   int32_t count = db_count_runs(rows, FETCH_TOPIC);
   struct committed_topic *topics =
-      arena_try_allocate(&request->arena, (size_t)count * sizeof *topics);
+      arena_try_allocate(&request->arena, array_bytes((size_t)count, sizeof *topics));
   if (topics == NULL) count = 0;
   for (int i = 0, row = 0, end; i < count; i++, row = end) {
     end = db_run_end(rows, row, FETCH_TOPIC);

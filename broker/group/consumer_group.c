@@ -155,9 +155,9 @@ struct consumer_assignment consumer_assignment_decode(struct arena *arena, struc
   uint32_t count = db_array_open(&log_cursor, log_ids);
   db_array_open(&partition_cursor, partitions);
   bool has_names = db_array_open(&name_cursor, names) > 0;
-  int32_t *numbers = arena_try_allocate(arena, count * sizeof *numbers);
+  int32_t *numbers = arena_try_allocate(arena, array_bytes(count, sizeof *numbers));
   struct consumer_assignment assignment = {
-      .topics = arena_try_allocate(arena, count * sizeof *assignment.topics)};
+      .topics = arena_try_allocate(arena, array_bytes(count, sizeof *assignment.topics))};
   if (assignment.topics == NULL) return assignment;
   struct assigned_topic *topic = NULL;
   for (uint32_t i = 0; i < count; i++) {

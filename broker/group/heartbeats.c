@@ -223,7 +223,8 @@ static void collect_heartbeats(struct heartbeats *heartbeats) {
   heartbeats->is_urgent = false;
   int64_t now_us = clock_monotonic_us();
   heartbeats->in_flight = memory_resize(
-      heartbeats->in_flight, (HASH_COUNT(heartbeats->members) + 1) * sizeof *heartbeats->in_flight);
+      heartbeats->in_flight,
+      array_bytes(HASH_COUNT(heartbeats->members) + 1, sizeof *heartbeats->in_flight));
   heartbeats->in_flight_count = 0;
   struct member *member, *next;
   HASH_ITER(hh, heartbeats->members, member, next) {

@@ -237,7 +237,8 @@ struct streams_partitions streams_json_partitions(struct arena *arena, struct js
     struct json_object *partitions = element_of(element_of(array, i), 1);
     set->name = read_text(arena, element_of(element_of(array, i), 0));
     set->count = length_of(partitions);
-    set->partitions = arena_try_allocate(arena, (size_t)set->count * sizeof *set->partitions);
+    set->partitions =
+        arena_try_allocate(arena, array_bytes((size_t)set->count, sizeof *set->partitions));
     if (set->partitions == NULL) set->count = 0;
     for (int32_t p = 0; p < set->count; p++) {
       set->partitions[p] = json_object_get_int(element_of(partitions, p));

@@ -11,10 +11,10 @@
 
 /* Allocates the zeroed items of one of the lists below, unless `number` is negative. At the arena's
  * ceiling, the list is empty. */
-#define STREAMS_LIST(arena, list, number)                                          \
-  ((list).count = (int32_t)(number),                                               \
-   (list).items = arena_try_allocate_zeroed(                                       \
-       arena, (list).count > 0 ? (size_t)(list).count * sizeof *(list).items : 0), \
+#define STREAMS_LIST(arena, list, number)                                                      \
+  ((list).count = (int32_t)(number),                                                           \
+   (list).items = arena_try_allocate_zeroed(                                                   \
+       arena, (list).count > 0 ? array_bytes((size_t)(list).count, sizeof *(list).items) : 0), \
    (list).count = (list).items ? (list).count : 0)
 
 /* Topic configs or client tags. */

@@ -53,7 +53,7 @@ void bucket_rows_release(struct bucket_rows *rows) {
 static struct bucket_rows *bucket_rows_take(PGresult *result) {
   int count = PQntuples(result);
   struct bucket_rows *rows =
-      memory_allocate_zeroed(1, sizeof *rows + (size_t)count * sizeof *rows->events);
+      memory_allocate_zeroed(1, sizeof *rows + array_bytes((size_t)count, sizeof *rows->events));
   rows->result = result;
   rows->users = 1;
   rows->last_revision = count ? db_get_int8(result, count - 1, WATCH_REVISION) : -1;

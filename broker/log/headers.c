@@ -80,7 +80,8 @@ static void append_bytes(struct buffer *out, struct slice bytes, const char *bef
 
 void headers_to_json(const struct log_record *record, struct buffer *out) {
   /* A header takes at least eight bytes. */
-  struct member *members = memory_allocate(record->headers.length / 8 * sizeof *members);
+  struct member *members =
+      memory_allocate(array_bytes(record->headers.length / 8, sizeof *members));
   struct cursor cursor = cursor_over(record->headers);
   struct header header;
   size_t count = 0;

@@ -97,7 +97,7 @@ static void add_payload(struct notifier *notifier, unsigned index) {
 static struct partition_end *list_pending(const struct notifier *notifier, size_t *count) {
   *count = HASH_COUNT(notifier->pending);
   if (*count == 0) return NULL;
-  struct partition_end *ends = memory_allocate(*count * sizeof *ends);
+  struct partition_end *ends = memory_allocate(array_bytes(*count, sizeof *ends));
   struct partition_end *end = ends;
   for (struct pending_end *p = notifier->pending; p; p = p->hh.next) {
     *end++ = (struct partition_end){.log_id = p->key.log_id,

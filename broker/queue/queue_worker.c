@@ -20,8 +20,8 @@ void queue_worker_take(struct request *request, struct share_acquire *acquire,
       slice_text(arena_format(&request->arena, "%016" PRIx64 "%016" PRIx64, holder[0], holder[1]));
   acquire->has_no_member = true;
   acquire->source_count = (unsigned)topic->partition_count;
-  acquire->sources =
-      arena_try_allocate(&request->arena, acquire->source_count * sizeof *acquire->sources);
+  acquire->sources = arena_try_allocate(
+      &request->arena, array_bytes(acquire->source_count, sizeof *acquire->sources));
   if (acquire->sources == NULL) acquire->source_count = 0;
   for (int32_t i = 0; i < (int32_t)acquire->source_count; i++) {
     acquire->sources[i] = (struct share_source){.topic = topic, .partition = i};

@@ -449,8 +449,8 @@ static void acquire_on_result(struct request *request, const struct control_resu
   }
   if (acquire->has_no_member) acquire->group_id = db_get_int8(rows, 0, ACQUIRE_GROUP_ID);
   acquire->range_count = (unsigned)PQntuples(rows);
-  acquire->ranges =
-      arena_try_allocate_zeroed(&request->arena, acquire->range_count * sizeof *acquire->ranges);
+  acquire->ranges = arena_try_allocate_zeroed(
+      &request->arena, array_bytes(acquire->range_count, sizeof *acquire->ranges));
   if (acquire->ranges == NULL) { /* the leases will expire */
     const struct control_result failure = request_limit_result(request);
     acquire->range_count = 0;

@@ -52,7 +52,7 @@ struct share_membership share_heartbeat_decode(struct request *request,
   while (outcome->word && !slice_equals_text(word, outcome->word)) outcome++;
   struct cursor cursor;
   uint32_t count = db_array_open(&cursor, db_get_bytes(result->rows, 0, HEARTBEAT_TOPICS));
-  struct slice *topics = arena_try_allocate(&request->arena, count * sizeof *topics);
+  struct slice *topics = arena_try_allocate(&request->arena, array_bytes(count, sizeof *topics));
   if (topics == NULL) count = 0;
   for (uint32_t i = 0; i < count; i++) topics[i] = db_array_next(&cursor);
   return (struct share_membership){
@@ -68,8 +68,8 @@ struct share_membership share_heartbeat_decode(struct request *request,
 
 int32_t share_assign_partitions(struct request *request, const struct topic *topic,
                                 int32_t **partitions) {
-  *partitions =
-      arena_try_allocate(&request->arena, (size_t)topic->partition_count * sizeof **partitions);
+  *partitions = arena_try_allocate(
+      &request->arena, array_bytes((size_t)topic->partition_count, sizeof **partitions));
   if (*partitions == NULL) return 0;
   for (int32_t i = 0; i < topic->partition_count; i++) (*partitions)[i] = i;
   return topic->partition_count;
@@ -108,9 +108,9 @@ static struct share_member_view *members_decode(struct arena *arena, const PGres
   for (int row = 0; row < PQntuples(rows); row++) {
     topic_count += db_array_open(&cursor, db_get_bytes(rows, row, MEMBER_TOPICS));
   }
-  groups->topics = arena_try_allocate(arena, topic_count * sizeof *groups->topics);
+  groups->topics = arena_try_allocate(arena, array_bytes(topic_count, sizeof *groups->topics));
   struct share_member_view *members =
-      arena_try_allocate(arena, (size_t)PQntuples(rows) * sizeof *members);
+      arena_try_allocate(arena, array_bytes((size_t)PQntuples(rows), sizeof *members));
   if (members == NULL) return NULL;
   for (int row = 0; row < PQntuples(rows); row++) {
     uint32_t count = db_array_open(&cursor, db_get_bytes(rows, row, MEMBER_TOPICS));
@@ -132,8 +132,8 @@ struct share_group_views *share_groups_decode(struct request *request,
   struct share_group_views *groups = arena_allocate_zeroed(&request->arena, sizeof *groups);
   struct share_member_view *members = members_decode(&request->arena, rows, groups);
   groups->count = db_count_runs(rows, MEMBER_GROUP);
-  groups->items =
-      arena_try_allocate(&request->arena, (size_t)groups->count * sizeof *groups->items);
+  groups->items = arena_try_allocate(&request->arena,
+                                     array_bytes((size_t)groups->count, sizeof *groups->items));
   if (groups->items == NULL) groups->count = 0;
   for (int i = 0, row = 0, end; i < groups->count; i++, row = end) {
     end = db_run_end(rows, row, MEMBER_GROUP);

@@ -29,7 +29,7 @@ struct share_offsets share_offsets_decode(struct request *request,
                                           const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct share_partition_offset *partitions =
-      arena_try_allocate(&request->arena, (size_t)PQntuples(rows) * sizeof *partitions);
+      arena_try_allocate(&request->arena, array_bytes((size_t)PQntuples(rows), sizeof *partitions));
   if (partitions == NULL) return (struct share_offsets){0};
   for (int row = 0; row < PQntuples(rows); row++) {
     bool has_start = !db_is_null(rows, row, OFFSET_START);
@@ -41,7 +41,7 @@ struct share_offsets share_offsets_decode(struct request *request,
   }
   int32_t count = db_count_runs(rows, OFFSET_TOPIC);
   struct share_topic_offsets *topics =
-      arena_try_allocate(&request->arena, (size_t)count * sizeof *topics);
+      arena_try_allocate(&request->arena, array_bytes((size_t)count, sizeof *topics));
   if (topics == NULL) count = 0;
   for (int i = 0, row = 0, end; i < count; i++, row = end) {
     end = db_run_end(rows, row, OFFSET_TOPIC);
@@ -63,7 +63,7 @@ struct share_topic_offsets share_offsets_select(struct request *request,
       found ? *found : (struct share_topic_offsets){.name = topic};
   selected.partition_count = count > 0 ? count : 0;
   selected.partitions = arena_try_allocate(
-      &request->arena, (size_t)selected.partition_count * sizeof *selected.partitions);
+      &request->arena, array_bytes((size_t)selected.partition_count, sizeof *selected.partitions));
   if (selected.partitions == NULL) return (struct share_topic_offsets){0};
   for (int32_t i = 0; i < count; i++) {
     if (found && partitions[i] >= 0 && partitions[i] < found->partition_count) {

@@ -81,8 +81,8 @@ static void read_row(struct request *request, const PGresult *rows, int row,
   struct cursor names, texts;
   schema->import_count = db_array_open(&names, db_get_bytes(rows, row, FOUND_IMPORT_NAMES));
   db_array_open(&texts, db_get_bytes(rows, row, FOUND_IMPORT_TEXTS));
-  schema->imports =
-      arena_try_allocate(&request->arena, (schema->import_count + 1) * sizeof *schema->imports);
+  schema->imports = arena_try_allocate(
+      &request->arena, array_bytes(schema->import_count + 1, sizeof *schema->imports));
   if (schema->imports == NULL) schema->import_count = 0;
   for (size_t i = 0; i < schema->import_count; i++) {
     schema->imports[i] =

@@ -164,7 +164,7 @@ bool registry_read_references(struct request *request, struct json_object *list,
   if (list && !json_object_is_type(list, json_type_array)) return false;
   *count = list ? json_object_array_length(list) : 0;
   struct registry_reference *found =
-      arena_try_allocate(&request->arena, (*count + 1) * sizeof *found);
+      arena_try_allocate(&request->arena, array_bytes(*count + 1, sizeof *found));
   if (found == NULL) return false;
   *references = found;
   for (size_t i = 0; i < *count; i++) {
@@ -330,7 +330,8 @@ static struct schema *registry_parse_earlier(const PGresult *rows, int row, stru
   struct cursor names, texts;
   uint32_t count = db_array_open(&names, db_get_bytes(rows, row, EARLIER_IMPORT_NAMES));
   db_array_open(&texts, db_get_bytes(rows, row, EARLIER_IMPORT_TEXTS));
-  struct schema_import *imports = arena_try_allocate(arena, (count + 1) * sizeof *imports);
+  struct schema_import *imports =
+      arena_try_allocate(arena, array_bytes(count + 1, sizeof *imports));
   for (uint32_t i = 0; i < count; i++) {
     imports[i] =
         (struct schema_import){.name = db_array_next(&names), .text = db_array_next(&texts)};
@@ -501,7 +502,7 @@ static void registry_take_fingerprints(struct request *request) {
   struct registry_draft *draft = request->state;
   size_t count = draft->reference_count;
   struct registry_reference *sorted =
-      arena_try_allocate(&request->arena, (count + 1) * sizeof *sorted);
+      arena_try_allocate(&request->arena, array_bytes(count + 1, sizeof *sorted));
   if (sorted == NULL) return;
   for (size_t i = 0; i < count; i++) sorted[i] = draft->references[i];
   qsort(sorted, count, sizeof *sorted, registry_order_references);
@@ -541,7 +542,7 @@ static void registry_run_parse(struct worker_job *job) {
   const PGresult *rows = draft->imports;
   int count = rows ? PQntuples(rows) : 0;
   struct schema_import *imports =
-      arena_try_allocate(&request->arena, ((size_t)count + 1) * sizeof *imports);
+      arena_try_allocate(&request->arena, array_bytes((size_t)count + 1, sizeof *imports));
   if (imports == NULL) return;
   for (int i = 0; i < count; i++) {
     imports[i] =

@@ -585,7 +585,7 @@ static void access_on_group_listed(struct request *request, const struct control
   }
   size_t count = (size_t)PQntuples(result->rows);
   group_topics_put(request->front_end->services.group_topics, lookup->claim.group, result->rows);
-  struct slice *names = arena_try_allocate(&request->arena, (count + 1) * sizeof *names);
+  struct slice *names = arena_try_allocate(&request->arena, array_bytes(count + 1, sizeof *names));
   if (names == NULL) {
     access_end_undecided(lookup, request_limit_result(request).status,
                          request_limit_message(request));

@@ -41,8 +41,8 @@ const struct broker_list *brokers_list(struct request *request) {
   if (request->config->enabled_distribution)
     list->registrations = broker_registry_list(front_end->services.broker_registry,
                                                request->endpoint, &request->arena);
-  struct broker *brokers =
-      arena_try_allocate(&request->arena, (list->registrations.count + 1) * sizeof *brokers);
+  struct broker *brokers = arena_try_allocate(
+      &request->arena, array_bytes(list->registrations.count + 1, sizeof *brokers));
   if (brokers == NULL) { /* callers rely on this broker being listed */
     list->registrations.count = 0;
     brokers = arena_allocate(&request->arena, sizeof *brokers);
@@ -139,7 +139,7 @@ struct partition_placement brokers_place(struct request *request, const struct b
                                          const struct topic *topic, int32_t partition) {
   const struct replica_list list = brokers_replicas(brokers, topic, partition);
   size_t count = (size_t)list.count;
-  int32_t *ids = arena_try_allocate(&request->arena, 3 * count * sizeof *ids);
+  int32_t *ids = arena_try_allocate(&request->arena, array_bytes(count, 3 * sizeof *ids));
   if (ids == NULL) return (struct partition_placement){0};
   struct partition_placement placement = {
       .leader = brokers_leader(brokers, topic, partition)->number,

@@ -13,7 +13,7 @@ struct name_list {
 /* Returns an empty list with room for `capacity` names. A negative capacity, as of a null array in
  * a message, counts as 0. */
 static inline struct name_list name_list_create(struct arena *arena, int32_t capacity) {
-  size_t bytes = (capacity > 0 ? (size_t)capacity : 0) * sizeof(struct slice);
+  size_t bytes = array_bytes(capacity > 0 ? (size_t)capacity : 0, sizeof(struct slice));
   return (struct name_list){.items = arena_try_allocate(arena, bytes)};
 }
 

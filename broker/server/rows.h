@@ -11,9 +11,9 @@ enum { ONLY_COLUMN };
 
 /* Allocates `list.items` with one uninitialized item per row, and sets `list.count`. At the
  * ceiling, it leaves the list empty and yields false. */
-#define ROWS_ALLOCATE(request, list, rows)                                                    \
-  ((list).items =                                                                             \
-       arena_try_allocate(&(request)->arena, (size_t)PQntuples(rows) * sizeof *(list).items), \
+#define ROWS_ALLOCATE(request, list, rows)                                                        \
+  ((list).items = arena_try_allocate(&(request)->arena,                                           \
+                                     array_bytes((size_t)PQntuples(rows), sizeof *(list).items)), \
    (list).count = (list).items ? (size_t)PQntuples(rows) : 0, arena_succeeded((list).items))
 
 /* Finds an item by name, or yields NULL. Items must start with their name, a struct slice, and be

@@ -36,7 +36,8 @@ bool topic_set_begin(struct topic_set *set, struct request *request,
   set->accepts_last_known = false;
   set->count = count > 0 ? (unsigned)count : 0;
   set->error_if_unavailable = errors->unavailable;
-  set->items = arena_try_allocate_zeroed(&request->arena, set->count * sizeof *set->items);
+  set->items =
+      arena_try_allocate_zeroed(&request->arena, array_bytes(set->count, sizeof *set->items));
   if (set->items == NULL) set->count = 0;
   for (unsigned i = 0; i < set->count; i++) set->items[i].set = set;
   return set->items != NULL;
@@ -208,8 +209,8 @@ static int topic_set_compare(const void *left, const void *right) {
 }
 
 void topic_set_note_repeated(struct topic_set *set) {
-  struct topic_set_item **sorted =
-      arena_try_allocate(&set->request->arena, set->count * sizeof(struct topic_set_item *));
+  struct topic_set_item **sorted = arena_try_allocate(
+      &set->request->arena, array_bytes(set->count, sizeof(struct topic_set_item *)));
   if (sorted == NULL) return;
   for (unsigned i = 0; i < set->count; i++) sorted[i] = &set->items[i];
   if (set->count > 0) qsort(sorted, set->count, sizeof *sorted, topic_set_compare);

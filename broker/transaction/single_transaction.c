@@ -123,7 +123,8 @@ struct single_txn_listings single_txn_listed(struct request *request,
     struct cursor cursor;
     size_t touched_count =
         db_array_open(&cursor, db_get_bytes(rows, row, TRANSACTION_LIST_TOUCHED));
-    struct slice *touched = arena_try_allocate(&request->arena, touched_count * sizeof *touched);
+    struct slice *touched =
+        arena_try_allocate(&request->arena, array_bytes(touched_count, sizeof *touched));
     if (touched == NULL) return (struct single_txn_listings){0};
     for (size_t i = 0; i < touched_count; i++) touched[i] = db_array_next(&cursor);
     list.items[row] = (struct single_txn_listing){

@@ -56,7 +56,7 @@ static void delivery_track(struct delivery *delivery, const char *topic, int32_t
                            uint64_t next_offset, bool is_skipped) {
   if (delivery->count == delivery->room) {
     size_t room = delivery->room ? delivery->room * 2 : 256;
-    struct delivery_entry *entries = memory_allocate(room * sizeof *entries);
+    struct delivery_entry *entries = memory_allocate(array_bytes(room, sizeof *entries));
     for (size_t i = 0; i < delivery->count; i++) {
       entries[i] = delivery->entries[(delivery->first + i) % delivery->room];
     }

@@ -78,8 +78,10 @@ const char *request_parse_line(struct slice line, struct arena *arena, struct sl
   count_words(rest, &field_count, &positional_count);
   if (field_count + tail_count > REQUEST_MAX_ARGUMENTS || positional_count > REQUEST_MAX_ARGUMENTS)
     return "more than 1024 arguments";
-  request->positionals = arena_try_allocate(arena, positional_count * sizeof *request->positionals);
-  request->fields = arena_try_allocate(arena, (field_count + tail_count) * sizeof *request->fields);
+  request->positionals =
+      arena_try_allocate(arena, array_bytes(positional_count, sizeof *request->positionals));
+  request->fields =
+      arena_try_allocate(arena, array_bytes(field_count + tail_count, sizeof *request->fields));
   parse_words(rest, request);
   for (size_t i = 0; i < tail_count; i++) request->fields[request->field_count++] = tails[i];
   return NULL;

@@ -11,7 +11,7 @@
 static void parse_response(struct json_object *response, struct cached_schema *schema) {
   struct json_object *list = api_member(response, "imports");
   size_t count = api_length(list);
-  struct schema_import *imports = memory_allocate((count + 1) * sizeof *imports);
+  struct schema_import *imports = memory_allocate(array_bytes(count + 1, sizeof *imports));
   for (size_t i = 0; i < count; i++) {
     struct json_object *import = json_object_array_get_idx(list, i);
     imports[i] = (struct schema_import){slice_text(api_string(import, "name")),

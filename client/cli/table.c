@@ -20,7 +20,7 @@
 static void table_keep(struct table *table, char *text) {
   if (table->cell_count == table->room) {
     table->room = table->room ? table->room * 2 : 64;
-    table->cells = memory_resize(table->cells, table->room * sizeof *table->cells);
+    table->cells = memory_resize(table->cells, array_bytes(table->room, sizeof *table->cells));
   }
   table->cells[table->cell_count++] = text;
 }

@@ -189,7 +189,7 @@ static enum pgcursus_result wait_until(struct pgcursus_consumer *consumer, struc
   const size_t count = 1 + LANE_COUNT;
   if (count + own_count > consumer->entry_room) {
     struct pollfd *entries =
-        memory_resize(consumer->entries, (count + own_count) * sizeof *entries);
+        memory_resize(consumer->entries, array_bytes(count + own_count, sizeof *entries));
     if (entries == NULL) return session_fail_without_memory(consumer->session);
     consumer->entries = entries;
     consumer->entry_room = count + own_count;

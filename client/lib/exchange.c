@@ -163,7 +163,7 @@ static bool reserve_pending(struct pgcursus *client) {
   if (client->pending_end < client->pending_capacity) return true;
   size_t capacity = client->pending_capacity ? client->pending_capacity * 2 : 16;
   struct pending_request *pending =
-      memory_resize(client->pending, capacity * sizeof *client->pending);
+      memory_resize(client->pending, array_bytes(capacity, sizeof *client->pending));
   if (!pending) return false;
   client->pending = pending;
   client->pending_capacity = capacity;
@@ -256,7 +256,7 @@ static enum pgcursus_result queue_fields(struct pgcursus *client, uint16_t comma
   struct arena arena = {0};
   struct buffer payload = {0};
   struct request_fields request = {.field_count = (uint16_t)field_count};
-  request.fields = arena_try_allocate(&arena, (field_count + 1) * sizeof *request.fields);
+  request.fields = arena_try_allocate(&arena, array_bytes(field_count + 1, sizeof *request.fields));
   if (!request.fields) return fail_without_memory(client);
   for (size_t i = 0; i < field_count; i++) {
     request.fields[i].name = client_slice(fields[i].name);
@@ -288,8 +288,8 @@ enum pgcursus_result client_decode_error(struct pgcursus *client, struct slice p
   struct wire_error error;
   const char *reason = error_decode(payload, &client->scratch, &error);
   if (reason) return client_fail_codec(client, PGCURSUS_BROKEN, "malformed error", reason);
-  struct pgcursus_field *fields =
-      arena_try_allocate(&client->scratch, ((size_t)error.field_count + 1) * sizeof *fields);
+  struct pgcursus_field *fields = arena_try_allocate(
+      &client->scratch, array_bytes((size_t)error.field_count + 1, sizeof *fields));
   struct buffer readable = {0};
   error_render(&error, &readable);
   char *text =

@@ -62,7 +62,7 @@ static enum pgcursus_result keep_error(struct failure *failure, enum pgcursus_re
   struct arena *arena = &failure->arena;
   struct pgcursus_error error = *from;
   struct pgcursus_field *fields =
-      arena_try_allocate(arena, (from->field_count + 1) * sizeof *fields);
+      arena_try_allocate(arena, array_bytes(from->field_count + 1, sizeof *fields));
   bool is_kept = fields && client_keep_bytes(arena, &error.code) &&
                  client_keep_bytes(arena, &error.message) &&
                  client_keep_text(arena, &error.readable);

@@ -124,8 +124,10 @@ static enum pgcursus_result read_assignment(const struct pgcursus_consumer *cons
   size_t count;
   if (!pgcursus_parse_assignment(reply->payload, NULL, 0, &count))
     return session_fail_malformed(consumer->session, reply, "assignment");
-  struct pgcursus_assigned *items = arena_try_allocate(arena, (count + 1) * sizeof *items);
-  assignment->partitions = arena_try_allocate(arena, (count + 1) * sizeof *assignment->partitions);
+  struct pgcursus_assigned *items =
+      arena_try_allocate(arena, array_bytes(count + 1, sizeof *items));
+  assignment->partitions =
+      arena_try_allocate(arena, array_bytes(count + 1, sizeof *assignment->partitions));
   if (!items || !assignment->partitions) return session_fail_without_memory(consumer->session);
   (void)pgcursus_parse_assignment(reply->payload, items, count, &assignment->count);
   for (size_t i = 0; i < count; i++) {
@@ -241,7 +243,7 @@ static enum pgcursus_result apply_assignment(struct pgcursus_consumer *consumer,
                                              struct arena *arena,
                                              struct pgcursus_assignment *assignment) {
   struct committed *committed =
-      arena_try_allocate(arena, (assignment->count + 1) * sizeof *committed);
+      arena_try_allocate(arena, array_bytes(assignment->count + 1, sizeof *committed));
   if (committed == NULL) return session_fail_without_memory(consumer->session);
   for (struct reader *reader = consumer->readers; reader; reader = reader->next) {
     if (!is_assigned(assignment, reader)) revoke_reader(consumer, reader);

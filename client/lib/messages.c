@@ -186,7 +186,8 @@ enum pgcursus_result pgcursus_send_batch(struct pgcursus *client,
       .acks = client_slice(batch->acks),
       .idempotent = batch->idempotent,
       .record_count = (uint32_t)batch->record_count,
-      .records = arena_try_allocate(&arena, (batch->record_count + 1) * sizeof *wire.records),
+      .records =
+          arena_try_allocate(&arena, array_bytes(batch->record_count + 1, sizeof *wire.records)),
   };
   const char *reason = wire.records ? NULL : memory_is_exhausted;
   for (size_t i = 0; i < batch->record_count && !reason; i++) {
@@ -302,8 +303,8 @@ enum pgcursus_result pgcursus_read_batch(struct pgcursus *client,
   struct batch wire;
   const char *reason = batch_decode(client_slice(reply->payload), &client->scratch, &wire);
   if (reason) return client_fail_codec(client, PGCURSUS_BROKEN, "malformed batch", reason);
-  struct pgcursus_record *records =
-      arena_try_allocate(&client->scratch, ((size_t)wire.record_count + 1) * sizeof *records);
+  struct pgcursus_record *records = arena_try_allocate(
+      &client->scratch, array_bytes((size_t)wire.record_count + 1, sizeof *records));
   if (!records) return client_fail(client, PGCURSUS_NO_MEMORY, "%s", memory_is_exhausted);
   for (uint32_t i = 0; i < wire.record_count; i++) records[i] = decoded(&wire.records[i]);
   *batch = (struct pgcursus_batch){

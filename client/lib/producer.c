@@ -140,10 +140,11 @@ void send_batch_free(struct send_batch *batch) {
 static bool reserve_record(struct send_batch *batch) {
   if (batch->count < batch->room) return true;
   size_t room = batch->room ? 2 * batch->room : 1;
-  struct pgcursus_record *records = memory_resize(batch->records, room * sizeof *records);
+  struct pgcursus_record *records =
+      memory_resize(batch->records, array_bytes(room, sizeof *records));
   if (records == NULL) return false;
   batch->records = records;
-  void **tags = (void **)memory_resize((void *)batch->tags, room * sizeof *tags);
+  void **tags = (void **)memory_resize((void *)batch->tags, array_bytes(room, sizeof *tags));
   if (tags == NULL) return false;
   batch->tags = tags;
   batch->room = room;

@@ -85,7 +85,7 @@ struct search {
 static int64_t *read_offsets(struct record_page *page, struct slice array) {
   struct cursor cursor;
   page->partition_count = db_array_open(&cursor, array);
-  int64_t *offsets = memory_allocate(page->partition_count * sizeof *offsets);
+  int64_t *offsets = memory_allocate(array_bytes(page->partition_count, sizeof *offsets));
   for (uint32_t i = 0; i < page->partition_count; i++) offsets[i] = db_array_next_int8(&cursor);
   return offsets;
 }
@@ -143,7 +143,7 @@ static bool add_batch(struct search *search, const struct log_batch *batch, int6
   while (next_unseen(page, &iterator, earliest, &skipped)) unseen++;
   size_t count = unseen < room ? unseen : room;
   struct log_record *records =
-      arena_try_allocate(&search->call->request.arena, count * sizeof *records);
+      arena_try_allocate(&search->call->request.arena, array_bytes(count, sizeof *records));
   if (records == NULL) return false;
   batch_iterator_begin(&iterator, batch);
   for (size_t i = count; page->is_back && i < unseen; i++)

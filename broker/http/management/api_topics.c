@@ -60,8 +60,8 @@ static bool may_see(const struct api_call *call, const struct stats_topic *topic
 /* Keeps the order of the stats, which are sorted by name. */
 static void choose_topics(struct topic_list *list, const struct stats_results *results) {
   struct api_call *call = list->call;
-  list->rows =
-      arena_try_allocate(&call->request.arena, (results->topic_count + 1) * sizeof *list->rows);
+  list->rows = arena_try_allocate(&call->request.arena,
+                                  array_bytes(results->topic_count + 1, sizeof *list->rows));
   if (list->rows == NULL) return;
   for (size_t i = 0; i < results->topic_count; i++) {
     const struct stats_topic *topic = &results->topics[i];

@@ -287,7 +287,8 @@ static void append_cursor(const struct record_page *page, const char *name, cons
 void record_page_add(struct record_page *page, const struct candidate *candidate) {
   if (page->count == page->capacity) {
     page->capacity = 2 * page->capacity + 64;
-    page->candidates = memory_resize(page->candidates, page->capacity * sizeof *page->candidates);
+    page->candidates =
+        memory_resize(page->candidates, array_bytes(page->capacity, sizeof *page->candidates));
   }
   page->candidates[page->count++] = *candidate;
   open_parts(&(struct writer){.page = page}, candidate);

@@ -346,8 +346,8 @@ void rest_produce(struct api_call *call) {
   if (!rest_check_topic_name(call) || !api_check_quota(call, QUOTA_SENT)) return;
   request_charge_quota(request, QUOTA_SENT, call->exchange->body.length);
   batch->call = call;
-  batch->part_of =
-      arena_try_allocate_zeroed(&request->arena, batch->records.count * sizeof(struct part *));
+  batch->part_of = arena_try_allocate_zeroed(
+      &request->arena, array_bytes(batch->records.count, sizeof(struct part *)));
   if (!request_begin_change(request)) {
     api_respond(call); /* sends the error */
     return;

@@ -167,7 +167,7 @@ const char *record_json_decode(struct slice body, struct arena *arena,
     return arena_format(arena, "records must have 1 to %d elements, but has %zu.", REST_MAX_RECORDS,
                         count);
   }
-  records->items = arena_try_allocate(arena, count * sizeof *records->items);
+  records->items = arena_try_allocate(arena, array_bytes(count, sizeof *records->items));
   if (records->items == NULL) return memory_is_exhausted;
   for (scan = json_scan_open(array); json_scan_next_element(&scan, &item); records->count++) {
     const char *problem = decode_record(item, arena, &records->items[records->count]);

@@ -18,7 +18,8 @@ static int compare_items(const void *a, const void *b) {
 void append_batch_add(struct append_batch *batch, struct append_item *item) {
   if (batch->item_count == batch->item_capacity) {
     batch->item_capacity = batch->item_capacity ? batch->item_capacity * 2 : 64;
-    batch->items = memory_resize(batch->items, batch->item_capacity * sizeof *batch->items);
+    batch->items =
+        memory_resize(batch->items, array_bytes(batch->item_capacity, sizeof *batch->items));
   }
   batch->items[batch->item_count++] = item;
 }
@@ -27,7 +28,7 @@ static struct append_row *add_row(struct append_batch *batch, struct columns *co
                                   unsigned first_item, unsigned item_count) {
   if (batch->row_count == batch->row_capacity) {
     batch->row_capacity = batch->row_capacity ? batch->row_capacity * 2 : 64;
-    batch->rows = memory_resize(batch->rows, batch->row_capacity * sizeof *batch->rows);
+    batch->rows = memory_resize(batch->rows, array_bytes(batch->row_capacity, sizeof *batch->rows));
   }
   struct append_row *row = &batch->rows[batch->row_count++];
   memset(row, 0, sizeof *row);

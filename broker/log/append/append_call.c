@@ -236,7 +236,8 @@ static void add_row_call(struct append_batch *batch, struct append_row *row,
 
 void append_call_encode(struct append_batch *batch, const struct append_lock *lock,
                         bool wait_for_replicas, int min_insync_replicas) {
-  batch->calls = memory_resize(batch->calls, (batch->row_count + 2) * sizeof *batch->calls);
+  batch->calls =
+      memory_resize(batch->calls, array_bytes(batch->row_count + 2, sizeof *batch->calls));
   batch->call_count = 0;
   if (lock) {
     batch->lock_parameters[0] = db_int8(&batch->lock_scalars[0], lock->log_id);

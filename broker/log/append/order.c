@@ -98,7 +98,7 @@ void order_sweep(struct order *order, int64_t now_us,
       *link = item->next;
       if (count == capacity) {
         capacity = capacity ? capacity * 2 : 16;
-        expired = memory_resize(expired, capacity * sizeof *expired);
+        expired = memory_resize(expired, array_bytes(capacity, sizeof *expired));
       }
       expired[count++] = (struct expired){item, queue->list};
     }

@@ -446,7 +446,7 @@ static void fetcher_query_bounds(struct fetcher *fetcher, unsigned count,
                                  bool (*is_wanted)(const struct fetcher_source *source),
                                  void (*on_done)(struct bounds_request *request,
                                                  enum read_status status, const char *reason)) {
-  struct partition_bounds *next = memory_allocate(count * sizeof *next);
+  struct partition_bounds *next = memory_allocate(array_bytes(count, sizeof *next));
   fetcher->bounds = (struct bounds_request){.partitions = next,
                                             .count = count,
                                             .principal = identity_key(fetcher->identity),

@@ -98,8 +98,8 @@ static bool take_batch(struct read_request *request, struct log_batch *batch) {
   if (request->committed && log_batch_is_undecided(batch)) return false;
   if (request->batch_count == request->batch_capacity) {
     request->batch_capacity = request->batch_capacity ? request->batch_capacity * 2 : 8;
-    request->batches =
-        memory_resize(request->batches, request->batch_capacity * sizeof *request->batches);
+    request->batches = memory_resize(
+        request->batches, array_bytes(request->batch_capacity, sizeof *request->batches));
   }
   request->batches[request->batch_count++] = log_batch_retain(batch);
   /* In a compacted batch this overestimates the skipped records. At worst one extra batch is

@@ -176,7 +176,8 @@ void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition
 
 void fetch_read_rows(const PGresult *result, int first, int end, int64_t log_id, int32_t partition,
                      struct fetch_rows *fetched) {
-  fetched->batches = memory_allocate(max_batches(result, first, end) * sizeof *fetched->batches);
+  fetched->batches =
+      memory_allocate(array_bytes(max_batches(result, first, end), sizeof *fetched->batches));
   for (int row = first; row < end; row++) {
     if (db_is_null(result, row, FETCH_BASE_OFFSET)) continue;
     unsigned count =

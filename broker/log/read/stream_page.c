@@ -104,7 +104,7 @@ bool stream_page_read(const PGresult *result, struct arena *arena, struct stream
   page->append_id = db_get_int8(result, 0, STREAM_PAGE_APPEND_ID);
   page->next_bytes = db_get_int8(result, 0, STREAM_PAGE_NEXT_BYTES);
   page->next_offset = db_get_int8(result, 0, STREAM_PAGE_NEXT_OFFSET);
-  page->rows = arena_try_allocate_zeroed(arena, (size_t)rows * sizeof *page->rows);
+  page->rows = arena_try_allocate_zeroed(arena, array_bytes((size_t)rows, sizeof *page->rows));
   if (page->rows == NULL) return false;
   for (int row = 0; row < rows; row++) {
     if (db_get_int4(result, row, STREAM_PAGE_EVENT_COUNT) == 0) continue;

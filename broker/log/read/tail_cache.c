@@ -143,7 +143,7 @@ static void make_room(struct partition_tail *tail) {
     return;
   }
   tail->capacity = tail->capacity ? tail->capacity * 2 : 16;
-  tail->entries = memory_resize(tail->entries, tail->capacity * sizeof *tail->entries);
+  tail->entries = memory_resize(tail->entries, array_bytes(tail->capacity, sizeof *tail->entries));
 }
 
 static struct partition_tail *get_partition(struct tail_cache *cache, int64_t log_id,

@@ -62,7 +62,7 @@ static void report_corrupt(const struct log_batch *batch) {
 static void unpack_on_done(struct worker_job *job) {
   struct unpack *unpack = container_of(job, struct unpack, job);
   struct read_result result = unpack->result;
-  struct log_batch **batches = memory_allocate(result.batch_count * sizeof *batches);
+  struct log_batch **batches = memory_allocate(array_bytes(result.batch_count, sizeof *batches));
   for (unsigned i = 0; i < unpack->usable_count; i++) {
     const struct unpack_item *item = &unpack->items[i];
     batches[i] = item->unpacked ? item->unpacked : item->stored;
@@ -87,7 +87,7 @@ void unpack_and_deliver(struct worker_pool *workers, struct read_request *reques
                         const struct read_result *result, unpack_callback deliver) {
   assert(result->batch_count > 0);
   struct unpack *unpack =
-      memory_allocate(sizeof *unpack + result->batch_count * sizeof *unpack->items);
+      memory_allocate(sizeof *unpack + array_bytes(result->batch_count, sizeof *unpack->items));
   *unpack = (struct unpack){.job = {.run = unpack_run, .done = unpack_on_done},
                             .request = request,
                             .deliver = deliver,

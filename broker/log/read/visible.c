@@ -25,7 +25,8 @@ void visible_add(struct visible *visible, struct log_batch *batch, int64_t from_
   if (count <= 0) return;
   if (visible->part_count == visible->part_capacity) {
     visible->part_capacity = visible->part_capacity ? visible->part_capacity * 2 : 8;
-    visible->parts = memory_resize(visible->parts, visible->part_capacity * sizeof *visible->parts);
+    visible->parts =
+        memory_resize(visible->parts, array_bytes(visible->part_capacity, sizeof *visible->parts));
   }
   visible->parts[visible->part_count++] =
       (struct visible_part){.batch = log_batch_retain(batch), .from_offset = from_offset};

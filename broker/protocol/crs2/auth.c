@@ -70,7 +70,8 @@ static bool auth_claim_list(struct call *call, struct access_claim *claim) {
               FIELD_TEXT("reason", "the number of topics exceeds max_topics"));
     return false;
   }
-  struct slice *names = arena_try_allocate(&call->request.arena, (named + 1) * sizeof *names);
+  struct slice *names =
+      arena_try_allocate(&call->request.arena, array_bytes(named + 1, sizeof *names));
   if (call_fail_if_marked(call)) return false;
   if (claim->topic_count) names[0] = *claim->topics;
   for (struct slice name; text_take_item(&csv, ',', &name);) {

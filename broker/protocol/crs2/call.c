@@ -174,7 +174,7 @@ void call_fail_with(struct call *call, const char *code, const struct error_fiel
   call->request.is_denied =
       error.error_class == ERROR_AUTHORIZATION && strcmp(code, "authentication_failed") != 0;
   call->request.outcome = is_client_error ? "rejected" : error_class_name(error.error_class);
-  struct error_field *copies = memory_allocate(field_count * sizeof *copies);
+  struct error_field *copies = memory_allocate(array_bytes(field_count, sizeof *copies));
   if (field_count) memcpy(copies, fields, field_count * sizeof *copies);
   error.fields = copies;
   error.field_count = (uint16_t)field_count;

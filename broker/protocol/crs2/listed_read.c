@@ -294,10 +294,10 @@ void listed_read_begin(struct call *call, void (*on_found)(struct reading *readi
     struct listed_read *read = reading_create(call, sizeof *read, on_found);
     struct fetcher *fetcher = &read->reading.fetcher;
     call->on_free = listed_read_release;
-    read->topics = arena_try_allocate(arena, topic_count * sizeof *read->topics);
-    read->positions = arena_try_allocate(arena, count * sizeof *read->positions);
-    read->told = arena_try_allocate(arena, count * sizeof *read->told);
-    fetcher->sources = arena_try_allocate(arena, count * sizeof *fetcher->sources);
+    read->topics = arena_try_allocate(arena, array_bytes(topic_count, sizeof *read->topics));
+    read->positions = arena_try_allocate(arena, array_bytes(count, sizeof *read->positions));
+    read->told = arena_try_allocate(arena, array_bytes(count, sizeof *read->told));
+    fetcher->sources = arena_try_allocate(arena, array_bytes(count, sizeof *fetcher->sources));
     if (call_fail_if_marked(call)) return;
     problem = read_lists(read, names, items);
   }

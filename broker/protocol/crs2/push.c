@@ -398,13 +398,13 @@ static void push_begin(struct reading *reading) {
   push->topic = memory_copy_text(found->topic->name);
   push->is_extended = call->arguments.headers == true;
   unsigned count = reading->fetcher.source_count;
-  struct fetcher_source *sources = memory_allocate(count * sizeof *sources);
+  struct fetcher_source *sources = memory_allocate(array_bytes(count, sizeof *sources));
   for (unsigned i = 0; i < count; i++) {
     sources[i] = found[i];
     topic_retain(sources[i].topic);
   }
   if (call->arguments.positions.length) {
-    push->told = memory_allocate(count * sizeof *push->told);
+    push->told = memory_allocate(array_bytes(count, sizeof *push->told));
     memcpy(push->told, listed_read_told(reading), count * sizeof *push->told);
   }
   push->fetcher = (struct fetcher){.services = crs2->base.services.fetcher,

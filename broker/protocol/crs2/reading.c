@@ -160,7 +160,7 @@ static void reading_find_starts(struct reading *reading) {
   struct call *call = reading->call;
   unsigned count = reading->fetcher.source_count;
   reading->starts =
-      arena_try_allocate_zeroed(&call->request.arena, count * sizeof *reading->starts);
+      arena_try_allocate_zeroed(&call->request.arena, array_bytes(count, sizeof *reading->starts));
   if (call_fail_if_marked(call)) return;
   for (unsigned i = 0; i < count; i++) {
     reading->starts[i].requested = (uint64_t)call->arguments.offset;
@@ -201,7 +201,7 @@ static void reading_take_topics(struct reading *reading, struct topic **topics, 
   struct fetcher *fetcher = &reading->fetcher;
   int64_t partition = call->arguments.partition;
   fetcher->sources =
-      arena_try_allocate_zeroed(&call->request.arena, count * sizeof *fetcher->sources);
+      arena_try_allocate_zeroed(&call->request.arena, array_bytes(count, sizeof *fetcher->sources));
   if (call_fail_if_marked(call)) return;
   for (unsigned i = 0; i < count; i++) {
     fetcher->sources[i] = (struct fetcher_source){.topic = topic_retain(topics[i]),

@@ -622,7 +622,7 @@ static void alter_name_results(struct kafka_call *call, const struct alter_call 
   if (alter->base.count <= 0) return;
   size_t count = (size_t)alter->base.count;
   struct incremental_alter_configs_response_responses **rows =
-      arena_try_allocate(&call->request.arena, count * sizeof(void *));
+      arena_try_allocate(&call->request.arena, array_bytes(count, sizeof(void *)));
   if (rows == NULL) return;
   for (size_t i = 0; i < count; i++) {
     rows[i] = &alter->response->responses.items[i];

@@ -77,7 +77,8 @@ static void credentials_on_rows(struct request *base, const struct control_resul
   const struct scram_users users = scram_credentials_listed(base, result);
   bool is_all = request->users.count <= 0;
   int32_t count = is_all ? (int32_t)users.count : request->users.count;
-  struct mention *mentions = arena_try_allocate(&base->arena, (size_t)count * sizeof *mentions);
+  struct mention *mentions =
+      arena_try_allocate(&base->arena, array_bytes((size_t)count, sizeof *mentions));
   if (!kafka_check_allocation(call, mentions != NULL)) return;
   for (int32_t i = 0; i < count; i++) {
     mentions[i] = (struct mention){
@@ -247,7 +248,7 @@ void kafka_handle_alter_user_scram_credentials(struct kafka_call *call) {
   struct alter_user_scram_credentials_response *response = call->response;
   int32_t deletions = request->deletions.count, count = deletions + request->upsertions.count;
   struct mention *mentions =
-      arena_try_allocate(&call->request.arena, (size_t)count * sizeof *mentions);
+      arena_try_allocate(&call->request.arena, array_bytes((size_t)count, sizeof *mentions));
   if (!kafka_check_allocation(call, mentions != NULL)) return;
   for (int32_t i = 0; i < count; i++) {
     mentions[i] =

@@ -135,7 +135,7 @@ static int64_t greater(int64_t a, int64_t b) {
 static struct message_pieces fetch_pieces(struct kafka_call *call,
                                           const struct fetch_batch *batches, unsigned count) {
   struct slice *pieces =
-      arena_try_allocate(&call->request.arena, (size_t)count * 2 * sizeof *pieces);
+      arena_try_allocate(&call->request.arena, array_bytes((size_t)count, 2 * sizeof *pieces));
   int32_t used = 0;
   for (unsigned i = 0; i < count && pieces; i++) {
     pieces[used++] = batches[i].head;
@@ -250,7 +250,8 @@ static void fetch_on_ready(struct fetcher *fetcher) {
   *encoding = (struct fetch_encoding){
       .cache = call->request.front_end->services.cache,
       .workers = call->request.front_end->services.workers,
-      .batches = arena_try_allocate(&call->request.arena, count * sizeof *encoding->batches),
+      .batches =
+          arena_try_allocate(&call->request.arena, array_bytes(count, sizeof *encoding->batches)),
       .on_done = fetch_on_encoded};
   if (encoding->batches == NULL) {
     cached_fetcher_free(container_of(fetcher, struct kafka_fetcher, base));
@@ -318,7 +319,7 @@ static int source_compare(const void *left, const void *right) {
 static void cached_fetcher_link(const struct kafka_fetcher *cached, struct kafka_fetcher *fetcher,
                                 struct arena *arena) {
   size_t count = cached->partition_count, size = sizeof(struct fetcher_source *);
-  struct fetcher_source **sorted = arena_try_allocate(arena, count * size);
+  struct fetcher_source **sorted = arena_try_allocate(arena, array_bytes(count, size));
   if (sorted == NULL) return;
   for (size_t i = 0; i < count; i++) sorted[i] = &cached->partitions[i];
   qsort(sorted, count, size, source_compare);
@@ -442,7 +443,8 @@ static int fetch_key_compare(const void *left, const void *right) {
 static const enum repeat *fetch_find_repeats(struct kafka_call *call, unsigned count) {
   const struct fetch_request *request = call->body;
   const struct fetch_call *fetch = call->request.state;
-  struct fetch_key *keys = arena_try_allocate(&call->request.arena, count * sizeof *keys);
+  struct fetch_key *keys =
+      arena_try_allocate(&call->request.arena, array_bytes(count, sizeof *keys));
   if (keys == NULL) return NULL;
   struct fetch_key *key = keys + count;
   for (int32_t t = 0; t < request->topics.count; t++) {
@@ -473,8 +475,9 @@ static void fetch_on_topics(struct request *base) {
   const enum repeat *repeats = request->session_id ? NULL : fetch_find_repeats(call, capacity);
   unsigned left = capacity;
   struct fetcher_source *wanted =
-      arena_try_allocate_zeroed(&call->request.arena, capacity * sizeof *wanted);
-  fetch->rows = arena_try_allocate(&call->request.arena, capacity * sizeof *fetch->rows);
+      arena_try_allocate_zeroed(&call->request.arena, array_bytes(capacity, sizeof *wanted));
+  fetch->rows =
+      arena_try_allocate(&call->request.arena, array_bytes(capacity, sizeof *fetch->rows));
   if (!kafka_check_allocation(call, fetch->rows != NULL)) return;
   bool may_wait = true;
   for (int32_t t = 0; t < request->topics.count; t++) {

@@ -288,7 +288,7 @@ static void leave_on_loaded(struct request *base) {
       group_check(call, request->group_id, request->member_id, slice_of(NULL, 0));
   uint32_t count = call->version < 3 ? 1 : (uint32_t)request->members.count;
   struct classic_member *members =
-      arena_try_allocate_zeroed(&call->request.arena, (count + 1) * sizeof *members);
+      arena_try_allocate_zeroed(&call->request.arena, array_bytes(count + 1, sizeof *members));
   if (!kafka_check_allocation(call, members != NULL)) return;
   members[0].id = request->member_id;
   for (int32_t i = 0; i < request->members.count && error == KAFKA_NONE; i++) {

@@ -97,8 +97,9 @@ void kafka_handle_delete_records(struct kafka_call *call) {
       return;
     capacity += (unsigned)topic->partitions.count;
   }
-  trim->queries = arena_try_allocate(&call->request.arena, capacity * sizeof *trim->queries);
-  trim->rows = arena_try_allocate(&call->request.arena, capacity * sizeof *trim->rows);
+  trim->queries =
+      arena_try_allocate(&call->request.arena, array_bytes(capacity, sizeof *trim->queries));
+  trim->rows = arena_try_allocate(&call->request.arena, array_bytes(capacity, sizeof *trim->rows));
   if (!kafka_check_allocation(call, trim->rows != NULL)) return;
   topic_set_find(&trim->set);
 }

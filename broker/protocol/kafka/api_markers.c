@@ -112,8 +112,8 @@ void kafka_handle_write_txn_markers(struct kafka_call *call) {
     for (int32_t t = 0; t < marker->topics.count; t++)
       partition_count += (size_t)marker->topics.items[t].partition_indexes.count;
   }
-  markers->targets =
-      arena_try_allocate(&call->request.arena, partition_count * sizeof *markers->targets);
+  markers->targets = arena_try_allocate(&call->request.arena,
+                                        array_bytes(partition_count, sizeof *markers->targets));
   if (!kafka_topics_begin(&markers->set, call, topic_count)) return;
   markers->set.error_if_unavailable = KAFKA_NOT_LEADER_OR_FOLLOWER;
   markers->set.on_done = changes_continue;

@@ -54,8 +54,10 @@ static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topic
 /* `capacity` is the number of partitions in the request. */
 static void offsets_find_topics(struct kafka_call *call, unsigned capacity) {
   struct offsets_call *offsets = call->request.state;
-  offsets->queries = arena_try_allocate(&call->request.arena, capacity * sizeof *offsets->queries);
-  offsets->rows = arena_try_allocate(&call->request.arena, capacity * sizeof *offsets->rows);
+  offsets->queries =
+      arena_try_allocate(&call->request.arena, array_bytes(capacity, sizeof *offsets->queries));
+  offsets->rows =
+      arena_try_allocate(&call->request.arena, array_bytes(capacity, sizeof *offsets->rows));
   if (!kafka_check_allocation(call, offsets->rows != NULL)) return;
   topic_set_find(&offsets->set);
 }

@@ -696,8 +696,8 @@ void kafka_handle_produce(struct kafka_call *call) {
       return;
     part_count += (unsigned)topic->partition_data.count;
   }
-  produce->parts =
-      arena_try_allocate_zeroed(&call->request.arena, part_count * sizeof *produce->parts);
+  produce->parts = arena_try_allocate_zeroed(&call->request.arena,
+                                             array_bytes(part_count, sizeof *produce->parts));
   if (!kafka_check_allocation(call, produce->parts != NULL)) return;
   produce->part_count = part_count;
   if (request->acks != 0) kafka_handover_redirect(call, &produce->set); /* 0 has no response */

@@ -272,7 +272,7 @@ static const enum repeat *quota_find_repeats(struct kafka_call *call) {
   const struct alter_client_quotas_request *request = call->body;
   size_t count = (size_t)request->entries.count;
   struct client_quota *entities =
-      arena_try_allocate_zeroed(&call->request.arena, count * sizeof *entities);
+      arena_try_allocate_zeroed(&call->request.arena, array_bytes(count, sizeof *entities));
   if (entities == NULL) return NULL;
   for (size_t i = 0; i < count; i++) {
     struct slice names[QUOTA_NAMES];

@@ -206,7 +206,8 @@ static void share_merge_parts(struct share_call *share, struct arena *arena,
                               int32_t topic_count) {
   size_t capacity = partition_count;
   for (int32_t i = 0; i < topic_count; i++) capacity += (size_t)topics[i].partitions.count;
-  struct share_part *parts = arena_try_allocate_zeroed(arena, (capacity + 1) * sizeof *parts);
+  struct share_part *parts =
+      arena_try_allocate_zeroed(arena, array_bytes(capacity + 1, sizeof *parts));
   if (parts == NULL) return;
   unsigned count = 0;
   for (unsigned i = 0; i < partition_count; i++) {
@@ -243,7 +244,7 @@ static void share_find_topics(struct kafka_call *call) {
   struct share_call *share = call->request.state;
   int32_t count = 0;
   struct message_uuid **ids =
-      arena_try_allocate(&call->request.arena, (share->part_count + 1) * sizeof *ids);
+      arena_try_allocate(&call->request.arena, array_bytes(share->part_count + 1, sizeof *ids));
   if (!kafka_check_allocation(call, ids != NULL)) return;
   for (unsigned i = 0; i < share->part_count; i++) {
     struct message_uuid *id = &share->parts[i].base.topic_id;
@@ -525,8 +526,8 @@ static void fetch_acquire(struct kafka_call *call) {
     fetch_rows(call);
     return;
   }
-  share->base.sources = arena_try_allocate_zeroed(&call->request.arena,
-                                                  share->part_count * sizeof *share->base.sources);
+  share->base.sources = arena_try_allocate_zeroed(
+      &call->request.arena, array_bytes(share->part_count, sizeof *share->base.sources));
   if (!kafka_check_allocation(call, share->base.sources != NULL)) return;
   for (unsigned i = 0; i < share->part_count; i++) {
     const struct share_part *part = &share->parts[i];
@@ -559,7 +560,7 @@ static enum kafka_error fetch_change_session(struct kafka_call *call) {
     capacity += (size_t)request->forgotten_topics_data.items[i].partitions.count;
   }
   struct share_session_partition *added =
-      arena_try_allocate(&call->request.arena, (capacity + 1) * sizeof *added);
+      arena_try_allocate(&call->request.arena, array_bytes(capacity + 1, sizeof *added));
   if (added == NULL) return KAFKA_UNKNOWN_SERVER_ERROR;
   unsigned added_count = 0, removed_count = 0;
   for (int32_t i = 0; i < request->topics.count; i++) {

@@ -218,7 +218,7 @@ static void describe_member(struct kafka_call *call, const struct share_member_v
   member->client_id = view->client_id;
   member->client_host = view->client_host;
   member->subscribed_topic_names.items = arena_try_allocate_zeroed(
-      &call->request.arena, count * sizeof *member->subscribed_topic_names.items);
+      &call->request.arena, array_bytes(count, sizeof *member->subscribed_topic_names.items));
   if (!KAFKA_ARRAY(call, member->assignment.topic_partitions,
                    share_group_describe_response_groups_members_assignment_topic_partitions, count))
     return;

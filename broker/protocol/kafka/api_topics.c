@@ -122,7 +122,7 @@ static void changes_list_wanted(struct kafka_call *call, struct topic_changes *c
   struct arena *arena = &call->request.arena;
   const enum repeat *repeats =
       kafka_find_repeats(arena, topics, (size_t)count, size, slice_compare_items);
-  changes->wanted = arena_try_allocate(arena, (size_t)count * sizeof *changes->wanted);
+  changes->wanted = arena_try_allocate(arena, array_bytes((size_t)count, sizeof *changes->wanted));
   if (changes->wanted == NULL) return;
   for (int32_t i = 0; i < count; i++) {
     if (repeats[i] == REPEAT_LATER) continue;
@@ -186,7 +186,7 @@ static void create_list_configs(struct kafka_call *call,
   }
   struct topic_overrides set = {.count =
                                     topic->configs.count > 0 ? (size_t)topic->configs.count : 0};
-  set.items = arena_try_allocate(&call->request.arena, set.count * sizeof *set.items);
+  set.items = arena_try_allocate(&call->request.arena, array_bytes(set.count, sizeof *set.items));
   if (set.items == NULL) return;
   for (size_t i = 0; i < set.count; i++) { /* reversed, because the last value of a name wins */
     set.items[set.count - 1 - i] =

@@ -83,7 +83,7 @@ static struct name_list list_states(struct kafka_call *call) {
   int32_t count = request->state_filters.count;
   struct name_list states = name_list_create(&call->request.arena, count);
   response->unknown_state_filters.items =
-      arena_try_allocate(&call->request.arena, (size_t)count * sizeof(struct slice));
+      arena_try_allocate(&call->request.arena, array_bytes((size_t)count, sizeof(struct slice)));
   if (response->unknown_state_filters.items == NULL) return states;
   for (int32_t i = 0; i < count; i++) {
     struct slice filter = request->state_filters.items[i];
@@ -132,7 +132,7 @@ static void describe_partitions(struct kafka_call *call, const struct txn_descri
   if (!KAFKA_ARRAY(call, out->topics, describe_transactions_response_transaction_states_topics,
                    count))
     return;
-  int32_t *numbers = arena_try_allocate(&call->request.arena, count * sizeof *numbers);
+  int32_t *numbers = arena_try_allocate(&call->request.arena, array_bytes(count, sizeof *numbers));
   if (numbers == NULL) return;
   struct describe_transactions_response_transaction_states_topics *topic = NULL;
   out->topics.count = 0;
@@ -291,8 +291,9 @@ void kafka_handle_describe_producers(struct kafka_call *call) {
     capacity += (size_t)topic->partition_indexes.count;
   }
   producers->queries =
-      arena_try_allocate(&call->request.arena, capacity * sizeof *producers->queries);
-  producers->rows = arena_try_allocate(&call->request.arena, capacity * sizeof *producers->rows);
+      arena_try_allocate(&call->request.arena, array_bytes(capacity, sizeof *producers->queries));
+  producers->rows =
+      arena_try_allocate(&call->request.arena, array_bytes(capacity, sizeof *producers->rows));
   if (!kafka_check_allocation(call, producers->rows != NULL)) return;
   topic_set_find(&producers->set);
 }

@@ -151,7 +151,7 @@ static void session_expand(const struct fetch_session *session, struct fetch_req
   struct fetch_request_topics *topics =
       message_try_allocate(arena, &fetch_request_topics_layout, topic_count);
   struct fetch_request_topics_partitions *wanted =
-      arena_try_allocate(arena, HASH_COUNT(session->by_key) * sizeof *wanted);
+      arena_try_allocate(arena, array_bytes(HASH_COUNT(session->by_key), sizeof *wanted));
   if (wanted == NULL) return;
   int32_t t = -1;
   DL_FOREACH(session->in_order, partition) {

@@ -23,8 +23,8 @@ static int compare_indexes(const void *left, const void *right, void *elements) 
 const enum repeat *kafka_find_repeats(struct arena *arena, const void *items, size_t count,
                                       size_t size, int (*compare)(const void *, const void *)) {
   struct elements elements = {items, size, compare};
-  enum repeat *repeats = arena_try_allocate_zeroed(arena, (count + 1) * sizeof *repeats);
-  size_t *sorted = arena_try_allocate(arena, (count + 1) * sizeof *sorted);
+  enum repeat *repeats = arena_try_allocate_zeroed(arena, array_bytes(count + 1, sizeof *repeats));
+  size_t *sorted = arena_try_allocate(arena, array_bytes(count + 1, sizeof *sorted));
   if (sorted == NULL) return NULL;
   for (size_t i = 0; i < count; i++) sorted[i] = i;
   qsort_r(sorted, count, sizeof *sorted, compare_indexes, &elements);

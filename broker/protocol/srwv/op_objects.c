@@ -180,7 +180,8 @@ static void object_get_add(struct srwv_call *call, struct slice piece) {
   if (get->piece_count == get->room) {
     struct slice *old = get->pieces;
     get->room = get->room ? 2 * get->room : 64;
-    get->pieces = arena_try_allocate(&call->request.arena, (size_t)get->room * sizeof *get->pieces);
+    get->pieces = arena_try_allocate(&call->request.arena,
+                                     array_bytes((size_t)get->room, sizeof *get->pieces));
     if (get->pieces && old) memcpy(get->pieces, old, (size_t)get->piece_count * sizeof *old);
   }
   if (get->pieces == NULL) return;

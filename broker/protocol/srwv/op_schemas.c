@@ -226,8 +226,9 @@ static void check_on_done(struct request *request, const struct registry_result 
   response->is_compatible = registry_result->outcome == REGISTRY_DONE;
   if (registry_result->outcome == REGISTRY_INCOMPATIBLE) {
     struct slice rest = registry_result->reason, line;
-    response->messages.items = arena_try_allocate(
-        &call->request.arena, (registry_result->reason.length + 1) * sizeof(struct slice));
+    response->messages.items =
+        arena_try_allocate(&call->request.arena,
+                           array_bytes(registry_result->reason.length + 1, sizeof(struct slice)));
     if (!srwv_check_allocation(call, response->messages.items != NULL)) return;
     while (text_take_item(&rest, '\n', &line)) {
       response->messages.items[response->messages.count++] = line;

@@ -162,7 +162,8 @@ static void acknowledge_on_topics(struct request *base) {
     int32_t partitions = request->topics.items[i].partitions.count;
     count += partitions > 0 ? (size_t)partitions : 0;
   }
-  share->parts = arena_try_allocate_zeroed(&call->request.arena, count * sizeof *share->parts);
+  share->parts =
+      arena_try_allocate_zeroed(&call->request.arena, array_bytes(count, sizeof *share->parts));
   if (!srwv_check_allocation(call, share->parts != NULL)) return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     for (int32_t j = 0; j < request->topics.items[i].partitions.count; j++) {
@@ -233,8 +234,8 @@ static void fetch_build(struct srwv_call *call, struct buffer *out) {
   struct srwv_share_fetch_response *response = call->response;
   const struct share_call *share = call->request.state;
   const struct share_part *part = share->parts;
-  struct buffer *records =
-      arena_try_allocate_zeroed(&call->request.arena, share->part_count * sizeof *records);
+  struct buffer *records = arena_try_allocate_zeroed(
+      &call->request.arena, array_bytes(share->part_count, sizeof *records));
   if (!SRWV_ARRAY(call, response->topics, share_fetch_response_topics, request->topics.count))
     return;
   for (int32_t i = 0; i < request->topics.count; i++) {
@@ -286,8 +287,8 @@ static void fetch_on_acknowledged(struct request *base, const struct control_res
   const struct srwv_share_fetch_request *request = call->body;
   struct share_call *share = call->request.state;
   if (!share_read_ack_result(call, result)) return;
-  share->base.sources = arena_try_allocate_zeroed(&call->request.arena,
-                                                  share->part_count * sizeof *share->base.sources);
+  share->base.sources = arena_try_allocate_zeroed(
+      &call->request.arena, array_bytes(share->part_count, sizeof *share->base.sources));
   if (!srwv_check_allocation(call, share->base.sources != NULL)) return;
   for (unsigned i = 0; i < share->part_count; i++) {
     const struct share_part *part = &share->parts[i];
@@ -320,7 +321,8 @@ static void fetch_on_topics(struct request *base) {
     int32_t partitions = request->topics.items[i].partitions.count;
     count += partitions > 0 ? (size_t)partitions : 0;
   }
-  share->parts = arena_try_allocate_zeroed(&call->request.arena, count * sizeof *share->parts);
+  share->parts =
+      arena_try_allocate_zeroed(&call->request.arena, array_bytes(count, sizeof *share->parts));
   if (!srwv_check_allocation(call, share->parts != NULL)) return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     for (int32_t j = 0; j < request->topics.items[i].partitions.count; j++) {

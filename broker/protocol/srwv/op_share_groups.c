@@ -149,7 +149,7 @@ static void describe_member(struct srwv_call *call, const struct share_member_vi
   member->client_id = view->client_id;
   member->client_host = view->client_host;
   member->topics.items = arena_try_allocate(
-      &call->request.arena, (size_t)view->topic_count * sizeof *member->topics.items);
+      &call->request.arena, array_bytes((size_t)view->topic_count, sizeof *member->topics.items));
   if (member->topics.items == NULL) return;
   for (int32_t i = 0; i < view->topic_count; i++) {
     const struct topic_set_item *item = &call->topics.items[view->first_topic + i];

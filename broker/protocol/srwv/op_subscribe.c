@@ -428,8 +428,8 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
   int32_t count = subscribe_count_partitions(request, call->topics.items->topic);
   response->subscription_id = request->subscription_id;
   response->partitions.count = count;
-  response->partitions.items =
-      arena_try_allocate(&call->request.arena, (size_t)count * sizeof *response->partitions.items);
+  response->partitions.items = arena_try_allocate(
+      &call->request.arena, array_bytes((size_t)count, sizeof *response->partitions.items));
   if (!srwv_check_allocation(call, response->partitions.items != NULL)) return;
   for (int32_t i = 0; i < count; i++) {
     struct fetcher_source *source = &sources[i];
@@ -454,9 +454,9 @@ static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
   bool is_all = request->partitions.count <= 0;
   int32_t count = subscribe_count_partitions(request, topic);
   struct fetcher_source *sources =
-      arena_try_allocate_zeroed(&call->request.arena, (size_t)count * sizeof *sources);
+      arena_try_allocate_zeroed(&call->request.arena, array_bytes((size_t)count, sizeof *sources));
   struct partition_query *queries =
-      arena_try_allocate(&call->request.arena, (size_t)count * sizeof *queries);
+      arena_try_allocate(&call->request.arena, array_bytes((size_t)count, sizeof *queries));
   if (!srwv_check_allocation(call, queries != NULL)) return;
   bool is_valid = count <= topic->partition_count;
   for (int32_t i = 0; i < count; i++) {

@@ -114,7 +114,7 @@ static void describe_on_bounds(struct request *request, const struct control_res
 static void describe_on_topic(struct srwv_call *call, struct topic *topic) {
   size_t count = (size_t)topic->partition_count;
   struct partition_query *queries =
-      arena_try_allocate(&call->request.arena, count * sizeof *queries);
+      arena_try_allocate(&call->request.arena, array_bytes(count, sizeof *queries));
   if (!srwv_check_allocation(call, queries != NULL)) return;
   for (size_t i = 0; i < count; i++) {
     queries[i] = (struct partition_query){topic->log_id, (int32_t)i, NO_NUMBER};

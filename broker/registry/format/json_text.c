@@ -41,7 +41,7 @@ static void write_members(struct buffer *out, struct json_object *object,
                           const char *const *without, value_writer *write_value) {
   size_t count = 0;
   struct member *members =
-      memory_allocate(((size_t)json_object_object_length(object) + 1) * sizeof *members);
+      memory_allocate(array_bytes((size_t)json_object_object_length(object) + 1, sizeof *members));
   json_object_object_foreach(object, name, value) {
     if (!is_among(slice_text(name), without))
       members[count++] = (struct member){slice_text(name), value};

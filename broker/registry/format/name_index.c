@@ -17,7 +17,7 @@ static const struct slice *sort_names(struct name_index *index) {
 const struct slice *name_index_build(struct name_index *index, struct arena *arena,
                                      const void *first, size_t count, size_t stride) {
   *index = (struct name_index){.count = count};
-  index->names = arena_try_allocate(arena, count * sizeof *index->names);
+  index->names = arena_try_allocate(arena, array_bytes(count, sizeof *index->names));
   for (size_t i = 0; i < count; i++)
     index->names[i] = (const struct slice *)((const char *)first + i * stride);
   return sort_names(index);
@@ -26,7 +26,7 @@ const struct slice *name_index_build(struct name_index *index, struct arena *are
 const struct slice *name_index_build_list(struct name_index *index, struct arena *arena,
                                           void *const *items, size_t count) {
   *index = (struct name_index){.count = count};
-  index->names = arena_try_allocate(arena, count * sizeof *index->names);
+  index->names = arena_try_allocate(arena, array_bytes(count, sizeof *index->names));
   for (size_t i = 0; i < count; i++) index->names[i] = items[i];
   return sort_names(index);
 }

@@ -20,7 +20,7 @@ static int produce(struct cli *cli, const struct workload *workload, int64_t *do
   if (batch_size > MAX_BATCH_RECORDS) batch_size = MAX_BATCH_RECORDS;
   /* Random payloads, so that compression does not improve the result. */
   size_t size = (size_t)workload->size;
-  uint8_t *payloads = memory_allocate((size_t)batch_size * size);
+  uint8_t *payloads = memory_allocate(array_bytes((size_t)batch_size, size));
   for (size_t i = 0; i < (size_t)batch_size * size; i++) payloads[i] = (uint8_t)random();
   for (size_t i = 0; i < (size_t)batch_size; i++) {
     records[i] = (struct pgcursus_record){.payload = {payloads + i * size, size}};

@@ -348,8 +348,8 @@ static void add_topic(struct consume_options *options, const char *name) {
   for (size_t i = 0; i < options->topic_count; i++) {
     if (strcmp(options->topics[i], name) == 0) return;
   }
-  options->topics =
-      memory_resize(options->topics, (options->topic_count + 1) * sizeof *options->topics);
+  options->topics = memory_resize(options->topics,
+                                  array_bytes(options->topic_count + 1, sizeof *options->topics));
   options->topics[options->topic_count++] = memory_copy_text(name);
 }
 
@@ -386,7 +386,8 @@ static int add_partitions(struct consume_options *options, const char *list) {
     }
     while (index < options->partition_count && options->partitions[index] != number) index++;
     if (index == options->partition_count) {
-      options->partitions = memory_resize(options->partitions, (index + 1) * sizeof(int32_t));
+      options->partitions =
+          memory_resize(options->partitions, array_bytes(index + 1, sizeof(int32_t)));
       options->partitions[options->partition_count++] = (int32_t)number;
     }
     if (!at[length]) return EXIT_DONE;

@@ -55,7 +55,7 @@ static int send_request(struct cli *cli, struct slice name, struct arena *arena,
                      (const char *)request->positionals[0].data);
   }
   struct pgcursus_field *fields =
-      arena_try_allocate(arena, ((size_t)request->field_count + 1) * sizeof *fields);
+      arena_try_allocate(arena, array_bytes((size_t)request->field_count + 1, sizeof *fields));
   for (size_t i = 0; i < request->field_count; i++) {
     const struct request_field *field = &request->fields[i];
     fields[i].name = (struct pgcursus_bytes){field->name.data, field->name.length};
@@ -85,7 +85,7 @@ static int send_line(struct cli *cli, struct slice line) {
 static int send_words(struct cli *cli, int count, char **words) {
   struct arena arena = {0};
   struct request_fields request = {0};
-  request.fields = arena_try_allocate(&arena, (size_t)count * sizeof *request.fields);
+  request.fields = arena_try_allocate(&arena, array_bytes((size_t)count, sizeof *request.fields));
   int status = EXIT_DONE;
   for (int i = 1; i < count && status == EXIT_DONE; i++) {
     const char *equals = strchr(words[i], '=');

@@ -177,6 +177,26 @@ static void only_small_blocks_and_short_texts_pass_an_arenas_ceiling(void **stat
   arena_release(&arena);
 }
 
+static void the_size_of_an_array_never_wraps_around(void **) {
+  assert_int_equal(array_bytes(3, 24), 72);
+  assert_int_equal(array_bytes(0, SIZE_MAX), 0);
+  assert_int_equal(array_bytes(PTRDIFF_MAX / 8, 8), PTRDIFF_MAX - 7);
+  assert_int_equal(array_bytes(PTRDIFF_MAX / 8 + 1, 8), PTRDIFF_MAX);
+  assert_int_equal(array_bytes(SIZE_MAX / 8 + 2, 8), PTRDIFF_MAX); /* unchecked: 8 */
+  assert_int_equal(array_bytes((size_t)-1, 1), PTRDIFF_MAX);       /* a negative count */
+}
+
+static bool may_grow_by_a_mebibyte(struct arena *, size_t bytes) {
+  return bytes <= 1 << 20;
+}
+
+static void an_array_whose_size_overflows_is_not_allocated(void **) {
+  struct arena arena = {.may_grow = may_grow_by_a_mebibyte};
+  constexpr size_t header = 16;
+  assert_null(arena_try_allocate(&arena, header + array_bytes(SIZE_MAX / 8 + 2, 8)));
+  arena_release(&arena);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(integers_are_in_network_order),
@@ -191,6 +211,8 @@ int main(void) {
       cmocka_unit_test(an_arena_wastes_little),
       cmocka_unit_test(an_arena_copies_text),
       cmocka_unit_test(zero_size_allocations_succeed),
+      cmocka_unit_test(the_size_of_an_array_never_wraps_around),
+      cmocka_unit_test(an_array_whose_size_overflows_is_not_allocated),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

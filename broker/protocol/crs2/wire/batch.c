@@ -67,7 +67,8 @@ const char *batch_decode(struct slice payload, struct arena *arena, struct batch
   struct cursor cursor = cursor_over(payload);
   const char *reason = decode_head(&cursor, batch);
   if (reason) return reason;
-  batch->records = arena_try_allocate(arena, batch->record_count * sizeof *batch->records);
+  batch->records =
+      arena_try_allocate(arena, array_bytes(batch->record_count, sizeof *batch->records));
   if (!batch->records) return memory_is_exhausted;
   return decode_records(&cursor, batch);
 }

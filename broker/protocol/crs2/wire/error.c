@@ -209,9 +209,9 @@ const char *error_decode(struct slice payload, struct arena *arena, struct wire_
   struct cursor cursor = cursor_over(payload);
   const char *reason = decode_head(&cursor, error);
   if (reason) return reason;
-  error->fields = arena_try_allocate(arena, error->field_count * sizeof *error->fields);
+  error->fields = arena_try_allocate(arena, array_bytes(error->field_count, sizeof *error->fields));
   const struct error_field **sorted =
-      arena_try_allocate(arena, error->field_count * sizeof *sorted);
+      arena_try_allocate(arena, array_bytes(error->field_count, sizeof *sorted));
   if (!error->fields || !sorted) return memory_is_exhausted;
   for (unsigned i = 0; i < error->field_count; i++) {
     error->fields[i].name = cursor_bytes(&cursor);
@@ -245,7 +245,8 @@ void error_render(const struct wire_error *error, struct buffer *out) {
   buffer_append_slice(out, error->code);
   buffer_append_format(out, " class=%s retryable=%s", error_class_name(error->error_class),
                        error->retryable ? "true" : "false");
-  const struct error_field **sorted = memory_allocate(error->field_count * sizeof *sorted);
+  const struct error_field **sorted =
+      memory_allocate(array_bytes(error->field_count, sizeof *sorted));
   if (!sorted) {
     out->is_short = true;
     return;

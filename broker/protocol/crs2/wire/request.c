@@ -84,7 +84,8 @@ static const char *decode_positionals(struct cursor *cursor, struct arena *arena
   if (count > REQUEST_MAX_ARGUMENTS) return too_many;
   if (count > cursor_remaining(cursor) / POSITIONAL_MIN_SIZE) return cut_short;
   request->positional_count = count;
-  request->positionals = arena_try_allocate(arena, count * sizeof *request->positionals);
+  request->positionals =
+      arena_try_allocate(arena, array_bytes(count, sizeof *request->positionals));
   if (request->positionals == NULL) return memory_is_exhausted;
   for (unsigned i = 0; i < count; i++) {
     request->positionals[i] = cursor_bytes(cursor);
@@ -101,7 +102,7 @@ static const char *decode_fields(struct cursor *cursor, struct arena *arena,
   if (count > REQUEST_MAX_ARGUMENTS) return too_many;
   if (count > cursor_remaining(cursor) / FIELD_MIN_SIZE) return cut_short;
   request->field_count = count;
-  request->fields = arena_try_allocate(arena, count * sizeof *request->fields);
+  request->fields = arena_try_allocate(arena, array_bytes(count, sizeof *request->fields));
   if (request->fields == NULL) return memory_is_exhausted;
   for (unsigned i = 0; i < count; i++) {
     request->fields[i].name = cursor_bytes(cursor);

@@ -167,7 +167,7 @@ static bool parse_names(struct parser *parser, struct json_object *array,
   if (!array) return true;
   if (!json_object_is_type(array, json_type_array)) return false;
   *count = json_object_array_length(array);
-  *names = arena_try_allocate(&parser->schema->arena, (*count + 1) * sizeof **names);
+  *names = arena_try_allocate(&parser->schema->arena, array_bytes(*count + 1, sizeof **names));
   for (size_t i = 0; i < *count; i++) {
     (*names)[i] = json_string_of(json_object_array_get_idx(array, i));
     if (!is_valid((*names)[i])) return false;
@@ -286,7 +286,7 @@ static bool parse_record(struct parser *parser, struct avro_type *type) {
   struct slice outer_record = parser->record, outer_field = parser->field;
   size_t count = json_object_array_length(fields);
   struct avro_field *list =
-      arena_try_allocate_zeroed(&parser->schema->arena, (count + 1) * sizeof *list);
+      arena_try_allocate_zeroed(&parser->schema->arena, array_bytes(count + 1, sizeof *list));
   for (size_t i = 0; i < count; i++) {
     parser->record = type->name;
     parser->field = slice_of(NULL, 0);
@@ -310,8 +310,8 @@ static const struct avro_type *parse_union(struct parser *parser, struct json_ob
   struct arena *arena = &parser->schema->arena;
   struct avro_type *type = new_type(parser, AVRO_UNION, NULL);
   size_t count = type->branch_count = json_object_array_length(array);
-  type->branches = arena_try_allocate(arena, (count + 1) * sizeof(void *));
-  type->branch_names = arena_try_allocate(arena, (count + 1) * sizeof(struct slice));
+  type->branches = arena_try_allocate(arena, array_bytes(count + 1, sizeof(void *)));
+  type->branch_names = arena_try_allocate(arena, array_bytes(count + 1, sizeof(struct slice)));
   for (size_t i = 0; i < count; i++) {
     const struct avro_type *branch = parse_type(parser, json_object_array_get_idx(array, i), space);
     if (!branch) return NULL;

@@ -75,8 +75,8 @@ static struct json_schema *new_node(struct parser *parser, enum json_kind kind,
 }
 
 static struct json_parts new_parts(struct parser *parser, size_t count) {
-  return (struct json_parts){
-      .items = arena_try_allocate_zeroed(parser->arena, (count + 1) * sizeof(struct json_part))};
+  return (struct json_parts){.items = arena_try_allocate_zeroed(
+                                 parser->arena, array_bytes(count + 1, sizeof(struct json_part)))};
 }
 
 /* Parses an array of subschemas. */
@@ -132,7 +132,7 @@ static bool parse_one(struct parser *parser, struct json_location location, cons
 static bool parse_names(struct parser *parser, struct json_object *array,
                         struct name_index *index) {
   size_t count = array ? json_object_array_length(array) : 0;
-  struct slice *names = arena_try_allocate(parser->arena, (count + 1) * sizeof *names);
+  struct slice *names = arena_try_allocate(parser->arena, array_bytes(count + 1, sizeof *names));
   for (size_t i = 0; i < count; i++) {
     names[i] = json_string_of(json_object_array_get_idx(array, i));
     if (!names[i].data) return parse_error(parser, "\"required\" must contain only strings");
@@ -313,7 +313,7 @@ static const struct slice *index_values(struct arena *arena, struct json_object 
                                         void (*write_value)(struct buffer *, struct json_object *),
                                         struct name_index *index) {
   size_t count = json_object_array_length(array);
-  struct slice *texts = arena_try_allocate(arena, (count + 1) * sizeof *texts);
+  struct slice *texts = arena_try_allocate(arena, array_bytes(count + 1, sizeof *texts));
   for (size_t i = 0; i < count; i++) {
     struct buffer text = {0};
     write_value(&text, json_object_array_get_idx(array, i));

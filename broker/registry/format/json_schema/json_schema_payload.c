@@ -118,7 +118,8 @@ static bool check_string(struct conversion *conversion, const struct json_schema
 
 static bool has_duplicates(struct conversion *conversion, struct json_object *array) {
   size_t count = json_object_array_length(array);
-  struct slice *texts = arena_try_allocate(&conversion->arena, (count + 1) * sizeof *texts);
+  struct slice *texts =
+      arena_try_allocate(&conversion->arena, array_bytes(count + 1, sizeof *texts));
   struct name_index index;
   for (size_t i = 0; i < count; i++)
     texts[i] = text_of(conversion, json_object_array_get_idx(array, i));

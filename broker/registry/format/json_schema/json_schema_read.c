@@ -552,7 +552,8 @@ static bool alternatives_fit(struct comparison *comparison, const struct json_sc
   if (written > read && writer->kind != JSON_ALL_OF)
     return comparison_mismatch(comparison, "the writer has more alternatives than the reader");
   bool *is_unmatched = arena_try_allocate_zeroed(&comparison->arena, written);
-  size_t *partners = arena_try_allocate_zeroed(&comparison->arena, read * sizeof *partners);
+  size_t *partners =
+      arena_try_allocate_zeroed(&comparison->arena, array_bytes(read, sizeof *partners));
   if (!match_parts(comparison, &reader->parts, &writer->parts, partners, is_unmatched))
     return explain_unmatched(comparison, reader, writer, is_unmatched);
   return reader->kind != JSON_ONE_OF ||

@@ -13,7 +13,7 @@ const char *const proto_kind_names[PROTO_KINDS] = {
 void proto_append(struct proto_list *list, struct arena *arena, void *item) {
   if (list->count == list->capacity) {
     list->capacity = list->capacity ? 2 * list->capacity : 4;
-    void **items = arena_try_allocate(arena, list->capacity * sizeof *items);
+    void **items = arena_try_allocate(arena, array_bytes(list->capacity, sizeof *items));
     if (list->count) memcpy(items, list->items, list->count * sizeof *items);
     list->items = items;
   }

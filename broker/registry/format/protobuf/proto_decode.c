@@ -97,7 +97,7 @@ static void add_entry(struct conversion *conversion, struct fields *fields,
   struct occurrences *all = &fields->all;
   if (all->count == fields->capacity) {
     fields->capacity = 2 * fields->capacity + 16;
-    all->items = memory_resize(all->items, fields->capacity * sizeof *all->items);
+    all->items = memory_resize(all->items, array_bytes(fields->capacity, sizeof *all->items));
   }
   all->items[all->count] =
       (struct occurrence){field, (uint32_t)all->count, is_packed, entry->value, entry->bytes};

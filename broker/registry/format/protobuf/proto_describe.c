@@ -314,7 +314,7 @@ void proto_write_description(const struct schema *schema, struct buffer *out) {
   struct describer describer = {.schema = proto_schema_of(schema), .out = out};
   const struct proto_list *extensions = &describer.schema->extensions;
   if (extensions->count) {
-    size_t size = extensions->count * sizeof(void *);
+    size_t size = array_bytes(extensions->count, sizeof(void *));
     describer.extensions = arena_try_allocate(&describer.queue.arena, size);
     memcpy(describer.extensions, extensions->items, size);
     qsort(describer.extensions, extensions->count, sizeof(void *), compare_extensions);

@@ -180,7 +180,7 @@ static bool link_extensions(struct linker *linker, struct slice scope,
 
 static bool index_fields(struct linker *linker, struct proto_message *message) {
   const struct proto_list *fields = &message->fields;
-  size_t size = fields->count * sizeof *message->by_number;
+  size_t size = array_bytes(fields->count, sizeof *message->by_number);
   message->by_number = arena_try_allocate(linker->arena, size);
   if (size) memcpy(message->by_number, fields->items, size);
   if (size)

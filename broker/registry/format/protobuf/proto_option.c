@@ -232,7 +232,7 @@ static struct proto_entry *list_entries(struct slice bytes, size_t *count) {
   struct proto_entry entry, *entries;
   struct cursor cursor = cursor_over(bytes);
   for (*count = 0; proto_take_entry(&cursor, &entry);) ++*count;
-  entries = memory_allocate((*count + 1) * sizeof *entries);
+  entries = memory_allocate(array_bytes(*count + 1, sizeof *entries));
   cursor = cursor_over(bytes);
   for (size_t i = 0; i < *count; i++) (void)proto_take_entry(&cursor, &entries[i]);
   qsort(entries, *count, sizeof *entries, compare_entries);

@@ -37,7 +37,8 @@ static int compare_indexes(const void *left, const void *right, void *context) {
  * slice_compare_items() sorts them. */
 static const uint32_t *order_of(struct writer *writer, const struct proto_list *list,
                                 int (*compare)(const void *, const void *), uint32_t fixed) {
-  uint32_t *indexes = arena_try_allocate(&writer->arena, (list->count + 1) * sizeof *indexes);
+  uint32_t *indexes =
+      arena_try_allocate(&writer->arena, array_bytes(list->count + 1, sizeof *indexes));
   for (uint32_t i = 0; i < list->count; i++) indexes[i] = i;
   if (writer->sorts && list->count > fixed)
     qsort_r(indexes + fixed, list->count - fixed, sizeof *indexes, compare_indexes,
