@@ -18,22 +18,22 @@ static long read_number(struct pgcursus_bytes bytes) {
 }
 
 static void apply(void *context, const struct pgcursus_record *event) {
-  struct account *account = context;
+  struct account *account = (struct account *)context;
   account->balance += read_number(event->payload);
 }
 
 static void reset(void *context) {
-  struct account *account = context;
+  struct account *account = (struct account *)context;
   account->balance = 0;
 }
 
 static void restore(void *context, struct pgcursus_bytes snapshot) {
-  struct account *account = context;
+  struct account *account = (struct account *)context;
   account->balance = read_number(snapshot);
 }
 
 static struct pgcursus_bytes save(void *context) {
-  struct account *account = context;
+  struct account *account = (struct account *)context;
   snprintf(account->snapshot, sizeof account->snapshot, "%ld", account->balance);
   return pgcursus_text(account->snapshot);
 }
@@ -52,12 +52,12 @@ int main(int argc, char **argv) {
                                          .key = argv[2],
                                          .context = &account,
                                          .apply = apply,
-                                         .reset = reset,
                                          .restore = restore,
                                          .save = save,
-                                         .snapshot_interval = 10};
-  struct pgcursus_record event = {.event_type = pgcursus_text("Booked"),
-                                  .payload = pgcursus_text(argv[3])};
+                                         .snapshot_interval = 10,
+                                         .reset = reset};
+  struct pgcursus_record event = {.payload = pgcursus_text(argv[3]),
+                                  .event_type = pgcursus_text("Booked")};
   enum pgcursus_result result;
   bool is_covered;
   do { /* again if another writer was faster */

@@ -9,11 +9,11 @@
 
 static enum pgcursus_result transform(struct pgcursus_producer *producer, const char *topic,
                                       int32_t partition, const struct pgcursus_record *input) {
-  const unsigned char *text = input->payload.data;
-  char *upper = malloc(input->payload.length + 1);
+  const unsigned char *text = (const unsigned char *)input->payload.data;
+  char *upper = (char *)malloc(input->payload.length + 1);
   if (upper == NULL) exit(1);
   for (size_t i = 0; i < input->payload.length; i++) upper[i] = (char)toupper(text[i]);
-  struct pgcursus_record output = {.key = input->key, .payload = {upper, input->payload.length}};
+  struct pgcursus_record output = {.payload = {upper, input->payload.length}, .key = input->key};
   enum pgcursus_result result = pgcursus_produce(producer, topic, partition, &output, NULL);
   free(upper);
   return result;
