@@ -3,20 +3,27 @@
 #   docker build --tag pgcursus .                                    the broker and the CLI
 #   docker build --tag pgcursus-standalone --target standalone .     the same with PostgreSQL, for evaluation and tests
 
+FROM mambaorg/micromamba:2 AS micromamba
+
+# The base is Debian 12, because the standalone image's volumes need its PostgreSQL 15. GCC 16 comes from conda-forge.
 FROM debian:12-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends \
-      build-essential pkg-config libev-dev libpq-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev \
+      ca-certificates make binutils libc6-dev pkg-config \
+      libev-dev libpq-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev \
       libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev \
       libcjose-dev libcurl4-openssl-dev libexpat1-dev librdkafka-dev esbuild node-react node-react-dom \
     && rm -rf /var/lib/apt/lists/*
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
 WORKDIR /src
+COPY tools tools
+# In a layer of its own, so that a changed source file does not download the compiler again.
+RUN tools/find-compiler
 COPY Makefile ./
 COPY VERSION ./
 COPY broker broker
 COPY client client
 COPY console console
 COPY sql sql
-COPY tools tools
 # Added to the Makefile's compiler flags.
 ARG CFLAGS=
 RUN make -j"$(nproc)" CFLAGS="$CFLAGS" build && strip build/pgcursusd build/pgcursus

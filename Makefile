@@ -50,8 +50,9 @@ HARDENED  = -fhardened -Wno-hardened $(if $(findstring _FORTIFY_SOURCE,$(CPPFLAG
 HARDENING = $(if $(filter -O0 -fsanitize=%,$(OPTIMIZE) $(CFLAGS))$(findstring clang,$(CC)),-fstack-protector-strong,$(HARDENED))
 
 # CPPFLAGS, CFLAGS and LDFLAGS are the caller's, and come last. OWN_* are set per target.
+# Debian's packages of debug symbols need the build ID, which conda-forge's GCC does not add by default.
 ALL_CFLAGS  = -std=c23 $(OPTIMIZE) -fPIE $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDES) $(EMBED_PATH) -pthread $(OWN_CFLAGS) $(CPPFLAGS) $(CFLAGS)
-ALL_LDFLAGS = $(OPTIMIZE) -pthread -Wl,-z,relro,-z,now,-z,noexecstack $(OWN_LDFLAGS) $(CFLAGS) $(LDFLAGS)
+ALL_LDFLAGS = $(OPTIMIZE) -pthread -Wl,--build-id,-z,relro,-z,now,-z,noexecstack $(OWN_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 OWN_LDFLAGS := -pie
 CODEC_LIBS  := -lz -llz4 -lsnappy -lzstd -lisal
 BROKER_LIBS := $(CODEC_LIBS) -lev -lpq -ljson-c -lpcre2-8 -lyaml -lmicrohttpd -lcjose -lcurl -lexpat -lssl -lcrypto -lm
