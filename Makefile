@@ -463,7 +463,7 @@ C_FILES := $(shell find broker client bench examples tests -name '*.[ch]' 2>/dev
 
 .PHONY: fmt
 fmt: deps-lint ## format the C, Python and TypeScript sources
-	@clang-format -i $(C_FILES)
+	@clang-format-14 -i $(C_FILES)
 	@tools/format-python
 	@build/javascript/node_modules/.bin/prettier --log-level warn --write console/src console/assets/*.js
 

@@ -230,6 +230,7 @@ static int complete_words(struct cli *cli, int count, char **words) {
   } else if (count <= 1) {
     offer_commands(&completion, count == 1 ? words[0] : NULL);
   }
+  /* NOLINTNEXTLINE(clang-analyzer-core.StackAddressEscape): the program exits next */
   return cli_finish_output();
 }
 

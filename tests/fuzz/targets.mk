@@ -1,11 +1,11 @@
 # Builds and runs the fuzz targets for tests/fuzz/run. Objects are kept in build-fuzz and rebuilt
 # when a source file, a header or this file changes.
 FUZZ_SECONDS ?= 30
-FUZZ_CC ?= clang
+FUZZ_CC ?= clang-22
 OUT := build-fuzz
 
 WARNINGS := -Wall -Wextra -Wformat=2 -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Werror
-FLAGS := -std=c2x -O1 -g -D_GNU_SOURCE $(WARNINGS) -Ibroker -Iclient -Iclient/cli -Itests/fuzz \
+FLAGS := -std=c23 -O1 -g -D_GNU_SOURCE $(WARNINGS) -Ibroker -Iclient -Iclient/cli -Itests/fuzz \
   -I$(OUT)/gen -I$(shell pg_config --includedir) -fno-sanitize-recover=undefined
 LIBRARIES := -lz -llz4 -lsnappy -lzstd -lisal -ljson-c -lpcre2-8 -lcjose -lcrypto -lm
 
