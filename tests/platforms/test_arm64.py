@@ -8,19 +8,21 @@ import subprocess
 
 import pytest
 
-from harness import BUILD, ROOT, SLOWNESS
+from harness import BUILD, ROOT, SLOWNESS, conda_programs
 
 pytestmark = pytest.mark.platform
 
 FOLDER = BUILD / "arm64"
 SYSROOT, PROGRAMS, WRAPPERS = FOLDER / "sysroot", FOLDER / "programs", FOLDER / "wrappers"
 EMULATOR = f"qemu-aarch64 -L {shlex.quote(str(SYSROOT))}"
+# Of the cross compiler from conda-forge. A mirror of conda-forge may have only another version.
+GCC_VERSION = os.environ.get("PGCURSUS_ARM64_GCC", "16")
 
 
 def create_sysroot():
     """Unpacks the arm64 libraries of this machine's release of Debian. None of their programs is run."""
     libraries = sorted(set(re.findall(r" ([\w.-]+-dev)'", (ROOT / "tools/check-libraries").read_text())))
-    packages = ",".join(["libc6-dev", "libcmocka-dev", *libraries])
+    packages = ",".join(["libcmocka-dev", *libraries])
     marker = SYSROOT / "complete"
     if marker.exists() and marker.read_text() == packages:
         return
@@ -42,7 +44,11 @@ def create_sysroot():
 def build():
     """Returns a build directory whose programs are scripts that start the emulator."""
     create_sysroot()
-    compiler = f"aarch64-linux-gnu-gcc --sysroot={SYSROOT}"
+    programs = conda_programs(f"gcc_impl_linux-aarch64={GCC_VERSION}")
+    # A cross compiler from conda-forge may not know Debian's folders for an architecture.
+    folders = "-idirafter {0}/usr/include/{1} -B{0}/usr/lib/{1} -Wl,-rpath-link,{0}/usr/lib/{1}:{0}/lib/{1}"
+    folders = folders.format(SYSROOT, "aarch64-linux-gnu")
+    compiler = f"{programs}/aarch64-conda-linux-gnu-gcc --sysroot={SYSROOT} {folders}"
     variables = [f"BUILD={PROGRAMS}", f"CC={compiler}", f"EMULATOR={EMULATOR}", "WERROR=1", "V=quiet"]
     libraries = {
         "PKG_CONFIG_SYSROOT_DIR": SYSROOT,
