@@ -269,6 +269,11 @@ static const struct schema_file *next_migration(const struct history *history) {
   return NULL;
 }
 
+static bool is_older(const struct history *history) {
+  int count = PQntuples(history->applied);
+  return count > 0 && atoi(PQgetvalue(history->applied, count - 1, 0)) < schema_newest_version();
+}
+
 /* The comparison fails if its own functions are damaged. */
 static char *find_damage(const struct migration *migration) {
   const char *compares = migration->options->compares_definitions ? "true" : "false";
@@ -326,14 +331,15 @@ static bool run_step(struct migration *migration, const struct schema_step *step
 
 /* Sends one step at a time, so that an error names its file, and PostgreSQL does not log the whole
  * script with it. Roles are cluster-wide, and another installation may be creating the same ones.
- * Committing them early keeps it from waiting for the whole migration. */
+ * Committing them early keeps it from waiting for the whole installation. An upgrade does not,
+ * because it must change nothing if it stops. */
 static bool run_script(struct migration *migration, const struct history *history) {
   service_notify_waiting("migrating the database");
   if (!begin(migration)) return false;
   for (struct schema_step step = {0}; schema_next_step(&step);) {
     if (migration_is_applied(history, step.name)) continue; /* saves a round trip in the pause */
     if (!run_step(migration, &step)) return false;
-    bool commits = strcmp(step.name, "roles.sql") == 0;
+    bool commits = strcmp(step.name, "roles.sql") == 0 && !is_older(history);
     if (commits && !(execute(migration, "COMMIT", step.name) && begin(migration))) return false;
   }
   if (!execute(migration, "COMMIT", "could not commit the schema upgrade")) return false;
@@ -529,11 +535,6 @@ static bool await_upgrade(struct migration *migration) {
     poll(NULL, 0, LOCK_POLL_MS);
   }
   return true;
-}
-
-static bool is_older(const struct history *history) {
-  int count = PQntuples(history->applied);
-  return count > 0 && atoi(PQgetvalue(history->applied, count - 1, 0)) < schema_newest_version();
 }
 
 static bool inspect(struct migration *migration, struct history *history) {
