@@ -264,15 +264,26 @@ def test_a_deny_entry_without_the_principal_s_type_denies_after_the_upgrade(star
         old.sql("SET ROLE analyst; SELECT * FROM read('t', 0, 0)")
 
 
-def test_an_application_s_view_of_records_survives_the_new_argument(start_release, dsn):
-    old = start_release(BASELINE, dsn)
+@pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
+def test_the_old_broker_keeps_serving_if_a_view_of_records_stops_the_upgrade(start_release, dsn, version):
+    create_view = """CREATE VIEW public.of_k AS SELECT payload_text FROM records('t', key => 'k');
+                     GRANT SELECT ON public.of_k TO viewer"""
+    old = start_release(version, dsn)
     old.sql(
-        """CREATE ROLE viewer IN ROLE pgcursus_reader; SELECT create_topic('t'); SELECT publish_now('t', 'k', '{"a": 1}');
-           CREATE VIEW public.of_k AS SELECT payload_text FROM records('t', key => 'k'); GRANT SELECT ON public.of_k TO viewer;
-           CREATE ROLE grantee; GRANT EXECUTE ON FUNCTION records TO grantee"""
+        f"""CREATE ROLE viewer IN ROLE pgcursus_reader; SELECT create_topic('t'); SELECT publish_now('t', 'k', '{{"a": 1}}');
+            CREATE ROLE grantee; GRANT EXECUTE ON FUNCTION records TO grantee; {create_view}"""
     )
+    command = [BROKER, "migrate", "--database", dsn, "--replace-brokers"]
+    refusal = subprocess.run(command, capture_output=True, text=True)
+    assert refusal.returncode == 1 and "view public.of_k depends on function pgcursus.records(" in refusal.stderr
+    with old.broker.client() as client:
+        client.publish("t", "after the refusal")
+    assert old.sql("SELECT count(*) FROM records('t') UNION ALL SELECT count(*) FROM of_k") == ["2", "1"]
+
     old.broker.stop()
+    old.sql("DROP VIEW public.of_k")
     migrate(dsn)
+    old.sql(create_view)
     query = (
         """SET ROLE viewer; SELECT count(*) FROM of_k JOIN records('t', contains => '{"a": 1}') USING (payload_text)"""
     )
