@@ -2120,8 +2120,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_84 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_84)
+  version_86 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_86)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2343,17 +2343,17 @@ CREATE TABLE storage_tables (
   released_xid bigint,
   -- A time later than the release.
   released_at timestamp with time zone,
-  -- A transaction ID (xid8) from the start of the current period of a move or an erasure; see
+  -- A transaction ID (xid8) from the start of the current period of a move or a row deletion; see
   -- may_delete_batches().
   move_xid bigint,
   -- When that period began.
   move_checked_at timestamp with time zone,
   -- When it ends.
   move_until timestamp with time zone,
-  -- The work in progress on a newest or closed table: retain (a retention pass), assess, measure or erase. NULL:
+  -- The work in progress on a newest or closed table: retain (a retention pass), assess, measure or delete. NULL:
   -- none.
   step text,
-  -- When the last assessment or erasure began.
+  -- When the last assessment or row deletion began.
   step_began_at timestamp with time zone,
   -- Progress: the next offset.
   next_offset bigint NOT NULL DEFAULT 0,
@@ -2375,7 +2375,7 @@ CREATE TABLE storage_tables (
   row_bytes bigint NOT NULL DEFAULT 0,
   -- The part of needed_bytes that has no retention limit.
   permanent_bytes bigint NOT NULL DEFAULT 0,
-  -- The space of the rows that were erased from it or moved out.
+  -- The space of the rows that were deleted from it or moved out.
   deleted_bytes bigint NOT NULL DEFAULT 0,
   -- It has received rows from another table.
   has_moved_rows boolean NOT NULL DEFAULT false,
@@ -2394,7 +2394,7 @@ CREATE TABLE storage_tables (
   CONSTRAINT storage_tables_pkey PRIMARY KEY (table_number),
   CONSTRAINT storage_tables_lifetime_check CHECK (lifetime = ANY (ARRAY['permanent'::text, 'expiring'::text])),
   CONSTRAINT storage_tables_state_check CHECK (state = ANY (ARRAY['empty'::text, 'newest'::text, 'closed'::text, 'moving'::text, 'expired'::text, 'released'::text])),
-  CONSTRAINT storage_tables_step_check CHECK (step = ANY (ARRAY['retain'::text, 'assess'::text, 'measure'::text, 'erase'::text])),
+  CONSTRAINT storage_tables_step_check CHECK (step = ANY (ARRAY['retain'::text, 'assess'::text, 'measure'::text, 'delete'::text])),
   CONSTRAINT storage_tables_table_number_state_key UNIQUE (table_number, state)
 );
 

@@ -102,13 +102,13 @@ CREATE TABLE pgcursus_internal.storage_tables (
   kept_since             timestamptz,                               -- Since when truncation has been blocked.
   released_xid           bigint,                                    -- A transaction ID (xid8) later than the release.
   released_at            timestamptz,                               -- A time later than the release.
-  -- A transaction ID (xid8) from the start of the current period of a move or an erasure; see may_delete_batches().
+  -- A transaction ID (xid8) from the start of the current period of a move or a row deletion; see may_delete_batches().
   move_xid               bigint,
   move_checked_at        timestamptz,                               -- When that period began.
   move_until             timestamptz,                               -- When it ends.
   -- The work in progress on a newest or closed table: retain (a retention pass), assess, measure or erase. NULL: none.
   step                   text        CHECK (step IN ('retain', 'assess', 'measure', 'erase')),
-  step_began_at          timestamptz,                               -- When the last assessment or erasure began.
+  step_began_at          timestamptz,                               -- When the last assessment or row deletion began.
   next_offset            bigint      NOT NULL DEFAULT 0,            -- Progress: the next offset.
   -- The last assessment found a row at or above the log start offset.
   has_retained_rows      boolean     NOT NULL DEFAULT false,
@@ -124,7 +124,7 @@ CREATE TABLE pgcursus_internal.storage_tables (
   row_bytes              bigint      NOT NULL DEFAULT 0,            -- The space of its visible rows, retained or not.
   -- The part of needed_bytes that has no retention limit.
   permanent_bytes        bigint      NOT NULL DEFAULT 0,
-  -- The space of the rows that were erased from it or moved out.
+  -- The space of the rows that were deleted from it or moved out.
   deleted_bytes          bigint      NOT NULL DEFAULT 0,
   has_moved_rows         boolean     NOT NULL DEFAULT false,        -- It has received rows from another table.
   -- The kind of moved rows that belong in it: permanent or expiring. NULL: none; see destination_table().

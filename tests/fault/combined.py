@@ -227,7 +227,7 @@ class Round:
         self.stop(self.producers)
         wait_for("the backlog is empty", self.find_backlog)
         self.stop(self.consumers)
-        wait_for("removed rows are erased", lambda: storage.find_overdue_rows(self.cluster, self.run.audits[0].logs))
+        wait_for("removed rows are deleted", lambda: storage.find_overdue_rows(self.cluster, self.run.audits[0].logs))
         self.cluster.wait_for_standby()
         if self.cluster.store:
             self.check_offloaded_objects({})  # before the audit, which would keep trying to read a lost one

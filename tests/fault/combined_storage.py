@@ -1,4 +1,4 @@
-"""Moves and erasures of storage tables' rows, far more often than housekeeping would choose them.
+"""Moves and deletions of storage tables' rows, far more often than housekeeping would choose them.
 
 The rules for records judge the outcome. This module counts which rows were moved, and which faults met a move.
 """
@@ -12,7 +12,7 @@ RARE_MOVES = {
     "compacted rows moved": "t.cleanup_policy = 'compact'",
     "transactional rows moved": "b.transaction_id IS NOT NULL",
 }
-REQUIRED_COVERAGE = [*RARE_MOVES, "rows erased"]
+REQUIRED_COVERAGE = [*RARE_MOVES, "rows deleted"]
 
 # Housekeeping takes the same lock for each step, and commits in the same way.
 BEGIN_STEP = """SET LOCAL search_path = pgcursus_internal, pgcursus; SET LOCAL synchronous_commit = off;
@@ -23,21 +23,21 @@ MOVABLE_TABLES = """
       JOIN record_batches b ON b.tableoid = storage_table(s.table_number)
       JOIN partition_states p ON p.log_id = b.log_id AND p.partition = b.partition
       JOIN topic_definitions t ON t.log_id = b.log_id
-     WHERE s.state = 'closed' AND s.step IS DISTINCT FROM 'erase' AND b.last_offset >= p.earliest_offset AND {}
+     WHERE s.state = 'closed' AND s.step IS DISTINCT FROM 'delete' AND b.last_offset >= p.earliest_offset AND {}
      ORDER BY s.table_number"""
-ERASABLE_TABLES = """
+TABLES_WITH_REMOVED_ROWS = """
     SELECT s.table_number, s.state
       FROM storage_tables s
-     WHERE s.state IN ('newest', 'closed') AND s.step IS DISTINCT FROM 'erase'
+     WHERE s.state IN ('newest', 'closed') AND s.step IS DISTINCT FROM 'delete'
        AND EXISTS (SELECT FROM storage_table_partitions(jsonb_populate_record(s, '{"log_id": 0}')) p WHERE p.has_removed_rows)
      ORDER BY s.table_number"""
 MOVE_STEP = "SELECT move_batches(s, 1048576) FROM storage_tables s WHERE table_number = %s AND state = 'moving'"
 HOUSEKEEPING_STEP = "SELECT more FROM pgcursus_internal.run_housekeeping_task('storage_tables')"
-# The tables are too small for the allowance. With 200 kB of it, moves stop halfway, and tables are erased in place.
+# The tables are too small for the allowance. With 200 kB of it, moves stop halfway, and rows are deleted instead.
 SPEND_ALLOWANCE = "SELECT borrow_disk_space(greatest(spare_disk_bytes() - 200000, 0))"
 DUE_WORK = """
     SELECT 1 FROM pgcursus_internal.storage_tables
-     WHERE due_at <= now() AND (state IN ('moving', 'expired', 'released') OR step IN ('retain', 'erase'))"""
+     WHERE due_at <= now() AND (state IN ('moving', 'expired', 'released') OR step IN ('retain', 'delete'))"""
 MOVED_ROWS = """
     SELECT count(*) FILTER (WHERE t.cleanup_policy = 'compact'), count(*) FILTER (WHERE t.is_tiered), count(b.transaction_id)
       FROM record_batches b JOIN topic_definitions t USING (log_id)
@@ -79,20 +79,20 @@ def begin_move(session, random, coverage, pause, steps=1, condition="true"):
     return number
 
 
-def begin_erasure(session, random, coverage, pause):
+def begin_row_deletion(session, random, coverage, pause):
     """Like begin_move()."""
     with session.transaction():
         session.execute(BEGIN_STEP)
-        tables = session.execute(ERASABLE_TABLES).fetchall()
+        tables = session.execute(TABLES_WITH_REMOVED_ROWS).fetchall()
         if not tables:
             return None
         number, state = random.choice(tables)
-        session.execute("SELECT begin_storage_step(%s::int, %s, 'erase')", [number, state])
+        session.execute("SELECT begin_storage_step(%s::int, %s, 'delete')", [number, state])
         [[count]] = session.execute(
-            "SELECT e.done FROM storage_tables s, erase_batches(s) e WHERE table_number = %s", [number]
+            "SELECT e.done FROM storage_tables s, delete_removed_batches(s) e WHERE table_number = %s", [number]
         )
         continue_after(session, number, pause)
-    coverage["rows erased"] += count
+    coverage["rows deleted"] += count
     return number
 
 
@@ -101,7 +101,7 @@ def continue_after(session, number, seconds):
     session.execute(
         """UPDATE pgcursus_internal.storage_tables
               SET (due_at, move_until, step_order) = (now() + %s * interval '1 s', now() + interval '1 hour', 0)
-            WHERE table_number = %s AND (state = 'moving' OR step = 'erase')""",
+            WHERE table_number = %s AND (state = 'moving' OR step = 'delete')""",
         [seconds, number],
     )
 
@@ -123,7 +123,7 @@ def unfinished_move(cluster, random, coverage, event):
 
 
 class Mover(workloads.Sql):
-    """Begins moves and erasures, and helps to finish them.
+    """Begins moves and row deletions, and helps to finish them.
 
     On a busy machine, the broker takes less than one step per second for the storage tables. Left to it, the work would pile
     up, and no table would be truncated.
@@ -141,7 +141,7 @@ class Mover(workloads.Sql):
         for name, condition in RARE_MOVES.items():
             if not self.round.coverage[name]:
                 begin_move(self.connection, self.random, self.round.coverage, pause=0, steps=50, condition=condition)
-        if not self.has_backlog or not self.round.coverage["rows erased"]:
+        if not self.has_backlog or not self.round.coverage["rows deleted"]:
             self.begin_work()
         lacked_space, self.lacks_space = self.lacks_space, self.random.random() < 0.2
         if lacked_space or self.lacks_space:
@@ -159,10 +159,10 @@ class Mover(workloads.Sql):
 
     def begin_work(self):
         pause = self.random.uniform(0, 0.5)
-        if self.round.coverage["rows erased"] and self.random.random() < 0.5:
+        if self.round.coverage["rows deleted"] and self.random.random() < 0.5:
             begin_move(self.connection, self.random, self.round.coverage, pause, steps=self.random.choice([1, 5, 20]))
         else:
-            begin_erasure(self.connection, self.random, self.round.coverage, pause)
+            begin_row_deletion(self.connection, self.random, self.round.coverage, pause)
 
 
 def find_overdue_rows(cluster, logs):

@@ -447,15 +447,16 @@ class Storage(stateful.RuleBasedStateMachine):
         self.changed = list(self.logs.values())
 
     @stateful.rule(choice=choices, segment_bytes=segment_sizes)
-    def erase(self, choice, segment_bytes):
+    def delete_removed_rows(self, choice, segment_bytes):
         """Deletes the removed rows of one storage table."""
         tables = self.rows(
             "SELECT table_number, state FROM storage_tables WHERE state IN ('newest', 'closed') ORDER BY 1"
         )
         number, state = tables[choice % len(tables)]
         self.run_to_end("retain_logs(168, -1, %s, %s)", segment_bytes, HUGE)
-        self.begin_storage_step(number, state, "erase")
-        step = "SELECT e.done FROM storage_tables s, erase_batches(s) e WHERE s.table_number = %s AND s.step = 'erase'"
+        self.begin_storage_step(number, state, "delete")
+        step = """SELECT e.done FROM storage_tables s, delete_removed_batches(s) e
+                   WHERE s.table_number = %s AND s.step = 'delete'"""
         while self.rows(step, number):
             pass
         self.changed = list(self.logs.values())

@@ -15,7 +15,7 @@ TASKS = "removed_logs", "retention", "compaction", "storage_tables"
 STEP = """
     SELECT r.more, s.*
       FROM run_housekeeping_task(%s) r,
-           (SELECT sum(storage_table_size(table_number))::bigint, sum(deleted_bytes) FILTER (WHERE step = 'erase') FROM storage_tables) s"""
+           (SELECT sum(storage_table_size(table_number))::bigint, sum(deleted_bytes) FILTER (WHERE step = 'delete') FROM storage_tables) s"""
 IS_SETTLED = """
     SELECT NOT EXISTS (SELECT FROM removed_logs)
        AND NOT EXISTS (SELECT FROM retention_schedule WHERE due_at > '-infinity' AND due_at < now() - interval '1 minute')
@@ -55,7 +55,7 @@ class Installation:
         self.published = {}  # topic: [(the clock's offset, key, MD5 of the payload)], by offset
         self.copies = {}  # offset: how often count_copies() has seen that row rewritten
         self.row_versions = {}  # offset: the xmin of that row
-        self.greatest_file_bytes = self.erased_bytes_seen = 0  # at any step of run_tasks()
+        self.greatest_file_bytes = self.deleted_bytes_seen = 0  # at any step of run_tasks()
         self.run("SET search_path = pgcursus, pgcursus_internal")
         self.run("UPDATE housekeeping_settings SET storage_table_bytes = %s", table_bytes)
 
@@ -138,9 +138,9 @@ class Installation:
         for task in TASKS:
             more = True
             while more:
-                more, files, erased = self.run(STEP, task).fetchone()
+                more, files, deleted = self.run(STEP, task).fetchone()
                 self.greatest_file_bytes = max(self.greatest_file_bytes, files)
-                self.erased_bytes_seen += erased or 0
+                self.deleted_bytes_seen += deleted or 0
 
     def run_tasks_and_vacuums(self):
         """For a server without autovacuum, whose workers would time out while the clock runs fast."""

@@ -29,7 +29,7 @@ TABLE_RECORDS, LOGS_SHARE = 500, 0.4  # of 64 kB, in each of three storage table
 PHASE = """
     SELECT to_regclass('disk_reserve') IS NULL, EXISTS (SELECT FROM removed_logs),
            ARRAY(SELECT concat_ws(' ', table_number, state, step) FROM storage_tables
-                  WHERE state IN ('moving', 'expired', 'released') OR step = 'erase' ORDER BY 1)::text"""
+                  WHERE state IN ('moving', 'expired', 'released') OR step = 'delete' ORDER BY 1)::text"""
 HAS_WORK = """
     SELECT EXISTS (SELECT FROM storage_tables s
                     WHERE state IN ('moving', 'expired', 'released') OR state = 'closed' AND is_sparse(s) IS NOT FALSE)"""

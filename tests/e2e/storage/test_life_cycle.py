@@ -218,7 +218,7 @@ def test_a_busy_topic_with_the_default_retention_expires_by_truncation_alone(sit
         site.let_pass(DAY / 2)
         site.count_copies("busy")
     assert max(site.copies.values()) == 0
-    assert site.erased_bytes_seen == 0
+    assert site.deleted_bytes_seen == 0
     assert WEEK <= site.oldest_row_age("busy") <= 2 * WEEK
 
 

@@ -91,7 +91,7 @@ SELECT is((SELECT count(*) FROM ONLY record_batches b WHERE b.log_id = pg_temp.l
 SELECT is(pg_temp.batches('s'), '0-0:1 1-1:1 2-3:2 9-9:1 20-20:1', 'rows_are_not_merged_across_a_marker_or_a_gap');
 SELECT is(pg_temp.offsets('s'), '{0,2,3,9,20}', 'the_records_survive_the_rotation');
 SELECT delete_topic('s', false) \g /dev/null
-SELECT pg_temp.run_steps('remove_old_logs()'), begin_storage_step(0, 'closed', 'erase') \g /dev/null
+SELECT pg_temp.run_steps('remove_old_logs()'), begin_storage_step(0, 'closed', 'delete') \g /dev/null
 SELECT pg_temp.run_steps('maintain_storage_tables(1e12::bigint, 1e9::bigint, 168, -1, 1000000, 1e12::bigint)') \g /dev/null
 SELECT is((SELECT count(*) FROM ONLY record_batches b WHERE b.log_id NOT IN (SELECT t.log_id FROM topic_definitions t)),
           0::bigint, 'a_deleted_topic_takes_its_markers_with_it');

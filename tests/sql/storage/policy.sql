@@ -6,7 +6,7 @@ SET client_min_messages = error;
 CREATE FUNCTION pg_temp.violations() RETURNS text LANGUAGE sql AS $$ SELECT string_agg(v.invariant, '; ') FROM storage_violations() v $$;
 CREATE FUNCTION pg_temp.begin_move() RETURNS text LANGUAGE sql AS $$
   SELECT begin_move(1048576, '1 s', '7 days', _is_urgent => false);
-  SELECT string_agg(concat_ws(' ', s.table_number, s.state, s.step), ', ') FROM storage_tables s WHERE s.state = 'moving' OR s.step = 'erase';
+  SELECT string_agg(concat_ws(' ', s.table_number, s.state, s.step), ', ') FROM storage_tables s WHERE s.state = 'moving' OR s.step = 'delete';
 $$;
 -- A measured table of permanent rows. Its sizes are in megabytes.
 CREATE FUNCTION pg_temp.close(_number int, _size numeric, _retained numeric) RETURNS void LANGUAGE sql AS $$
@@ -35,7 +35,7 @@ SELECT is(pg_temp.violations(), NULL, 'a_table_may_expire_during_a_move');
 ROLLBACK TO start;
 
 SELECT pg_temp.close(2, 300, 100) \g /dev/null
-SELECT is(pg_temp.begin_move(), '2 closed erase', 'a_table_that_exceeds_the_allowance_is_erased_in_place');
+SELECT is(pg_temp.begin_move(), '2 closed delete', 'a_table_that_exceeds_the_allowance_has_its_removed_rows_deleted');
 SELECT is(pg_temp.violations(), NULL, 'the_policy_borrows_within_its_rules');
 SELECT substring(f.advice FROM 'set max_storage_bytes to (\d+)') AS advised FROM check_installation(1) f WHERE f."check" = 'disk_space_low' \gset
 UPDATE broker_limits SET max_storage_bytes = :advised;

@@ -134,7 +134,7 @@ BEGIN
                CASE WHEN b.blockers IS NULL THEN 'Housekeeping is removing them. If this persists, check the brokers'' logs.'
                     ELSE 'Let a backup finish. Otherwise drop the slot, or end the session as its role: SELECT pg_terminate_backend(PID);' END
           FROM storage_tables s, housekeeping_settings h, truncation_blockers(s) AS b (blockers)
-         WHERE (s.has_removed_rows OR s.step = 'erase' OR s.state IN ('moving', 'expired', 'released'))
+         WHERE (s.has_removed_rows OR s.step = 'delete' OR s.state IN ('moving', 'expired', 'released'))
            AND s.clean_at < now() - bounded_interval(h.max_erasure_delay_ms)
          UNION ALL
         -- Check disk_space_low (notice): Housekeeping would have to borrow more disk space than it may. The advice has a

@@ -285,7 +285,7 @@ $$;
 
 -- truncation_blockers: describes the transactions and replication slots that keep the removed rows of a storage table.
 --
--- Arguments: _storage  its row of storage_tables, in state released or moving, or in step erase.
+-- Arguments: _storage  its row of storage_tables, in state released or moving, or in step delete.
 -- Returns:   a comma-separated list; NULL if there are none.
 -- Errors:    none.
 -- Tables:    pg_locks, pg_stat_activity (read), and as old_snapshots().

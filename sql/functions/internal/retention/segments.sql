@@ -293,13 +293,13 @@ $$;
 -- Errors:    none.
 -- Tables:    none.
 --
--- A record expires with its segment, so this time is a part of the erasure delay; see erasure_share().
+-- A record expires with its segment, so this time is a part of the erasure delay; see deadline_share().
 CREATE OR REPLACE FUNCTION pgcursus_internal.segment_roll_ms(_settings pgcursus_internal.housekeeping_settings)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE
 AS $$
   SELECT least(_settings.log_segment_roll_ms,
-               floor(_settings.max_erasure_delay_ms * pgcursus_internal.erasure_share('segment'))::bigint)
+               floor(_settings.max_erasure_delay_ms * pgcursus_internal.deadline_share('segment'))::bigint)
 $$;
 
 -- segment_at: the closed segment that contains an offset.

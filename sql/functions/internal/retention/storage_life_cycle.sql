@@ -33,8 +33,8 @@
 -- Arguments: _table_bytes  the minimum size of the newest table before rotation;
 --            _retention_ms  the interval between retention passes; _erasure_ms  max_erasure_delay_ms;
 --            the rest as retain_logs().
--- Returns:   done  the number of rows that expired with their table, or were erased or moved;
---            more  whether to continue at once; records, bytes  the amounts that the expired and erased rows held.
+-- Returns:   done  the number of rows that expired with their table, or were deleted or moved;
+--            more  whether to continue at once; records, bytes  the amounts that the expired and deleted rows held.
 -- Errors:    disk_full, when releasing the disk reserve has not made enough room.
 -- Tables:    housekeeping_progress, storage_tables (read, written), and as the functions it calls.
 --
@@ -86,7 +86,7 @@ BEGIN
       RETURN;
     END IF;
 
-    -- A scan ends before rows move again, or it would count them wrongly. New assessments take turns with moves and erasures.
+    -- A scan ends before rows move again, or it would count them wrongly. New assessments take turns with moves and deletions.
     SELECT s.* INTO _storage
       FROM storage_tables s
      WHERE s.due_at <= clock_timestamp()
@@ -122,12 +122,12 @@ BEGIN
       done := done + _released.done;
       records := records + _released.records;
       bytes := bytes + _released.bytes;
-    ELSIF _storage.state = 'moving' OR _storage.step = 'erase' THEN
+    ELSIF _storage.state = 'moving' OR _storage.step = 'delete' THEN
       IF may_delete_batches(_storage) THEN
         IF _storage.state = 'moving' THEN
           done := move_batches(_storage, _table_bytes);
         ELSE
-          SELECT e.done, e.records, e.bytes INTO done, records, bytes FROM erase_batches(_storage) e;
+          SELECT e.done, e.records, e.bytes INTO done, records, bytes FROM delete_removed_batches(_storage) e;
         END IF;
       END IF;
     ELSIF _storage.step = 'measure' THEN
@@ -164,7 +164,7 @@ $$;
 -- Returns:   up to 100 partitions, in order:
 --            first_offset       the base offset of the first row from there on;
 --            has_retained_rows  a row reaches the log start offset;
---            has_removed_rows   a row can be erased;
+--            has_removed_rows   a row can be deleted;
 --            removed_offset, is_permanent  as partition_lifetime(); NULL if the log has been removed;
 --            fingerprint        changes when rows are removed from the log or deleted from the table.
 -- Errors:    none.
@@ -474,7 +474,7 @@ $$;
 -- Tables:    storage_tables (written), and as storage_table_partitions().
 --
 -- A closed table without retained rows has then expired. Otherwise the table is measured if its rows have changed, or its
--- removed rows are erased if their deadline is near; see erasure_share().
+-- removed rows are deleted if their deadline is near; see deadline_share().
 CREATE OR REPLACE FUNCTION pgcursus_internal.assess_storage_table(_storage pgcursus_internal.storage_tables, _erasure_delay interval)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -533,7 +533,7 @@ BEGIN
   _storage.fingerprint := _storage.partial_fingerprint;
   _storage.step := NULL;
   -- With many partitions the pause is longer, or assessments would leave no time for the other steps.
-  _pause := greatest(least((_now - _storage.closed_at) / _pace, _erasure_delay * erasure_share('assessment'), _max_pause), _rest);
+  _pause := greatest(least((_now - _storage.closed_at) / _pace, _erasure_delay * deadline_share('assessment'), _max_pause), _rest);
   _storage.due_at := _now + least(greatest(_pause, interval '1 second'), interval '1 hour');
   PERFORM update_storage_table(_storage);
   PERFORM end_vacuum_request(_storage.table_number) WHERE NOT needs_vacuum(_storage);
@@ -542,14 +542,14 @@ BEGIN
     PERFORM begin_storage_step(_storage.table_number, 'expired');
   ELSIF NOT _storage.is_measured AND _storage.measure_at <= _now THEN
     PERFORM begin_storage_step(_storage.table_number, _storage.state, 'measure');
-  ELSIF _storage.has_removed_rows AND _storage.clean_at < _now - _erasure_delay * erasure_share('erase') THEN
+  ELSIF _storage.has_removed_rows AND _storage.clean_at < _now - _erasure_delay * deadline_share('delete') THEN
     -- begin_move() is about to empty such a table, unless it is too large, that has failed before, or another table is taking long.
     IF _storage.state = 'closed' AND is_sparse(_storage) AND _storage.move_ended_at IS NULL AND move_fits(_storage)
        AND NOT EXISTS (SELECT FROM storage_tables s WHERE s.state IN ('moving', 'expired', 'released')
-                                                  AND s.step_began_at < _now - _erasure_delay * erasure_share('stalled_move')) THEN
+                                                  AND s.step_began_at < _now - _erasure_delay * deadline_share('stalled_move')) THEN
       RETURN;
     END IF;
-    PERFORM begin_storage_step(_storage.table_number, _storage.state, 'erase');
+    PERFORM begin_storage_step(_storage.table_number, _storage.state, 'delete');
   END IF;
 END
 $$;

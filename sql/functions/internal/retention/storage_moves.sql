@@ -1,4 +1,4 @@
--- Moving the retained rows out of a storage table, and erasing the removed rows of one that stays.
+-- Moving the retained rows out of a storage table, and deleting the removed rows of one that stays.
 --
 -- Problem
 --   A table can have gigabytes of rows. One transaction for all of them would block compaction and log removal for minutes, and be
@@ -7,7 +7,7 @@
 -- Design
 --   move_batches() works through the partitions in short steps, and stores its progress in storage_tables. move_chunk() deletes
 --   rows from one table and inserts them into another. Readers query the parent of all tables, so they notice nothing.
---   merge_batches() joins small rows on the way. erase_batches() deletes removed rows in the same kind of steps.
+--   merge_batches() joins small rows on the way. delete_removed_batches() deletes removed rows in the same kind of steps.
 --
 --   may_delete_batches() pauses both while an old snapshot would keep the deleted rows.
 --
@@ -88,13 +88,13 @@ BEGIN
 END
 $$;
 
--- erase_batches: one step of deleting the removed rows of a storage table that is not worth emptying.
+-- delete_removed_batches: one step of deleting the removed rows of a storage table that is not worth emptying.
 --
--- Arguments: _storage  its row of storage_tables, in step erase.
+-- Arguments: _storage  its row of storage_tables, in step delete.
 -- Returns:   done  the number of rows deleted; records, bytes  the amounts that they held.
 -- Errors:    none.
 -- Tables:    storage_tables (written), and as storage_table_partitions() and remove_record_batches().
-CREATE OR REPLACE FUNCTION pgcursus_internal.erase_batches(
+CREATE OR REPLACE FUNCTION pgcursus_internal.delete_removed_batches(
   _storage pgcursus_internal.storage_tables, OUT done bigint, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -137,9 +137,9 @@ BEGIN
 END
 $$;
 
--- may_delete_batches: decides whether a move or an erasure may take its next step, and postpones it if an old snapshot exists.
+-- may_delete_batches: decides whether a move or a row deletion may take its next step, and postpones it if an old snapshot exists.
 --
--- Arguments: _storage  its row of storage_tables, in state moving or in step erase.
+-- Arguments: _storage  its row of storage_tables, in state moving or in step delete.
 -- Errors:    none.
 -- Tables:    storage_tables (written), and as old_snapshots().
 --

@@ -20,7 +20,7 @@
 --     4. No table is empty, so the newest cannot be closed. The table moves once the newest has outgrown its normal size by as much as
 --        the move would copy, which keeps the volume that is moved below the volume that is appended.
 --
---   A table without a reason keeps its removed rows until shortly before their deadline, and then has them deleted (erase_batches()).
+--   A table without a reason keeps its removed rows until shortly before their deadline; see delete_removed_batches().
 --   Where it can, destination_table() keeps the two kinds apart, so that the expiry of one kind does not move the other again.
 --
 --   A move needs space before it frees any, and may borrow only an allowance (log/disk_budget.sql). If a table's rows exceed
@@ -220,17 +220,17 @@ RETURNS bigint
 LANGUAGE sql IMMUTABLE
 RETURN 262144::bigint;
 
--- erasure_share: a part of max_erasure_delay_ms, within which removed records must leave the disk.
+-- deadline_share: a part of max_erasure_delay_ms, within which removed records must leave the disk.
 --
 --   segment       A segment is active for at most this long, so its first record outlives the retention time by as much.
 --   move          After this, a sparse table is emptied. Until then, it may expire as a whole, which costs nothing.
---   erase         After this, the removed rows of any other table are deleted. With `segment`, that leaves an eighth for the work.
---   stalled_move  A sparse table waits this long for the move of another table, and is then erased instead.
+--   delete        After this, the removed rows of any other table are deleted. With `segment`, that leaves an eighth for the work.
+--   stalled_move  A sparse table waits this long for the move of another table, and then has its removed rows deleted instead.
 --   assessment    The longest pause between two assessments of a table.
-CREATE OR REPLACE FUNCTION pgcursus_internal.erasure_share(_name text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.deadline_share(_name text)
 RETURNS double precision
 LANGUAGE sql IMMUTABLE
-RETURN CASE _name WHEN 'segment' THEN 1.0 / 8 WHEN 'move' THEN 5.0 / 8 WHEN 'erase' THEN 6.0 / 8
+RETURN CASE _name WHEN 'segment' THEN 1.0 / 8 WHEN 'move' THEN 5.0 / 8 WHEN 'delete' THEN 6.0 / 8
                   WHEN 'stalled_move' THEN 1.0 / 16 WHEN 'assessment' THEN 1.0 / 32 END;
 
 -- is_space_urgent: whether appends are failing for lack of space.
@@ -293,7 +293,7 @@ BEGIN
     IF _storage.needed_bytes = _storage.permanent_bytes
        OR _storage.needed_since <= _now - greatest(_age * _quiet_share, _retention_delay)
        OR _storage.needed_bytes <= _storage.byte_count * _few_rows_share AND _age < _young_age
-       OR _storage.has_removed_rows AND _storage.clean_at < _now - _erasure_delay * erasure_share('move') THEN
+       OR _storage.has_removed_rows AND _storage.clean_at < _now - _erasure_delay * deadline_share('move') THEN
       RETURN true;
     END IF;
   END IF;
@@ -370,8 +370,9 @@ $$;
 -- Errors:    disk_full.
 -- Tables:    storage_tables (written), and as the functions it calls.
 --
--- It erases one table, and waits for autovacuum before the next, whose rows may then fit. The table with the most to move comes
--- first, since it is the most likely to stay. If no table is empty, appends have to reuse the pages of the newest.
+-- It deletes the removed rows of one table, and waits for autovacuum before the next, whose rows may then fit. The table with
+-- the most to move comes first, since it is the most likely to stay. If no table is empty, appends have to reuse the pages of
+-- the newest.
 CREATE OR REPLACE FUNCTION pgcursus_internal.prepare_free_pages(_tables int[], _is_urgent boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
@@ -386,7 +387,7 @@ BEGIN
    WHERE (s.table_number = ANY (_tables) AND (_is_urgent OR s.needed_bytes <= s.byte_count * _max_kept_share)
           OR s.state = 'newest' AND _tables IS NOT NULL AND next_storage_table() IS NULL)
      AND (s.has_removed_rows OR needs_vacuum(s))
-   ORDER BY s.step = 'erase' IS TRUE DESC, s.state = 'newest', s.has_removed_rows, s.needed_bytes DESC
+   ORDER BY s.step = 'delete' IS TRUE DESC, s.state = 'newest', s.has_removed_rows, s.needed_bytes DESC
    LIMIT 1;
   IF NOT FOUND THEN
     PERFORM restore_disk_reserve(_is_needed => EXISTS (SELECT FROM storage_tables s WHERE s.step IS NOT NULL));
@@ -395,7 +396,7 @@ BEGIN
     RETURN true;
   END IF;
   PERFORM request_vacuum(s.table_number) FROM storage_tables s WHERE s.step IS NULL AND needs_vacuum(s);
-  PERFORM begin_storage_step(_storage.table_number, _storage.state, 'erase') WHERE _storage.has_removed_rows AND _storage.step IS NULL;
+  PERFORM begin_storage_step(_storage.table_number, _storage.state, 'delete') WHERE _storage.has_removed_rows AND _storage.step IS NULL;
   RETURN FOUND;
 END
 $$;

@@ -1,7 +1,7 @@
 -- Free pages in the storage tables: steering autovacuum, and estimating what it has freed.
 --
 -- Problem
---   The pages of erased rows can be used again only after a VACUUM, which a function cannot run. Autovacuum waits until it has
+--   The pages of deleted rows can be used again only after a VACUUM, which a function cannot run. Autovacuum waits until it has
 --   counted enough dead rows, and a crash or a failover resets that count. Only an extension can read the free space map.
 --
 -- Design
