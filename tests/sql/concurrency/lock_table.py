@@ -40,4 +40,14 @@ with Session() as first, Session() as second, Session() as observer:
     observer.run(f"SELECT create_topic('many_' || n, 1024) FROM generate_series(0, {half // 1024}) n")
     response = first.run("SELECT drop_topic(name) FROM topic_definitions WHERE name ^@ 'many_'")
     ok(f"would lock more than {half} partitions" in response, "one_transaction_cannot_take_half_of_the_table", response)
+
+    # Since PostgreSQL 19, the table cannot grow beyond its nominal size.
+    first.run(f"BEGIN; SELECT drop_topic('many_' || n) FROM generate_series(1, {half // 1024}) n")
+    equal(observer.run(LOCKS.replace("count(*)", f"count(*) > {half - 1024}")), "t", "a_deletion_can_reach_that_limit")
+    equal(
+        second.run(f"SELECT count(pg_advisory_xact_lock(1, n)) FROM generate_series(1, {half}) n"),
+        str(half),
+        "and_leaves_the_other_half_to_the_application",
+    )
+    first.run("ROLLBACK")
 finish()

@@ -99,7 +99,8 @@ RETURN 8102257204616232960 | ((_group_id & 268435455) << 20) | _job_count;
 -- Tables:    none.
 --
 -- PostgreSQL's lock table is shared with the application, and has max_locks_per_transaction entries for each connection.
--- Only one of our transactions at a time may therefore take more than that.
+-- Only one of our transactions at a time may therefore take more than that. Before PostgreSQL 19, the table can also grow into
+-- spare shared memory; nothing here relies on that (NLOCKENTS in PostgreSQL's lock.c).
 CREATE OR REPLACE FUNCTION pgcursus_internal.share_lock_table(_lock_count int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

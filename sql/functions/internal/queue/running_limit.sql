@@ -161,7 +161,7 @@ AS $$
 #print_strict_params off
 #variable_conflict use_column
 DECLARE
-  _max_claims CONSTANT int := 32;  -- half the default of max_locks_per_transaction
+  _max_claims CONSTANT int := 32;  -- at most half the default of max_locks_per_transaction
   _limit      CONSTANT int := _policy.max_running;
   _taken      bigint := 0::bigint;
   _running    record;
