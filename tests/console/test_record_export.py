@@ -135,7 +135,8 @@ def test_a_link_cannot_add_a_statement_to_the_copied_query(browser, broker, topi
         query = copied_query(browser)
         copies += 1
         assert query.replace("\n", "").isprintable(), "a terminal interprets control characters"
-        for conforms in "on", "off":
+        is_always_on = int(sql(broker.dsn, "SHOW server_version_num")[0][0]) >= 190000
+        for conforms in ["on"] if is_always_on else ["on", "off"]:
             script = f"SET standard_conforming_strings = {conforms};\n{query}"
             done = subprocess.run(["psql", "-XAtq", broker.dsn], input=script, capture_output=True, text=True)
             assert "1042" not in done.stdout and "ERROR" not in done.stderr, query

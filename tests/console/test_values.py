@@ -113,7 +113,8 @@ def test_the_commands_to_copy_quote_their_values(database):
         "core/quoting.ts", f"(name) => m[name]({json.dumps(value)})", ["shellWord", "quote", "identifier"]
     )
     assert subprocess.check_output(["sh", "-c", f"printf %s {word}"], text=True) == value
-    for conforms in "on", "off":
+    is_always_on = int(sql(database, "SHOW server_version_num")[0][0]) >= 190000
+    for conforms in ["on"] if is_always_on else ["on", "off"]:
         assert sql(database, f"SET standard_conforming_strings = {conforms};\nSELECT {literal}") == [[value]]
     with pytest.raises(RuntimeError, match=re.escape(value)):
         sql(database, f"VACUUM pgcursus_internal.{name}")

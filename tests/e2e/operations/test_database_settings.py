@@ -36,7 +36,9 @@ UNUSUAL = {
 
 
 def set_defaults(database, settings):
-    name = sql(database, "SELECT current_database()")[0][0]
+    [[name, version]] = sql(database, "SELECT current_database(), current_setting('server_version_num')")
+    if int(version) >= 190000:
+        settings = settings | {"standard_conforming_strings": "on"}  # the only value that it accepts
     sql(database, "".join(f"ALTER DATABASE {name} SET {setting} = '{value}';" for setting, value in settings.items()))
 
 

@@ -88,7 +88,9 @@ SETTINGS = """
     SET plpgsql.extra_warnings = 'too_many_rows'; SET log_parameter_max_length_on_error = -1;
     SET plan_cache_mode = force_custom_plan; SET debug_pretty_print = off; SET client_min_messages = debug5;
     SET array_nulls = off; SET transform_null_equals = on; SET quote_all_identifiers = on; SET bytea_output = escape;
-    SET standard_conforming_strings = off; SET backslash_quote = off; SET DateStyle = 'SQL, DMY';
+    SELECT set_config('standard_conforming_strings', 'off', false)  -- since PostgreSQL 19, it is always on
+     WHERE current_setting('server_version_num')::int < 190000;
+    SET backslash_quote = off; SET DateStyle = 'SQL, DMY';
     SET IntervalStyle = sql_standard; SET extra_float_digits = -15; SET TimeZone = 'Pacific/Kiritimati';
 """
 

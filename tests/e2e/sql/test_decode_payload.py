@@ -137,8 +137,10 @@ def decoder(request, broker, shared, topic):
             return
         connection.execute(
             "SET default_transaction_read_only = on; SET extra_float_digits = -3; SET TimeZone = 'Asia/Tokyo';"
-            "SET DateStyle = German; SET bytea_output = escape; SET standard_conforming_strings = off"
+            "SET DateStyle = German; SET bytea_output = escape"
         )
+        if connection.info.server_version < 190000:  # later, it is always on
+            connection.execute("SET standard_conforming_strings = off")
         yield Decoder(broker, connection, topic)
 
 

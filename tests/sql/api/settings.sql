@@ -9,7 +9,8 @@ SET LOCAL DateStyle = 'SQL, DMY';
 SET LOCAL IntervalStyle = sql_standard;
 SET LOCAL extra_float_digits = -10;
 SET LOCAL bytea_output = escape;
-SET LOCAL standard_conforming_strings = off;
+-- Since PostgreSQL 19, it is always on.
+SELECT set_config('standard_conforming_strings', 'off', true) WHERE current_setting('server_version_num')::int < 190000 \g /dev/null
 
 SELECT pgcursus.publish_now('t', key => timestamptz '2026-01-31 12:00+00',
                             payload => ROW(interval '1 day', 1.23456789::float8, decode('41', 'hex'),
