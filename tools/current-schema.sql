@@ -1,4 +1,4 @@
--- The queries of tools/current-schema. Their output is the same on PostgreSQL 15 to 18.
+-- The queries of tools/current-schema. Their output is the same on PostgreSQL 15 to 19.
 SET search_path = pgcursus_internal;
 
 -- An object's comment as lines of SQL comments. NULL if there is none.
@@ -25,7 +25,7 @@ SELECT a.attrelid AS relation, 1 AS section, a.attnum AS position, concat(
  UNION ALL
 SELECT c.conrelid, 2, (c.contype <> 'p')::int, format('  CONSTRAINT %I %s', c.conname, pg_get_constraintdef(c.oid, true))
   FROM pg_constraint c
- WHERE c.conislocal AND c.contype NOT IN ('n', 't');  -- PostgreSQL 18 lists NOT NULL here too
+ WHERE c.conislocal AND c.contype NOT IN ('n', 't');  -- since 18, PostgreSQL lists NOT NULL here too
 
 CREATE TEMP VIEW definitions (section, namespace, name, definition) AS
 SELECT 1, t.typnamespace, t.typname, concat(
