@@ -177,6 +177,8 @@ BEGIN
     RETURN;
   END IF;
   -- Both branches run the same query. Reading only the newest storage table costs half as much.
+  -- OFFSET 0 forces an index lookup for each batch. A plain join that was planned while transaction_states had a few rows reads
+  -- all of that table instead, which is 200 pages for 10,000 transactions.
   IF _is_newest THEN
     RETURN QUERY
     SELECT log_is_current, earliest_offset, end_offset, stable_offset,
@@ -195,7 +197,7 @@ BEGIN
            log_end_offset, log_epoch, known_epoch_end, b.compression, b.packed, b.packed_timestamp, b.packed_skip,
            b.max_timestamp, local_start_offset, remote_blocks
       FROM newest_batches b
-      LEFT JOIN transaction_states x USING (transaction_id)
+      LEFT JOIN LATERAL (SELECT s.* FROM transaction_states s WHERE s.transaction_id = b.transaction_id OFFSET 0) x ON true
      WHERE b.log_id = _log_id AND b.partition = _partition
        AND b.base_offset BETWEEN _first_base AND _last_base
      ORDER BY b.base_offset;
@@ -216,7 +218,7 @@ BEGIN
            log_end_offset, log_epoch, known_epoch_end, b.compression, b.packed, b.packed_timestamp, b.packed_skip,
            b.max_timestamp, local_start_offset, remote_blocks
       FROM record_batches b
-      LEFT JOIN transaction_states x USING (transaction_id)
+      LEFT JOIN LATERAL (SELECT s.* FROM transaction_states s WHERE s.transaction_id = b.transaction_id OFFSET 0) x ON true
      WHERE b.log_id = _log_id AND b.partition = _partition
        AND b.base_offset BETWEEN _first_base AND _last_base
      ORDER BY b.base_offset;

@@ -114,7 +114,8 @@ BEGIN
       SELECT coalesce(range_agg(int8range(r.record_offset, r.record_offset + 1)), '{}') * int8multirange(int8range(_from, upper(_range)))
         FROM (SELECT b.base_offset + coalesce(u.delta, u.n - 1) AS record_offset, u.headers
                 FROM record_batches b
-                LEFT JOIN transaction_states x USING (transaction_id)
+                -- OFFSET 0: see fetch_batches().
+                LEFT JOIN LATERAL (SELECT s.* FROM transaction_states s WHERE s.transaction_id = b.transaction_id OFFSET 0) x ON true
                CROSS JOIN LATERAL unnest(b.headers, b.offset_deltas) WITH ORDINALITY AS u (headers, delta, n)
                WHERE b.log_id = _log_id AND b.partition = 0 AND b.base_offset < upper(_range)
                  AND b.base_offset >= (SELECT coalesce(batch_start(_log_id, 0, _from), _from))

@@ -86,7 +86,8 @@ BEGIN
   FOR _batch IN
     SELECT b.base_offset, j.*
       FROM record_batches b
-      LEFT JOIN transaction_states x USING (transaction_id)
+      -- OFFSET 0: see fetch_batches().
+      LEFT JOIN LATERAL (SELECT s.* FROM transaction_states s WHERE s.transaction_id = b.transaction_id OFFSET 0) x ON true
      CROSS JOIN LATERAL (
            SELECT array_agg(NOT r.is_removed) AS keep,
                   count(*) FILTER (WHERE NOT r.is_removed) AS kept_count,
@@ -186,7 +187,8 @@ BEGIN
            coalesce(x.state, '') NOT IN ('prepare_abort', 'aborted') AS is_valid,
            r.payload IS NULL AS is_deletion
       FROM record_batches b
-      LEFT JOIN transaction_states x USING (transaction_id)
+      -- OFFSET 0: see fetch_batches().
+      LEFT JOIN LATERAL (SELECT s.* FROM transaction_states s WHERE s.transaction_id = b.transaction_id OFFSET 0) x ON true
      CROSS JOIN LATERAL (
            SELECT unnest(record_sizes(b)), unnest(b.payloads), unnest(b.keys), unnest(b.offset_deltas), generate_series(1, b.record_count))
            AS r (byte_count, payload, key, offset_delta, n)
