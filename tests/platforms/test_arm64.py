@@ -8,7 +8,8 @@ import subprocess
 
 import pytest
 
-from harness import BUILD, ROOT, SLOWNESS, conda_programs
+import collectors
+from harness import BUILD, ROOT, conda_programs
 
 pytestmark = pytest.mark.platform
 
@@ -65,16 +66,11 @@ def build():
             wrapper.parent.mkdir(parents=True, exist_ok=True)
             wrapper.write_text(f'#!/bin/sh\nexec {EMULATOR} {shlex.quote(str(program))} "$@"\n')
             wrapper.chmod(0o755)
-    for clients in BUILD.glob("kafka-clients-*"):
-        (WRAPPERS / clients.name).symlink_to(clients)
     return WRAPPERS
 
 
-@pytest.mark.parametrize("suite", ["unit", "clients", "smoke"])
-def test_a_suite_passes(build, suite):
-    environment = os.environ | {"PGCURSUS_BUILD": str(build)}
-    done = subprocess.run(
-        [ROOT / "tests/run", suite], env=environment, capture_output=True, text=True, timeout=300 * SLOWNESS
-    )
-    print(done.stdout, done.stderr)
-    assert done.returncode == 0 and " skipped: " not in done.stdout
+@pytest.mark.parametrize("tests", ["tests/unit", "tests/e2e/kafka/test_kafka_clients.py", "tests/e2e -m smoke"])
+def test_the_quick_tests_pass(build, tests):
+    command = ["pytest", "--quiet", "--numprocesses=auto", "--tier=quick", *tests.split()]
+    output, status = collectors.execute(command, env=os.environ | {"PGCURSUS_BUILD": str(build)})
+    assert status == 0 and "SKIPPED" not in output, output

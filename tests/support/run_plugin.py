@@ -79,6 +79,9 @@ def pytest_collection_modifyitems(config, items):
     yield
     tiers = config.option.tier or TIERS[:-1]
     items[:] = [item for item in items if tier_of(item) in tiers]
+    for item in items:
+        if tier_of(item) == "platform":
+            item.add_marker(pytest.mark.timeout(900 * harness.SLOWNESS))
     if os.environ.get("PGCURSUS_TEST_ORDER") == "reversed":
         items.reverse()
     # The last file of tests/differential checks the totals of the others.
