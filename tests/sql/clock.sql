@@ -3,20 +3,29 @@
 --
 -- The tests' template runs this file before it installs the schema, so views and defaults use these functions too.
 -- The time is in a file, because all sessions must see it at once, without a lock or a buffer that a test would count.
--- That file has the real times at which the clock moved, and its new values, from which now() gets the time at which
--- the transaction began.
+-- Each line of that file has the real time of a move and the clock's new value, so now() can look up the time at which
+-- the transaction began. A line has 64 bytes and never spans two pages, so a reader sees all of it or nothing.
 
 ALTER FUNCTION pg_catalog.clock_timestamp RENAME TO real_clock_timestamp;
 ALTER FUNCTION pg_catalog.statement_timestamp RENAME TO real_statement_timestamp;
 ALTER FUNCTION pg_catalog.now RENAME TO real_now;
 
+CREATE FUNCTION pg_catalog.sortable_time(_time timestamptz) RETURNS text STABLE PARALLEL SAFE
+RETURN to_char(_time AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"');
+
 CREATE FUNCTION pg_catalog.test_time_at(_real timestamptz) RETURNS timestamptz
 LANGUAGE plpgsql STABLE PARALLEL SAFE SECURITY DEFINER COST 1 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-  _steps CONSTANT text[] := string_to_array(pg_read_file('test_clock', 0, 1000000, true), E'\t');
+  _key   CONSTANT text COLLATE "C" := sortable_time(_real);
+  _line  text := pg_read_file('test_clock', -64, 64, true);
+  _lines text[];
 BEGIN
-  RETURN coalesce((_steps[2]::timestamptz[])[width_bucket(_real, _steps[1]::timestamptz[])], _real);
+  IF _line > _key THEN
+    _lines := string_to_array(rtrim(pg_read_file('test_clock'), E'\n'), E'\n');
+    _line := _lines[greatest(width_bucket(_key, _lines), 1)];
+  END IF;
+  RETURN coalesce(split_part(_line, ' ', 2)::timestamptz, _real);
 END
 $$;
 
@@ -27,20 +36,22 @@ RETURN test_time_at(real_statement_timestamp());
 CREATE FUNCTION pg_catalog.now() RETURNS timestamptz STABLE PARALLEL SAFE
 RETURN test_time_at(real_now());
 
-CREATE FUNCTION pg_catalog.save_clock(_moved_at timestamptz[], _times timestamptz[]) RETURNS void
-LANGUAGE plpgsql SET DateStyle = ISO SET TimeZone = UTC
+-- _redirection is the shell's > or >>.
+CREATE FUNCTION pg_catalog.save_clock(_time timestamptz, _redirection text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+  _line CONSTANT text := rpad(sortable_time(real_clock_timestamp()) || ' ' || sortable_time(_time), 63);
 BEGIN
-  EXECUTE format('COPY (SELECT %L, %L) TO PROGRAM %L', _moved_at, _times, 'cat > test_clock.new && mv test_clock.new test_clock');
+  EXECUTE format('COPY (SELECT WHERE false) TO PROGRAM %L', format('echo "%s" %s test_clock', _line, _redirection));
 END
 $$;
 
 -- Stops the clock at the real time. Each test file begins so.
 CREATE FUNCTION pg_catalog.stop_clock() RETURNS void
-RETURN save_clock('{-infinity}', ARRAY[real_clock_timestamp()]);
+RETURN save_clock(real_clock_timestamp(), '>');
 
 -- A rollback does not undo it. Two sessions must not call it at the same time.
 CREATE FUNCTION pg_catalog.advance_clock(_by interval) RETURNS void
 SECURITY DEFINER
-RETURN (SELECT save_clock(s[1]::timestamptz[] || real_clock_timestamp(), s[2]::timestamptz[] || (clock_timestamp() + _by))
-          FROM string_to_array(pg_read_file('test_clock'), E'\t') s);
+RETURN save_clock(clock_timestamp() + _by, '>>');
