@@ -141,12 +141,13 @@ BEGIN
 END
 $$;
 
--- Repeats a housekeeping step until it has no more to do. How far one step gets depends on the speed of the machine.
+-- Repeats a housekeeping step until it has no more to do. It begins a millisecond after the previous statement.
 CREATE FUNCTION pg_temp.run_steps(_step text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
   _more boolean;
 BEGIN
+  PERFORM advance_clock('1 ms');
   FOR _ IN 1 .. 1000 LOOP
     EXECUTE 'SELECT more FROM pgcursus_internal.' || _step INTO _more;
     IF NOT _more THEN
@@ -154,6 +155,13 @@ BEGIN
     END IF;
   END LOOP;
   RAISE EXCEPTION '% does not finish', _step;
+END
+$$;
+
+-- From now on, each housekeeping step is past its deadline after the least work that it can do.
+CREATE FUNCTION pg_temp.shorten_steps() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  CREATE OR REPLACE FUNCTION pgcursus_internal.step_duration() RETURNS interval IMMUTABLE RETURN interval '-1 ms';
 END
 $$;
 

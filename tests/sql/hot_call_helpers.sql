@@ -104,6 +104,8 @@ CREATE PROCEDURE public.run_housekeeping() LANGUAGE plpgsql AS $$
 DECLARE
   _task text;
 BEGIN
+  PERFORM advance_clock('2 ms');  -- more than the times to live
+  COMMIT;
   FOREACH _task IN ARRAY ARRAY(SELECT t.name FROM housekeeping_tasks() t) LOOP
     WHILE (run_housekeeping_task(_task)).more LOOP
       COMMIT;
@@ -181,6 +183,7 @@ BEGIN
   _ids := ARRAY(SELECT publish(_queue, 'hot 2'::text, 'job'::text, deliver_at => now() + interval '1 hour')
                   FROM generate_series(1, 2 * _few));
   COMMIT;
+  PERFORM advance_clock('2 ms');
   PERFORM cancel_delayed(_queue, id) FROM unnest(_ids) id;
   _ids := ARRAY(SELECT publish(_queue, 'hot 3'::text, 'job'::text) FROM generate_series(1, _few));
   CALL add_jobs(_queue, _count - 8 * _few);
@@ -206,6 +209,7 @@ BEGIN
                  WHEN j.offset % 100 = 4 THEN retry(j.receipt, '1 hour')
                  ELSE acknowledge(j.receipt) END
        FROM unnest(_jobs) j;
+    PERFORM advance_clock('1 ms');  -- the short backoff
     _released := _released || ARRAY(SELECT j.offset FROM unnest(_jobs) j WHERE j.offset % 100 = 2);
     COMMIT;
     PERFORM cancel_job(_queue, _queue, j.id) FROM unnest(_jobs) j WHERE j.delivery = 1 AND j.offset % 100 = 4;

@@ -1,4 +1,5 @@
 -- Wrappers for retention and compaction. Include helpers.sql first.
+-- Each pass begins a millisecond after the previous statement, because a limit must be exceeded, not only reached.
 
 -- Runs all steps and returns the removed 'rows records bytes'. Each pass begins at the first partition.
 CREATE FUNCTION pg_temp.retain(
@@ -9,6 +10,7 @@ DECLARE
   _step record;
   _sum  bigint[] := '{0,0,0}';
 BEGIN
+  PERFORM advance_clock('1 ms');
   steps := 0;
   LOOP
     SELECT * INTO _step FROM pgcursus_internal.retain_logs(_hours, _bytes, _segment_bytes, _roll_ms);
@@ -33,6 +35,7 @@ DECLARE
   _sum   bigint[] := '{0,0,0}';
   _steps int := 0;
 BEGIN
+  PERFORM advance_clock('1 ms');
   LOOP
     SELECT * INTO _step FROM pgcursus_internal.compact_logs(_ratio, _segment_bytes, _roll_ms);
     _sum := ARRAY[_sum[1] + _step.done, _sum[2] + _step.records, _sum[3] + _step.bytes];

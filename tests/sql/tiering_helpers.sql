@@ -4,20 +4,24 @@
 CREATE TEMP TABLE owner_object (token text, store text DEFAULT 'a', missing text DEFAULT '');
 INSERT INTO owner_object VALUES (NULL);
 
--- One check of a store, with an interval of 10 s. Returns the state.
+-- One check of a store, with an interval of 10 s. Returns the state. Each request to the store takes a millisecond.
 CREATE FUNCTION pg_temp.check_store(_address text DEFAULT 'a', _url text DEFAULT 's3://b/p', _delay_ms bigint DEFAULT 0)
 RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
   _object CONSTANT owner_object := (SELECT o FROM owner_object o WHERE o.store = split_part(_address, '#', 1));
-  _check  record := pgcursus_internal.check_remote_store('b1', _url, _address, _object.token, NULL, 0, 10000, _delay_ms);
+  _check  record;
 BEGIN
+  PERFORM advance_clock('1 ms');
+  _check := pgcursus_internal.check_remote_store('b1', _url, _address, _object.token, NULL, 0, 10000, _delay_ms);
   IF _check.keys IS NOT NULL THEN
+    PERFORM advance_clock('1 ms');
     _check := pgcursus_internal.check_remote_store(
       'b1', _url, _address, _object.token, CASE WHEN _object.missing = ANY (_check.keys) THEN _object.missing ELSE '' END, 0, 10000,
       _delay_ms);
   END IF;
   UPDATE owner_object o SET token = _check.token WHERE _check.token IS NOT NULL AND o.store = _object.store;
   IF _check.state = 'owner' AND _check.token IS NOT NULL THEN
+    PERFORM advance_clock('1 ms');
     PERFORM pgcursus_internal.check_remote_store('b1', _url, _address, _check.token, NULL, 0, 10000, _delay_ms);
   END IF;
   RETURN _check.state;

@@ -22,7 +22,7 @@ CREATE FUNCTION pg_temp.topics(_group text) RETURNS text LANGUAGE sql AS $$ SELE
 SELECT pg_temp.kafka_commit(g, 1) FROM unnest('{moved,committing,unused}'::text[]) g \g /dev/null
 SELECT is(pg_temp.got('moved'), 'b c', 'a_worker_continues_from_the_offset_of_a_kafka_client');
 SELECT commit_offset('committing', 't', 0, 2), pg_temp.got('reset') \g /dev/null
-SELECT pg_temp.kafka_commit('reset', 2) \g /dev/null
+SELECT pg_temp.kafka_commit('reset', 2), advance_clock('1 ms') \g /dev/null
 SELECT is((expire_groups(0)).done, 1::bigint, 'only_the_group_that_sql_never_used_expires');
 SELECT is(pg_temp.got('moved'), '', 'a_group_that_consume_has_used_keeps_its_offsets');
 SELECT is(pg_temp.got('committing'), 'c', 'so_does_one_that_commit_offset_has_used');
@@ -54,7 +54,7 @@ SELECT alike(pg_temp.got('ahead'), '%its committed offset 4 is beyond the log en
 SAVEPOINT tombstones;
 SELECT pg_temp.got('long_lived'), pg_temp.kafka_commit('older', 1), pg_temp.kafka_commit('newer', 1) \g /dev/null
 DELETE FROM group_definitions WHERE NOT registered;
-SELECT remove_group(g) FROM unnest('{long_lived,newer,older}'::text[]) g \g /dev/null
+SELECT remove_group(g), advance_clock('1 ms') FROM unnest('{long_lived,newer,older}'::text[]) g \g /dev/null
 SELECT trim_group_tombstones(2) \g /dev/null
 SELECT string_agg(name, ' ' ORDER BY name) AS remembered FROM group_definitions WHERE NOT registered \gset
 ROLLBACK TO tombstones;

@@ -69,6 +69,7 @@ SELECT is(pg_temp.probed(s), '1111100000', 'the_code_has_the_rights_of_its_role:
 SET LOCAL ROLE test_payroll;
 SELECT caller_ticket() AS old_ticket \gset
 RESET ROLE;
+SELECT advance_clock('1 us') \g /dev/null
 SELECT throws_ok(format($$SELECT read_as(%s, 'salaries', 0, 0, 1, 'read_committed')$$, t), '42501', 'invalid caller ticket', n)
   FROM (VALUES (quote_literal(:'old_ticket'), 'a_ticket_expires'), ('NULL', 'a_ticket_is_required'),
                ($$left(caller_ticket(), 64) || 'test_payroll'$$, 'a_ticket_names_its_role')) AS v (t, n);

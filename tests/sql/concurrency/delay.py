@@ -97,7 +97,7 @@ with Session() as one, Session() as two, Session() as relay:
            SELECT now(), t.log_id, 0, 1, t.name, 'burst' FROM topic_definitions t, generate_series(1, 10000)
             WHERE t.name = 'many'"""
     )
-    relay.run("SELECT count(*) FROM relay_outbox_records()")
+    relay.run("SELECT advance_clock('1 ms'); SELECT count(*) FROM relay_outbox_records()")
     equal(relay.run("SELECT * FROM deliver_due_records()"), "1000|0", "a_step_is_bounded")
     one.run("SELECT publish('t', payload => 'meanwhile')")
     equal(

@@ -69,7 +69,7 @@ with Session() as holder, Session() as broker, Session() as other:
     )
     broker.run(TRANSACTION)  # a later id, which is visible earlier
     clean_up(broker)
-    other.run("COMMIT")
+    other.run("SELECT advance_clock('1 ms'); COMMIT")
     clean_up(broker)
     equal(
         broker.run("SELECT done FROM abort_overdue_transactions(200)"),

@@ -10,7 +10,7 @@ DELIVER = "SELECT record_count FROM deliver_due_records()"
 DRAIN = "CALL drain_outbox()"
 NOW = "SELECT count(publish_now('{}', 'k', 'now'))"
 SOON = "clock_timestamp() + interval '200 ms'"
-PASS = "SELECT advance_clock('200 ms')"
+PASS = "SELECT advance_clock('201 ms')"  # the floor passes only earlier due times
 
 
 def publish(payload, topic="t", count=1, at="NULL"):

@@ -13,10 +13,10 @@ END_PERIOD = "UPDATE storage_tables SET move_until = clock_timestamp() - interva
 
 psql("SELECT pgcursus.create_topic('t', 1)")
 with Session() as cleaner, Session() as reader, Session() as first, Session() as second:
-    # A step ends after 500 rows at the earliest, and after 20 ms at the latest. This makes it always end there.
+    # A step ends after 500 rows at the earliest, when its time is up. This makes it always end there.
     mover = cleaner.run("SELECT pg_get_functiondef('move_batches'::regproc)")
     assert mover.count("step_duration()") == 1
-    cleaner.run(mover.replace("step_duration()", "interval '0'"))
+    cleaner.run(mover.replace("step_duration()", "interval '-1 ms'"))
     cleaner.run(
         f"""SELECT append(t.log_id, NULL, 0, 1, 100, _payloads => ARRAY[repeat('x', 100)::bytea])
               FROM topic_definitions t, generate_series(1, {ROWS});

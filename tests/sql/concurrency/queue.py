@@ -53,6 +53,7 @@ with Session() as observer:
     append_round(observer, 0)
     while done < PARTITIONS * RECORDS and time.monotonic() < deadline:
         time.sleep(0.01)
+        observer.run("SELECT advance_clock('10 ms')")  # the leases of killed workers must expire
         done = int(observer.run("SELECT count(*) FROM results"))
         # Records are appended in rounds, so that the workers cannot finish before they have been killed.
         if killed + 1 < RECORDS // ROUND and done > (killed + 0.3) * PARTITIONS * ROUND:
@@ -194,7 +195,7 @@ with Session() as first, Session() as second, Session() as observer:
 
     # Long-running worker transactions.
     first.run("SELECT receipt AS job FROM pgcursus.take('slow', 't', 1, '1 ms') \\gset\n")
-    first.run("BEGIN; SELECT pgcursus.reject(:'job')")
+    first.run("BEGIN; SELECT pgcursus.reject(:'job'), advance_clock('2 ms')")
     second.run("SET lock_timeout = '1 s'")
     equal(second.run(create_topic("new")).count("ERROR"), 0, "a_dead_letter_does_not_block_topic_creation")
     group, log, place = first.run("SELECT array_to_string((string_to_array(:'job', '-'))[:3], ' ')").split()

@@ -70,7 +70,7 @@ def late_commits(kind, settings):
         equal(list(queue.take()), ["a"], f"and_delivered_{name}_{kind}")
 
     queue = Queue(f"rollback_{kind}", settings)
-    late.run(f"BEGIN; SELECT acknowledge('{queue.start('a', '1 ms')}')")
+    late.run(f"BEGIN; SELECT acknowledge('{queue.start('a', '1 ms')}'), advance_clock('2 ms')")
     queue.work()
     late.run("ROLLBACK")
     queue.check_leases()
@@ -79,7 +79,7 @@ def late_commits(kind, settings):
     queue = Queue(f"cancel_{kind}", settings)
     [job_id] = queue.publish("a")
     worker.run(f"SELECT retry('{queue.take()['a']}', '1 ms')")
-    late.run("BEGIN; " + queue.call("cancel_job", job_id))
+    late.run("BEGIN; " + queue.call("cancel_job", job_id) + ", advance_clock('2 ms')")
     queue.work()
     late.run("ROLLBACK")
     equal(list(queue.take()), ["a"], f"a_retry_runs_after_its_cancellation_is_rolled_back_{kind}")
@@ -186,7 +186,7 @@ def rollback_beside_many_leases():
     late.run(f"BEGIN; SELECT acknowledge('{queue.start('a', '1 ms')}'), advance_clock('2 ms')")
     worker.run(f"UPDATE queue_positions SET tighten_at = now() + interval '50 s' WHERE {queue.position}")
     equal(queue.take(), {}, "an_expired_lease_waits_for_its_acknowledgement")
-    late.run("ROLLBACK; SELECT advance_clock('1 s')")
+    late.run("ROLLBACK; SELECT advance_clock('1001 ms')")
     equal(list(queue.take()), ["a"], "and_returns_a_second_after_the_rollback_beside_many_leases")
 
 

@@ -14,10 +14,11 @@ def log(topic):
 
 def retain(limits=LIMITS):
     """Runs two passes: the first does the work and the second finds none."""
+    cleaner.run("SELECT advance_clock('1 ms')")
     assert not cleaner.run(f"DO $$ BEGIN WHILE (retain_logs({limits})).more LOOP COMMIT; END LOOP; END $$;" * 2)
 
 
-def advance_clock(time):
+def let_pass(time):
     for table, columns in {
         "record_batches": ["appended_at"],
         "log_segments": ["last_appended_at", "ahead_since"],
@@ -34,7 +35,7 @@ def create_idle_topic(topic, *settings):
     assert client.run(create_topic(topic, "; ".join(["_partitions => 1", *settings]))) == "1"
     for key in "abc":
         client.run(f"SELECT publish_now('{topic}', '{key}', '123456789')")
-    advance_clock("2 minutes")
+    let_pass("2 minutes")
     assert due(topic) == "0"
 
 
@@ -59,7 +60,7 @@ with Session() as cleaner, Session() as client:
     few = pages(cleaner, f"SELECT retain_logs({LIMITS})")
     psql(create_topic("many", "_partitions => 100"))
     client.run("SELECT publish_now('many', 'k', 'x', p) FROM generate_series(0, 99) p")
-    advance_clock("2 minutes")
+    let_pass("2 minutes")
     many = pages(cleaner, f"SELECT retain_logs({LIMITS})")
     ok(many <= few + 10, "idle_partitions_cost_nothing", f"{few} pages, then {many}")
 
@@ -70,7 +71,7 @@ with Session() as cleaner, Session() as client:
     client.run(append("t", "x"))
     equal(after_retention("measured_offset", "t"), "6", "retention_keeps_measuring_an_active_partition")
     client.run("BEGIN; " + append("t", "x"))
-    advance_clock("2 minutes")
+    let_pass("2 minutes")
     client.run("COMMIT")
     equal(after_retention("measured_offset", "t"), "7", "a_late_commit_keeps_the_partition_active")
 
@@ -83,7 +84,7 @@ with Session() as cleaner, Session() as client:
         f" SELECT append_transactional({log('transacted')}, NULL, 0, 1, {producer}, 0, '{{1}}', '{{x}}', NULL, NULL, NULL, NULL, NULL)"
     )
     equal(after_retention("measured_offset", "transacted"), "4", "a_transactional_record_reactivates_a_partition")
-    advance_clock("2 minutes")
+    let_pass("2 minutes")
     client.run(f"SELECT end_transaction({producer}, true, NULL, 200)")
     equal(after_retention("measured_offset", "transacted"), "5", "a_transaction_marker_reactivates_a_partition")
 
@@ -93,13 +94,13 @@ with Session() as cleaner, Session() as client:
 
     create_idle_topic("changed")
     client.run("BEGIN; " + create_topic("changed", "_partitions => 1; _retention_bytes => 10"))
-    cleaner.run(f"SELECT schedule_retention({log('changed')}, 0)")
+    cleaner.run(f"SELECT advance_clock('1 ms'), schedule_retention({log('changed')}, 0)")
     equal(after_retention("earliest_offset", "changed"), "0", "a_topics_limit_is_being_changed")
     client.run("COMMIT")
     equal(after_retention("earliest_offset", "changed"), "2", "it_counts_although_retention_came_in_between")
 
     create_idle_topic("aged", "_retention_hours => 1", "_cleanup_policy => 'delete,compact'")
-    advance_clock("1 hour")
+    let_pass("1 hour")
     equal(after_retention("earliest_offset", "aged"), "3", "segments_are_removed_when_they_expire")
     client.run(
         """DO $$ DECLARE _step record := compact_now(0, 0, 0, 10, 604800000); BEGIN
@@ -107,7 +108,7 @@ with Session() as cleaner, Session() as client:
            END $$"""
     )
     equal(after_retention("earliest_offset", "aged"), "3", "a_segment_closed_for_compaction_expires")
-    advance_clock("7 days")
+    let_pass("7 days")
     equal(after_retention("earliest_offset", "t"), "7", "and_the_active_one_is_closed_in_its_time")
     equal(cleaner.run("SELECT count(*) FROM retention_schedule"), "0", "an_empty_partition_is_not_scheduled")
 
@@ -125,22 +126,22 @@ with Session() as cleaner, Session() as client:
     equal(after_retention("earliest_offset", "configured"), "1", "retention_bytes_acts_on_a_quiet_topic")
     equal(due("configured"), "0", "a_partition_that_stays_above_retention_bytes_is_not_due")
     configure("configured", {"retention.ms": 3600000})
-    advance_clock("1 hour")
+    let_pass("1 hour")
     equal(after_retention("earliest_offset", "configured"), "3", "retention_ms_acts_on_a_quiet_topic")
     client.run(append("configured", "x"))
-    advance_clock("2 minutes")
-    advance_clock("1 hour")
+    let_pass("2 minutes")
+    let_pass("1 hour")
     equal(after_retention("earliest_offset", "configured"), "4", "the_expiry_of_the_active_segment_is_planned")
     for config in ("segment_ms", "max_compaction_lag_ms"):
         create_idle_topic(config, "_cleanup_policy => 'compact'")
         configure(config, {config: 3600000})
-        advance_clock("1 hour")
+        let_pass("1 hour")
         equal(after_retention("active_base", config), "3", f"{config}_closes_the_segment_of_a_quiet_topic")
 
     create_idle_topic("stepped", "_retention_hours => 1")
     client.run("UPDATE housekeeping_progress SET reviewed_at = reviewed_at + interval '1 year'")
-    advance_clock("-1 year")
+    let_pass("-1 year")
     equal(after_retention("earliest_offset", "stepped"), "0", "a_clock_that_steps_back_removes_nothing")
-    advance_clock("61 minutes")
+    let_pass("61 minutes")
     equal(after_retention("earliest_offset", "stepped"), "3", "a_clock_that_steps_back_does_not_stop_retention")
 finish()

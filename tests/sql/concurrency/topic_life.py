@@ -7,6 +7,7 @@ the first.
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
 
 SERIALIZABLE = "BEGIN ISOLATION LEVEL SERIALIZABLE"
+TICK = "SELECT advance_clock('1 us')"  # the time is part of the key of retention_schedule
 
 
 def join(group, topic):
@@ -108,11 +109,13 @@ with Session() as first, Session() as second, Session() as observer:
         first.run(f"BEGIN ISOLATION LEVEL {level}")
         first.run("SELECT count(*) FROM topics")
         psql(create_topic("t", "_retention_hours => 3"))
+        observer.run(TICK)
         equal(
             first.run("SELECT publish_now('t', NULL, 'x', partition => 0)"),
             "0",
             f"an_unrelated_change_causes_no_error_{level}",
         )
+        observer.run(TICK)
         psql(create_topic("t", "_retention_hours => 4"))
         first.run("COMMIT")
         psql("SELECT pgcursus_internal.delete_topic('t', false)")

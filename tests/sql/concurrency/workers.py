@@ -75,6 +75,10 @@ with Session() as observer:
 # Partition ownership, step by step.
 TAKE = "SELECT string_agg(partition || ':' || \"offset\", ' ') FROM pgcursus.consume('h', 't', 2)"
 with Session() as first, Session() as second, Session() as third, Session() as observer:
+    # Each commit takes a millisecond. The group's first call commits the start of every partition, and then its own offset.
+    observer.run("""CREATE FUNCTION public.wait() RETURNS trigger LANGUAGE plpgsql
+               AS $$ BEGIN PERFORM advance_clock('1 ms'); RETURN NULL; END $$;
+           CREATE TRIGGER wait AFTER INSERT ON offset_commits EXECUTE FUNCTION public.wait()""")
     first.run("BEGIN")
     equal(first.run(TAKE), "0:0 0:1", "a_new_group_begins_with_the_earliest")
     equal(second.run(TAKE), "", "registering_a_group_locks_it_exclusively")
@@ -109,7 +113,7 @@ psql(
 with Session() as worker, Session() as housekeeping:
 
     def call_during_expiry(group, statement):
-        housekeeping.run(f"SELECT add_group_topics('{group}', '{{t}}'), pg_advisory_lock(1)")
+        housekeeping.run(f"SELECT add_group_topics('{group}', '{{t}}'), pg_advisory_lock(1), advance_clock('1 ms')")
         worker.send(statement)
         assert wait_until_blocked(housekeeping, worker)
         assert housekeeping.run("SELECT done FROM expire_groups(0)") == "1"

@@ -329,7 +329,7 @@ BROKER_CALLS = {
     "deliver_due_records": Call(
         "* FROM deliver_due_records()",
         "SELECT publish('records', payload => 'v'::text, deliver_at => clock_timestamp() + interval '5 ms');"
-        " SELECT advance_clock('5 ms')",
+        " SELECT advance_clock('6 ms')",
         RELAY,
     ),
     "check_outbox_delay": Call("* FROM check_outbox_delay()", PUBLISHED, RELAY),
@@ -357,7 +357,7 @@ BROKER_CALLS = {
         "* FROM show_job('plain', 'plain', $1, 'plain.dlq', 100)", "CALL add_job('plain')", "CALL finish_jobs('plain')"
     ),
 }
-# The pause exceeds the helpers' times to live of 1 ms. Otherwise the machine's speed decides whether a task is due.
+# The pause exceeds the helpers' times to live of 1 ms.
 for task in psql("SELECT name FROM pgcursus_internal.housekeeping_tasks()").split():
     BROKER_CALLS[f"housekeeping_of_{task}"] = Call(
         f"* FROM run_housekeeping_task('{task}')", "SELECT advance_clock('2 ms')"

@@ -29,7 +29,7 @@ SAVEPOINT crash;
 DELETE FROM member_heartbeats;
 DELETE FROM log_epoch_marker;
 SELECT e.done AS expired_at_once FROM expire_group_members(30000) e \gset
-SELECT begin_log_epoch() \g /dev/null
+SELECT advance_clock('1 ms'), begin_log_epoch() \g /dev/null
 UPDATE log_epoch_marker SET written_by = (SELECT m.xmin FROM log_epoch_marker m);  -- this is a subtransaction
 SELECT e.done AS expired_early FROM expire_group_members(30000) e \gset
 UPDATE group_members SET joined_at = '2020-01-01';

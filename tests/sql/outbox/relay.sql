@@ -23,6 +23,7 @@ SELECT publish('u', 3, 3, idempotency_key => 'a'), publish('u', 4, 4, idempotenc
        publish('t', 5, 5, idempotency_key => 'a') \g /dev/null
 SELECT is(pg_temp.relay(), 2::bigint, 'a_later_repetition_is_dropped_and_another_topic_has_keys_of_its_own');
 SELECT is(pg_temp.contents('u'), '0:1 1:4', 'earlier_records_are_in_the_log');
+SELECT advance_clock('1 ms') \g /dev/null
 SELECT is(expire_published_keys(3600000)::text, '(0,f)', 'an_idempotency_key_is_kept_for_its_retention_time');
 SELECT is(expire_published_keys(0)::text, '(3,f)', 'an_idempotency_key_expires');
 SELECT publish('u', 6, 6, idempotency_key => 'a') \g /dev/null

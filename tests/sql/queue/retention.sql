@@ -34,6 +34,7 @@ SELECT pg_temp.create_topic('t', 1), pgcursus.alter_topic('t', settings => '{"re
 SELECT pg_temp.append('t', ARRAY[p || p]) FROM unnest('{a,b,c,d,e}'::text[]) p \g /dev/null
 SELECT configure_queue('g', topic => 't', max_hold => '7 days'), configure_queue('other', max_hold => '7 days'), advance_clock('10 ms'), pg_temp.clean() \g /dev/null
 SELECT is(pg_temp.start('t'), 0::bigint, 'a_queue_holds_back_retention_before_its_first_take');
+SELECT advance_clock('1 ms') \g /dev/null
 SELECT ok((SELECT held_since IS NOT NULL FROM queues) AND (SELECT held_seconds > 0 FROM group_lag_stats(9)), 'the_hold_is_visible');
 SELECT pg_temp.work('g', 't', 1) \g /dev/null
 SELECT retry(receipt, '1 h', 'busy') FROM take('g', 't') \g /dev/null

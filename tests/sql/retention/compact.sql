@@ -317,6 +317,7 @@ $$;
 SELECT is(pg_temp.faults(), '', 'cleaner_state_matches_the_stored_batches');
 
 -- Both policies, alternating in single steps while the log grows.
+SELECT pg_temp.shorten_steps() \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('any', _cleanup_policy => 'delete,compact', _retention_bytes => 1000) \g /dev/null
 CREATE FUNCTION pg_temp.churn(_rounds int) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE

@@ -3,12 +3,14 @@ BEGIN;
 \ir ../helpers.sql
 \ir ../retention_helpers.sql
 SELECT no_plan();
+SELECT pg_temp.shorten_steps() \g /dev/null
 
 CREATE FUNCTION pg_temp.compact_now() RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
   _step record;
   _sum  bigint[] := '{0,0,0}';
 BEGIN
+  PERFORM advance_clock('1 ms');  -- a request covers only earlier records
   SELECT 0::bigint AS next_log_id, 0 AS next_partition INTO _step;
   FOR _count IN 1 .. 100 LOOP
     SELECT * INTO _step FROM compact_now(_step.next_log_id, _step.next_partition, 0, 100, 604800000);

@@ -72,6 +72,7 @@ SELECT pg_temp.compacted() \g /dev/null
 
 -- ---- pauses
 
+SELECT pg_temp.shorten_steps() \g /dev/null
 CREATE FUNCTION pg_temp.is_ever_behind() RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   _step       record;

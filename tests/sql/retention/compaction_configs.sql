@@ -20,8 +20,10 @@ CREATE FUNCTION pg_temp.after(_time interval, _topic text) RETURNS text LANGUAGE
 $$;
 CREATE FUNCTION pg_temp.forced(_topic text) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
-  _step record := compact_now(0, 0, 0, 1000000, 604800000);
+  _step record;
 BEGIN
+  PERFORM advance_clock('1 ms');  -- a request covers only earlier records
+  _step := compact_now(0, 0, 0, 1000000, 604800000);
   WHILE _step.more LOOP
     _step := compact_now(_step.next_log_id, _step.next_partition, 0, 1000000, 604800000);
   END LOOP;

@@ -2,6 +2,7 @@
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
+SELECT pg_temp.shorten_steps() \g /dev/null
 SELECT is(expire_producers(0)::text, '(0,f)', 'without_producers_there_is_nothing_to_do');
 
 INSERT INTO producer_states (log_id, partition, producer_id, producer_epoch, last_sequence, last_offset, kept_at)
@@ -9,7 +10,7 @@ SELECT l, p, i, 1, 1, 1, now() - a * interval '1 hour'
   FROM generate_series(1, 2) l, generate_series(0, 1) p, generate_series(0, 1) a,
        unnest(ARRAY['producer 1' || a, 'pgcursus-lib-00000000000000a' || a, 'orders' || a, 'producer-1' || a,
                     'pgcursus-lib-mine' || a, 'producer x' || a]) i;
--- A whole pass, which takes several steps on a slow machine.
+-- A whole pass, which takes several steps.
 CREATE FUNCTION pg_temp.forgotten(_ttl_ms bigint) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   _step record;

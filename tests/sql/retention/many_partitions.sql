@@ -3,6 +3,7 @@ BEGIN;
 \ir ../helpers.sql
 \ir ../retention_helpers.sql
 SELECT no_plan();
+SELECT pg_temp.shorten_steps() \g /dev/null
 SET track_functions = pl;
 SET jit = off;
 SELECT create_topic('t', 120) \g /dev/null

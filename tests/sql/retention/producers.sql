@@ -66,7 +66,7 @@ SELECT pg_temp.write(0, 1, 'old'), end_producer_transaction('tx', producer_numbe
 SELECT pg_temp.let_pass('1 hour'), pg_temp.retained() \g /dev/null
 SELECT pg_temp.run_steps('expire_producers(0)') \g /dev/null
 SELECT is(pg_temp.saved_states(), 1::bigint, 'the_state_outlives_the_records_of_an_unexpired_id');
-SELECT expire_transactional_ids(0), pg_temp.run_steps('expire_producers(0)') \g /dev/null
+SELECT pg_temp.run_steps('expire_transactional_ids(0)'), pg_temp.run_steps('expire_producers(0)') \g /dev/null
 SELECT is(pg_temp.saved_states(), 0::bigint, 'it_is_deleted_once_the_id_has_expired');
 SAVEPOINT expired;
 SELECT pg_temp.write(0, 2, 'idle') AS outcome \gset

@@ -5,6 +5,9 @@ BEGIN;
 \ir ../transaction_helpers.sql
 SELECT no_plan();
 \o /dev/null
+-- Each append takes a millisecond, because rows with the same append time are not merged.
+CREATE FUNCTION pg_temp.wait() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM advance_clock('1 ms'); RETURN NULL; END $$;
+CREATE TRIGGER wait AFTER INSERT ON record_batches_1 FOR EACH ROW EXECUTE FUNCTION pg_temp.wait();
 SELECT pg_temp.create_topic(t, 1) FROM unnest('{plain,numbered,mixed,segments,late,many,far,headers}'::text[]) t;
 SELECT pg_temp.create_topic('events', 1, _event_sourcing => true);
 SELECT pg_temp.create_topic('latest', 1, _cleanup_policy => 'compact');

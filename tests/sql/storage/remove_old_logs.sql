@@ -98,8 +98,8 @@ SELECT is((pg_temp.remove_everything()).removed, 3600::bigint, 'chunks_continue_
 -- Each chunk of the first log takes a whole step.
 INSERT INTO removed_logs (log_id, partition_count, stage) VALUES (1001, 1000, 'states'), (1002, 0, 'states');
 INSERT INTO partition_states (log_id, partition) SELECT 1001, p FROM generate_series(0, 999) p;
-CREATE FUNCTION pg_temp.wait() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM advance_clock('20 ms'); RETURN OLD; END';
-CREATE TRIGGER wait BEFORE DELETE ON partition_states FOR EACH ROW EXECUTE FUNCTION pg_temp.wait();
+CREATE FUNCTION pg_temp.wait() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM advance_clock('21 ms'); RETURN NULL; END $$;
+CREATE TRIGGER wait BEFORE DELETE ON partition_states FOR EACH STATEMENT EXECUTE FUNCTION pg_temp.wait();
 DO $$
 BEGIN
   FOR _ IN 1 .. 100 LOOP

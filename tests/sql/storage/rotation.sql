@@ -4,6 +4,7 @@ BEGIN;
 \ir ../retention_helpers.sql
 \ir ../transaction_helpers.sql
 SELECT no_plan();
+SELECT pg_temp.shorten_steps() \g /dev/null
 
 -- Runs all steps and returns 'rows records bytes'. Any non-empty table is large enough to rotate.
 CREATE FUNCTION pg_temp.rotated(_table_bytes bigint DEFAULT 40000, _retention_ms bigint DEFAULT 1000000000)
@@ -13,6 +14,7 @@ DECLARE
   _sum  bigint[] := '{0,0,0}';
 BEGIN
   FOR _n IN 1 .. 100 LOOP
+    PERFORM advance_clock('1 ms');
     SELECT * INTO _step FROM maintain_storage_tables(_table_bytes, _retention_ms, 168, -1, 10, 604800000);
     _sum := ARRAY[_sum[1] + _step.done, _sum[2] + _step.records, _sum[3] + _step.bytes];
     EXIT WHEN NOT _step.more;
@@ -24,7 +26,8 @@ $$;
 CREATE FUNCTION pg_temp.later() RETURNS void LANGUAGE sql AS $$
   UPDATE storage_tables s
      SET (due_at, needed_since) = (s.due_at - interval '1 day', s.needed_since - interval '1 day')
-   WHERE s.due_at < 'infinity'
+   WHERE s.due_at < 'infinity';
+  SELECT advance_clock('1 s');  -- a table is measured at most once in 16 ms for each page
 $$;
 CREATE FUNCTION pg_temp.table_states() RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(s.table_number || ' ' || s.state, ', ' ORDER BY s.table_number) FROM storage_tables s WHERE s.state <> 'empty'

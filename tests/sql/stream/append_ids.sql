@@ -19,11 +19,12 @@ SELECT is(stream_append_id(:log_id, 'c', 1), 31::bigint, 'an_event_keeps_its_id_
 SELECT is(pg_temp.append_with_ids('{a,b}', '{1,1}', '{12,21}', '{0,-1}'), '{version_taken,version_taken} {1,1}',
           'equal_content_is_another_event');
 
--- The rollback stands for a restore.
+-- The rollback stands for a restore. An event without an ID gets its append time in microseconds as one.
 SAVEPOINT backup;
 SELECT pg_temp.append_with_ids('{a,b}', '{2,2}', '{0,0}', '{-1,-1}') \g /dev/null
 SELECT stream_append_id(:log_id, 'a', 2) AS lost \gset
 ROLLBACK TO backup;
+SELECT advance_clock('1 us') \g /dev/null
 SELECT is(pg_temp.append_with_ids('{a,b}', '{3,3}', '{13,23}', ARRAY[:lost, 0]), '{history_lost,history_lost} {1,1}',
           'a_state_cannot_be_ahead_of_its_stream');
 SELECT pg_temp.append_with_ids('{a}', '{2}', '{0}', '{-1}') \g /dev/null

@@ -30,6 +30,7 @@ SELECT set_config('pgcursus.contact_since', '', true), pg_temp.open_late('b') \g
 UPDATE log_epochs SET began_at = clock_timestamp();
 SELECT is(pg_temp.state_after_housekeeping('b'), 'open', 'maintain_does_not_abort_it_just_after_a_failover');
 
+SELECT advance_clock('1 ms') \g /dev/null
 SELECT is(is_overdue(now() - interval '1 s', now() - interval '1 s'), true, 'the_grace_is_no_longer_than_the_timeout');
 SELECT set_config('pgcursus.contact_since', (clock_timestamp() + interval '1 day')::text, true) \g /dev/null
 SELECT is(pg_temp.state_after_housekeeping('b'), 'aborted', 'a_step_back_of_the_clock_does_not_prolong_the_grace');
