@@ -81,6 +81,7 @@ DECLARE
 BEGIN
   INSERT INTO public.race (worker) VALUES ('cleaner');
   WHILE (SELECT count(*) < 2 FROM public.race WHERE done = -1) LOOP
+    PERFORM advance_clock('20 ms');  -- measurements and moves have pauses
     PERFORM pgcursus_internal.retain_logs(168, 20000, 2000, 604800000);
     COMMIT;
     PERFORM pgcursus_internal.maintain_storage_tables(40000, 0, 168, 20000, 2000, 604800000);
