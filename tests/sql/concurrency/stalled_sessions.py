@@ -14,6 +14,7 @@ def broker(incarnation, statement="SELECT", uri=None, pid=None):
     session = Session(uri)
     session.run("BEGIN")
     session.run(tagged(session, incarnation, statement, pid))
+    await_event(observer, session, "ClientRead")  # a backend responds before it begins to wait
     return session
 
 
@@ -35,6 +36,7 @@ with Session() as observer:
     waiter = Session()
     waiter.send(tagged(waiter, "a1", "SELECT pg_advisory_xact_lock(1)"))
     ok(wait_until_blocked(observer, waiter), "a_session_of_the_frozen_broker_waits_for_a_lock")
+    await_event(observer, waiter, "advisory")  # it joins the lock's queue before it reports the wait
     idle = Session()
     idle.run(tagged(idle, "a1"))
     busy = Session()  # it does not wait for its client
@@ -43,7 +45,6 @@ with Session() as observer:
     copy = broker("a1", "SELECT pg_advisory_xact_lock(2)", pid=frozen.pid)
     elsewhere = broker("a1", "SELECT pg_advisory_xact_lock(3)", uri=database("postgres"))
     alive, reader, cut_off = Session(), broker("b2"), broker("b2", "SELECT pg_advisory_xact_lock(4)")
-    await_event(observer, cut_off, "ClientRead")  # a backend responds before it begins to wait
 
     calls = [call(observer, (alive, "b2")) for _ in range(5)]
     equal(calls[:3], [[]] * 3, "three_calls_terminate_nothing")
