@@ -16,6 +16,8 @@ SELECT x."group",
        c.oldest_waiting_at
   FROM pgcursus_internal.group_definitions g
   JOIN pgcursus_internal.topic_definitions t ON t.name = ANY (g.topics)
- CROSS JOIN LATERAL (SELECT CASE WHEN t.name IS NOT NULL THEN g.name END) AS x ("group")  -- as in every_group_lag
+ -- The name depends on the topic's row, as in every_group_lag, so that the view queues authorizes only the groups of the selected
+ -- topics. The condition is always true. PostgreSQL 19 would remove IS NOT NULL, and then authorize every queue.
+ CROSS JOIN LATERAL (SELECT CASE WHEN t.name >= '' THEN g.name END) AS x ("group")
  CROSS JOIN LATERAL pgcursus_internal.count_jobs(g.group_id, t.log_id) c
  WHERE g.registered AND g.name = x."group" AND g.selector = 'queue' AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);
