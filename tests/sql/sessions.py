@@ -3,9 +3,11 @@
 Each script gets the URI of its own database in PGCURSUS_TEST_URI, and prints TAP.
 """
 
+import contextlib
 import json
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import time
@@ -15,6 +17,8 @@ from psql import SqlSession
 URI = os.environ.get("PGCURSUS_TEST_URI", "")
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 TIMEOUT = 240
+# The text before a real timeout's value: in SET, in set_config() or in a constant.
+BEFORE_TIMEOUT = r"(_timeout(?: TO|',| =) '|_wait_ms +CONSTANT int := )"
 
 _count = 0
 _failed = 0
@@ -76,7 +80,9 @@ def stop_workers(observer, workers):
     for process in workers:
         process.kill()
         process.wait(TIMEOUT)
-    observer.run("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE application_name = 'worker'")
+    observer.run(
+        f"SELECT pg_terminate_backend(pid, {TIMEOUT * 1000}) FROM pg_stat_activity WHERE application_name = 'worker'"
+    )
 
 
 def wait_until_blocked(observer, session):
@@ -87,6 +93,23 @@ def wait_until_blocked(observer, session):
             return True
         time.sleep(0.01)
     return False
+
+
+@contextlib.contextmanager
+def long_timeouts(*functions, only=r"\d+(?:m?s)?"):
+    """Lengthens the timeouts of these functions to TIMEOUT, so that a test need not act before they expire.
+
+    `only` is a pattern for the values to replace.
+    """
+    with Session() as session:
+        originals = [session.run(f"SELECT pg_get_functiondef('{name}'::regproc)") for name in functions]
+        for name, original in zip(functions, originals, strict=True):
+            lengthened, count = re.subn(BEFORE_TIMEOUT + only, rf"\g<1>{TIMEOUT * 1000}", original)
+            assert count, f"{name}() has no timeout"
+            assert not session.run(lengthened)
+        yield
+        for original in originals:
+            assert not session.run(original)
 
 
 def pages(session, query):

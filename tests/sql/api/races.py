@@ -23,7 +23,7 @@ import time
 import psycopg
 from psycopg.pq import DiagnosticField, ExecStatus
 
-from sessions import ROOT, TIMEOUT, URI, equal, finish, ok
+from sessions import ROOT, TIMEOUT, URI, equal, finish, long_timeouts, ok
 
 ORDERS = {
     "READ COMMITTED": ["before_commit"],
@@ -582,9 +582,11 @@ def faults(track, scene, call):
 
 
 track = Racetrack()
-for scene_name, scene in SCENES.items():
-    for call in scene.calls:
-        found = list(faults(track, scene, call))
-        ok(not found, f"a_race_for_{scene_name}_ends_cleanly: {call.statement}", *found)
+# The rival commits as soon as it blocks the caller, however long it takes to notice that.
+with long_timeouts("lock_topic", "take_without_window", "maintain", "reset_topics_as"):
+    for scene_name, scene in SCENES.items():
+        for call in scene.calls:
+            found = list(faults(track, scene, call))
+            ok(not found, f"a_race_for_{scene_name}_ends_cleanly: {call.statement}", *found)
 equal(track.unraced_functions(), [], "every_public_function_that_writes_has_a_race")
 finish()

@@ -4,7 +4,7 @@ them.
 """
 
 
-from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
+from sessions import Session, append, create_topic, equal, finish, long_timeouts, ok, psql, wait_until_blocked
 
 psql(create_topic("t", "_partitions => 4; _event_sourcing => true"))
 log_id = psql("SELECT log_id FROM pgcursus_internal.topic_definition('t')")
@@ -68,21 +68,22 @@ with Session() as holder, Session() as broker, Session() as waiter, Session() as
         "2",
         "a_poll_finds_the_free_partitions",
     )
-    waiter.send(f"SELECT await_partition({log_id}, 2)")
-    ok(wait_until_blocked(observer, waiter), "a_session_waits_for_one_partition")
-    holder.run("COMMIT")
-    equal(waiter.response(), "f", "the_session_gets_the_partition_when_it_is_free")
-    equal(broker.run(add(2)), "partition_locked|", "it_is_locked_between_transactions")
-    waiter.run("BEGIN")
-    waiter.run(f"SELECT adopt_partition_lock({log_id}, 2, true)")
-    equal(waiter.run("SHOW synchronous_commit"), "on", "the_transaction_has_the_requested_durability")
-    equal(waiter.run(add(2)), "appended|2", "the_received_records_are_stored")
-    equal(broker.run(add(2)), "partition_locked|", "the_partition_stays_locked_until_the_commit")
-    waiter.run("COMMIT")
-    equal(broker.run(add(2)), "appended|3", "other_connections_see_it_as_locked")
-    equal(waiter.run(f"SELECT await_partition({log_id}, 2)"), "t", "a_free_partition_is_not_waited_for")
-    waiter.run(f"BEGIN; SELECT adopt_partition_lock({log_id}, 2, false); ROLLBACK")
-    equal(broker.run(add(2)), "appended|4", "a_roll_back_releases_it_too")
+    with long_timeouts("await_partition"):
+        waiter.send(f"SELECT await_partition({log_id}, 2)")
+        ok(wait_until_blocked(observer, waiter), "a_session_waits_for_one_partition")
+        holder.run("COMMIT")
+        equal(waiter.response(), "f", "the_session_gets_the_partition_when_it_is_free")
+        equal(broker.run(add(2)), "partition_locked|", "it_is_locked_between_transactions")
+        waiter.run("BEGIN")
+        waiter.run(f"SELECT adopt_partition_lock({log_id}, 2, true)")
+        equal(waiter.run("SHOW synchronous_commit"), "on", "the_transaction_has_the_requested_durability")
+        equal(waiter.run(add(2)), "appended|2", "the_received_records_are_stored")
+        equal(broker.run(add(2)), "partition_locked|", "the_partition_stays_locked_until_the_commit")
+        waiter.run("COMMIT")
+        equal(broker.run(add(2)), "appended|3", "other_connections_see_it_as_locked")
+        equal(waiter.run(f"SELECT await_partition({log_id}, 2)"), "t", "a_free_partition_is_not_waited_for")
+        waiter.run(f"BEGIN; SELECT adopt_partition_lock({log_id}, 2, false); ROLLBACK")
+        equal(broker.run(add(2)), "appended|4", "a_roll_back_releases_it_too")
     waiter.run(f"SELECT await_partition({log_id}, 2)")
     broker.run("SET pgcursus.busy_partition = ''")
     equal(broker.run(add(2)), "appended|5", "a_frozen_connection_loses_its_partition_lock")

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Wide topics leave room in PostgreSQL's lock table, which the application needs too."""
 
-from sessions import Session, equal, finish, ok, wait_until_blocked
+from sessions import Session, equal, finish, long_timeouts, ok, wait_until_blocked
 
 LOCKS = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())"
 
-with Session() as first, Session() as second, Session() as observer:
+with Session() as first, Session() as second, Session() as observer, long_timeouts("lock_topic"):
     observer.run("SELECT create_topic('wide_' || n, 500) FROM generate_series(1, 3) n")
 
     observer.run("SELECT publish_now('wide_3', 'k', 'v', n) FROM generate_series(0, 499) n")

@@ -21,7 +21,9 @@ def publish(payload, topic="t", partition=0):
 with Session() as one, Session() as two, Session() as relay:
     # Open transactions block nothing; a long transaction delays only its own records.
     one.run("BEGIN; " + publish("a1"))
-    two.run("SET lock_timeout = '5s'; BEGIN ISOLATION LEVEL SERIALIZABLE; " + publish("b1") + ";" + publish("b", "u"))
+    two.run(
+        "BEGIN ISOLATION LEVEL SERIALIZABLE; SET LOCAL lock_timeout = '5s'; " + publish("b1") + ";" + publish("b", "u")
+    )
     one.run(publish("a", "u"))
     equal(relay.run(RELAY), "", "nothing_is_moved_before_the_commit")
     two.run(publish("b2") + "; COMMIT")

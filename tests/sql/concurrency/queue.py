@@ -10,6 +10,7 @@ from sessions import (
     create_topic,
     equal,
     finish,
+    long_timeouts,
     ok,
     psql,
     start_worker,
@@ -86,11 +87,12 @@ with Session() as first, Session() as second, Session() as observer:
     second.run("BEGIN")
     second.run(TAKE)
     with Session() as third:
-        third.send(TAKE)
-        ok(wait_until_blocked(observer, third), "take_waits_when_all_partitions_are_locked")
-        first.run("COMMIT")
-        second.run("COMMIT")
-        ok(third.response() != "", "take_continues_when_a_transaction_ends")
+        with long_timeouts("take_without_window"):
+            third.send(TAKE)
+            ok(wait_until_blocked(observer, third), "take_waits_when_all_partitions_are_locked")
+            first.run("COMMIT")
+            second.run("COMMIT")
+            ok(third.response() != "", "take_continues_when_a_transaction_ends")
         first.run("BEGIN")
         first.run(TAKE)
         second.run("BEGIN")

@@ -2,7 +2,7 @@
 """Storage tables are rotated and truncated while SQL transactions overlap continuously and brokers append."""
 
 
-from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
+from sessions import Session, append, create_topic, equal, finish, long_timeouts, ok, psql, wait_until_blocked
 
 # {} is the number of the worker, which is also its partition.
 WORK = {
@@ -37,13 +37,14 @@ def succeeds_beside_workers(step, work, name):
     first_attempt = cleaner.run(step)
     second.run("BEGIN; " + work.format(1))
     first.run("COMMIT")
-    cleaner.send(step)
-    wait_until_blocked(broker, cleaner)
-    first.send("BEGIN; " + work.format(0))
-    wait_until_blocked(broker, first)
-    appended = broker.run(append("other", "x"))
-    second.run("COMMIT")
-    outcome = (first_attempt, appended.split("|")[0], cleaner.response(), first.response().isdigit())
+    with long_timeouts("lock_storage_guard", only="8s"):  # that of the second attempt
+        cleaner.send(step)
+        wait_until_blocked(broker, cleaner)
+        first.send("BEGIN; " + work.format(0))
+        wait_until_blocked(broker, first)
+        appended = broker.run(append("other", "x"))
+        second.run("COMMIT")
+        outcome = (first_attempt, appended.split("|")[0], cleaner.response(), first.response().isdigit())
     equal(outcome, ("f", "appended", "t", True), name)
     first.run("COMMIT")
 

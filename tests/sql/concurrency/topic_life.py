@@ -4,7 +4,7 @@ the first.
 """
 
 
-from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
+from sessions import Session, append, create_topic, equal, finish, long_timeouts, ok, psql, wait_until_blocked
 
 SERIALIZABLE = "BEGIN ISOLATION LEVEL SERIALIZABLE"
 TICK = "SELECT advance_clock('1 us')"  # the time is part of the key of retention_schedule
@@ -18,7 +18,7 @@ def log_of(topic):
     return psql(f"SELECT log_id FROM pgcursus_internal.topic_definition('{topic}')")
 
 
-with Session() as first, Session() as second, Session() as observer:
+with Session() as first, Session() as second, Session() as observer, long_timeouts("lock_topic"):
     # A member that joins while the deletion waits for it, in a new group and in a known one.
     for case, group in (("a_new_group", "g1"), ("a_known_group", "g1")):
         if case == "a_new_group":
@@ -71,6 +71,7 @@ with Session() as first, Session() as second, Session() as observer:
         equal(first.response(), "stale_topic|", "the_append_is_stale_then")
         ok("topic_revision_conflict" in third.response(), "the_other_truncation_a_conflict")
 
+with Session() as first, Session() as second, Session() as observer:
     # Truncation times out on a partition that stays locked, so it holds its other locks only briefly.
     log = log_of("t")
     first.run("BEGIN")
@@ -78,8 +79,7 @@ with Session() as first, Session() as second, Session() as observer:
     ok("lock timeout" in second.run("SELECT delete_topic('t', false)"), "deletion_times_out_waiting_for_a_partition")
     equal(
         observer.run(
-            "SELECT count(*) FROM pg_locks JOIN pg_database d ON d.oid = database "
-            "WHERE datname = current_database() AND locktype = 'advisory' AND pid <> pg_backend_pid()"
+            f"SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid IN ({first.pid}, {second.pid})"
         ),
         "1",
         "a_deletion_that_timed_out_holds_no_lock",

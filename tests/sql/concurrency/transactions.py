@@ -133,6 +133,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         "appended",
         "a_change_that_ends_no_transaction_locks_no_partition",
     )
+    second.run("RESET lock_timeout")
     first.run("COMMIT")
 
     # The same request in two partitions at once: only one is appended.
