@@ -17,12 +17,18 @@ CREATE FUNCTION pg_catalog.test_time_at(_real timestamptz) RETURNS timestamptz
 LANGUAGE plpgsql STABLE PARALLEL SAFE SECURITY DEFINER COST 1 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-  _key   CONSTANT text COLLATE "C" := sortable_time(_real);
-  _line  text := pg_read_file('test_clock', -64, 64, true);
-  _lines text[];
+  _key    CONSTANT text COLLATE "C" := sortable_time(_real);
+  _line   text := pg_read_file('test_clock', -64, 64, true);
+  _lines  text[];
+  _offset bigint;
 BEGIN
-  IF _line > _key THEN
-    _lines := string_to_array(rtrim(pg_read_file('test_clock'), E'\n'), E'\n');
+  IF _line > _key THEN  -- the clock has moved since, usually not long ago
+    _offset := (pg_stat_file('test_clock')).size;
+    LOOP
+      _offset := greatest(_offset - 4096, 0);
+      _lines := string_to_array(rtrim(pg_read_file('test_clock', _offset, 4096), E'\n'), E'\n');
+      EXIT WHEN _offset = 0 OR _lines[1] < _key;
+    END LOOP;
     _line := _lines[greatest(width_bucket(_key, _lines), 1)];
   END IF;
   RETURN coalesce(split_part(_line, ' ', 2)::timestamptz, _real);
