@@ -121,7 +121,7 @@ APPLICATION_CALLS = {
     "read_text": Call("* FROM read_text('records', 0, $1)", NEW_RECORD),
     "read_json": Call("* FROM read_json('records', 0, $1)", NEW_RECORD),
     "records": Call("* FROM records('records', last => 1)", NEW_RECORD),
-    "offset_at": Call("offset_at('records', 0, now())"),
+    "offset_at": Call("offset_at('records', 0, now())", "SELECT advance_clock('1 ms')"),  # later than every record
     "listen": Call("listen('records')"),
     "consume": Call("* FROM consume('sql', 'records')", CONSUMED),
     "consume_nothing": Call("count(*) FROM consume('sql', 'records')"),
