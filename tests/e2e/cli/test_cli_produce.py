@@ -85,18 +85,17 @@ def test_produce_stops_at_the_first_line_that_is_not_stored(broker, client, topi
     assert "stopped before line 3: 2 lines before it are stored\n" in running.errors.read_text()
 
 
-def test_a_producer_continues_in_partitions_that_no_longer_know_it(start_broker, database, producer):
+def test_a_producer_continues_in_partitions_that_no_longer_know_it(broker, client, new_name, producer):
     """A truncation has that effect at once, and retention after producer_state_ttl_ms."""
-    broker = start_broker(database)
-    sql(database, "SELECT pgcursus.create_topic('t', 2)")
-    running = producer(broker, "t", "--batch", 2)
+    topic = new_name()
+    sql(broker.dsn, f"SELECT pgcursus.create_topic('{topic}', 2)")
+    running = producer(broker, topic, "--batch", 2)
     feed(running, range(10))
-    wait_until(lambda: len(stored(database, "t")) == 10, what="the first records")
-    with broker.client() as client:
-        client.call("TRUNCATE", topic="t", expected_revision=1)
+    wait_until(lambda: len(stored(broker.dsn, topic)) == 10, what="the first records")
+    client.call("TRUNCATE", topic=topic, expected_revision=1)
     feed(running, range(10, 30))
     assert finish(running) == 0
-    assert sorted(stored(database, "t")) == list(range(10, 30))
+    assert sorted(stored(broker.dsn, topic)) == list(range(10, 30))
 
 
 def test_a_repeated_input_without_keys_is_stored_once(broker, make_topic):

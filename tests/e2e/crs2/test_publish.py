@@ -149,15 +149,12 @@ def test_min_in_sync_replicas_applies_only_to_acks_all(client, make_topic, acks)
 
 
 @pytest.mark.slow
-def test_the_acknowledgement_is_compact_json_with_a_fixed_key_order(start_broker, database):
-    broker = start_broker(database)
-    with broker.client() as client:
-        client.call("CREATE", topic="t", partitions=1)
-        frame = client.call("PUBLISH", topic="t", producerId="p1", message="hi", seqNum=4, epoch=-3)
-        assert frame.text == (
-            '{"status":"OK","last_offset":0,"producer_id":"p1","producer_epoch":-3,"seq_start":4,"seq_end":4,'
-            f'"leader":"{broker.listen}"}}'
-        )
+def test_the_acknowledgement_is_compact_json_with_a_fixed_key_order(broker, client, topic):
+    frame = client.call("PUBLISH", topic=topic, producerId="p1", message="hi", seqNum=4, epoch=-3)
+    assert frame.text == (
+        '{"status":"OK","last_offset":0,"producer_id":"p1","producer_epoch":-3,"seq_start":4,"seq_end":4,'
+        f'"leader":"{broker.listen}"}}'
+    )
 
 
 def test_extreme_sequence_numbers_and_epochs_round_trip(client, topic):
@@ -321,16 +318,14 @@ def test_the_murmur2_partitioner_matches_kafka(client, make_topic, broker):
 
 
 @pytest.mark.slow
-def test_keyless_records_are_assigned_round_robin_from_partition_0(start_broker, database):
-    with start_broker(database).client() as client:
-        client.call("CREATE", topic="t", partitions=3)
-        seen = []
-        for _ in range(7):
-            before = ends(client, "t")
-            client.publish("t", "x", partition=None)
-            seen.append([a - b for a, b in zip(ends(client, "t"), before)].index(1))
-            client.publish("t", "x", partition=2)  # does not advance the round-robin counter
-        assert seen == [0, 1, 2, 0, 1, 2, 0]
+def test_keyless_records_are_assigned_round_robin_from_partition_0(client, make_topic):
+    topic, seen = make_topic(partitions=3), []
+    for _ in range(7):
+        before = ends(client, topic)
+        client.publish(topic, "x", partition=None)
+        seen.append([a - b for a, b in zip(ends(client, topic), before)].index(1))
+        client.publish(topic, "x", partition=2)  # does not advance the round-robin counter
+    assert seen == [0, 1, 2, 0, 1, 2, 0]
 
 
 def test_round_robin_topics_ignore_the_key(client, make_topic):

@@ -71,22 +71,24 @@ def produce(broker, topic, *batches):
 @pytest.mark.parametrize(
     "storage, batches", [("arrays", "xa-axb-xx-c"), ("arrays", "a-bxx"), ("arrays", "x"), ("packed", "ax-xx-xx")]
 )
-def test_consumers_of_every_protocol_pass_the_gaps(brokers, db, storage, batches):
-    db.execute("SELECT create_topic('t', 1, %s)", [json.dumps({"pgcursus.storage.format": storage})])
-    produce(brokers[0], "t", *batches.split("-"))
+def test_consumers_of_every_protocol_pass_the_gaps(broker, second_broker, new_name, storage, batches):
+    brokers, topic, group = [broker, second_broker], new_name(), new_name()
+    settings = json.dumps({"pgcursus.storage.format": storage})
+    sql(broker.dsn, f"SELECT pgcursus.create_topic('{topic}', 1, '{settings}')")
+    produce(broker, topic, *batches.split("-"))
     letters = batches.replace("-", "")
-    assert len(everywhere(brokers, "t")) == len(letters)  # the brokers have cached them
-    db.execute("SELECT erase('t', %s::text)", [KEY])
+    assert len(everywhere(brokers, topic)) == len(letters)  # the brokers have cached them
+    sql(broker.dsn, f"SELECT pgcursus.erase('{topic}', '{KEY}'::text)")
     remaining = [f"{offset} {letter} value" for offset, letter in enumerate(letters) if letter != "x"]
-    wait_until(lambda: everywhere(brokers, "t") == remaining, what="the brokers to forget the records")
-    assert by_crs2(brokers[1], "t", "-g", "readers") == remaining
-    assert db.execute("SELECT lag FROM group_lag").fetchall() == [(0,)]
+    wait_until(lambda: everywhere(brokers, topic) == remaining, what="the brokers to forget the records")
+    assert by_crs2(second_broker, topic, "-g", group) == remaining
+    assert sql(broker.dsn, f"SELECT lag FROM pgcursus.group_lag WHERE topic = '{topic}'") == [["0"]]
 
-    produce(brokers[1], "t", "z")
-    assert everywhere(brokers, "t") == [*remaining, f"{len(letters)} z value"]
-    assert by_crs2(brokers[1], "t", "-g", "readers") == [f"{len(letters)} z value"]
-    streamed = cli_command.run(brokers[0], "consume", "t", "--stream", "-n", len(remaining) + 1, "-f", "%o\\n")[1]
-    assert streamed.split() == [line.split()[0] for line in everywhere(brokers, "t")]
+    produce(second_broker, topic, "z")
+    assert everywhere(brokers, topic) == [*remaining, f"{len(letters)} z value"]
+    assert by_crs2(second_broker, topic, "-g", group) == [f"{len(letters)} z value"]
+    streamed = cli_command.run(broker, "consume", topic, "--stream", "-n", len(remaining) + 1, "-f", "%o\\n")[1]
+    assert streamed.split() == [line.split()[0] for line in everywhere(brokers, topic)]
 
 
 def test_no_dump_and_no_response_has_an_erased_key_or_its_payloads(brokers, db, database):
@@ -126,19 +128,20 @@ def test_no_dump_and_no_response_has_an_erased_key_or_its_payloads(brokers, db, 
     assert db.execute("SELECT count(*) FROM take('q', 't', 100)").fetchone() == (20,)
 
 
-def test_appends_continue_and_a_rollback_erases_nothing(brokers, db, database):
-    db.execute("SELECT create_topic('t', 1)")
-    produce(brokers[0], "t", "a", "x")
-    with connect(database) as eraser:
-        eraser.execute("SELECT erase('t', %s::text)", [KEY])
-        produce(brokers[1], "t", "b")
-        db.execute("SELECT publish('t', 'c'::text, 'value'::text)")
-        wait_until(lambda: len(everywhere(brokers, "t") or []) == 4, what="the relay")
+def test_appends_continue_and_a_rollback_erases_nothing(broker, second_broker, new_name):
+    brokers, topic = [broker, second_broker], new_name()
+    sql(broker.dsn, f"SELECT pgcursus.create_topic('{topic}', 1)")
+    produce(broker, topic, "a", "x")
+    with connect(broker.dsn) as eraser:
+        eraser.execute("SELECT erase(%s, %s::text)", [topic, KEY])
+        produce(second_broker, topic, "b")
+        sql(broker.dsn, f"SELECT pgcursus.publish('{topic}', 'c'::text, 'value'::text)")
+        wait_until(lambda: len(everywhere(brokers, topic) or []) == 4, what="the relay")
         eraser.rollback()
-        assert len(everywhere(brokers, "t")) == 4
+        assert len(everywhere(brokers, topic)) == 4
         eraser.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
         with pytest.raises(psycopg.errors.InvalidTransactionState):
-            eraser.execute("SELECT erase('t', %s::text)", [KEY])
+            eraser.execute("SELECT erase(%s, %s::text)", [topic, KEY])
 
 
 COPIERS = {
