@@ -46,6 +46,16 @@ SELECT pg_temp.append('s', '{y}', _keys => '{z}') \g /dev/null
 SELECT pg_temp.retain(_segment_bytes => 1000) \g /dev/null
 SELECT is(pg_temp.segments('s') || ' ' || pg_temp.batches('s'), '-: 11+53 11-11:1 12-12:1', 'measuring_continues');
 
+-- An erasure has removed the last record of a row, and the trim removes the others.
+SELECT create_topic(t, 1), pg_temp.append(t, '{a,b,c}', _keys => '{k,l,m}') FROM unnest('{inner,final}'::text[]) t \g /dev/null
+SELECT pg_temp.append('inner', '{d}'), erase('inner', 'm'), erase('final', 'm') \g /dev/null
+SELECT pg_temp.trimmed('inner', 2), pg_temp.trimmed('final', 2) \g /dev/null
+SELECT is(pg_temp.batches('inner') || ' ' || pg_temp.values_of('inner'), '3-3:1 3d', 'a_row_without_a_retained_record_is_deleted');
+SELECT is(pg_temp.bounds('final') || ' ' || pg_temp.batches('final'), '2-3 2-2:1', 'a_marker_replaces_the_last_row');
+SELECT is_empty('SELECT * FROM invariant_violations()', 'no_row_spans_the_log_start_offset');
+SELECT is(pg_temp.outcome(pg_temp.append('final', '{d}')) || ' ' || pg_temp.values_of('final'), 'appended 3-3 3d',
+          'the_log_continues_after_the_marker');
+
 -- Records of an open transaction are kept until it ends.
 SELECT count(*) FROM pg_temp.create_topic('x', 1) \g /dev/null
 SELECT pg_temp.append('x', '{1,2}') \g /dev/null

@@ -139,20 +139,3 @@ BEGIN
   RETURN _row;
 END
 $$;
-
--- add_marker (private): stores a commit marker in the place of a row that is being deleted.
---
--- Arguments: _table  the row's storage table; _row.
--- Tables:    that table (written).
-CREATE OR REPLACE FUNCTION pgcursus_internal.add_marker(_table regclass, _row pgcursus_internal.record_batches)
-RETURNS void
-LANGUAGE plpgsql VOLATILE
-AS $$
-BEGIN
-  EXECUTE format('INSERT INTO %s (log_id, partition, base_offset, last_offset, appended_at, record_count, byte_count, kind,'
-                 ' idempotent, payloads, max_timestamp, peak_timestamp, end_position)'
-                 ' VALUES ($1.log_id, $1.partition, $1.last_offset, $1.last_offset, $2, 1, 0, $3, false, $4, -1,'
-                 ' $1.peak_timestamp, $1.end_position)', _table)
-    USING _row, append_time(_row.appended_at, _row.append_delays[_row.record_count]), batch_kind('commit_marker'), ARRAY[bytea ''];
-END
-$$;

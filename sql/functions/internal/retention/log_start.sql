@@ -353,10 +353,11 @@ $$;
 -- Arguments: _log_id, _partition, _base_offset  the row; _to  the first offset to keep, at most its last offset.
 -- Returns:   nothing.
 -- Errors:    none.
--- Tables:    record_batches, stream_versions (written).
+-- Tables:    record_batches, stream_versions (written), and as delete_batches() and add_marker().
 --
--- The log start offset must be on a row boundary. If compaction has left no record to keep, the row stays unchanged
--- below the log start offset. The caller saves the producer's state with save_producer_states() first.
+-- The log start offset must be on a row boundary. If compaction or an erasure has left no record to keep, the row is
+-- deleted, and a marker replaces the partition's last row. The caller saves the producer's state with
+-- save_producer_states() first.
 --
 -- A packed row keeps its bytes, and readers skip the removed records.
 CREATE OR REPLACE FUNCTION pgcursus_internal.cut_batch(_log_id bigint, _partition int, _base_offset bigint, _to bigint)
@@ -368,6 +369,7 @@ AS $$
 DECLARE
   _count CONSTANT int := (_to - _base_offset)::int;
   _cut   record;
+  _final record;
 BEGIN
   UPDATE record_batches b
      SET base_offset = _to,
@@ -390,6 +392,12 @@ BEGIN
            CROSS JOIN LATERAL unnest(record_sizes(b), b.offset_deltas) WITH ORDINALITY AS e (byte_count, offset_delta, n)
            WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset) r;
   IF _cut.keeps_any IS NOT TRUE THEN
+    SELECT b.tableoid AS table_id, b AS batch INTO _final
+      FROM record_batches b
+     WHERE b.log_id = _log_id AND b.partition = _partition
+       AND b.base_offset = (SELECT batch_start(_log_id, _partition, 9223372036854775807));
+    PERFORM delete_batches(_log_id, _partition, ARRAY[_base_offset]);
+    PERFORM add_marker(_final.table_id, _final.batch) WHERE (_final.batch).base_offset = _base_offset;
     RETURN;
   END IF;
   UPDATE stream_versions v
