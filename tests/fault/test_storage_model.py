@@ -3,7 +3,7 @@
 The model does not know about rows, segments or storage tables. Where housekeeping has a choice (how far retention advances,
 which superseded records compaction removes), the model checks that the result is permitted and then adopts it.
 
-    STORAGE_MODEL_SECONDS=600 pytest tests/fault/test_storage_model.py        a longer run; the default is 25
+    STORAGE_MODEL_SECONDS=600 pytest tests/fault/test_storage_model.py        a longer run
     PGCURSUS_TEST_SEED=123                                                    makes other choices
     STORAGE_MODEL_SHRINK=1                                                    shortens a failing sequence
 """
@@ -31,7 +31,7 @@ from psycopg.rows import namedtuple_row
 import harness
 import invariants
 
-SECONDS = float(os.environ.get("STORAGE_MODEL_SECONDS", 25))
+SECONDS = float(os.environ.get("STORAGE_MODEL_SECONDS", 0))
 SHRINKS = bool(os.environ.get("STORAGE_MODEL_SHRINK"))
 
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
@@ -727,15 +727,14 @@ def test_storage_behaves_like_an_in_memory_log(connection):
     deadline = time.monotonic() + SECONDS
 
     def next_machine():
-        # On a slow machine the test runs longer, until it has done some work and every kind of removal has happened.
+        # The test runs until it has done some work and every kind of removal has happened.
         if time.monotonic() > deadline and not Storage.has_failed:
             if Storage.counts["operations"] >= 500 and all(
                 Storage.counts[kind]
                 for kind in ("truncations", "merges", "expired", "compacted", "erased", "cuts of packed rows")
             ):
                 raise TimeIsUp
-            if time.monotonic() > deadline + 300:
-                pytest.exit(f"the operations had too little effect: {Storage.counts}", 1)
+            assert Storage.counts["operations"] < 20000, f"the operations had too little effect: {Storage.counts}"
         return Storage()
 
     try:

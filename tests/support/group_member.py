@@ -3,7 +3,7 @@
 import struct
 
 import kafka_wire
-from harness import sql
+from harness import sql, wait_until
 from kafka_wire import MINUTES
 
 GROUP_RESOURCE = 32
@@ -27,15 +27,21 @@ def set_generous_timeouts(client, group):
 
 
 def age_member(dsn, member_id, milliseconds):
-    """Moves a member's heartbeats into the past, and runs the housekeeping step that removes expired members."""
-    age, member = f"interval '{milliseconds} ms'", f"member_id = '{member_id}'"
-    sql(
-        dsn,
-        f"""SET search_path = pgcursus_internal;
-            UPDATE group_members SET last_heartbeat = last_heartbeat - {age} WHERE {member};
-            UPDATE member_heartbeats SET heartbeat_at = heartbeat_at - {age} WHERE {member};
-            SELECT expire_group_members({MINUTES})""",
+    """Moves a member's heartbeats into the past, and waits until housekeeping has removed it if it has expired.
+
+    A broker writes its last heartbeat up to a second later, and the housekeeping step skips a group that is locked.
+    """
+    member, path = f"member_id = '{member_id}'", "SET search_path = pgcursus_internal"
+    [[aged]] = sql(
+        dsn, f"{path}; SELECT last_heartbeat_time(m) - interval '{milliseconds} ms' FROM group_members m WHERE {member}"
     )
+    step = f"""{path};
+        UPDATE group_members SET last_heartbeat = '{aged}' WHERE {member};
+        UPDATE member_heartbeats SET heartbeat_at = '{aged}' WHERE {member};
+        SELECT expire_group_members({MINUTES}) \\g /dev/null
+        SELECT 1 FROM group_members m
+         WHERE {member} AND (last_heartbeat_time(m) > '{aged}' OR is_member_expired(m, member_expiry_cutoff({MINUTES})))"""
+    wait_until(lambda: not sql(dsn, step), what="the expiry of members")
 
 
 def configure_group(broker, group, **configs):

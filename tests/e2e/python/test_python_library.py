@@ -67,7 +67,7 @@ def test_a_job_is_a_record_with_the_task_and_its_named_arguments(db):
     send.using(key="k").enqueue(db, "ann", "100%", copies=[1])
     fan_out.enqueue(db, db="shop")
     assert pending(db) == [
-        ("test_library.send", "k", {"to": "ann", "subject": "100%", "copies": [1]}),
+        ("test_python_library.send", "k", {"to": "ann", "subject": "100%", "copies": [1]}),
         ("fan-out", None, {"db": "shop"}),
     ]
 
