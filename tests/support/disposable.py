@@ -15,6 +15,7 @@ import shutil
 import subprocess
 import tempfile
 
+import compiler
 import harness
 import line_coverage
 import psql
@@ -70,7 +71,7 @@ class ServerClock:
     def __init__(self, directory):
         library, path = directory / "server_clock.so", directory / "clock"
         source = harness.ROOT / "tests/support/server_clock.c"
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
+        compiler.run("-shared", "-fPIC", "-o", library, source)
         path.write_bytes(bytes(8))
         with open(path, "r+b") as file:
             self._shift_us = memoryview(mmap.mmap(file.fileno(), 8)).cast("q")
