@@ -25,6 +25,7 @@ import psycopg
 import pytest
 from hypothesis import stateful
 from hypothesis import strategies as st
+from hypothesis.internal.conjecture import providers
 from psycopg.rows import namedtuple_row
 
 
@@ -130,6 +131,10 @@ class Log:
         """Adopts the offsets that compaction has left, if every removal is permitted."""
         for record in self.records:
             if record.offset in remaining:
+                continue
+            if record.is_marker and record.transaction:  # KIP-534
+                kept = [r for r in self.records if r.transaction is record.transaction and r.offset in remaining]
+                assert not kept and record.offset < self.end - 1, f"{self}: compaction removed the marker {record}"
                 continue
             assert record.key is not None and record.offset < self.stable, f"{self}: compaction removed {record}"
             versions = [r for r in self.records if r.key == record.key and r.is_committed and r.offset < self.stable]
@@ -481,6 +486,7 @@ class Storage(stateful.RuleBasedStateMachine):
         assert result.is_beyond == (offset > log.end)
         if not result.is_beyond:
             log.trim(min(log.end if offset < 0 else offset, log.stable))
+            self.adopt_final_marker(log)
         assert result.earliest_offset == log.earliest
         self.changed = [log]
 
@@ -502,11 +508,16 @@ class Storage(stateful.RuleBasedStateMachine):
         assert self.row(*call).records == sum(r.is_committed for r in selected)
         self.counts["erased"] += len(selected)
         log.records = [r for r in log.records if r not in selected]
+        if selected:
+            self.adopt_final_marker(log)
+        self.changed = [log]
+
+    def adopt_final_marker(self, log):
+        """A marker replaces a log's last row if that loses all its records."""
         is_marker = "SELECT 1 FROM record_batches WHERE (log_id, partition, base_offset, kind) = (%s, %s, %s, 1)"
-        if selected and not (log.records and log.records[-1].offset == log.end - 1):
+        if log.earliest < log.end and not (log.records and log.records[-1].offset == log.end - 1):
             if self.rows(is_marker, log.log_id, log.partition, log.end - 1):
                 log.records.append(Record(log.end - 1, is_marker=True))
-        self.changed = [log]
 
     @stateful.rule(limit=st.sampled_from(["time", "none", "size"]), segment_bytes=segment_sizes)
     def retain(self, limit, segment_bytes):
@@ -712,7 +723,9 @@ class TimeIsUp(BaseException):
     """Not an Exception, which Hypothesis would report as a failure."""
 
 
-def test_storage_behaves_like_an_in_memory_log(connection):
+def test_storage_behaves_like_an_in_memory_log(connection, monkeypatch):
+    # Hypothesis also draws constants from all imported modules, so a seed's choices would depend on the other tests.
+    monkeypatch.setattr(providers, "_get_local_constants", lambda: providers._EMPTY_CONSTANTS)
     Storage.connection = connection
     phases = [hypothesis.Phase.generate] + [hypothesis.Phase.shrink] * SHRINKS
     settings = hypothesis.settings(
