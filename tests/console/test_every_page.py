@@ -27,7 +27,7 @@ SELECT pgcursus.set_client_quota('clerk', '', '{"producer_byte_rate": 1000000}')
 
 # The path of each page, and a text that it shows only when its data has arrived.
 PAGES = {
-    "": "billing",
+    "": "mailers",
     "topics": "orders",
     "topics/orders": "billing",
     "topics/orders/configs": "retention.ms",

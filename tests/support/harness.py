@@ -25,7 +25,8 @@ import urllib.request
 import crs2client as crs2
 import line_coverage
 import psql
-from psql import SqlSession, sql  # noqa: F401
+from psql import SqlSession as SqlSession
+from psql import sql as sql
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 BUILD = ROOT / os.environ.get("PGCURSUS_BUILD", "build")
