@@ -10,12 +10,14 @@ import crs2client as crs2
 import kafka_wire
 import psycopg
 import srwv_wire
+import srwv_worker
 from combined_rules import LEDGER, PLAIN_QUEUE, QUEUE
 from combined_workloads import SOCKET_TIMEOUT, Crs2, Producer, Sql, Srwv, Unavailable, Workload, value_of
 from crs2_producer import Txn
 from world import LOST
 
 EVENT_TOPIC, AGGREGATES = "accounts", ("a", "b", "c", "d")
+LATE_ACKNOWLEDGEMENTS = "late SRWV acknowledgements rejected"
 
 
 class KafkaWire(Workload):
@@ -426,6 +428,45 @@ class ShareConsumer(ShareMember):
         self.perform(self.begin("ACK", jobs=jobs, change=self.new_label()), request)
 
 
+class SrwvShareConsumer(Srwv):
+    """Serves the same queue. It sometimes abandons or releases its jobs, or works for longer than its lease."""
+
+    pause, is_steady = 0.1, False
+    RETRIABLE = *Srwv.RETRIABLE, 10, 15  # the member has expired
+    LEASE_ENDED, LATE_SECONDS = 16, 3
+
+    def connect(self):
+        self.worker = None
+        return super().connect()
+
+    def step(self):
+        self.worker = self.worker or srwv_worker.Worker(self.connection, PLAIN_QUEUE, QUEUE)
+        take = self.begin("TAKE", is_volatile=True)
+        jobs = {job[:2]: job[2] for job in self.worker.fetch(max_bytes=2000)}
+        if not jobs:
+            return
+        self.record(take, jobs=jobs)
+        luck = self.random.random()
+        if luck < 0.03:
+            raise Unavailable("the consumer has dropped its connection")
+        if luck < 0.06 or not self.round.coverage[LATE_ACKNOWLEDGEMENTS]:
+            time.sleep(self.LATE_SECONDS)
+        for job, delivery in jobs.items():
+            kind = "RELEASE" if self.random.random() < 0.1 else "ACK"
+            operation = self.begin(kind, jobs={job: delivery}, change=self.new_label())
+            self.perform(operation, lambda: self.settle(kind, *job))
+
+    def settle(self, kind, number, offset):
+        outcome = srwv_worker.ACCEPT if kind == "ACK" else srwv_worker.RELEASE
+        error = self.worker.acknowledge((number, offset, offset, [outcome]))[number]
+        if error == self.LEASE_ENDED:
+            self.round.coverage[LATE_ACKNOWLEDGEMENTS] += 1
+            return dict(outcome="failed")
+        if error:
+            raise srwv_wire.Rejected(error)
+        self.round.coverage["jobs settled by SRWV consumers"] += 1
+
+
 # ---- event streams ----------------------------------------------------------------------------------
 
 
@@ -529,6 +570,7 @@ def create_event_topic(cluster):
 
 
 REQUIRED_COVERAGE = ["migrating-group completed", "shrinking-group completed", "jobs accepted by share consumers"]
+REQUIRED_COVERAGE += ["jobs settled by SRWV consumers", LATE_ACKNOWLEDGEMENTS]
 
 
 def producers(round):
@@ -540,4 +582,5 @@ def consumers(round):
         GroupUser(round, "migrating-group", GroupUser.MIGRATION),
         GroupUser(round, "shrinking-group", GroupUser.DELETION),
         ShareConsumer(round, "share-consumer"),
+        SrwvShareConsumer(round, "srwv-share-consumer"),
     ]

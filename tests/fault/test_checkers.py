@@ -51,6 +51,6 @@ def test_all_workloads_survive_the_faults_of_a_patroni_cluster(check):
     check("combined.py", "--patroni")
 
 
-@pytest.mark.parametrize("subject", ["groups", "queues", "transactions"])
+@pytest.mark.parametrize("subject", ["groups", "transactions"])
 def test_one_subject_survives_its_faults(check, subject):
     check(f"{subject}.py")

@@ -108,7 +108,6 @@ class World:
         self.random, self.lock = random.Random(options.seed), threading.Lock()
         self.history, self.stopping = History(), threading.Event()
         self.kills, self.notes = collections.Counter(), []
-        self.ignored_invariants = []  # those that the checker itself breaks
         self.faults = []  # errors that fail the run regardless of the history
         self.cluster = disposable.Cluster(folder / "pg")
         self.dsn = self.cluster.create_database()
@@ -213,7 +212,7 @@ class World:
 
     def check_invariants(self):
         with psycopg.connect(self.dsn, autocommit=True) as session:
-            invariants.check(session, self.ignored_invariants)
+            invariants.check(session)
 
 
 FAULTS = {
