@@ -356,7 +356,7 @@ test-full: deps-test-full ## all tests that run on one machine
 
 .PHONY: smoke-asan
 smoke-asan: ## a broker under AddressSanitizer and UBSan, with the tests that are marked `smoke`
-	@$(MAKE) --no-print-directory SANITIZE=1 TESTED=build test TESTS='tests/e2e -m smoke'
+	@$(MAKE) --no-print-directory SANITIZE=1 TESTED='build build-asan/list-operations' test TESTS='tests/e2e -m smoke'
 
 POSTGRES_VERSIONS ?= 16 17 18 19
 

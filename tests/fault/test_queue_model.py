@@ -17,6 +17,8 @@ import pytest
 from harness import SEED
 from queue_model import LEASE_CHECK_INTERVAL, SETTLED, Clock, Job, Queue, State
 
+pytestmark = pytest.mark.gate
+
 STEPS = int(os.environ.get("PGCURSUS_TEST_QUEUE_STEPS", 400))
 PARTITIONS = [0, 1]
 MEMBERS = ["ann", "bob"]

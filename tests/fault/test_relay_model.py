@@ -11,7 +11,10 @@ import random
 
 import invariants
 import psycopg
+import pytest
 from harness import SEED
+
+pytestmark = pytest.mark.gate
 
 STEPS = int(os.environ.get("PGCURSUS_TEST_RELAY_STEPS", 600))
 PARTITIONS = range(3)

@@ -32,6 +32,8 @@ from psycopg.rows import namedtuple_row
 import harness
 import invariants
 
+pytestmark = pytest.mark.gate
+
 SECONDS = float(os.environ.get("STORAGE_MODEL_SECONDS", 0))
 SHRINKS = bool(os.environ.get("STORAGE_MODEL_SHRINK"))
 

@@ -9,6 +9,8 @@ import crs2client as crs2
 from harness import SLOWNESS, SqlSession, sql, wait_until
 from rejection import Text, rejected
 
+pytestmark = pytest.mark.smoke
+
 TIME = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d+Z"
 
 

@@ -10,6 +10,8 @@ from crs2client import Batch, BrokerError, Record
 from parallel import on_connections
 from rejection import Text, batch_rejected, same
 
+pytestmark = pytest.mark.smoke
+
 EVERY_BYTE = bytes(range(256))
 
 

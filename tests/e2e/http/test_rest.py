@@ -22,6 +22,8 @@ from rest_client import PATHS, SPECIFICATION, SPECIFICATION_TEXT, Rest
 from rights_table import operations
 from share_consumer import Member
 
+pytestmark = pytest.mark.smoke
+
 FOREVER = 60000  # the longest wait that the API allows
 WAITING = "pgcursus_rest_waiting_requests"
 

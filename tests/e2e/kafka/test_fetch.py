@@ -7,6 +7,8 @@ from harness import sql, wait_until
 from kafka_requests import EARLIEST, LATEST, MAX_TIMESTAMP, Error, batch, partition_errors, values_of
 from kafka_wire import MINUTES
 
+pytestmark = pytest.mark.smoke
+
 UNKNOWN_TOPIC, SESSION_NOT_FOUND, INVALID_EPOCH, TOPIC_ID_ERROR = 3, 70, 71, 106
 BATCH_BYTES = 970  # a batch of one record of 900 bytes
 

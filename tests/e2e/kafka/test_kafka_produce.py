@@ -9,6 +9,8 @@ from harness import SqlSession, sql
 from kafka_requests import LATEST, Error, Kafka, batch, produce_outcomes, produce_request
 from kafka_wire import encode_batch
 
+pytestmark = pytest.mark.smoke
+
 
 def encoded(*values, **header):
     return encode_batch(**batch(*values, **header))

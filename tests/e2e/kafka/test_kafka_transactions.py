@@ -14,6 +14,8 @@ from kafka_requests import CONTROL, LATEST, READ_COMMITTED, TRANSACTIONAL, Error
 from kafka_requests import commit_topics, partition_errors, values_of
 from kafka_wire import MINUTES
 
+pytestmark = pytest.mark.smoke
+
 ABORT_MARKER, COMMIT_MARKER = "00000000", "00000001"  # the keys of control records
 
 

@@ -10,6 +10,8 @@ import pytest
 from harness import SLOWNESS, SqlSession, metric_of, sql, wait_until, wait_until_blocking
 from srwv_wire import Client, Rejected
 
+pytestmark = pytest.mark.smoke
+
 
 @pytest.fixture
 def make_bucket(first, new_name):
