@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PATH=${PWD}/build/python/bin:${PATH} python3
 """Every kind of client at once, on tiny storage tables and a synchronous standby, under every kind of fault.
 
 A run is a series of rounds. A round starts the workloads, injects a few faults, stops the producers, lets the consumers

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PATH=${PWD}/build/python/bin:${PATH} python3
 """Fault checker for consumer groups on several brokers.
 
 First, many clients join, commit and leave concurrently without faults. Then members keep working while brokers,

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PATH=${PWD}/build/python/bin:${PATH} python3
 """Fault checker for consume-transform-produce pipelines on several brokers.
 
 Brokers, connections, PostgreSQL sessions and PostgreSQL itself are killed at random, and responses are lost.

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PATH=${PWD}/build/python/bin:${PATH} python3
 """A steady load of records and jobs without faults, with an old snapshot during the middle third.
 
 Every record and job must be accounted for, and the costs and the disk space must return to their first level.

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PATH=${PWD}/build/python/bin:${PATH} python3
 """Draws the samples of the last run of volume.py."""
 
 import argparse

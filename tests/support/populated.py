@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PATH=${PWD}/build/python/bin:${PATH} python3
 """Fills every table through real clients, and checks that those clients can resume. Used by upgrade and backup
 tests.
 
