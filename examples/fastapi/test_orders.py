@@ -18,6 +18,12 @@ from tasks import clients, shipments
 pytestmark = pytest.mark.anyio
 
 
+@pytest.fixture
+def anyio_backend():
+    """Otherwise the tests would also run on Trio, if it is installed."""
+    return "asyncio"
+
+
 @pytest.fixture(scope="session", autouse=True)
 def schema():
     with psycopg.connect(os.environ["DATABASE_URL"]) as db:

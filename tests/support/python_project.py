@@ -2,6 +2,7 @@
 
 import json
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -20,7 +21,7 @@ class Project:
     """A folder with an application, and the processes that run in it. They write their output to its log."""
 
     def __init__(self, directory):
-        self.directory, self.python, self.processes = directory, sys.executable, []
+        self.directory, self.python, self.processes = directory, pathlib.Path(sys.executable), []
         self.environment = {name: value for name, value in os.environ.items() if not re.match("PYTEST_|PYTHON", name)}
         self.append("log", "")
         self.append("notes", "")

@@ -46,6 +46,12 @@ def fail(error):
     raise ValueError(error)
 
 
+@pytest.fixture
+def anyio_backend():
+    """Otherwise the tests would also run on Trio, if it is installed."""
+    return "asyncio"
+
+
 @pytest.fixture(scope="session", autouse=True)
 def schema():
     with psycopg.connect() as db:
