@@ -338,8 +338,8 @@ TEST_JOBS ?= $(shell jobs=$$(($$(nproc) + 2)); echo $$((jobs < 12 ? jobs : 12)))
 # pytest compiles each test module once, if it may keep the result.
 define run-tests
 	+@$(call build-quietly,$(TESTED))
-	@PGCURSUS_BUILD=$(BUILD) PYTHONDONTWRITEBYTECODE= $(3) pytest --quiet --numprocesses=$(TEST_JOBS) $(addprefix --tier=,$(1)) \
-	  $(or $(TESTS),$(2))
+	@PGCURSUS_BUILD=$(BUILD) PYTHONDONTWRITEBYTECODE= $(3) pytest --config-file=tests/pytest.ini --quiet --numprocesses=$(TEST_JOBS) \
+	  $(addprefix --tier=,$(1)) $(TESTS) $(if $(findstring tests,$(TESTS)),,$(2))
 endef
 
 .PHONY: test

@@ -15,6 +15,7 @@ import disposable
 import harness
 
 TIERS = ("quick", "gate", "slow", "platform")
+EXIT_STATUS = pytest.StashKey()
 totals = collections.Counter(passed=0, failed=0)
 
 
@@ -42,6 +43,10 @@ def pytest_configure(config):
         config.option.basetemp = f"{directory}/pytest"
 
 
+def pytest_sessionfinish(session, exitstatus):
+    session.config.stash[EXIT_STATUS] = exitstatus
+
+
 def pytest_unconfigure(config):
     if is_worker(config):
         return
@@ -52,11 +57,11 @@ def pytest_unconfigure(config):
         print(f"The logs of the failed tests are in {directory}")
     else:
         subprocess.run(["rm", "-rf", directory], stderr=subprocess.DEVNULL)
-    if not totals.total() and config.option.tier and not config.option.collectonly:
-        print(
-            f"No test of the tiers {config.option.tier} has run. `make test-full TESTS=...` includes the slower tiers."
-        )
-    print("{passed} passed, {failed} failed".format_map(totals))
+    status = config.stash.get(EXIT_STATUS, None)
+    if status == pytest.ExitCode.NO_TESTS_COLLECTED:
+        print("No test has run. Check the path and the name. If the test is in a slower tier, use `make test-full`.")
+    if status in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED) or totals["failed"]:  # not after Ctrl-C
+        print("{passed} passed, {failed} failed".format_map(totals))
 
 
 def pytest_runtest_logreport(report):
