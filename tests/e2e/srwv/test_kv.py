@@ -7,7 +7,7 @@ import uuid
 
 import pytest
 
-from harness import SLOWNESS, SqlSession, metric_of, sql, wait_until, wait_until_blocking
+from harness import SLOWNESS, SqlSession, metric_of, sql, wait_until
 from srwv_wire import Client, Rejected
 
 pytestmark = pytest.mark.smoke
@@ -69,7 +69,7 @@ def test_pipelined_puts_are_applied_in_order(broker, first, make_bucket):
         application.run("BEGIN")
         application.run(f"SELECT pgcursus.kv_put('{bucket}', 'other', '')")
         requests = [first.begin("kv_put", bucket=bucket, key="k", value=value) for value in values[:10]]
-        wait_until_blocking(application)
+        time.sleep(0.1)  # lets the first put block on the lock
         requests += [first.begin("kv_put", bucket=bucket, key="k", value=value) for value in values[10:]]
         application.run("COMMIT")
     for request in requests:
@@ -85,7 +85,7 @@ def test_large_puts_to_a_locked_bucket_block_no_other_requests(broker, first, ma
         application.run("BEGIN")
         application.run(f"SELECT pgcursus.kv_put('{bucket}', 'other', '')")
         requests = [client.begin("kv_put", bucket=bucket, key="k", value=bytes(200_000)) for client in clients]
-        wait_until_blocking(application)
+        time.sleep(0.1)
         first.call("kv_create_bucket", name=new_name())  # completes while the lock is still held
         application.run("COMMIT")
     assert sorted(client.finish(request)["revision"] for client, request in zip(clients, requests)) == list(

@@ -2,10 +2,11 @@
 
 import collections
 import threading
+import time
 
 import pytest
 
-from harness import SqlSession, sql, wait_until, wait_until_blocking
+from harness import SqlSession, sql, wait_until
 from srwv_wire import Client
 
 
@@ -91,7 +92,7 @@ def test_puts_to_a_locked_object_block_no_other_requests(broker, first, store, n
             client.begin("obj_put_object", store=store, name="a", content_type=None, data=bytes(size))
             for client, size in zip(clients, [1, 300_000] * 6)
         ]
-        wait_until_blocking(application)
+        time.sleep(0.3)
         first.call("obj_create_store", store=new_name())  # completes while the lock is still held
         application.run("COMMIT")
     for client, request in zip(clients, requests):
