@@ -373,7 +373,7 @@ TIMES ?= 1
 
 .PHONY: stress
 stress: $(if $(TESTS),deps-test-full,deps-test) ## `make test`, or any TESTS, TIMES (1) times, beside a busy loop and with paused servers
-	$(call run-tests,$(if $(TESTS),quick gate slow,quick),tests,tests/stress --times=$(TIMES))
+	$(call run-tests,$(if $(TESTS),quick gate slow,quick),tests,tests/stress --times=$(TIMES) $(if $(TESTS),--interval=3))
 
 .PHONY: test-containers
 test-containers: deps-test-full ## build the images, and run them and the Compose files; needs Docker

@@ -17,6 +17,7 @@ import tiering
 from deployment import Process
 from harness import CLI, ROOT, SLOWNESS, conda_programs, dsn_with, free_port, sql, wait_until
 from later_release import build_later_release
+from programs import output_of
 from steady_load import SteadyLoad
 from upgrade_scenario import upgrade_with_faults
 
@@ -27,14 +28,8 @@ PROJECT = f"test-{os.getpid()}"  # keeps the tests apart from a user's volumes
 IN_PROJECT = "env", f"COMPOSE_PROJECT_NAME={PROJECT}", f"COMPOSE_FILE={ROOT}/compose.yaml", "sh", "-c"
 
 
-def run(*command, data=""):
-    done = subprocess.run(list(map(str, command)), input=data, capture_output=True, text=True, timeout=TIMEOUT)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
 def kcat(address, *arguments, data=""):
-    return run("kcat", "-b", address, "-t", "hello", *arguments, data=data)
+    return output_of("kcat", "-b", address, "-t", "hello", *arguments, input=data)
 
 
 def status_of(url):
@@ -61,7 +56,7 @@ def assert_unprivileged_brokers(dsn):
                  FROM pg_stat_activity JOIN pg_roles r ON r.oid = usesysid
                 WHERE datname = 'pgcursus' AND application_name <> 'psql'"""
     assert sql(dsn, users) == [["pgcursusd", "f", "f", "f"]]
-    assert "pgcursus_internal.record_batches" in run(pg_dump_for(dsn), dsn)
+    assert "pgcursus_internal.record_batches" in output_of(pg_dump_for(dsn), dsn)
     with pytest.raises(RuntimeError, match="password authentication failed"):
         sql(dsn_with(dsn, user="pgcursusd"), "SELECT")  # with the owner's password
 
@@ -78,20 +73,20 @@ class Standalone:
         options += (f"--publish=127.0.0.1:{self.http_port}:9080", f"--publish=127.0.0.1:{sql_port}:5432")
         options += (f"--env=PGCURSUS_CONSOLE_URL=http://localhost:{self.http_port}",)
         options += ("--env=PGCURSUS_ALLOW_UNAUTHENTICATED=true",)
-        self.id = run("docker", "run", "--detach", *options, "pgcursus-standalone", *arguments).strip()
+        self.id = output_of("docker", "run", "--detach", *options, "pgcursus-standalone", *arguments).strip()
 
     def log_text(self):
-        return run("sh", "-c", f"docker logs {self.id} 2>&1")
+        return output_of("sh", "-c", f"docker logs {self.id} 2>&1")
 
     def exit_status(self):
-        return int(run("docker", "wait", self.id))
+        return int(output_of("docker", "wait", self.id))
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
         print(self.log_text())
-        run("docker", "rm", "--force", "--volumes", self.id)
+        output_of("docker", "rm", "--force", "--volumes", self.id)
 
 
 def test_the_standalone_image_serves_kafka_sql_and_the_console():
@@ -103,10 +98,12 @@ def test_the_standalone_image_serves_kafka_sql_and_the_console():
         assert_unprivileged_brokers(container.dsn)
         assert sql(container.dsn, "SHOW max_connections") == [["77"]]
         assert status_of(f"http://localhost:{container.http_port}/console/") == 200
-        assert run("docker", "exec", container.id, "pgcursus", "consume", "hello", "-e") == "one\n"
-        assert run("docker", "exec", container.id, "psql", "-Atc", "SELECT count(*) FROM pgcursus.records") == "1\n"
+        assert output_of("docker", "exec", container.id, "pgcursus", "consume", "hello", "-e") == "one\n"
+        assert (
+            output_of("docker", "exec", container.id, "psql", "-Atc", "SELECT count(*) FROM pgcursus.records") == "1\n"
+        )
         assert sql(container.dsn, "SHOW is_superuser") == [["off"]]
-        assert run("docker", "exec", container.id, "psql", "-Usuperuser", "-Atc", "SHOW is_superuser") == "on\n"
+        assert output_of("docker", "exec", container.id, "psql", "-Usuperuser", "-Atc", "SHOW is_superuser") == "on\n"
         for login in "pgcursus:wrong", "superuser:pgcursus", "pgcursusd:pgcursus":
             with pytest.raises(RuntimeError, match="password authentication failed"):
                 payloads(container.dsn.replace("pgcursus:pgcursus", login))
@@ -115,13 +112,13 @@ def test_the_standalone_image_serves_kafka_sql_and_the_console():
 def test_the_standalone_image_keeps_its_records_when_it_is_reloaded_stopped_or_killed():
     with Standalone() as container:
         wait_until_ready(container.http_port)
-        run("docker", "kill", "--signal=HUP", container.id)
+        output_of("docker", "kill", "--signal=HUP", container.id)
         wait_until(lambda: "reloaded" in container.log_text())
         for command, status in (["stop", f"-t={TIMEOUT}"], 0), (["kill"], 137):
             kcat(container.address, "-P", data=command[0])
-            run("docker", *command, container.id)
+            output_of("docker", *command, container.id)
             assert container.exit_status() == status
-            run("docker", "start", container.id)
+            output_of("docker", "start", container.id)
             wait_until_ready(container.http_port)
         assert payloads(container.dsn) == [["stop"], ["kill"]]
         assert container.log_text().count("database system is shut down") == 1
@@ -136,7 +133,7 @@ def test_the_standalone_image_exits_when_one_of_its_servers_does():
         assert container.exit_status() == 1
     with Standalone() as container:
         wait_until_ready(container.http_port)
-        run("docker", "exec", "--detach", container.id, "pg_ctl", "stop", "--mode=immediate")
+        output_of("docker", "exec", "--detach", container.id, "pg_ctl", "stop", "--mode=immediate")
         assert container.exit_status() == 1
 
 
@@ -144,7 +141,7 @@ def test_the_testcontainers_example_passes():
     example = ROOT / "examples/testing/testcontainers"
     # The example removes its container, so the image of Testcontainers' cleanup service need not be pulled.
     python = ["env", "TESTCONTAINERS_RYUK_DISABLED=true", sys.executable, "-B"]
-    assert "1 passed" in run(*python, "-m", "pytest", "-p", "no:cacheprovider", example)
+    assert "1 passed" in output_of(*python, "-m", "pytest", "-p", "no:cacheprovider", example)
 
 
 # ---- Compose -------------------------------------------------------------------------------------
@@ -157,7 +154,7 @@ def project(*files, starts=True):
     options = [f"--project-name={PROJECT}", *(f"--file={ROOT / file}" for file in files)]
 
     def compose(*arguments):
-        return run("docker", "compose", *options, *arguments)
+        return output_of("docker", "compose", *options, *arguments)
 
     try:
         if starts:
@@ -197,7 +194,7 @@ def commands_of(page, pattern):
 @pytest.fixture
 def shell(tmp_path):
     """Runs a documented command on the test's Compose project."""
-    return lambda command: run("env", f"--chdir={tmp_path}", *IN_PROJECT, command)
+    return lambda command: output_of("env", f"--chdir={tmp_path}", *IN_PROJECT, command)
 
 
 def test_the_readme_s_commands_produce_stream_scale_query_and_back_up(shell, tmp_path):
@@ -207,7 +204,7 @@ def test_the_readme_s_commands_produce_stream_scale_query_and_back_up(shell, tmp
         assert sorted(streamed.split()) == ["hello", "world"]
         assert "hello" in queried and "world" in queried
         assert len(compose("ps", "--quiet", "broker").split()) == 4
-    assert "record_batches" in run("pg_restore", "--list", tmp_path / "pgcursus.dump")
+    assert "record_batches" in output_of("pg_restore", "--list", tmp_path / "pgcursus.dump")
 
 
 def test_the_documented_commands_enable_authentication_in_compose(shell):
@@ -220,8 +217,8 @@ def test_the_documented_commands_enable_authentication_in_compose(shell):
         wait_until_ready(9080)
         login = "security.protocol=SASL_PLAINTEXT", "sasl.mechanism=SCRAM-SHA-256", "sasl.username=admin"
         kcat("localhost:9000", "-P", *(f"-X{each}" for each in login), f"-Xsasl.password={password}", data="one\n")
-        with pytest.raises(AssertionError, match="(?i)authenticat"):
-            run(CLI, "-b", "localhost:9000", "topic", "list")
+        with pytest.raises(RuntimeError, match="(?i)authenticat"):
+            output_of(CLI, "-b", "localhost:9000", "topic", "list")
         compose("exec", "-e", f"PGCURSUS_PASSWORD={password}", "broker", "pgcursus", "--user", "admin", "doctor")
 
 
@@ -276,9 +273,9 @@ class ComposeDeployment(contextlib.ExitStack):
         self.old = self._brokers()
         broker = build_later_release(directory)
         (directory / "Dockerfile").write_text(f"FROM pgcursus\nCOPY {broker.name} /usr/local/bin/pgcursusd\n")
-        run("docker", "tag", "pgcursus", f"pgcursus:{PROJECT}")
+        output_of("docker", "tag", "pgcursus", f"pgcursus:{PROJECT}")
         self.callback(shell, f"docker tag pgcursus:{PROJECT} pgcursus && docker rmi pgcursus:{PROJECT}")
-        run("docker", "build", "--tag=pgcursus", directory)
+        output_of("docker", "build", "--tag=pgcursus", directory)
 
     def _brokers(self):
         return set(self.shell("docker compose ps --quiet broker").split())
@@ -299,14 +296,14 @@ class ComposeDeployment(contextlib.ExitStack):
     @contextlib.contextmanager
     def frozen_old_broker(self):
         def connections(container):  # to port 9000
-            return run("docker", "exec", container, "sh", "-c", "cat /proc/net/tcp*").count(":2328 ")
+            return output_of("docker", "exec", container, "sh", "-c", "cat /proc/net/tcp*").count(":2328 ")
 
         busiest = max(self.old, key=connections)
-        run("docker", "pause", busiest)
+        output_of("docker", "pause", busiest)
         try:
             yield
         finally:
-            run("docker", "unpause", busiest)
+            output_of("docker", "unpause", busiest)
 
     def remove_old_brokers(self):
         assert self.migrator.process.wait(TIMEOUT) == 0, self.migrator_log()
@@ -336,7 +333,9 @@ def test_the_documented_commands_upgrade_compose_with_all_brokers_stopped(shell,
 def test_compose_with_garage_offloads_records_and_keeps_them():
     dsn = "postgresql://pgcursus:pgcursus@127.0.0.1:15432/pgcursus"
     with project("compose.yaml", "deploy/garage/compose.yaml") as compose:
-        run(CLI, "--broker=localhost:9000", "topic", "create", "hello", *map("=".join, tiering.OFFLOAD_ALL.items()))
+        output_of(
+            CLI, "--broker=localhost:9000", "topic", "create", "hello", *map("=".join, tiering.OFFLOAD_ALL.items())
+        )
         kcat("localhost:9000", "-P", data="one\n")
         tiering.wait_offloaded(dsn, "hello")
 
@@ -365,11 +364,11 @@ def test_the_compose_cluster_loses_no_record_when_its_primary_is_killed():
         old = wait_for_leader_with_two_standbys(compose)
         assert sql(dsn, "SELECT count(*) FROM pgcursus.brokers WHERE alive") == [["3"]]
         assert_unprivileged_brokers(dsn)
-        run(CLI, "--broker=localhost:9000", "topic", "create", "hello", "--partitions=1")
+        output_of(CLI, "--broker=localhost:9000", "topic", "create", "hello", "--partitions=1")
         produce = [CLI, "--broker=localhost:9000", f"--retry-ms={TIMEOUT * 1000}", "produce", "hello"]
-        run(*produce, data=before)
+        output_of(*produce, input=before)
         compose("kill", old)
-        run(*produce, data=after)
+        output_of(*produce, input=after)
         assert kcat("localhost:9000", "-C", "-e") == before + after
         compose("start", old)
         assert wait_for_leader_with_two_standbys(compose) != old

@@ -7,7 +7,6 @@ It knows no workload and no invariant.
 import os
 import shutil
 import signal
-import subprocess
 import time
 
 from world import Proxy, harness  # first: it makes the modules of tests/support importable
@@ -15,6 +14,7 @@ from world import Proxy, harness  # first: it makes the modules of tests/support
 import deployment
 import disposable
 import psycopg
+from programs import output_of
 from api_client import Api
 from combined_store import KEYS, Copy, Store
 
@@ -212,8 +212,8 @@ class Cluster:
         if self.store:
             self.store.backups["dump"] = time.time()
         shutil.rmtree(self.folder / "dump", ignore_errors=True)
-        run("pg_dumpall", "--roles-only", "-f", self.folder / "roles.sql", "-d", self.primary.dsn)
-        run("pg_dump", "-Fd", "-Z", "0", "--no-sync", "-f", self.folder / "dump", self.primary.dsn)
+        output_of("pg_dumpall", "--roles-only", "-f", self.folder / "roles.sql", "-d", self.primary.dsn)
+        output_of("pg_dump", "-Fd", "-Z", "0", "--no-sync", "-f", self.folder / "dump", self.primary.dsn)
 
     def restore(self):
         """Replaces both servers with a new PostgreSQL cluster that has the contents of the dump."""
@@ -224,17 +224,11 @@ class Cluster:
         self.primary.crash()
         self._discard_data(self.primary.directory)
         self.primary = disposable.Cluster(self.primary.directory, is_new=True)
-        run("psql", "-X", "-f", self.folder / "roles.sql", self.primary.dsn)
-        run("pg_restore", "--single-transaction", "-d", self.primary.dsn, self.folder / "dump")
-        run(harness.BROKER, "migrate", "--database", self.primary.dsn)
+        output_of("psql", "-X", "-f", self.folder / "roles.sql", self.primary.dsn)
+        output_of("pg_restore", "--single-transaction", "-d", self.primary.dsn, self.folder / "dump")
+        output_of(harness.BROKER, "migrate", "--database", self.primary.dsn)
         self.query("SELECT pgcursus.after_restore()")
         if self.store:
             self.store.note_restore({key for [key] in set(keys) - set(self.query(KEYS))})
         self.build_standby(self.standby.directory)
         self.start_brokers()
-
-
-def run(*command):
-    done = subprocess.run(command, capture_output=True, text=True, timeout=5 * TIMEOUT)
-    if done.returncode:
-        raise RuntimeError(f"{command[0]} failed: {done.stderr}")

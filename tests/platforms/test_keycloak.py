@@ -20,6 +20,7 @@ from certificates import CertificateAuthority
 from fleet import Fleet
 from harness import BUILD, ROOT, SLOWNESS, metric_of, sql, wait_until
 from keycloak import Keycloak
+from programs import output_of
 
 pytestmark = pytest.mark.platform
 
@@ -61,15 +62,7 @@ class Site:
         return [textwrap.dedent(block) for block in re.findall(r"(?m)(?:^    .*\n)+", section)]
 
     def run(self, script):
-        done = subprocess.run(
-            ["bash", "-ec", script],
-            env=self.environment,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=DEADLINE,
-        )
-        assert done.returncode == 0, f"{script}\n{done.stdout}{done.stderr}"
+        output_of("bash", "-ec", script, env=self.environment)
 
     def add_client(self, name, **changes):
         """Creates a client like the guide's, with other values for some fields."""

@@ -12,6 +12,7 @@ import subprocess
 import sys
 import time
 
+from programs import output_of
 from psql import SqlSession
 
 URI = os.environ.get("PGCURSUS_TEST_URI", "")
@@ -120,16 +121,7 @@ def pages(session, query):
 
 def psql(statements, uri=None):
     """Runs statements on a new connection and returns the output."""
-    done = subprocess.run(
-        ["psql", "-X", "-q", "-A", "-t", "-v", "ON_ERROR_STOP=1", uri or URI],
-        input=statements,
-        capture_output=True,
-        text=True,
-        timeout=TIMEOUT,
-    )
-    if done.returncode:
-        raise RuntimeError(done.stderr)
-    return done.stdout.strip()
+    return output_of("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", uri or URI, input=statements).strip()
 
 
 def create_topic(topic, fields=""):

@@ -4,11 +4,11 @@ import base64
 import functools
 import hashlib
 import pathlib
-import subprocess
 import tarfile
 import tempfile
 
 import harness
+from programs import output_of
 
 VERSION = "4.14.2"
 SHA512 = "POyDiMUcBlYvKLxbdT37keTrHmXPypL5mdSbI3teL1D0hVD4WyRkz/qSZ8xgS+xnHf10W2cd1Ss6VzMWX7cVWA=="
@@ -16,8 +16,7 @@ SHA512 = "POyDiMUcBlYvKLxbdT37keTrHmXPypL5mdSbI3teL1D0hVD4WyRkz/qSZ8xgS+xnHf10W2
 
 def _download(target):
     with tempfile.TemporaryDirectory(dir=harness.BUILD) as folder:
-        done = subprocess.run(["npm", "pack", f"axe-core@{VERSION}"], cwd=folder, capture_output=True, text=True)
-        assert done.returncode == 0, f"cannot download axe-core:\n{done.stderr}"
+        output_of("npm", "pack", f"axe-core@{VERSION}", cwd=folder)
         pathlib.Path(folder, target.name).rename(target)
 
 

@@ -4,11 +4,7 @@ import pathlib
 import ssl
 import subprocess
 
-
-def _openssl(*arguments, text=None):
-    done = subprocess.run(["openssl", *map(str, arguments)], input=text, capture_output=True, text=True, timeout=180)
-    if done.returncode:
-        raise RuntimeError(f"openssl {arguments[0]}: {done.stderr}")
+from programs import output_of
 
 
 def _der(tag, content):
@@ -28,7 +24,8 @@ class CertificateAuthority:
         self.directory.mkdir(exist_ok=True)
         self.certificate, self.key = self.directory / f"{name}.pem", self.directory / f"{name}.key"
         self.name = name
-        _openssl(
+        output_of(
+            "openssl",
             "req",
             "-x509",
             *KEYS["ecdsa"],
@@ -57,8 +54,9 @@ class CertificateAuthority:
             f"subjectAltName={alternative}\nauthorityKeyIdentifier={'keyid' if names_key else 'none'}\n"
         )
         subject = name if name.startswith("/") else f"/CN={name}"
-        _openssl("req", *KEYS[kind], "-nodes", "-keyout", key, "-out", request, "-utf8", "-subj", subject)
-        _openssl(
+        output_of("openssl", "req", *KEYS[kind], "-nodes", "-keyout", key, "-out", request, "-utf8", "-subj", subject)
+        output_of(
+            "openssl",
             "x509",
             "-req",
             "-in",
@@ -101,6 +99,6 @@ class CertificateAuthority:
         config.write_text(f"[ca]\ndefault_ca = own\n[own]\ndatabase = {index}\ndefault_md = sha256\n")
         command = "ca", "-config", config, "-cert", self.certificate, "-keyfile", self.key
         for certificate in certificates:
-            _openssl(*command, "-revoke", certificate)
-        _openssl(*command, "-gencrl", *period, "-out", result)
+            output_of("openssl", *command, "-revoke", certificate)
+        output_of("openssl", *command, "-gencrl", *period, "-out", result)
         return result.read_text()

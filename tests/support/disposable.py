@@ -20,6 +20,7 @@ import harness
 import line_coverage
 import psql
 from harness import dsn_with, sql
+from programs import output_of
 
 MIGRATED = "template_migrated"
 
@@ -197,22 +198,17 @@ def age_cluster(cluster):
     databases = sql(cluster.dsn, "SELECT datname FROM pg_database")
     programs = subprocess.check_output([cluster.tool, "programs", cluster.directory], text=True).strip()
 
-    def run_as_server(*command, script=""):
-        done = subprocess.run([cluster.tool, "exec", *command], input=script, capture_output=True, text=True)
-        if done.returncode:
-            raise RuntimeError(f"{command}: {done.stdout}{done.stderr}")
-
     def create_segment(xid):
         """The server expects the ID's segment of pg_xact, which has two bits for each of 2^20 transactions."""
-        run_as_server("truncate", "--size=256K", data / "pg_xact" / f"{xid >> 20:04X}")
+        output_of(cluster.tool, "exec", "truncate", "--size=256K", data / "pg_xact" / f"{xid >> 20:04X}")
 
     cluster.stop()
     for xid in XID_HOPS:
-        run_as_server(f"{programs}/pg_resetwal", *OLD_COUNTERS, f"--next-transaction-id={xid}", data)
+        output_of(cluster.tool, "exec", f"{programs}/pg_resetwal", *OLD_COUNTERS, f"--next-transaction-id={xid}", data)
         create_segment(xid)
         for [name] in databases:  # single-user mode can open template0
             single_user = [f"{programs}/postgres", "--single", "-D", data, "-c", "exit_on_error=on", name]
-            run_as_server(*single_user, script="VACUUM FREEZE")
+            output_of(cluster.tool, "exec", *single_user, input="VACUUM FREEZE")
     # PostgreSQL creates the first segment only when it assigns the first ID after the wraparound. But it reads the
     # segment at a start or a promotion just before that, and exits if it is missing.
     create_segment(0)

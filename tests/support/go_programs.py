@@ -3,19 +3,13 @@
 import fcntl
 import json
 import shutil
-import subprocess
 
 import pytest
 
 import harness
+from programs import output_of
 
 PROGRAMS = harness.BUILD / "go-programs"
-
-
-def _go(*arguments, directory):
-    done = subprocess.run(["go", *arguments], cwd=directory, capture_output=True, text=True, timeout=1800)
-    assert done.returncode == 0, f"go {arguments[0]} failed:\n{done.stdout[-4000:]}{done.stderr[-4000:]}"
-    return done.stdout
 
 
 def _build(command, module, version, package, name):
@@ -27,9 +21,9 @@ def _build(command, module, version, package, name):
             if not shutil.which("go"):
                 pytest.skip("a current Go toolchain is required; the one in Debian 12 is too old")
             # Inside the module, its own go.mod and go.sum pin the dependencies.
-            source = json.loads(_go("mod", "download", "-json", f"{module}@{version}", directory=PROGRAMS))["Dir"]
+            source = json.loads(output_of("go", "mod", "download", "-json", f"{module}@{version}", cwd=PROGRAMS))["Dir"]
             unfinished = program.with_name(f"{name}.partial")
-            _go(*command, "-o", unfinished, f"./{package}", directory=source)
+            output_of("go", *command, "-o", unfinished, f"./{package}", cwd=source)
             unfinished.rename(program)
     return program
 

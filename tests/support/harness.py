@@ -25,6 +25,7 @@ import urllib.request
 import crs2client as crs2
 import line_coverage
 import psql
+from programs import output_of
 from psql import SqlSession as SqlSession
 from psql import sql as sql
 
@@ -56,18 +57,12 @@ def make(target, **variables):
     """Runs a make target, such as `install`, on the build under test."""
     options = [f"{name}={value}" for name, value in variables.items()]
     environment = {name: value for name, value in os.environ.items() if name != "MAKEFLAGS"}
-    subprocess.run(
-        ["make", "-s", "-C", ROOT, target, f"SANITIZE={int(SANITIZED)}", *options],
-        env=environment,
-        check=True,
-        capture_output=True,
-    )
+    output_of("make", "-s", "-C", ROOT, target, f"SANITIZE={int(SANITIZED)}", *options, env=environment)
 
 
 def conda_programs(*packages):
     """Returns the directory with the programs of conda-forge's packages, each `NAME=VERSION`. Installs them once."""
-    command = [ROOT / "tools/conda-environment", *packages]
-    return pathlib.Path(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.strip())
+    return pathlib.Path(output_of(ROOT / "tools/conda-environment", *packages).strip())
 
 
 def wait_until(condition, within=10.0 * SLOWNESS, every=None, what="condition"):
@@ -157,8 +152,7 @@ def run_transactions(dsn, count):
 
 def migrate(dsn):
     """Installs or upgrades the schema."""
-    done = subprocess.run([BROKER, "migrate", "--database", dsn], capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
+    output_of(BROKER, "migrate", "--database", dsn)
 
 
 def notifications_from_others(connection):
@@ -199,13 +193,7 @@ class Cluster:
                 arguments += ["--port", str(free_port())]
         elif command in ("stop", "restart"):
             line_coverage.collect(directory)
-        environment = os.environ | self.environment
-        done = subprocess.run(
-            [self.tool, *arguments], capture_output=True, text=True, timeout=60 * SLOWNESS, env=environment
-        )
-        if done.returncode:
-            raise RuntimeError(f"private-postgres {arguments}: {done.stdout}{done.stderr}")
-        return done.stdout.strip()
+        return output_of(self.tool, *arguments, env=os.environ | self.environment).strip()
 
     def start(self):
         if self.dsn is None:

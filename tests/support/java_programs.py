@@ -8,6 +8,7 @@ import shutil
 import subprocess
 
 import harness
+from programs import output_of
 
 SOURCES = pathlib.Path(__file__).with_name("java")
 LIBRARIES = harness.BUILD / "java-libraries"
@@ -16,7 +17,7 @@ CLASSES = harness.BUILD / "java-classes"
 QUICK_START = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m")
 
 
-def update(output, inputs, arguments, timeout):
+def update(output, inputs, arguments):
     """Runs the command that fills the folder `output`, unless it has already run with the same bytes `inputs`."""
     stamp = output / hashlib.sha256(inputs).hexdigest()
     with open(f"{output}.lock", "w") as lock:
@@ -24,8 +25,7 @@ def update(output, inputs, arguments, timeout):
         if stamp.exists():
             return
         shutil.rmtree(output, ignore_errors=True)
-        done = subprocess.run(arguments, capture_output=True, text=True, timeout=timeout)
-        assert done.returncode == 0, f"{arguments[0]} failed:\n{done.stdout[-4000:]}{done.stderr[-4000:]}"
+        output_of(*arguments)
         stamp.touch()
 
 
@@ -35,9 +35,9 @@ def build():
     pom, programs = SOURCES / "pom.xml", sorted(SOURCES.glob("*.java"))
     class_path = f"{CLASSES}{os.pathsep}{LIBRARIES}/*"
     download = ["mvn", "-B", "-q", "-f", pom, "dependency:copy-dependencies", f"-DoutputDirectory={LIBRARIES}"]
-    update(LIBRARIES, pom.read_bytes(), download, 900)
+    update(LIBRARIES, pom.read_bytes(), download)
     compile_all = ["javac", "-proc:none", "-cp", class_path, "-d", CLASSES, *programs]
-    update(CLASSES, b"".join(file.read_bytes() for file in (pom, *programs)), compile_all, 60 * harness.SLOWNESS)
+    update(CLASSES, b"".join(file.read_bytes() for file in (pom, *programs)), compile_all)
     return class_path
 
 

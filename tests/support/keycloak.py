@@ -39,7 +39,7 @@ def install():
     """Downloads and builds the server, unless FOLDER has it."""
     assert shutil.which("java") and shutil.which("mvn"), "no JDK or no Maven: run `tools/install-packages java`"
     command = ["sh", "-ec", INSTALL, "sh", java_programs.SOURCES / "pom.xml", FOLDER]
-    java_programs.update(FOLDER, INSTALL.encode(), command, 300 * SLOWNESS)
+    java_programs.update(FOLDER, INSTALL.encode(), command)
 
 
 class Keycloak(Process):

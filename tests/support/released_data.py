@@ -8,16 +8,16 @@ import dataclasses
 import json
 import pathlib
 import random
-import subprocess
 
 import kafka_codecs
 import srwv_wire
-from cli_command import ENVIRONMENT, EXIT_TIMEOUT, command_line
+from cli_command import ENVIRONMENT, command_line
 from crs2_consumer import Consumer
 from crs2_producer import Txn
 from group_member import ClassicMember
 from harness import SEED, SLOWNESS, Broker, sql, wait_until
 from kafka_requests import Kafka, batch, commit_topics, partition_errors
+from programs import output_of
 from registry_client import Registry
 from rest_client import Rest
 
@@ -56,11 +56,7 @@ class Site:
 
     def cli(self, *arguments, data=""):
         command = command_line(self.broker.listen, *arguments, program=self.programs / "pgcursus")
-        done = subprocess.run(
-            command, input=data, capture_output=True, text=True, timeout=EXIT_TIMEOUT, env=ENVIRONMENT
-        )
-        assert done.returncode == 0, done.stderr
-        return done.stdout.splitlines()
+        return output_of(*command, input=data, env=ENVIRONMENT).splitlines()
 
     def kafka(self):
         return contextlib.closing(Kafka(self.broker.listen))

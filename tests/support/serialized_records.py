@@ -5,12 +5,11 @@ import datetime
 import decimal
 import json
 import pathlib
-import subprocess
 import sys
 
 
 import kafka_clients
-from harness import SLOWNESS
+from programs import output_of
 
 BIG = 2**53 + 1
 CUSTOMER = {"type": "record", "name": "shop.Customer", "fields": [{"name": "name", "type": "string"}]}
@@ -42,15 +41,8 @@ def write(broker, topic):
     The subjects are TOPIC-key, TOPIC-value, TOPIC-customer, TOPIC.p-value and TOPIC.j-value. The serializers need
     newer libraries than other tests have imported, so they run in their own process.
     """
-    done = subprocess.run(
-        [sys.executable, __file__, broker.listen, broker.http, topic],
-        cwd=pathlib.Path(__file__).parent,
-        capture_output=True,
-        text=True,
-        timeout=300 * SLOWNESS,
-    )
-    assert done.returncode == 0, done.stderr
-    return [base64.b64decode(line) for line in done.stdout.split()]
+    output = output_of(sys.executable, __file__, broker.listen, broker.http, topic, cwd=pathlib.Path(__file__).parent)
+    return [base64.b64decode(line) for line in output.split()]
 
 
 def _nested_message():

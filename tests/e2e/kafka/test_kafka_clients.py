@@ -2,24 +2,16 @@
 
 import json
 import logging
-import subprocess
 
 import pytest
 
 import kafka_clients
 from harness import CLI, SLOWNESS, sql, wait_until
-
-
-def run(*command, data=""):
-    done = subprocess.run(
-        [str(word) for word in command], input=data, capture_output=True, text=True, timeout=30 * SLOWNESS
-    )
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+from programs import output_of
 
 
 def kcat(broker, *arguments, data=""):
-    return run("kcat", "-b", broker.listen, "-m", 10 * SLOWNESS, *arguments, data=data)
+    return output_of("kcat", "-b", broker.listen, "-m", 10 * SLOWNESS, *arguments, input=data)
 
 
 @pytest.fixture(params=[kafka_clients.Librdkafka, kafka_clients.Aiokafka], ids=["librdkafka", "aiokafka"])
@@ -46,7 +38,7 @@ def read(members, count):
 def test_kcat_cli_and_sql_share_records(broker, second_broker, topic):
     kcat(broker, "-P", "-t", topic, "-p0", "-K:", "-z", "zstd", "-H", "trace=4f1", data="ann:apples\nbob:plums\n")
     assert (
-        run(CLI, "-b", second_broker.listen, "consume", topic, "-e", "-q", "-f", r"%k %s\n")
+        output_of(CLI, "-b", second_broker.listen, "consume", topic, "-e", "-q", "-f", r"%k %s\n")
         == "ann apples\nbob plums\n"
     )
     assert (
@@ -58,7 +50,7 @@ def test_kcat_cli_and_sql_share_records(broker, second_broker, topic):
         == [["ann", "apples", '{"trace": "4f1"}'], ["bob", "plums", '{"trace": "4f1"}']]
     )
 
-    run(CLI, "-b", second_broker.listen, "produce", topic, "-K:", "-q", data="eve:pears\n")
+    output_of(CLI, "-b", second_broker.listen, "produce", topic, "-K:", "-q", input="eve:pears\n")
     sql(broker.dsn, f"""SELECT pgcursus.publish('{topic}', 'joe', 'figs', headers => '{{"trace": "7a2"}}')""")
     wait_until(
         lambda: kcat(broker, "-C", "-t", topic, "-e", "-q", "-o2", "-f", "%k %s %h\n")
@@ -108,7 +100,7 @@ def test_a_group_on_two_brokers_resumes_at_its_committed_offsets(library, broker
 
 def test_a_group_moves_between_protocols_and_keeps_its_offsets(library, broker, second_broker, topic):
     def consume(count):
-        return run(CLI, "-b", second_broker.listen, "consume", topic, "-g", topic, "-n", count, "-q").split()
+        return output_of(CLI, "-b", second_broker.listen, "consume", topic, "-g", topic, "-n", count, "-q").split()
 
     def consume_as_kafka(count):
         member = library.Member(broker.listen, topic, topic)

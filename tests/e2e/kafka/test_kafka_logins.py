@@ -5,7 +5,6 @@ import json
 import select
 import ssl
 import struct
-import subprocess
 
 import pytest
 
@@ -17,6 +16,7 @@ from crs2client import BrokerError
 from group_member import Member, set_generous_timeouts
 from harness import SLOWNESS, SqlSession, sql, wait_until
 from kafka_wire import MINUTES
+from programs import output_of
 
 USERS = [
     {"principal": "root", "token": "root-token", "permissions": ["*"]},
@@ -585,23 +585,9 @@ def test_librdkafka_authenticates(brokers, mechanism):
         "sasl.username": "root",
         "sasl.password": "root-token",
     }
-    done = subprocess.run(
-        [
-            "kcat",
-            "-b",
-            brokers[0].listen,
-            "-L",
-            "-J",
-            "-m",
-            str(10 * SLOWNESS),
-            *(word for name, value in settings.items() for word in ("-X", f"{name}={value}")),
-        ],
-        capture_output=True,
-        text=True,
-        timeout=15 * SLOWNESS,
-    )
-    assert done.returncode == 0, done.stderr
-    assert len(json.loads(done.stdout)["brokers"]) == 2
+    options = [word for name, value in settings.items() for word in ("-X", f"{name}={value}")]
+    metadata = output_of("kcat", "-b", brokers[0].listen, "-L", "-J", "-m", 10 * SLOWNESS, *options)
+    assert len(json.loads(metadata)["brokers"]) == 2
 
 
 def test_produce_reports_why_the_topic_lookup_failed(brokers, new_name):

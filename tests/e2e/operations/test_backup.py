@@ -8,6 +8,7 @@ import pytest
 import disposable
 import populated
 from harness import ROOT, SLOWNESS, Load, migrate, sql, wait_until
+from programs import output_of
 
 pytestmark = pytest.mark.slow
 
@@ -24,11 +25,6 @@ def start_cluster(scratch):
     yield start
     for cluster in clusters:
         cluster.crash()
-
-
-def run(*command):
-    done = subprocess.run([*map(str, command)], capture_output=True, text=True, timeout=60 * SLOWNESS)
-    assert done.returncode == 0, done.stderr
 
 
 def test_clients_resume_on_a_backup_taken_under_load(start_cluster, start_broker, scratch):
@@ -49,7 +45,7 @@ def test_clients_resume_on_a_backup_taken_under_load(start_cluster, start_broker
             stderr=subprocess.DEVNULL,
         )
         populated.populate(start_broker(database, **populated.SETTINGS))
-        run("pg_dump", "-Fd", "-j", 2, "-Z", 1, "-f", dump, database)
+        output_of("pg_dump", "-Fd", "-j", 2, "-Z", 1, "-f", dump, database)
         assert copying.wait(60 * SLOWNESS) == 0
         load.wait_for_acks(20)
     broker.stop()
@@ -59,7 +55,7 @@ def test_clients_resume_on_a_backup_taken_under_load(start_cluster, start_broker
 
     (data / "recovery.signal").touch()
     if os.getuid() == 0:
-        run("chown", "-R", "postgres:", data)
+        output_of("chown", "-R", "postgres:", data)
     new = start_cluster("new", restore_command=f"cp {archive}/%f %p", archive_mode="off")
     wait_until(lambda: sql(new.dsn, "SELECT pg_is_in_recovery()") == [["f"]], 60 * SLOWNESS, what="the end of recovery")
     restored = new.dsn.rpartition("/")[0] + "/" + database.rpartition("dbname=")[2]
@@ -71,7 +67,7 @@ def test_clients_resume_on_a_backup_taken_under_load(start_cluster, start_broker
 
     new.names = old.names  # the restored cluster has the same databases
     from_dump = new.create_database(template=None)
-    run("pg_restore", "-j", 2, "-d", from_dump, dump)
+    output_of("pg_restore", "-j", 2, "-d", from_dump, dump)
     broker = start_broker(from_dump, **populated.NO_EXPIRY)
     with broker.client() as client:
         for partition in range(2):
@@ -90,8 +86,8 @@ def test_a_scan_starts_again_in_a_restored_table_that_has_its_old_file_number(ma
 
     def restore_on_new_cluster(source):
         target = make_cluster(is_new=True).create_database()
-        run("pg_dump", "-Fc", "-f", scratch / "scan.dump", source)
-        run("pg_restore", "--no-owner", "--no-privileges", "-d", target, scratch / "scan.dump")
+        output_of("pg_dump", "-Fc", "-f", scratch / "scan.dump", source)
+        output_of("pg_restore", "--no-owner", "--no-privileges", "-d", target, scratch / "scan.dump")
         migrate(target)
         return target
 

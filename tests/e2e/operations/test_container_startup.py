@@ -13,6 +13,7 @@ import tiering
 import yaml
 from deployment import Process
 from harness import BROKER, CLI, ROOT, SLOWNESS, dsn_with, free_port, sql, wait_until
+from programs import output_of
 from psycopg.conninfo import conninfo_to_dict
 
 pytestmark = pytest.mark.slow
@@ -33,24 +34,18 @@ def service(file, name):
     return base | found | {"environment": base.get("environment", {}) | found.get("environment", {})}
 
 
-def run(*command, **options):
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60 * SLOWNESS, **options)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
-
-
 def assert_serves_without_privileges(process, address, dsn):
     wait_until(
         lambda: process.check() or re.search("INFO +ready", process.log_text()), 60 * SLOWNESS, what="the broker"
     )
     sql(dsn, "SELECT pgcursus.create_topic('hello', 1, if_not_exists => true)")
-    run(CLI, "-b", address, "produce", "hello", input="one\n")
-    assert run(CLI, "-b", address, "consume", "hello", "-e").endswith("one\n")
+    output_of(CLI, "-b", address, "produce", "hello", input="one\n")
+    assert output_of(CLI, "-b", address, "consume", "hello", "-e").endswith("one\n")
     users = """SELECT DISTINCT usename, rolcreaterole, pg_has_role(usesysid, 'pgcursus_owner', 'MEMBER')
                  FROM pg_stat_activity JOIN pg_roles r ON r.oid = usesysid
                 WHERE datname = 'pgcursus' AND application_name <> 'psql'"""
     wait_until(lambda: sql(dsn, users) == [["pgcursusd", "f", "f"]], what="only the broker's sessions")
-    assert "pgcursus_internal.record_batches" in run("pg_dump", "--schema=pgcursus_internal", dsn)
+    assert "pgcursus_internal.record_batches" in output_of("pg_dump", "--schema=pgcursus_internal", dsn)
 
 
 @pytest.mark.parametrize(
@@ -92,9 +87,9 @@ def test_the_brokers_of_compose_have_only_the_broker_role(make_cluster, tmp_path
     passwords = set()
     for _ in range(2):
         arguments, environment = start_of("migrate")
-        run(BROKER, *arguments, env=environment)
+        output_of(BROKER, *arguments, env=environment)
         command, environment = start_of("broker-login")
-        run(*command, env=environment)
+        output_of(*command, env=environment)
         with pytest.raises(RuntimeError, match="password authentication failed"):
             sql(dsn_with(owner, user="pgcursusd"), "SELECT")
         passwords.add(re.search("password=(.*)", (tmp_path / "pg_service.conf").read_text())[1])
@@ -117,25 +112,27 @@ def test_the_brokers_of_compose_offload_to_its_garage(cluster, tmp_path):
         return text.replace("/var/lib/garage", str(tmp_path))
 
     (tmp_path / "garage.toml").write_text(localize(file.with_name("garage.toml").read_text()))
-    garage = [run(object_store.TOOL, "install").strip(), "--config", tmp_path / "garage.toml"]
+    garage = [output_of(object_store.TOOL, "install").strip(), "--config", tmp_path / "garage.toml"]
     store, dsn, address = service(file, "garage"), cluster.create_database(), f"127.0.0.1:{free_port()}"
     bucket, *key = (store["environment"][f"GARAGE_DEFAULT_{name}"] for name in ("BUCKET", "ACCESS_KEY", "SECRET_KEY"))
     environment = {name: localize(value) for name, value in service(file, "broker")["environment"].items()}
     with Process([*garage, "server"], tmp_path / "garage.log") as server:
         wait_until(lambda: server.check() or subprocess.run([*garage, "status"], capture_output=True).returncode == 0)
-        run(*garage, "layout", "assign", "--zone=a", "--capacity=1G", run(*garage, "node", "id", "--quiet")[:16])
-        run(*garage, "layout", "apply", "--version=1")
-        run(*garage, "bucket", "create", bucket)
-        run(*garage, "key", "import", "--yes", *key)
-        run(*garage, "bucket", "allow", "--read", "--write", bucket, "--key", key[0])
-        run(*garage, *store["healthcheck"]["test"][2:])
+        output_of(
+            *garage, "layout", "assign", "--zone=a", "--capacity=1G", output_of(*garage, "node", "id", "--quiet")[:16]
+        )
+        output_of(*garage, "layout", "apply", "--version=1")
+        output_of(*garage, "bucket", "create", bucket)
+        output_of(*garage, "key", "import", "--yes", *key)
+        output_of(*garage, "bucket", "allow", "--read", "--write", bucket, "--key", key[0])
+        output_of(*garage, *store["healthcheck"]["test"][2:])
         command = [BROKER, "--database", dsn, "--listen", address, "--http", "off"]
         with Process(command, tmp_path / "broker.log", env=environment) as broker:
             wait_until(lambda: broker.check() or re.search("INFO +ready", broker.log_text()), 60 * SLOWNESS)
-            run(CLI, "-b", address, "topic", "create", "hello", *map("=".join, tiering.OFFLOAD_ALL.items()))
-            run(CLI, "-b", address, "produce", "hello", input="one\n")
+            output_of(CLI, "-b", address, "topic", "create", "hello", *map("=".join, tiering.OFFLOAD_ALL.items()))
+            output_of(CLI, "-b", address, "produce", "hello", input="one\n")
             tiering.wait_offloaded(dsn, "hello")
-            assert run(CLI, "-b", address, "consume", "hello", "-e") == "one\n"
+            assert output_of(CLI, "-b", address, "consume", "hello", "-e") == "one\n"
 
 
 @pytest.mark.parametrize("is_upgrade", [False, True])
@@ -168,7 +165,7 @@ def test_the_standalone_image_admits_no_superuser_over_tcp(cluster, scratch, is_
             createdb
             for role in postgres pgcursus_{{owner,broker,reader,writer}}; do createuser --no-login $role; done
             psql -v ON_ERROR_STOP=1 -f - -c 'SELECT pgcursus.waive_authentication()'"""
-        run(*as_user, "bash", "-ec", earlier_release, env=environment, cwd=root, input=populated.read_dump())
+        output_of(*as_user, "bash", "-ec", earlier_release, env=environment, cwd=root, input=populated.read_dump())
     dsn = f"host=127.0.0.1 port={port} dbname=pgcursus user=pgcursus password={password}"
     command = [*as_user, root / "bin/pgcursus-standalone", "--listen", address, "--http", "off"]
     for start in range(2):

@@ -21,6 +21,7 @@ from certificates import CertificateAuthority
 from deployment import Process
 from harness import BROKER, CLI, SLOWNESS, dsn_with, free_port, sql, wait_until
 from helm_chart import CHART
+from programs import output_of
 
 pytestmark = pytest.mark.slow
 
@@ -50,7 +51,7 @@ def example(name):
 def helm():
     try:
         return shutil.which("helm") or helm_chart.programs() / "helm"
-    except subprocess.CalledProcessError:
+    except RuntimeError:
         pytest.skip("helm is not on the path, and micromamba is missing or cannot install it")
 
 
@@ -138,11 +139,7 @@ def data_of(objects):
 def as_admin(pod, port, *arguments, data=""):
     password = pod.data["demo-pgcursus-users"]["password"]
     command = [CLI, "-b", f"127.0.0.1:{pod.ports[port]}", "--user", "admin", *arguments]
-    done = subprocess.run(
-        command, input=data, env=os.environ | {"PGCURSUS_PASSWORD": password}, capture_output=True, text=True
-    )
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+    return output_of(*command, input=data, env=os.environ | {"PGCURSUS_PASSWORD": password})
 
 
 @pytest.fixture(scope="module")

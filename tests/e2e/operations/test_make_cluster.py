@@ -11,6 +11,7 @@ import subprocess
 import tempfile
 
 import harness
+from programs import output_of
 import pytest
 import yaml
 
@@ -47,9 +48,7 @@ def test_a_producer_loses_nothing_when_the_primary_is_killed(directory):
     }
 
     def run(*command, lines=None):
-        done = subprocess.run(command, env=environment, input=lines, capture_output=True, text=True, timeout=TIMEOUT)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+        return output_of(*command, env=environment, input=lines)
 
     def cli(*arguments, lines=None):
         return run(harness.BUILD / "pgcursus", "--retry-ms", str(int(TIMEOUT * 1000)), *arguments, lines=lines)

@@ -3,13 +3,13 @@
 import os
 import re
 import shutil
-import subprocess
 
 import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
-from harness import BUILD, ROOT, SLOWNESS, sql
+from harness import BUILD, ROOT, sql
+from programs import output_of
 
 EXAMPLES = ROOT / "examples"
 SCHEMA = BUILD / "pgcursus.sql"
@@ -31,14 +31,6 @@ def developer(cluster):
     return os.environ | {"PGHOST": server["host"], "PGPORT": server.get("port", "5432"), "PGUSER": "developer"}
 
 
-def run(command, directory, environment):
-    done = subprocess.run(
-        command, cwd=directory, env=environment, capture_output=True, text=True, timeout=120 * SLOWNESS
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
 @pytest.mark.slow
 def test_the_sql_in_the_guide_returns_the_documented_results(empty_database):
     with psycopg.connect(empty_database, autocommit=True) as db:
@@ -55,10 +47,9 @@ def test_the_sql_in_the_guide_returns_the_documented_results(empty_database):
 def test_the_node_example_passes_in_a_new_and_in_a_reused_database(cluster, developer, tmp_path):
     project = shutil.copytree(EXAMPLES / "testing/node", tmp_path / "project")
     shutil.copy(SCHEMA, project)
-    run(["npm", "ci", "--ignore-scripts", "--no-audit", "--prefer-offline"], project, developer)
+    output_of("npm", "ci", "--ignore-scripts", "--no-audit", "--prefer-offline", cwd=project, env=developer)
     sql(cluster.dsn, "CREATE DATABASE node_test OWNER developer")
     for _ in range(2):
-        output = run(
-            ["node", "--test-reporter=tap", "orders.test.js"], project, developer | {"PGDATABASE": "node_test"}
-        )
+        environment = developer | {"PGDATABASE": "node_test"}
+        output = output_of("node", "--test-reporter=tap", "orders.test.js", cwd=project, env=environment)
         assert "# pass 2\n" in output
