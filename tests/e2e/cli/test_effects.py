@@ -9,6 +9,8 @@ from cli_command import run
 from credentials import credential
 from harness import sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 
 def succeed(broker, *words):
     status, out, errors = run(broker, *words)

@@ -15,6 +15,8 @@ from certificates import CertificateAuthority
 from fleet import Fleet
 from harness import sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 ALLOWED, DENIED, CLOSED = 0, 29, None
 PERMISSIONS = {"staff": ["topic.read"], "CN=ops,O=Example": ["*"], "CN=known": []}
 RULES = {"none": "", "subjects": "DEFAULT", "mapped": "RULE:^CN=([^,]*).*$/app-$1/L,RULE:^OU=(.*)$/$1/"}

@@ -14,6 +14,8 @@ import pytest
 
 from harness import ROOT, dsn_with, sql
 
+pytestmark = pytest.mark.gate
+
 SECRET = "pin-4711"
 
 # The role `user` may write to inbox, but not read it. No broker runs, so the records of publish() stay in the outbox.

@@ -27,6 +27,8 @@ from registry_client import Registry
 from request_generator import CaseGenerator, Generator, headers_batch, payload_batch, zeros_batch
 from rights_clients import send_http
 
+pytestmark = pytest.mark.gate
+
 CEILING, BUDGET = 4 << 20, 8 << 20
 OVER_CEILING = 'pgcursus_request_memory_failures_total{limit="request"}'
 OVER_BUDGET = 'pgcursus_request_memory_failures_total{limit="budget"}'

@@ -27,6 +27,8 @@ from harness import (
     wait_until,
 )
 
+pytestmark = pytest.mark.gate
+
 INTERNAL = "pgcursus_internal"
 IS_IDLE = f"SELECT last_value = 1 FROM {INTERNAL}.outbox_relay_idle"
 END_LEASE = f"UPDATE {INTERNAL}.stand_in_leases SET expires_at = now()"

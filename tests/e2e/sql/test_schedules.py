@@ -9,6 +9,8 @@ import pytest
 
 from harness import DUE_TIMES_CHANGED, SLOWNESS, metric_of, migrate, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 THIS_YEAR = "date_trunc('year', now(), 'UTC')"
 HOUR, DAY = 3600, 86400
 

@@ -18,6 +18,8 @@ import srwv_wire
 from cli_fixture import cli  # noqa: F401
 from harness import SLOWNESS, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 UNKNOWN_TOPIC, SET_ON_TOPIC, TOPIC, DELETE = 3, 1, 2, 1
 KEYS = ["alice", "bob", "carol", "dave", "erin", "naïve", "k" * 300]

@@ -6,6 +6,8 @@ import pytest
 import harness
 from harness import metric_of, sql, wait_until
 
+pytestmark = pytest.mark.gate
+
 
 def removal_metric(broker, name):
     """Returns a housekeeping metric of the task that removes deleted logs, or 0 if it is not exported."""

@@ -13,6 +13,8 @@ import invariants
 from aging import DAY, HOUR, MIB, Installation, use_small_wal_segments
 from harness import SqlSession, dsn_with, wait_until
 
+pytestmark = pytest.mark.gate
+
 FOREVER = {"retention.ms": -1}
 WEEK = 7 * DAY
 SECRET = b"personal data"

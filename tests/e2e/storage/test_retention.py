@@ -10,6 +10,8 @@ from crs2client import Batch, BrokerError, Record
 from harness import Load, sql, wait_until
 from rejection import check
 
+pytestmark = pytest.mark.gate
+
 SETTINGS = dict(
     log_segment_bytes=300,
     log_retention_check_interval_ms=50,

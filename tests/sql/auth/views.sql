@@ -1,4 +1,5 @@
 -- Every column of every public view, for a reader whose ACLs allow nothing. All content is the word "secret".
+-- pytest: gate
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();

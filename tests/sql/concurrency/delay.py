@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Delayed delivery with concurrent transactions, and its cost with many records and an old snapshot."""
 
+# pytest: gate
+
 from sessions import Session, create_topic, equal, finish, ok, pages, psql, wait_until_blocked
 
 psql(";".join(create_topic(name, "_partitions => 1") for name in ("t", "limited", "many")))

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Wide topics leave room in PostgreSQL's lock table, which the application needs too."""
 
+# pytest: gate
+
 from sessions import Session, equal, finish, long_timeouts, ok, wait_until_blocked
 
 LOCKS = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())"

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """The bounds of searches in the outbox and among delayed records: they pass no dead rows, and they hide no record."""
 
+# pytest: gate
+
 from sessions import Session, create_topic, equal, finish, ok, pages, psql
 
 psql(";".join(create_topic(name, "_partitions => 1") for name in ("t", "other", "busy", "late")))

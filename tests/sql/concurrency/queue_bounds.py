@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """The bounds in a queue's position hide no job, however far they move while another transaction is open."""
 
+# pytest: gate
+
 from sessions import Session, equal, finish, ok
 
 LONG = "1 h"

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Retention and compaction concurrent with appends, readers, old snapshots, other cleaners, deletions and crashes."""
 
+# pytest: gate
+
 
 from sessions import Session, append, create_topic, equal, finish, ok, pages, psql, wait_until_blocked
 

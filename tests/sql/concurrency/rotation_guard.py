@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Storage tables are rotated and truncated while SQL transactions overlap continuously and brokers append."""
 
+# pytest: gate
+
 
 from sessions import Session, append, create_topic, equal, finish, long_timeouts, ok, psql, wait_until_blocked
 

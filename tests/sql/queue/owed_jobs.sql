@@ -1,4 +1,5 @@
 -- A job that is still owed outlives retention and compaction, without keeping the records around it.
+-- pytest: gate
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();

@@ -1,4 +1,5 @@
 -- Retention, compaction and DeleteRecords never remove unsettled jobs silently, and redrive() outlives all three.
+-- pytest: gate
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();

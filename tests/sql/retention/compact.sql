@@ -1,4 +1,5 @@
 -- Compaction: which records are kept, when a pass runs, and the effect on consumers and producers.
+-- pytest: gate
 BEGIN;
 \ir ../helpers.sql
 \ir ../retention_helpers.sql
