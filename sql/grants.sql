@@ -158,7 +158,8 @@ WITH administrative (names) AS (VALUES ('
 
 -- The state that notifications refer to.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.claim_push, pgcursus_internal.check_push_owner, pgcursus_internal.latest_push_claim, pgcursus_internal.current_log_epoch
+  pgcursus_internal.claim_push, pgcursus_internal.check_push_owner, pgcursus_internal.latest_push_claim,
+  pgcursus_internal.has_generation_ended, pgcursus_internal.current_log_epoch
 '),
 
 -- Connectors. The owner of a table or function grants it to connectors; administrators manage them.

@@ -21,8 +21,11 @@ static void print_rule(const struct field *field) {
       [IS_TOPIC] = "topic name",
       [IS_LIST] = "comma-separated list",
       [IS_WORD] = "one of",
+      [IS_INSTANCE_ID] = "a topic's `instance_id`",
       [IS_WORDS] = "comma-separated subset of",
-      [IS_OFFSETS] = "`P0:8,P1:3`: the next offset to read for each partition",
+      [IS_OFFSETS] =
+          "`P0:8,P1:3`: the next offset to read for each partition. It may be the only positional "
+          "argument",
       [IS_BOOLEAN] = "`true` or `false`",
       [IS_INTEGER] = "integer",
       [IS_UNSIGNED] = "unsigned integer",

@@ -11,13 +11,32 @@ static struct db_value optional(int64_t number) {
 
 /* ------------------------------------------------------------------ changes */
 
+static CONTROL_STATEMENT(topic_truncate,
+                         .base.sql =
+                             "SELECT revision, lifecycle_epoch, is_repeated"
+                             " FROM pgcursus_internal.truncate_topic($1,$2::numeric,$3)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT},
+                         .isolation = CONTROL_READ_COMMITTED,
+                         .audit = {"truncate_topic", "topic", 1});
+enum truncation_column : int { TRUNCATION_REVISION, TRUNCATION_EPOCH, TRUNCATION_IS_REPEATED };
+
 void topic_definitions_truncate(struct request *request, struct slice name,
-                                uint64_t expected_revision, request_callback on_done) {
+                                uint64_t expected_revision, struct slice expected_instance,
+                                request_callback on_done) {
   /* Passed as text, because it may exceed a bigint. */
   const char *revision =
       arena_format(&request->arena, "%llu", (unsigned long long)expected_revision);
-  request_query(request, &topic_truncate, DB_VALUES(db_text(name), db_text(slice_text(revision))),
+  request_query(request, &topic_truncate,
+                DB_VALUES(db_text(name), db_text(slice_text(revision)),
+                          expected_instance.data ? db_text(expected_instance) : DB_NULL),
                 on_done);
+}
+
+struct topic_truncation topic_definitions_truncation(const struct control_result *result) {
+  return (struct topic_truncation){
+      .revision = db_get_int8(result->rows, 0, TRUNCATION_REVISION),
+      .lifecycle_epoch = db_get_int8(result->rows, 0, TRUNCATION_EPOCH),
+      .is_repeated = db_get_bool(result->rows, 0, TRUNCATION_IS_REPEATED)};
 }
 
 void topic_definitions_delete(struct request *request, struct slice name, bool if_exists,

@@ -12,9 +12,17 @@
 /* The value of an omitted optional number. */
 #define TOPIC_UNSET INT64_MIN
 
-/* Removes all records. Rejected if the topic's revision is not `expected_revision`. */
+struct topic_truncation {
+  int64_t revision, lifecycle_epoch;
+  bool is_repeated; /* an earlier request with the same revision and instance has done it */
+};
+
+/* Removes all records. Rejected unless the topic has `expected_revision`, and `expected_instance`
+ * if that is not a null slice. */
 void topic_definitions_truncate(struct request *request, struct slice name,
-                                uint64_t expected_revision, request_callback on_done);
+                                uint64_t expected_revision, struct slice expected_instance,
+                                request_callback on_done);
+struct topic_truncation topic_definitions_truncation(const struct control_result *result);
 
 /* Reads the topic and its partitions in one snapshot. `partition` selects a single partition, and
  * `since_ms` (Unix milliseconds) requests `since_offset`. Either may be TOPIC_UNSET. */

@@ -125,9 +125,6 @@ enum config_tls_version { CONFIG_TLS_1_2, CONFIG_TLS_1_3 };
 /* When SRWV responses are compressed. */
 enum config_srwv_compression { CONFIG_SRWV_PLAIN, CONFIG_SRWV_ON_DEMAND, CONFIG_SRWV_ALWAYS };
 
-/* The character between the partitions of a CRS2 assignment. */
-enum config_separator { CONFIG_SEPARATOR_COMMA, CONFIG_SEPARATOR_SPACE };
-
 struct config {
   enum config_action action;
 
@@ -285,7 +282,6 @@ struct config {
 
   /* Groups */
   int64_t consumer_session_timeout_ms;
-  unsigned crs2_assignment_separator;  /* enum config_separator */
   int64_t consumer_heartbeat_check_ms; /* always smaller than the session timeout */
   int64_t offset_trim_interval_ms;
   int64_t offset_retention_ms;

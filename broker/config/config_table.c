@@ -43,8 +43,6 @@ static const char *const log_level_names[] = {"debug", "info", "warn", "error", 
 static const char *const log_format_names[] = {"text", "json", NULL};
 /* ... and enum config_srwv_compression. */
 static const char *const srwv_compression_names[] = {"off", "on-demand", "always", NULL};
-/* ... and enum config_separator. */
-static const char *const separator_names[] = {"comma", "space", NULL};
 /* ... and enum s3_addressing. */
 static const char *const addressing_names[] = {"auto", "path", "virtual", NULL};
 /* ... and enum config_tls_version. */
@@ -387,9 +385,6 @@ const struct config_setting config_settings[] = {
     NUMBER(NULL, consumer_heartbeat_check_ms, "5000", 1, MAX_MS,
            "Interval between checks for members whose session has timed out. It must be below "
            "--consumer-session-timeout-ms. If the default is not, half of that timeout is used."),
-    CHOICE(crs2_assignment_separator, "comma", separator_names,
-           "Separator of the partitions in a CRS2 assignment: comma or space. Cursus's Java SDK "
-           "needs space."),
     NUMBER(NULL, group_initial_rebalance_delay_ms, "100", 0, 3600000,
            "Time for which an empty Kafka consumer group waits for more members before its first "
            "rebalance."),

@@ -24,13 +24,13 @@ int64_t event_stream_version(const struct control_result *result) {
 
 void event_stream_read_page(struct request *request, const struct event_stream *stream,
                             const struct event_page_limits *limits, request_callback on_done) {
-  request_query(
-      request, &stream_page_statement,
-      DB_VALUES(db_number(stream->log_id), db_text(stream->key), db_number(limits->first_version),
-                optional(limits->last_version), db_number(limits->from_snapshot),
-                db_number(limits->max_events), db_number(limits->max_bytes),
-                db_number(limits->event_overhead), optional(limits->follows)),
-      on_done);
+  request_query(request, &stream_page_statement,
+                DB_VALUES(db_number(stream->log_id), db_text(stream->key),
+                          db_number(limits->first_version), optional(limits->last_version),
+                          db_number(limits->from_snapshot), db_number(limits->max_events),
+                          db_number(limits->max_bytes), db_number(limits->event_overhead),
+                          optional(limits->follows), optional(limits->anchor_version)),
+                on_done);
 }
 
 bool event_stream_page(struct request *request, const struct control_result *result,

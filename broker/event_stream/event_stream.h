@@ -26,9 +26,10 @@ int64_t event_stream_version(const struct control_result *result);
 
 struct event_page_limits {
   int64_t first_version;
-  int64_t last_version; /* optional */
-  bool from_snapshot;   /* start at the snapshot, if there is one */
-  int64_t follows;      /* optional: the append ID of the event before `first_version`; 0: any */
+  int64_t last_version;   /* optional */
+  bool from_snapshot;     /* start at the snapshot, if there is one */
+  int64_t follows;        /* optional: the append ID of the event before `first_version`; 0: any */
+  int64_t anchor_version; /* optional: the anchor is this event, or else the last requested one */
   int64_t max_events, max_bytes;
   int32_t event_overhead; /* bytes counted per event in addition to its data */
 };

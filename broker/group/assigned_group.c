@@ -133,6 +133,10 @@ void assigned_group_check_push(struct request *request, struct assigned_member m
       on_done);
 }
 
+bool assigned_group_push_ends_with_generation(const struct control_result *result) {
+  return db_get_bool(result->rows, 0, ONLY_COLUMN);
+}
+
 void assigned_group_leave(struct request *request, struct assigned_member member,
                           request_callback on_done) {
   query_member(request, &leave_group, member, on_done);

@@ -74,6 +74,7 @@ bool assigned_group_is_member(const struct control_result *result);
 /* Fails if the member is fenced, and so must not take over the push of the partition's owner. */
 void assigned_group_check_push(struct request *request, struct assigned_member member,
                                int32_t partition, request_callback on_done);
+bool assigned_group_push_ends_with_generation(const struct control_result *result);
 
 /* ---- describing and listing ---- */
 

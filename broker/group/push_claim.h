@@ -1,4 +1,5 @@
-/* Decides which of the pushes that brokers have opened for one group and partition is the newest.
+/* Decides which of the pushes that brokers have opened for one group and partition is the newest,
+ * and whether a push has outlived its generation.
  *
  * Each push stores a claim with an ascending id in PostgreSQL, which notifies the brokers. The
  * notification only prompts a lookup, so a forged one cannot close a push. */
@@ -16,6 +17,7 @@ struct push_claim {
   struct control *control;
   const char *topic, *group;
   int32_t partition;
+  int64_t generation; /* any other generation of the group supersedes the push; 0: none does */
   /* Monotonic; when the push began. Unless its claim is stored, only claims made since then
    * supersede it. */
   int64_t since_us;
@@ -31,5 +33,8 @@ void push_claim_take(struct push_claim *claim);
 
 /* Looks up whether a later claim exists, unless the claim that a notification names is no later. */
 void push_claim_check(struct push_claim *claim, int64_t notified_id);
+
+/* Looks up whether the group has rebalanced, unless the push has no `generation`. */
+void push_claim_check_generation(struct push_claim *claim);
 
 #endif

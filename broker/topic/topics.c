@@ -56,10 +56,6 @@ struct topics {
 
 /* ------------------------------------------------------------------ statements */
 
-CONTROL_STATEMENT(topic_truncate,
-                  .base.sql = TOPIC_SELECT("", "pgcursus_internal.truncate_topic($1,$2::numeric)"),
-                  .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
-                  .audit = {"truncate_topic", "topic", 1});
 CONTROL_STATEMENT(topic_delete, .base.sql = "SELECT pgcursus_internal.delete_topic($1,$2)",
                   .base.types = {DB_TEXT, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED,
                   .audit = {"delete_topic", "topic", 1});
@@ -144,6 +140,7 @@ struct topic *topic_from_row(const PGresult *rows, int row) {
   topic->source = source_from_policy(db_get_bytes(rows, row, TOPIC_SOURCE_POLICY));
   topic->revision = db_get_int8(rows, row, TOPIC_REVISION);
   topic->lifecycle_epoch = db_get_int8(rows, row, TOPIC_LIFECYCLE_EPOCH);
+  topic->instance_id = copy_text(rows, row, TOPIC_INSTANCE_ID);
   if (PQfnumber(rows, "leader_epochs") >= 0) topic_read_rules(topic, rows, row);
   topic->partitions_by_murmur2 = strcmp(topic->partitioner, "murmur2") == 0;
   topic->partitions_by_key =
@@ -183,6 +180,7 @@ void topic_release(struct topic *topic) {
   free(topic->auth_policy);
   free(topic->read_acl);
   free(topic->write_acl);
+  free(topic->instance_id);
   topic_release(topic->source);
   buffer_release(&topic->preferred);
   buffer_release(&topic->leader_epochs);

@@ -16,13 +16,13 @@
 struct ev_loop;
 struct topics;
 
-/* Topic statements. The first two return the columns of enum topic_column. */
-extern const struct control_statement topic_truncate, topic_describe, topic_list, topic_delete;
+/* Topic statements. The first returns the columns of enum topic_column. */
+extern const struct control_statement topic_describe, topic_list, topic_delete;
 
 #define TOPIC_BASE_COLUMNS                                                                     \
   "topic, log_id, partition_count, replication_factor, idempotent, event_sourcing, "           \
   "aggregate_replay, min_in_sync_replicas, cleanup_policy, retention_hours, retention_bytes, " \
-  "partitioner, auth_policy, read_acl, write_acl, revision, lifecycle_epoch, "                 \
+  "partitioner, auth_policy, read_acl, write_acl, revision, lifecycle_epoch, instance_id, "    \
   "pgcursus_internal.salted_log_id(log_id), pgcursus_internal.source_policy(topic)"
 /* Selects a definition from `source`, which has the columns of topic_definition(). The columns
  * after `more_columns` are read by name. */
@@ -55,6 +55,7 @@ enum topic_column {
   TOPIC_WRITE_ACL,
   TOPIC_REVISION,
   TOPIC_LIFECYCLE_EPOCH,
+  TOPIC_INSTANCE_ID,
   TOPIC_SALTED_LOG_ID,
   TOPIC_SOURCE_POLICY,
   TOPIC_MORE_COLUMNS,
@@ -106,6 +107,7 @@ struct topic {
   struct topic *source;
   int64_t revision;
   int64_t lifecycle_epoch;
+  char *instance_id;
   int32_t max_batch_bytes;  /* max.message.bytes; -1: unset */
   int32_t max_record_bytes; /* of one record of a compressed batch, after decompression */
   int64_t max_behind_ms;    /* maximum age of a record timestamp */

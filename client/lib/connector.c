@@ -115,8 +115,7 @@ static enum pgcursus_result receive_negotiation(struct pgcursus *client,
   enum pgcursus_result result = read_input(client, FRAME_HEADER_SIZE);
   if (result != PGCURSUS_OK) return result;
   struct frame_header header;
-  const char *reason =
-      frame_decode_header(client_input(client).data, COMPRESSION_NONE, NUMBERING_STANDARD, &header);
+  const char *reason = frame_decode_header(client_input(client).data, COMPRESSION_NONE, &header);
   if (reason) return client_fail(client, PGCURSUS_BROKEN, "not a CRS2 broker: %s", reason);
   result = read_input(client, FRAME_HEADER_SIZE + (size_t)header.encoded_length);
   if (result != PGCURSUS_OK) return result;

@@ -372,8 +372,7 @@ static enum pgcursus_result parse_reply(struct pgcursus *client, struct pgcursus
   struct slice input = client_input(client);
   if (input.length < FRAME_HEADER_SIZE) return PGCURSUS_AGAIN;
   struct frame_header header;
-  const char *reason =
-      frame_decode_header(input.data, client->compression, NUMBERING_STANDARD, &header);
+  const char *reason = frame_decode_header(input.data, client->compression, &header);
   if (reason) return client_fail(client, PGCURSUS_BROKEN, "bad frame from the broker: %s", reason);
   size_t size = FRAME_HEADER_SIZE + (size_t)header.encoded_length;
   if (input.length < size) return PGCURSUS_AGAIN;
@@ -408,8 +407,7 @@ bool client_has_frame(const struct pgcursus *client) {
   struct slice input = client_input(client);
   if (input.length < client->reply_size + FRAME_HEADER_SIZE) return false;
   struct frame_header header;
-  if (frame_decode_header(input.data + client->reply_size, client->compression, NUMBERING_STANDARD,
-                          &header))
+  if (frame_decode_header(input.data + client->reply_size, client->compression, &header))
     return true;
   return input.length >= client->reply_size + FRAME_HEADER_SIZE + header.encoded_length;
 }

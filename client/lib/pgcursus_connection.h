@@ -352,7 +352,7 @@ struct pgcursus_assigned {
   int32_t partition;
 };
 
-/* Parses the response to JOIN_GROUP or SYNC_GROUP, with either crs2_assignment_separator. Sets
+/* Parses the response to JOIN_GROUP or SYNC_GROUP, whose list may have spaces or commas. Sets
  * `*count` to the number of partitions, and stores up to `capacity` of them. Returns false if the
  * assignment is missing or malformed. */
 bool pgcursus_parse_assignment(struct pgcursus_bytes text, struct pgcursus_assigned *items,

@@ -2120,8 +2120,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_86 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_86)
+  version_87 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_87)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2679,6 +2679,10 @@ END) STORED,
   -- Of a dead-letter topic: the name of its source, which may have been deleted; see dead_letter_topic(). NULL for
   -- any other topic.
   dead_letters_of text COLLATE "C",
+  -- Unchanged by truncation. Random, because a restore or a failover can take topic_id back.
+  instance_id uuid NOT NULL DEFAULT gen_random_uuid(),
+  -- The revision that the last truncation produced, if it named instance_id; see truncate_topic().
+  truncated_revision bigint,
   CONSTRAINT topic_definitions_pkey PRIMARY KEY (topic_id),
   CONSTRAINT topic_definitions_auth_policy_check CHECK (auth_policy = ANY (ARRAY['open'::text, 'deny_write'::text, 'deny_read'::text, 'acl'::text])),
   CONSTRAINT topic_definitions_check CHECK (NOT is_packed OR cleanup_policy = 'delete'::text AND NOT event_sourcing),
@@ -3640,7 +3644,8 @@ CREATE TYPE topic_description AS (
   read_acl text,
   write_acl text,
   revision bigint,
-  lifecycle_epoch bigint
+  lifecycle_epoch bigint,
+  instance_id text
 );
 
 -- The result of the transaction functions; each sets the fields that apply. An error is returned rather than

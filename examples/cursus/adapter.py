@@ -1,4 +1,4 @@
-"""Lets clients that speak Cursus's Wire v1 use a CRS2 broker. Listens on 127.0.0.1 only.
+"""Lets cursus-client 0.1.1, which speaks Wire v1, use a CRS2 broker. Listens on 127.0.0.1 only.
 
 A Wire v1 frame is a 32-bit length, followed by a line of text or a batch. CRS2 has the same commands in another
 encoding. Each client gets a thread and its own connection to the broker, and its requests are relayed one at a time.
@@ -6,7 +6,6 @@ Section numbers refer to docs/reference/crs2-wire.md.
 """
 
 import argparse
-import collections
 import contextlib
 import dataclasses
 import gzip
@@ -25,9 +24,6 @@ HOST = "127.0.0.1"
 MAX_FRAME_BYTES = 64 * 1024 * 1024  # in both protocols
 MAX_CONNECTIONS = 400  # each has two file descriptors, and select() handles 1,024
 TIMEOUT_SECONDS = 60  # for a stalled transfer or a silent broker; an idle client stays connected
-MAX_MEMBER_IDS = 10_000  # a few megabytes, and far more consumers than one machine runs
-
-UUID = re.compile(rb"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 V1_BATCH_MAGIC = b"\xba\x7c"
 GZIP_MAGIC = b"\x1f\x8b"
@@ -187,7 +183,6 @@ class Request:
     payload: bytes
     is_batch: bool = False
     has_response: bool = True
-    fields: dict = dataclasses.field(default_factory=dict)  # of a command; the payload is their encoding
 
 
 def translate_request(frame):
@@ -215,7 +210,7 @@ def gunzip(frame):
 
 def command_to_crs2(line):
     """Parses `COMMAND name=value ... [metadata=TEXT] [message=TEXT]`. Only the last two can contain spaces."""
-    fields = {}
+    fields, positionals = {}, []
     for name in b"message", b"metadata":
         line, found, value = line.partition(b" " + name + b"=")
         if found:
@@ -229,17 +224,18 @@ def command_to_crs2(line):
     for word in arguments.split():
         if field := re.fullmatch(rb"([a-z_]\w*)=(.*)", word):
             fields[field[1]] = field[2]
-        elif command in ("BATCH_COMMIT", "SEND_OFFSETS_TO_TXN") and b"offsets" not in fields:
-            fields[b"offsets"] = word  # P0:8,P1:3 has no name in Wire v1
+        elif command in ("BATCH_COMMIT", "SEND_OFFSETS_TO_TXN"):
+            positionals.append(word)
         else:
             raise Failure("malformed_command", f"in {command}, only message and metadata can contain spaces")
     has_response = command != "PUBLISH" or fields.get(b"acks") != b"0"
-    return Request(command, encode_fields(fields), has_response=has_response, fields=fields)
+    return Request(command, encode_fields(fields, positionals), has_response=has_response)
 
 
-def encode_fields(fields):
+def encode_fields(fields, positionals=()):
     """Section 9."""
-    out = b"CRQ2" + number(2, VERSION) + number(2, 0) + number(2, len(fields))
+    out = b"CRQ2" + number(2, VERSION) + number(2, len(positionals))
+    out += b"".join(string(4, word) for word in positionals) + number(2, len(fields))
     return out + b"".join(string(4, name) + string(4, value) for name, value in fields.items())
 
 
@@ -362,40 +358,6 @@ def replace_addresses(command, text, port):
     return text
 
 
-# ---- group members -------------------------------------------------------------------------------
-
-
-class MemberIds:
-    """The member IDs of the Java consumers that joined most recently. All threads share one instance.
-
-    A consumer joins with a base name, and must rejoin with the member ID from the response. The Java SDK sends its
-    base name again, on a new connection. That adds a member and fences the others, which rejoin in turn, without end.
-
-    An ID need not be forgotten when its member leaves or expires: the broker then responds with a new one.
-    """
-
-    def __init__(self, capacity):
-        self._capacity = capacity
-        self._lock = threading.Lock()
-        self._ids = collections.OrderedDict()
-
-    def find(self, consumer):
-        with self._lock:
-            return self._ids.get(consumer)
-
-    def remember(self, consumer, member_id):
-        with self._lock:
-            self._ids[consumer] = member_id
-            self._ids.move_to_end(consumer)
-            if len(self._ids) > self._capacity:
-                self._ids.popitem(last=False)
-
-
-def is_java_join(request):
-    """The base name of a Java consumer is a random UUID. Any other name may be shared by several consumers."""
-    return request.command == "JOIN_GROUP" and UUID.fullmatch(request.fields.get(b"member", b"")) is not None
-
-
 # ---- connections ---------------------------------------------------------------------------------
 
 
@@ -456,10 +418,9 @@ class Broker:
 class Session:
     """One client's connection."""
 
-    def __init__(self, client, options, member_ids):
+    def __init__(self, client, options):
         self._client = client
         self._options = options
-        self._member_ids = member_ids
         self._broker = None
 
     def run(self):
@@ -476,10 +437,7 @@ class Session:
                     continue
                 if self._broker is None:
                     self._connect(cleanup)
-                if is_java_join(request):
-                    self._relay_java_join(request)
-                else:
-                    self._relay(request)
+                self._relay(request)
 
     def _connect(self, cleanup):
         host, port = self._options.broker
@@ -515,16 +473,6 @@ class Session:
             if is_envelope and json.loads(response.payload).get("status") != "ERROR":
                 self._relay_response(request)  # the batch (section 13.5)
 
-    def _relay_java_join(self, request):
-        base_name = request.fields[b"member"]
-        consumer = (request.fields.get(b"group"), request.fields.get(b"topic"), base_name)
-        fields = request.fields | {b"member": self._member_ids.find(consumer) or base_name}
-        self._broker.send(Request(request.command, encode_fields(fields)))
-        response = self._broker.receive()
-        if response.status == STATUS_OK:
-            self._member_ids.remember(consumer, re.search(rb" member=(\S+)", response.payload)[1])
-        self._respond(request, response)
-
     def _relay_stream(self, request):
         """Relays batches and keepalives, up to the control frame or error that ends the stream (section 13.4)."""
         while readable := self._wait_for_input(TIMEOUT_SECONDS):
@@ -536,11 +484,8 @@ class Session:
 
     def _relay_response(self, request):
         response = self._broker.receive()
-        self._respond(request, response)
-        return response
-
-    def _respond(self, request, response):
         self._client.sendall(string(4, self._translate_response(request, response)))
+        return response
 
     def _translate_response(self, request, response):
         if response.status == STATUS_ERROR:
@@ -563,9 +508,9 @@ def reject(client, failure):
         client.sendall(string(4, str(failure).encode()))
 
 
-def serve(client, options, member_ids, slots):
+def serve(client, options, slots):
     try:
-        Session(client, options, member_ids).run()
+        Session(client, options).run()
     except Failure as failure:
         reject(client, failure)
     except BrokerLost as error:
@@ -603,12 +548,11 @@ def main():
         sys.exit(f"could not listen on {HOST}:{options.port}: {error}")
     log.info("listening on %s:%d for the broker at %s:%d", *listener.getsockname(), *options.broker)
 
-    member_ids = MemberIds(MAX_MEMBER_IDS)
     slots = threading.Semaphore(MAX_CONNECTIONS)
     while True:
         client, _ = listener.accept()
         if slots.acquire(blocking=False):
-            threading.Thread(target=serve, args=(client, options, member_ids, slots), daemon=True).start()
+            threading.Thread(target=serve, args=(client, options, slots), daemon=True).start()
         else:
             reason = f"the adapter already has {MAX_CONNECTIONS} clients"
             reject(client, Failure("too_many_connections", reason, retryable=True))

@@ -29,6 +29,7 @@
 --   storage_format        pgcursus.storage.format: arrays or packed
 --   tiered                remote.storage.enable
 --   remote_bytes          size of the topic's files in remote storage
+--   instance_id           tells the topic from any other that has had its name; unchanged by truncation
 CREATE OR REPLACE VIEW pgcursus.topics WITH (security_barrier) AS
 SELECT t.name AS topic,
        t.partition_count AS partitions,
@@ -56,7 +57,8 @@ SELECT t.name AS topic,
        t.max_batch_bytes,
        CASE WHEN t.is_packed THEN 'packed' ELSE 'arrays' END AS storage_format,
        t.is_tiered AS tiered,
-       (SELECT sum(p.remote_bytes)::bigint FROM pgcursus_internal.partition_states p WHERE p.log_id = t.log_id) AS remote_bytes
+       (SELECT sum(p.remote_bytes)::bigint FROM pgcursus_internal.partition_states p WHERE p.log_id = t.log_id) AS remote_bytes,
+       t.instance_id::text
   FROM pgcursus_internal.topic_definitions t
  WHERE pgcursus_internal.is_authorized(current_user, 'inspect_topic', 'topic', t.name)
    AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);

@@ -277,7 +277,8 @@ class Crs2Member(Crs2, GroupClient):
 
     def process(self, lifetime):
         group = dict(topic=LEDGER, group=lifetime[0])
-        joined = self.connection.call("JOIN_GROUP", member=self.name, **group).ok_fields
+        name = str(uuid.uuid5(uuid.NAMESPACE_OID, self.name))  # resumes the member that a fault has left behind
+        joined = self.connection.call("JOIN_GROUP", member=name, **group).ok_fields
         member = dict(group, member=joined["member"], generation=joined["generation"])
         with leaving(lambda: self.connection.call("LEAVE_GROUP", **member)):
             offset = int(self.connection.call("FETCH_OFFSET", partition=0, **group).ok_fields["offset"])
@@ -471,16 +472,20 @@ class SrwvShareConsumer(Srwv):
 
 
 class Crs2Events(Crs2):
+    # A delayed request has arrived, a transaction has timed out, or a recovery or retention has removed events.
+    OVERTAKEN = "version_conflict", "stream_version_conflict", "producer_fenced", "transaction_stream_failed"
+    OVERTAKEN += "transaction_aborted", "transaction_not_found", "stream_replay_identity_changed"
+
     def is_expected(self, error):
         """An append with an unknown outcome is not retriable: the writer has to read the stream's version."""
-        if isinstance(error, crs2.BrokerError) and (
-            error.code == "version_conflict" or "outcome unknown" in str(error)
-        ):
+        if isinstance(error, crs2.BrokerError) and (error.code in self.OVERTAKEN or "outcome unknown" in str(error)):
             return True
         return super().is_expected(error)
 
     def append(self, versions):
         """The requests are pipelined, so that their events share a row."""
+        if self.random.random() < 0.3:
+            return self.append_batch()
         events = [self.begin("EVENT", stream=key, version=version + 1) for key, version in versions.items()]
         frames = [dict(topic=EVENT_TOPIC, key=event.stream, version=event.version, message="m") for event in events]
         frames[0]["append_id"] = self.random.randrange(2, 1 << 63)
@@ -489,16 +494,40 @@ class Crs2Events(Crs2):
         self.connection.call("APPEND_STREAM", **frames[0])  # a repetition must store nothing
         return events
 
+    def append_batch(self):
+        """The stream is its own, because a fault leaves it reserved until the next INIT_PRODUCER_ID."""
+        call, stream = self.connection.call, dict(topic=EVENT_TOPIC, key="batches")
+        session = call("INIT_PRODUCER_ID", transactional_id="event-batches").ok_fields
+        version = int(call("STREAM_VERSION", **stream).ok_fields["version"]) + 1
+        events = [self.begin("EVENT", stream=stream["key"], version=version + n) for n in range(3)]
+        call("BEGIN_TXN", **session)
+        for number, event in enumerate(events, 1):
+            call("TXN_APPEND_STREAM", **session, **stream, expected_version=event.version, seqNum=number, message="m")
+        call("END_TXN", **session, result="commit")
+        records = self.read_pages(stream["key"], version) or []
+        return [self.record(event, offset=record.offset) for event, record in zip(events, records)]
+
+    def read_pages(self, key, version):
+        """Returns None if retention has removed an event."""
+        fields, records = dict(topic=EVENT_TOPIC, key=key, from_version=version, max_events=2), []
+        while True:
+            request = self.connection.send("READ_STREAM", fields)
+            try:
+                envelope = self.connection.response(request).json
+            except crs2.BrokerError as error:
+                if error.code == "stream_index_failed":
+                    return None
+                raise
+            assert envelope["status"] == "OK", envelope
+            records += self.connection.response(request).batch.records
+            if not envelope["has_more"]:
+                return records
+            fields |= dict(through_version=envelope["stream_version"], replay_identity=envelope["replay_identity"])
+            fields["from_version"] = envelope["next_version"]
+
     def read(self, key, version):
-        request = self.connection.send("READ_STREAM", dict(topic=EVENT_TOPIC, key=key, from_version=version))
-        try:
-            envelope = self.connection.response(request).json
-        except crs2.BrokerError as error:
-            if error.code == "stream_index_failed":
-                return None
-            raise
-        assert envelope["status"] == "OK", envelope
-        return [record.aggregate_version for record in self.connection.response(request).batch.records]
+        records = self.read_pages(key, version)
+        return records and [record.aggregate_version for record in records]
 
 
 class SqlEvents(Sql):
@@ -549,7 +578,7 @@ class EventStore(Interfaces):
         versions = self.use(SqlEvents, SqlEvents.versions)
         kind = self.random.choice((Crs2Events, Crs2Events, SqlEvents))
         self.recent = [*self.recent, *self.use(kind, kind.append, versions)][-8:]
-        if self.random.random() < 0.5:
+        if self.recent and self.random.random() < 0.5:
             self.use(SrwvTrimmer, SrwvTrimmer.trim, self.random.choice(self.recent).offset)
         for event in self.random.sample(self.recent, min(3, len(self.recent))):
             kind = self.random.choice((Crs2Events, SqlEvents))

@@ -240,8 +240,10 @@ class ScratchTruncator(Crs2):
         return isinstance(error, crs2.BrokerError) or super().is_expected(error)
 
     def truncate(self, topic):
-        revision = self.connection.call("METADATA", topic=topic).ok_fields["revision"]
-        self.connection.call("TRUNCATE", topic=topic, expected_revision=revision)
+        definition = self.connection.call("DESCRIBE", topic=topic).json["definition"]
+        guard = dict(topic=topic, expected_revision=definition["revision"], expected_instance=definition["instance_id"])
+        first = self.connection.call("TRUNCATE_INSTANCE", **guard).text
+        assert self.connection.call("TRUNCATE_INSTANCE", **guard).text == f"{first} replayed=true"
 
 
 class ScratchReader(Srwv):

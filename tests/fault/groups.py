@@ -32,7 +32,7 @@ def read_assignment(response, topic):
     found = response.ok_fields
     own = dict(member=found["member"], generation=int(found["generation"])) if "member" in found else {}
     if "assignments" in found:
-        return dict(own, assigned=[(topic, int(n)) for n in found["assignments"].strip("[]").split(",") if n])
+        return dict(own, assigned=[(topic, n) for n in response.partitions])
     pairs = [pair.split(":P") for pair in found["topic_assignments"].split(",") if pair]
     return dict(own, assigned=[(name, int(number)) for name, number in pairs])
 

@@ -558,9 +558,8 @@ class Storage(stateful.RuleBasedStateMachine):
     def truncate_topic(self, topic):
         if any(log.topic == topic for transaction in self.transactions.values() for log in transaction.logs):
             return
-        log_id = self.row(
-            "SELECT t.log_id FROM topic_definition(%s) d, truncate_topic(d.topic, d.revision) t", topic
-        ).log_id
+        self.rows("SELECT truncate_topic(%s, NULL)", topic)
+        log_id = self.row("SELECT log_id FROM topic_definition(%s)", topic).log_id
         self.run_to_end("remove_old_logs()")
         self.logs.update({(t, p): Log(t, p, log_id) for t, p in PARTITIONS if t == topic})
         self.changed = list(self.logs.values())

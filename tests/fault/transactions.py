@@ -4,7 +4,7 @@
 Brokers, connections, PostgreSQL sessions and PostgreSQL itself are killed at random, and responses are lost.
 Readers at both isolation levels and observers record what they see. Every input must then be in the output
 exactly once, and the T invariants are checked on the history and the log. Some workers are Kafka clients, with
-their own input and the same output.
+their own input and the same output. Two more clients save batches of events.
 
     tests/fault/transactions.py [--seconds N] [--seed N] [--workers N] [--kafka-workers N] [--brokers N]
 """
@@ -13,6 +13,7 @@ import collections
 import threading
 import time
 
+import transactions_events
 import transactions_kafka
 from history import Operation
 from transaction_rules import COMMITTED, UNCOMMITTED, Entry, Final, rules
@@ -154,7 +155,7 @@ class Worker(PipelineClient):
     def read_assignment(self, response):
         found = response.ok_fields
         own = dict(member=found["member"], generation=int(found["generation"])) if "member" in found else {}
-        return dict(own, assigned=[int(n) for n in found["assignments"].strip("[]").split(",") if n])
+        return dict(own, assigned=response.partitions)
 
     def join(self):
         done = self.retry("JOIN_GROUP", dict(topic="in", group=GROUP, member=self.name), {}, self.read_assignment)
@@ -524,10 +525,11 @@ def committed_offsets(world):
 
 
 def transaction_rows(world):
+    """Omits the writers of events, which have their own rule."""
     rows = harness.sql(
         world.dsn,
         "SELECT transactional_id, producer_epoch, state, coalesce(messages, -1), offsets"
-        " FROM pgcursus.transactions WHERE begun_at IS NOT NULL",
+        " FROM pgcursus.transactions WHERE begun_at IS NOT NULL AND transactional_id NOT LIKE 'e%'",
     )
     return {(row[0], int(row[1])): (row[2], int(row[3]), int(row[4])) for row in rows}
 
@@ -547,12 +549,15 @@ def work(world):
         client.call("CREATE", topic="in", partitions=INPUTS)
         client.call("CREATE", topic="out", partitions=OUTPUTS)
         client.call("CREATE", topic=transactions_kafka.INPUT, partitions=world.options.kafka_workers)
+        client.call("CREATE", topic=transactions_events.TOPIC, partitions=2, event_sourcing="true")
     kafka_inputs = range(INPUTS, INPUTS + world.options.kafka_workers)
     publishers = [
         Publisher(pipeline, "in", INPUTS, 0.02, range(INPUTS)),
         Publisher(pipeline, "out", OUTPUTS, 0.1),
         Publisher(pipeline, transactions_kafka.INPUT, len(kafka_inputs), 0.02, kafka_inputs),
     ]
+    writers = [transactions_events.BatchWriter(world, f"e{n}", pipeline.calm) for n in range(2)]
+    publishers += writers
     clients = [Worker(pipeline, f"w{n}") for n in range(world.options.workers)]
     clients += [transactions_kafka.KafkaWorker(pipeline, n, INPUTS, OUTPUTS, TIMEOUT) for n in range(len(kafka_inputs))]
     kafka_reader = transactions_kafka.KafkaReader(pipeline, OUTPUTS)
@@ -593,7 +598,8 @@ def work(world):
         f" {committed(world)} commits completed, {committed(world, 'k')} of them over Kafka, {dict(counts)}"
     )
     return rules(world.history, final, slack=2 * harness.SLOWNESS) + [
-        ("the workload was large enough", lambda: check_volume(world))
+        ("T12 a stream has whole batches of events", lambda: transactions_events.check_batches(writers)),
+        ("the workload was large enough", lambda: check_volume(world)),
     ]
 
 

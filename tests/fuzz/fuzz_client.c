@@ -99,8 +99,7 @@ static ssize_t take_requests(struct pgcursus_transport *transport, const void *d
   buffer_append(&broker->input, data, length);
   while (broker->input.length) {
     struct frame_header request;
-    FUZZ_CHECK(
-        !frame_decode_header(broker->input.data, COMPRESSION_NONE, NUMBERING_STANDARD, &request));
+    FUZZ_CHECK(!frame_decode_header(broker->input.data, COMPRESSION_NONE, &request));
     buffer_drop_front(&broker->input, FRAME_HEADER_SIZE + request.encoded_length);
     handle_request(broker, &request);
   }

@@ -5,6 +5,7 @@ share the broker's bugs.
 """
 
 import json
+import re
 import socket
 import struct
 from dataclasses import dataclass, field
@@ -26,22 +27,12 @@ _NAMES = (
     "REPLICA_CATCHUP AGGREGATE_REPLAY_PROOF AGGREGATE_EVENT_RANGE_READ TXN_APPEND_STREAM BROWSE_MESSAGES "
     "READ_STREAM_HISTORY"
 ).split()
-COMMANDS = {name: number for number, name in enumerate(_NAMES, 1)}
+COMMANDS = {name: number for number, name in enumerate(_NAMES, 1)} | {"TRUNCATE_INSTANCE": 61}
 EXTENSIONS = {"API_REQUEST": 500}
 INTERNAL_COMMANDS = (
     "REPLICATE_MESSAGE REPLICATE_SNAPSHOT LIST_SNAPSHOTS FETCH_SNAPSHOT CATCHUP_SNAPSHOTS RAFT_APPLY "
     "INTERNAL_BATCH JOIN_CLUSTER LEAVE_CLUSTER HEARTBEAT_CLUSTER REPLICA_CATCHUP"
 ).split()
-
-
-def _shifted_commands():
-    # The second numbering puts TXN_APPEND_STREAM at 29 and moves what followed up by one.
-    table = {name: n if n < 29 else n + 1 for name, n in COMMANDS.items() if n <= 53}
-    table["TXN_APPEND_STREAM"] = 29
-    return table
-
-
-SHIFTED_COMMANDS = _shifted_commands()
 
 
 class Closed(Exception):
@@ -128,9 +119,14 @@ class Frame:
     @property
     def ok_fields(self):
         """The key=value words of an OK line, in order."""
-        words = self.text.split(" ")
+        words = re.split(r" (?![\d ]+\])", self.text)  # a list of partitions has spaces
         assert words[0] == "OK", self.text
         return dict(word.split("=", 1) for word in words[1:])
+
+    @property
+    def partitions(self):
+        """The assignment in a response to JOIN_GROUP or SYNC_GROUP."""
+        return [int(word) for word in self.ok_fields["assignments"].strip("[]").split()]
 
 
 def encode_frame(kind, command, status, request_id, payload, compression=0, **wrong):
@@ -168,10 +164,8 @@ def check_header(header, compression):
     allowed = {1: (0,), 2: (1, 2), 3: (0,), 4: (1, 2), 5: (1, 2, 3)}[kind]
     if status not in allowed or (request_id == 0 and not negotiation):
         raise CodecError("status or request id")
-    if negotiation and command not in (46, 47):
+    if negotiation and command != 46:
         raise CodecError("negotiation with another command")
-    if not 1 <= command <= 56 and command not in EXTENSIONS.values():
-        raise CodecError("unknown command")
     return kind, flags, command, status, request_id, encoded, decoded, crc
 
 
@@ -384,7 +378,7 @@ def decode_batch(payload):
 class Client:
     """One connection. `call` returns the response frame or raises BrokerError."""
 
-    def __init__(self, address, compressions=(0,), shifted=False, handshake=True, timeout=120.0, tls=None):
+    def __init__(self, address, compressions=(0,), handshake=True, timeout=120.0, tls=None):
         """`tls` is an ssl.SSLContext."""
         host, _, port = address.rpartition(":")
         self.sock = socket.create_connection((host.strip("[]"), int(port)), timeout)
@@ -395,7 +389,7 @@ class Client:
             except BaseException:
                 self.sock.close()
                 raise
-        self.commands = (SHIFTED_COMMANDS if shifted else COMMANDS) | EXTENSIONS
+        self.commands = COMMANDS | EXTENSIONS
         self.compression = 0
         self.next_id = 1
         self.buffer = bytearray()

@@ -7,7 +7,7 @@ import crs2client as crs2
 # The class of each error code that the tests provoke.
 CLASSES = {
     "validation": (
-        "invalid_expected_version "
+        "invalid_expected_version invalid_expected_instance invalid_through_version "
         "batch_decode_failed empty_messages invalid_acks invalid_aggregate_replay invalid_aggregate_version "
         "invalid_auth invalid_batch invalid_consume_syntax invalid_stream_syntax invalid_epoch invalid_event_sourcing invalid_generation "
         "invalid_idempotent invalid_is_idempotent invalid_isolation invalid_member invalid_group "
@@ -49,7 +49,7 @@ CLASSES = {
         "aggregate_range_not_found"
     ),
     "internal": (
-        "transaction_stream_failed "
+        "transaction_stream_failed stream_replay_identity_changed stream_replay_boundary_unavailable "
         "aggregate_publish_requires_append_stream broker_error init_producer_failed transaction_begin_failed "
         "transaction_publish_failed transaction_offsets_failed command_failed create_topic_failed "
         "alter_topic_config_failed delete_topic_failed truncate_topic_failed register_group_failed coordinator_error "

@@ -194,6 +194,7 @@ crs2("CREATE", dict(topic=TOPIC, partitions=2), also=["add_partitions", "alter_t
 crs2("CREATE", dict(topic=TOPIC, auth_policy="deny_write"), operation="set_topic_policy")
 crs2("ALTER_TOPIC_CONFIG", dict(topic=TOPIC, min_in_sync_replicas=1))
 crs2("TRUNCATE", dict(topic=TOPIC, expected_revision=1))
+crs2("TRUNCATE_INSTANCE", dict(topic=TOPIC, expected_revision=1, expected_instance="{topic_instance}"))
 crs2("LIST", shows=TOPIC)
 for command in ("DELETE", "DESCRIBE", "METADATA", "LIST_OFFSETS"):
     crs2(command, dict(topic=TOPIC))

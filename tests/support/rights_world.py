@@ -18,7 +18,8 @@ NAME = re.compile(r"w\d+x-[a-z]+")  # the name of an object in any world
 PLACEHOLDER = re.compile(r"\{(\w+)\}")
 # The kinds of resource that a placeholder names. The other placeholders are state, such as a member ID.
 RESOURCES = {
-    "topic": "topic new_topic topic_id event_topic aggregate_topic compacted_topic exhausted_topic routed_topic",
+    "topic": "topic new_topic topic_id topic_instance event_topic aggregate_topic compacted_topic"
+    " exhausted_topic routed_topic",
     "group": "group new_group crs2_group streams_group share_group",
     "transactional_id": "transactional_id crs2_transactional_id",
     "bucket": "bucket new_bucket",
@@ -133,6 +134,10 @@ class World:
     def routed_topic(self):
         """A topic whose record is already dead-lettered, so that a Nack needs no write access."""
         return self._nacked_topic(is_routed=True)
+
+    @functools.cached_property
+    def topic_instance(self):
+        return self.root.crs2("DESCRIBE", topic=self.topic).json["definition"]["instance_id"]
 
     @functools.cached_property
     def topic_id(self):

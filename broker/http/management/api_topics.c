@@ -366,7 +366,8 @@ void api_delete_topic(struct api_call *call) {
 
 void api_truncate_topic(struct api_call *call) {
   topic_definitions_truncate(&call->request, api_text(call, "topic"),
-                             (uint64_t)api_number(call, "expected_revision"), on_topic_changed);
+                             (uint64_t)api_number(call, "expected_revision"),
+                             api_text(call, "expected_instance"), on_topic_changed);
 }
 
 struct trim {

@@ -107,7 +107,10 @@ static const struct api_route api_routes[] = {
      "revision. Offsets restart at 0.",
      {REQUIRED("topic", "Topic name"),
       REQUIRED("expected_revision", "The current revision, so that a retry cannot truncate twice",
-               .type = DB_INT8, .minimum = 1)},
+               .type = DB_INT8, .minimum = 1),
+      OPTIONAL("expected_instance",
+               "The topic's `instance_id`, so that a later topic of the same name is not "
+               "truncated. A retry then succeeds, and removes nothing")},
      .handle = api_truncate_topic},
     {"POST",
      "/topics/{topic}/trim",

@@ -9,9 +9,9 @@ CONTROL_STATEMENT(
         "SELECT head_version, partition, snapshot_version, snapshot_payload, first_version,"
         " last_version, next_bytes, next_offset, event_count, versions, offsets, payloads,"
         " producer_ids, producer_epochs, sequences, event_types, schema_versions, metadata,"
-        " event_ids, payload_digests, timestamps, append_id FROM "
-        "pgcursus_internal.read_stream_page($1,$2,$3,$4,$5,$6,$7,$8,$9)",
-    .base.types = {DB_INT8, DB_BYTEA, DB_INT8, DB_INT8, DB_BOOL, DB_INT8, DB_INT8, DB_INT4,
+        " event_ids, payload_digests, timestamps, append_id, anchor_id FROM "
+        "pgcursus_internal.read_stream_page($1,$2,$3,$4,$5,$6,$7,$8,$9,$10)",
+    .base.types = {DB_INT8, DB_BYTEA, DB_INT8, DB_INT8, DB_BOOL, DB_INT8, DB_INT8, DB_INT4, DB_INT8,
                    DB_INT8},
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true, .returns_values = true);
 
@@ -37,7 +37,8 @@ enum stream_page_column {
   STREAM_PAGE_EVENT_IDS,
   STREAM_PAGE_PAYLOAD_DIGESTS,
   STREAM_PAGE_TIMESTAMPS,
-  STREAM_PAGE_APPEND_ID, /* not an array */
+  STREAM_PAGE_APPEND_ID, /* no arrays from here on */
+  STREAM_PAGE_ANCHOR_ID,
 };
 
 /* A single-element array stands for consecutive numbers from that element on. */
@@ -102,6 +103,7 @@ bool stream_page_read(const PGresult *result, struct arena *arena, struct stream
   page->first_version = db_get_int8(result, 0, STREAM_PAGE_FIRST_VERSION);
   page->last_version = db_get_int8(result, 0, STREAM_PAGE_LAST_VERSION);
   page->append_id = db_get_int8(result, 0, STREAM_PAGE_APPEND_ID);
+  page->anchor_id = db_get_int8(result, 0, STREAM_PAGE_ANCHOR_ID);
   page->next_bytes = db_get_int8(result, 0, STREAM_PAGE_NEXT_BYTES);
   page->next_offset = db_get_int8(result, 0, STREAM_PAGE_NEXT_OFFSET);
   page->rows = arena_try_allocate_zeroed(arena, array_bytes((size_t)rows, sizeof *page->rows));

@@ -12,8 +12,8 @@
 struct control_statement;
 
 /* Parameters: log, key, first version, last version (may be NULL), whether to start at a snapshot,
- * maximum events, maximum bytes, the overhead in bytes counted per event, and the append ID of
- * the event before the first (may be NULL). */
+ * maximum events, maximum bytes, the overhead in bytes counted per event, the append ID of
+ * the event before the first (may be NULL), and the anchor's version (may be NULL). */
 extern const struct control_statement stream_page_statement;
 
 /* A run of events, all with the stream's key. Without COLUMN_AGGREGATE_VERSIONS their versions
@@ -32,6 +32,7 @@ struct stream_page {
   int64_t first_version;
   int64_t last_version; /* first_version - 1: no event */
   int64_t append_id;    /* of event last_version, if one was passed; 0: there is no such event */
+  int64_t anchor_id;    /* the anchor's append ID; 0: there is no such event */
   int64_t next_bytes;   /* size of event first_version if it alone exceeds the limit; else 0 */
   int64_t next_offset;  /* its offset */
   uint32_t event_count;

@@ -22,6 +22,11 @@ struct slice field_find(const struct field *field, const struct request_fields *
       *given += request->fields[i].value.length > 0;
     }
   }
+  /* Cursus's Java and Python SDKs send a list of offsets without its name. */
+  if (value.data == nullptr && field->rule == IS_OFFSETS && request->positional_count == 1) {
+    value = request->positionals[0];
+    *given = value.length > 0;
+  }
   return value;
 }
 
@@ -140,6 +145,9 @@ static const char *read_value(const struct field *field, struct slice sent, stru
     case IS_IDENTIFIER:
       *(struct slice *)target = text;
       return field_is_identifier(text) ? NULL : "is no identifier";
+    case IS_INSTANCE_ID:
+      *(struct slice *)target = text;
+      return field_is_instance_id(text) ? nullptr : "is no instance ID";
     case IS_TOPIC:
       *(struct slice *)target = text;
       return field_check_topic_name(sent);

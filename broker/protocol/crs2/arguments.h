@@ -24,7 +24,7 @@ struct arguments {
   struct slice transactional_id, producer_id, event_id, event_type, metadata;
   struct slice acks, isolation, result, principal, token, broker, method, path, standalone;
   struct slice offset_reset, partitioner, auth_policy, cleanup_policy, read_acl, write_acl;
-  struct slice header_block, message_is, positions;
+  struct slice header_block, message_is, positions, expected_instance, replay_identity;
   struct offset_list *offsets;
   int64_t broker_defaults, headers, resume;
   int64_t partition, offset, generation, epoch, sequence, version, schema_version;
@@ -47,14 +47,15 @@ enum field_rule {
   IS_NOT_INTERNAL, /* not the internal topic */
   /* The rules above store nothing. */
   IS_BYTES,
-  IS_TEXT,       /* UTF-8 without NUL */
-  IS_PATTERN,    /* text of at most 256 characters */
-  IS_IDENTIFIER, /* group, member, producer or transactional ID */
-  IS_TOPIC,      /* a valid topic name */
-  IS_LIST,       /* comma-separated; trimmed, empty items dropped */
-  IS_WORD,       /* one of `words`, case-insensitive; stored as listed */
-  IS_WORDS,      /* comma-separated `words`; stored in their order */
-  IS_OFFSETS,    /* protocol/crs2/offset_list.h */
+  IS_TEXT,        /* UTF-8 without NUL */
+  IS_PATTERN,     /* text of at most 256 characters */
+  IS_IDENTIFIER,  /* group, member, producer or transactional ID */
+  IS_INSTANCE_ID, /* of a topic */
+  IS_TOPIC,       /* a valid topic name */
+  IS_LIST,        /* comma-separated; trimmed, empty items dropped */
+  IS_WORD,        /* one of `words`, case-insensitive; stored as listed */
+  IS_WORDS,       /* comma-separated `words`; stored in their order */
+  IS_OFFSETS,     /* protocol/crs2/offset_list.h; may be the only positional argument */
   /* The rules below store an int64_t. */
   IS_BOOLEAN,
   IS_INTEGER,  /* optionally signed */

@@ -8,6 +8,7 @@
 #include "base/compress.h"
 #include "protocol/crs2/arguments.h"
 #include "protocol/crs2/crs2.h"
+#include "protocol/crs2/trailing_login.h"
 #include "protocol/crs2/wire/batch.h"
 #include "protocol/crs2/wire/error.h"
 #include "protocol/crs2/wire/frame.h"
@@ -21,9 +22,10 @@ struct call {
   struct request request; /* first */
   const struct command *command;
   struct frame_header header;
-  struct buffer encoded; /* the frame's payload as received */
-  struct buffer decoded; /* the decompressed payload, if compressed */
-  struct slice payload;  /* points into one of the two */
+  struct trailing_login login; /* the connection's, which the call can outlive */
+  struct buffer encoded;       /* the frame's payload as received */
+  struct buffer decoded;       /* the decompressed payload, if compressed */
+  struct slice payload;        /* points into one of the two */
   struct request_fields fields;
   struct arguments arguments; /* the validated fields */
   bool is_batch;              /* the payload is a CBV2 batch */

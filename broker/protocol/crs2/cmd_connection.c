@@ -3,8 +3,11 @@
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/handlers.h"
+#include "protocol/crs2/session.h"
 
 static void respond_login(struct call *call) {
+  session_set_login(call_session(call),
+                    trailing_login_of(call->arguments.principal, call->arguments.token));
   call_reply_format(call, "OK principal=%.*s authenticated=true",
                     SLICE_PRINT(call->arguments.principal));
 }

@@ -109,16 +109,14 @@ void handle_register_group(struct call *call) {
 
 /* ------------------------------------------------------------------ assignments */
 
-/* Appends `assignments=[0,1]`, or `topic_assignments=a:P0,b:P1` for a subscription group if the
- * request has no topic. The setting crs2_assignment_separator applies only to the first form. */
+/* Appends `assignments=[0 1]`, or `topic_assignments=a:P0,b:P1` for a subscription group if the
+ * request has no topic. Cursus's Java SDK accepts no commas in the first form. */
 static void append_assignment(struct buffer *out, const struct call *call,
                               const struct member_assignment *assignment) {
   bool with_topics = call->arguments.topic.length == 0 && assignment->is_subscription;
-  bool uses_spaces =
-      !with_topics && call->request.config->crs2_assignment_separator == CONFIG_SEPARATOR_SPACE;
   buffer_append_text(out, with_topics ? "topic_assignments=" : "assignments=[");
   for (size_t i = 0; i < assignment->count; i++) {
-    if (i) buffer_append_u8(out, uses_spaces ? ' ' : ',');
+    if (i) buffer_append_u8(out, with_topics ? ',' : ' ');
     if (with_topics) {
       buffer_append_slice(out, assignment->partitions[i].topic);
       buffer_append_text(out, ":P");

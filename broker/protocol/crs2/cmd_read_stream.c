@@ -1,12 +1,19 @@
 /* READ_STREAM and READ_STREAM_HISTORY (docs/reference/crs2.md#event-streams). The response is two
  * STREAM frames: a JSON envelope and a batch. Some errors are sent as an envelope alone
- * (docs/reference/crs2-wire.md#135-two-frames). */
+ * (docs/reference/crs2-wire.md#135-two-frames).
+ *
+ * The pages of one replay must come from one history of the stream. Between two pages, the topic
+ * can be truncated or created again, the stream can be erased, and a restore or a failover can
+ * replace events. The first page therefore names the replay's last event, its anchor, in
+ * `replay_identity`. If a later page finds the same event, all earlier ones are the same too. */
 
+#include "base/text.h"
 #include "base/text_json.h"
 #include "log/read/stream_page.h"
 #include "protocol/crs2/aggregate.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/consume_response.h"
+#include "protocol/crs2/fields.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/wire/batch.h"
 
@@ -22,7 +29,9 @@
 struct read_stream {
   struct aggregate aggregate; /* first */
   bool is_paged;
+  int64_t anchor_version; /* from the request's replay_identity, or ABSENT */
   struct stream_page page;
+  const char *identity; /* the page's replay_identity */
   int32_t partition;
 };
 
@@ -30,12 +39,56 @@ static bool is_history(const struct call *call) {
   return call->command->id == COMMAND_READ_STREAM_HISTORY;
 }
 
+/* ------------------------------------------------------------------ replay boundary */
+
+static int64_t replay_last_version(const struct read_stream *read) {
+  int64_t through = read->aggregate.call->arguments.to;
+  return through == ABSENT ? read->page.head_version : through;
+}
+
+/* LOG_ID.ANCHOR_VERSION.ANCHOR_APPEND_ID */
+static const char *format_replay_identity(const struct read_stream *read) {
+  int64_t version =
+      read->anchor_version == ABSENT ? replay_last_version(read) : read->anchor_version;
+  return arena_format(&read->aggregate.call->request.arena, "%lld.%lld.%lld",
+                      (long long)read->aggregate.stream.log_id, (long long)version,
+                      (long long)read->page.anchor_id);
+}
+
+/* Returns ABSENT if the text is not an identity. It then differs from the page's in any case. */
+static int64_t parse_anchor_version(struct slice identity) {
+  struct slice log_id, version;
+  int64_t number;
+  bool is_valid = text_take_item(&identity, '.', &log_id) &&
+                  text_take_item(&identity, '.', &version) && field_parse_int(version, &number);
+  return is_valid ? number : ABSENT;
+}
+
+/* Responds with an error and returns false if the page does not continue the client's replay. */
+static bool check_boundary(struct read_stream *read) {
+  struct call *call = read->aggregate.call;
+  struct slice expected = call->arguments.replay_identity;
+  read->identity = format_replay_identity(read);
+  if (expected.length && !slice_equals_text(expected, read->identity)) {
+    call->is_rejected = true;
+    call_fail_plain(call, "stream_replay_identity_changed");
+  } else if (replay_last_version(read) > read->page.head_version) {
+    call->is_rejected = true;
+    call_fail(call, "stream_replay_boundary_unavailable",
+              FIELD_NUMBER(call, "current", read->page.head_version),
+              FIELD_NUMBER(call, "expected", replay_last_version(read)));
+  } else {
+    return true;
+  }
+  return false;
+}
+
 /* ------------------------------------------------------------------ frames */
 
 static void append_paging(const struct read_stream *read, struct buffer *out) {
   const struct stream_page *page = &read->page;
   if (read->is_paged) {
-    bool has_more = page->last_version < page->head_version;
+    bool has_more = page->last_version < replay_last_version(read);
     buffer_append_format(out, ",\"has_more\":%s", has_more ? "true" : "false");
     if (has_more) {
       buffer_append_format(out, ",\"next_version\":%lld", (long long)page->last_version + 1);
@@ -45,7 +98,8 @@ static void append_paging(const struct read_stream *read, struct buffer *out) {
 
 static void append_read_members(const struct read_stream *read, struct buffer *out) {
   const struct stream_page *page = &read->page;
-  buffer_append_format(out, ",\"count\":%u", page->event_count);
+  buffer_append_format(out, ",\"count\":%u,\"stream_version\":%lld,\"replay_identity\":\"%s\"",
+                       page->event_count, (long long)replay_last_version(read), read->identity);
   if (page->has_snapshot) {
     buffer_append_format(
         out, ",\"snapshot\":{\"version\":%lld,\"payload\":", (long long)page->snapshot_version);
@@ -146,7 +200,7 @@ static void fail_stream_index(struct read_stream *read) {
 static bool check_page(struct read_stream *read) {
   struct call *call = read->aggregate.call;
   const struct stream_page *page = &read->page;
-  bool is_cut = page->last_version < page->head_version;
+  bool is_cut = page->last_version < replay_last_version(read);
   if (page->next_bytes && read->is_paged) {
     call->is_rejected = true;
     call_fail(call, "event_exceeds_page_budget", FIELD_NUMBER(call, "version", page->first_version),
@@ -186,7 +240,7 @@ static void read_stream_respond(struct aggregate *aggregate, const struct contro
     return;
   }
   read->partition = read->page.partition < 0 ? aggregate->stream.partition : read->page.partition;
-  if (!(is_history(call) ? check_history(read) : check_page(read))) return;
+  if (!(is_history(call) ? check_history(read) : check_boundary(read) && check_page(read))) return;
   size_t size = wire_size(read) + read->page.snapshot_payload.length;
   call_set_charge(call, call->request.charged + 2 * size);
   call_reply_stream_frames(call, 2, size, build_frame, NULL);
@@ -206,14 +260,17 @@ static void choose_limits(struct read_stream *read, struct arguments *given) {
 }
 
 static void submit_page(struct aggregate *aggregate) {
+  struct read_stream *read = container_of(aggregate, struct read_stream, aggregate);
   struct arguments *given = &aggregate->call->arguments;
   bool is_all = !is_history(aggregate->call);
-  if (is_all) choose_limits(container_of(aggregate, struct read_stream, aggregate), given);
+  if (is_all) choose_limits(read, given);
+  read->anchor_version = parse_anchor_version(given->replay_identity);
   struct event_page_limits limits = {
       .first_version = given->from,
-      .last_version = is_all ? EVENT_STREAM_UNSET : given->to,
-      .from_snapshot = is_all,
+      .last_version = given->to,
+      .from_snapshot = is_all && given->to == ABSENT,
       .follows = given->follows,
+      .anchor_version = read->anchor_version,
       .max_events = given->max_records,
       .max_bytes = given->max_bytes,
       .event_overhead = is_all ? READ_EVENT_OVERHEAD : HISTORY_EVENT_OVERHEAD};

@@ -122,6 +122,7 @@ static struct json_object *definition_json(const struct topic *topic, bool shows
   struct json_object *definition = json_object_new_object();
   json_add_text(definition, "name", topic->name);
   json_add_number(definition, "revision", topic->revision);
+  json_add_text(definition, "instance_id", topic->instance_id);
   json_add_number(definition, "partitions", topic->partition_count);
   json_add_number(definition, "replication_factor", topic->replication_factor);
   add_flag(definition, "idempotent", topic->idempotent);

@@ -1,5 +1,6 @@
-/* CREATE, ALTER_TOPIC_CONFIG, DELETE and TRUNCATE (docs/reference/crs2.md#topic-administration).
- * Checks beyond single fields are done by the SQL functions. */
+/* CREATE, ALTER_TOPIC_CONFIG, DELETE, TRUNCATE and TRUNCATE_INSTANCE
+ * (docs/reference/crs2.md#topic-administration). Checks beyond single fields are done by the SQL
+ * functions. */
 #include <json-c/json.h>
 
 #include "admin/topic_definitions.h"
@@ -53,13 +54,13 @@ static void respond_create(struct call *call, const struct control_result *resul
       "OK topic=%s partitions=%d cleanup_policy=%s partitioner=%s auth_policy=%s read_acl=%s "
       "write_acl=%s retention_hours=%lld retention_bytes=%lld revision=%lld replication_factor=%d "
       "idempotent=%s event_sourcing=%s lifecycle_epoch=%lld min_in_sync_replicas=%s "
-      "effective_min_in_sync_replicas=%lld%s",
+      "effective_min_in_sync_replicas=%lld%s instance_id=%s",
       topic->name, topic->partition_count, topic->cleanup_policy, topic->partitioner,
       topic->auth_policy, topic->read_acl, topic->write_acl, (long long)topic->retention_hours,
       (long long)topic->retention_bytes, (long long)topic->revision, topic->replication_factor,
       topic->idempotent ? "true" : "false", topic->event_sourcing ? "true" : "false",
       (long long)topic->lifecycle_epoch, own, (long long)effective,
-      topic->aggregate_replay ? " aggregate_replay=true" : "");
+      topic->aggregate_replay ? " aggregate_replay=true" : "", topic->instance_id);
   topic_release(topic);
 }
 
@@ -167,15 +168,22 @@ void handle_delete(struct call *call) {
 /* ------------------------------------------------------------------ TRUNCATE */
 
 static void respond_truncate(struct call *call, const struct control_result *result) {
-  struct topic *topic = topic_definitions_topic(result);
+  const struct arguments *given = &call->arguments;
+  struct topic_truncation truncation = topic_definitions_truncation(result);
+  const char *receipt = "";
+  if (given->expected_instance.length) {
+    receipt = arena_format(&call->request.arena, " instance_id=%.*s%s",
+                           SLICE_PRINT(given->expected_instance),
+                           truncation.is_repeated ? " replayed=true" : "");
+  }
   call_reply_format(call,
-                    "OK topic=%s truncated=true revision=%lld lifecycle_epoch=%lld leo=0 hwm=0",
-                    topic->name, (long long)topic->revision, (long long)topic->lifecycle_epoch);
-  topic_release(topic);
+                    "OK topic=%.*s truncated=true revision=%lld lifecycle_epoch=%lld leo=0 hwm=0%s",
+                    SLICE_PRINT(given->topic), (long long)truncation.revision,
+                    (long long)truncation.lifecycle_epoch, receipt);
 }
 
 void handle_truncate(struct call *call) {
   const struct arguments *given = &call->arguments;
   topic_definitions_truncate(&call->request, given->topic, (uint64_t)given->expected_revision,
-                             after_change(call, respond_truncate));
+                             given->expected_instance, after_change(call, respond_truncate));
 }

@@ -73,6 +73,7 @@ static enum produce_verdict txn_publish_check_topic(struct publish *publish,
 
 struct publish *txn_publish_create(struct call *call) {
   struct arguments *given = &call->arguments;
+  given->message = trailing_login_remove(&call->login, given->message);
   struct publish *publish = publish_create(call, given->topic, given->producer_id);
   given->transactional_id = publish_keep(call, given->transactional_id);
   publish->transaction = (struct append_transaction){.transactional_id = given->transactional_id,

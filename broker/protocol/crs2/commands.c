@@ -91,7 +91,8 @@ static const struct command commands[] = {
      "OK topic=orders partitions=4 cleanup_policy=delete partitioner=hash_key auth_policy=open "
      "read_acl= write_acl= retention_hours=0 retention_bytes=0 revision=1 replication_factor=3 "
      "idempotent=false event_sourcing=false lifecycle_epoch=1 min_in_sync_replicas=default "
-     "effective_min_in_sync_replicas=1 [aggregate_replay=true]",
+     "effective_min_in_sync_replicas=1 [aggregate_replay=true] "
+     "instance_id=6f1c0a52-8d3e-4b57-9a10-3e1c7b2a8d41",
      {
          {FIELD(topic), IS_TOPIC, "invalid_topic_name {topic, reason}", "missing_topic {expected}"},
          {FIELD(partitions), IS_INTEGER, "invalid_partitions {reason}", .minimum = 1,
@@ -217,7 +218,7 @@ static const struct command commands[] = {
      .is_streamed = true},
     {COMMAND(JOIN_GROUP, handle_join_group, OPERATION_JOIN_GROUP),
      "Joins a consumer group",
-     "OK generation=3 member=worker-0028 assignments=[0,1] [resumed=true]",
+     "OK generation=3 member=worker-0028 assignments=[0 1] [resumed=true]",
      {
          {MISSING("group", "missing_group {command}")},
          {MISSING("member", "missing_member {command}")},
@@ -228,7 +229,7 @@ static const struct command commands[] = {
      }},
     {COMMAND(SYNC_GROUP, handle_sync_group, OPERATION_JOIN_GROUP),
      "Fetches a member's assignment",
-     "OK assignments=[0,1]",
+     "OK assignments=[0 1]",
      {
          {MISSING("group", "missing_group {command}")},
          {MISSING("member", "missing_member {command}")},
@@ -472,7 +473,8 @@ static const struct command commands[] = {
      .append_failure = "append_stream_failed"},
     {COMMAND(READ_STREAM, handle_read_stream, OPERATION_FETCH),
      "Reads an aggregate's events",
-     "{'status':'OK', 'topic':'accounts', 'key':'ann', 'partition':0, 'count':1} and a batch",
+     "{'status':'OK', 'topic':'accounts', 'key':'ann', 'partition':0, 'count':1, "
+     "'stream_version':1, 'replay_identity':'7.1.1799515200000000'} and a batch",
      {
          {STREAM_TOPIC},
          {STREAM_KEY},
@@ -482,6 +484,9 @@ static const struct command commands[] = {
           .maximum = 4096, .otherwise = ABSENT, .phase = AFTER_TOPIC},
          {FIELD(max_bytes), IS_UNSIGNED, "invalid_max_bytes", .minimum = 1024, .maximum = 33554432,
           .otherwise = ABSENT, .phase = AFTER_TOPIC},
+         {NAMED("through_version", to), IS_UNSIGNED, "invalid_through_version", .otherwise = ABSENT,
+          .may_be_empty = true, .phase = AFTER_TOPIC},
+         {FIELD(replay_identity), IS_BYTES},
          {FOLLOWS},
      }},
     {COMMAND(SAVE_SNAPSHOT, handle_save_snapshot, OPERATION_PRODUCE),
@@ -621,6 +626,18 @@ static const struct command commands[] = {
           .maximum = 4 << 20, .otherwise = 1 << 20, .phase = AFTER_TOPIC},
          {FOLLOWS},
      }},
+    {COMMAND(TRUNCATE_INSTANCE, handle_truncate, OPERATION_DELETE_RECORDS),
+     "Like TRUNCATE, but spares a later topic of the same name, and can be repeated",
+     "OK topic=orders truncated=true revision=2 lifecycle_epoch=2 leo=0 hwm=0 "
+     "instance_id=6f1c0a52-8d3e-4b57-9a10-3e1c7b2a8d41 [replayed=true]",
+     {
+         {FIELD(expected_instance), IS_INSTANCE_ID, "invalid_expected_instance {command}",
+          "invalid_expected_instance {command}"},
+         {FIELD(topic), IS_TOPIC, "invalid_topic_name {topic, reason}", "missing_topic {expected}"},
+         {NOT_INTERNAL("internal_topic_truncate_forbidden {topic}")},
+         {FIELD(expected_revision), IS_UNSIGNED, "invalid_expected_revision {value}",
+          "missing_expected_revision {command}", .minimum = 1, .maximum = -1},
+     }},
     {COMMAND(AUTH, handle_auth, OPERATION_PUBLIC),
      "Authenticates the connection",
      "OK principal=shop authenticated=true",
@@ -660,13 +677,14 @@ const struct command *command_table(size_t *count) {
 }
 
 const struct command *command_find(uint16_t id) {
+  static const struct command unknown = {COMMAND(UNKNOWN, nullptr, OPERATION_UNSET)};
   static const struct command *by_id[COMMAND_COUNT];
   static bool is_indexed;
   if (!is_indexed) {
     for (size_t i = 0; i < ROWS; i++) by_id[commands[i].id] = &commands[i];
     is_indexed = true;
   }
-  return id < COMMAND_COUNT ? by_id[id] : NULL;
+  return id < COMMAND_COUNT && by_id[id] ? by_id[id] : &unknown;
 }
 
 enum operation command_operation(const struct call *call) {
@@ -799,7 +817,9 @@ static void run_handler(struct call *call) {
 
 void command_dispatch(struct call *call) {
   note_no_response(call);
-  if (call->command->handle == NULL) {
+  if (call->command->id == COMMAND_UNKNOWN) {
+    call_fail(call, "unknown_command", FIELD_NUMBER(call, "command", call->header.command));
+  } else if (call->command->handle == NULL) {
     call_fail_command(call, "internal_command_unauthorized");
   } else if (call->is_malformed_batch) {
     call_fail(call, "batch_decode_failed", FIELD_TEXT("reason", call->decode_error));

@@ -32,7 +32,7 @@ struct command {
   bool selects_topics;                     /* by `topics` or `pattern`, in addition to `topic` */
 };
 
-/* Looks up an internal command number. Returns NULL for NEGOTIATE and unknown numbers. */
+/* Looks up a command number. NEGOTIATE and unknown numbers get a row for COMMAND_UNKNOWN. */
 const struct command *command_find(uint16_t id);
 
 /* Returns the whole table. */

@@ -120,6 +120,7 @@ static const struct {
 } exceptions[] = {
     {DB_ERROR_TOPIC_IN_USE, COMMAND_CREATE, "create_topic_failed|topic|reason"},
     {DB_ERROR_TOPIC_IN_USE, COMMAND_TRUNCATE, "topic_truncate_blocked|topic|reason"},
+    {DB_ERROR_TOPIC_IN_USE, COMMAND_TRUNCATE_INSTANCE, "topic_truncate_blocked|topic|reason"},
     {DB_ERROR_PRODUCER_NOT_FOUND, COMMAND_BEGIN_TXN, "transaction_begin_failed|reason"},
 };
 
@@ -178,6 +179,7 @@ static const struct failure {
     {COMMAND_ALTER_TOPIC_CONFIG, "alter_topic_config_failed|reason", NULL},
     {COMMAND_DELETE, "delete_topic_failed|topic|reason", NULL},
     {COMMAND_TRUNCATE, "truncate_topic_failed|topic|reason", NULL},
+    {COMMAND_TRUNCATE_INSTANCE, "truncate_topic_failed|topic|reason", NULL},
     {COMMAND_REGISTER_GROUP, "register_group_failed|reason", COORDINATOR_UNAVAILABLE},
     {COMMAND_JOIN_GROUP, "join_group_failed|reason", COORDINATOR_UNAVAILABLE},
     {COMMAND_GROUP_STATUS, "group_status_failed|reason", COORDINATOR_UNAVAILABLE},
@@ -267,9 +269,10 @@ static const struct {
      "|reason=the topic has reached the limit of {expected} delayed records"},
     /* events */
     {APPEND_VERSION_CONFLICT, COMMAND_APPEND_STREAM, "version_conflict|current|expected={version}"},
-    {APPEND_VERSION_CONFLICT, 0, "stream_version_conflict|current|expected={version}"},
+    {APPEND_VERSION_CONFLICT, 0,
+     "stream_version_conflict|current|expected={version}|next={expected}"},
     {APPEND_STREAM_RESERVED, 0,
-     "|reason=the stream is reserved: a transaction has appended to it and has not ended"},
+     "|reason=the stream is reserved: another transaction has appended to it and has not ended"},
     {APPEND_VERSION_TAKEN, 0, "aggregate_identity_conflict|sequence={version}"},
     {APPEND_EVENT_ID_TAKEN, 0, "aggregate_identity_conflict|event_id"},
     {APPEND_ORIGINAL_REMOVED, 0, "aggregate_proof_unavailable|sequence={version}"},

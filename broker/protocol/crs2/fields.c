@@ -1,6 +1,7 @@
 /* Parsers for the field types, independent of any command. */
 #include "protocol/crs2/fields.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "base/text.h"
@@ -61,6 +62,14 @@ bool field_is_identifier(struct slice text) {
   if (text.length == 0 || text.length > 249 || !text_is_utf8(text)) return false;
   for (size_t i = 0; i < text.length; i++) {
     if (text.data[i] <= ' ' || text.data[i] == 0x7F) return false;
+  }
+  return true;
+}
+
+bool field_is_instance_id(struct slice text) {
+  if (text.length < 16 || text.length > 64) return false;
+  for (size_t i = 0; i < text.length; i++) {
+    if (!isalnum(text.data[i]) && text.data[i] != '_' && text.data[i] != '-') return false;
   }
   return true;
 }

@@ -28,6 +28,9 @@ const char *field_check_topic_name(struct slice text) __attribute__((warn_unused
  * control characters. UTF-8 is required because they are stored as text. */
 bool field_is_identifier(struct slice text);
 
+/* A topic's instance ID, from any CRS2 broker: 16 to 64 letters, digits, `_` and `-`. */
+bool field_is_instance_id(struct slice text);
+
 /* Normalizes a comma-separated list: trims the items and drops empty ones. */
 struct slice field_canonical_csv(struct arena *arena, struct slice text);
 

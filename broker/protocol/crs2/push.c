@@ -343,18 +343,28 @@ static void push_on_claim(struct push_claim *claim, bool is_superseded) {
 }
 
 /* Makes other brokers close their older pushes. Starts at once if there are no other brokers. */
-static void push_claim(struct push *push) {
+static void push_claim(struct push *push, int64_t generation) {
   const struct services *services = &push->crs2->base.services;
   push->claim = (struct push_claim){.control = services->control,
                                     .topic = push->topic,
                                     .group = push->group,
                                     .partition = push->fetcher.sources->partition,
+                                    .generation = generation,
                                     .since_us = push->begun_at_us,
                                     .on_done = push_on_claim};
   if (*push->group && broker_registry_has_others(services->broker_registry)) {
     push_claim_take(&push->claim);
   } else {
     push_start_fetching(push);
+  }
+  push_claim_check_generation(&push->claim); /* a rebalance may have followed the owner's check */
+}
+
+void push_on_group_changed(void *front_end, const char *group) {
+  struct crs2 *crs2 = front_end;
+  struct push *push;
+  DL_FOREACH(crs2->pushes, push) {
+    if (strcmp(push->group, group) == 0) push_claim_check_generation(&push->claim);
   }
 }
 
@@ -423,7 +433,7 @@ static void push_begin(struct reading *reading) {
   DL_APPEND(crs2->pushes, push);
   reservation_take(RESERVED_STREAMS, 1);
   crs2->base.unfinished++;
-  push_claim(push);
+  push_claim(push, reading->ends_with_generation ? call->arguments.generation : 0);
   push_arm_timer(push, false);
   call_count(call);
   client_take_over(&call->request, &push->client_push,
@@ -445,8 +455,9 @@ static void push_admit(struct reading *reading) {
 }
 
 static void push_on_owner_checked(struct call *call, const struct control_result *result) {
-  (void)result;
-  push_admit(call->request.state);
+  struct reading *reading = call->request.state;
+  reading->ends_with_generation = assigned_group_push_ends_with_generation(result);
+  push_admit(reading);
 }
 
 static void push_on_found(struct reading *reading) {

@@ -18,6 +18,10 @@ struct crs2;
 #define PUSH_NOTIFICATION_PREFIX "stream "
 void push_on_notification(void *front_end, const char *text);
 
+/* Handles the notification that a group has changed. Its pushes that end with their generation are
+ * closed as "removed" if it has rebalanced. */
+void push_on_group_changed(void *front_end, const char *group);
+
 /* Advances the group's push to the committed offset `next_offset`, if it is behind. */
 void push_note_commit(struct crs2 *crs2, struct slice group, struct slice topic, int32_t partition,
                       int64_t next_offset);

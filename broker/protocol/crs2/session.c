@@ -18,10 +18,10 @@
 struct session {
   struct client base; /* first */
   enum compression compression;
-  enum command_numbering numbering;
   struct frame_header header;    /* consumed; its payload is awaited */
   const struct command *command; /* its command, or NULL if no header is pending */
   struct positions positions;
+  struct trailing_login login;
 };
 
 struct session *call_session(const struct call *call) {
@@ -37,6 +37,10 @@ struct positions *session_positions(struct session *session) {
   return &session->positions;
 }
 
+void session_set_login(struct session *session, struct trailing_login login) {
+  if (session) session->login = login;
+}
+
 static void session_free(struct client *client) {
   positions_release(&container_of(client, struct session, base)->positions);
 }
@@ -48,7 +52,7 @@ static void session_peek_handshake(struct session *session, struct next_request 
   next->length = FRAME_HEADER_SIZE;
   if (input.length < FRAME_HEADER_SIZE) return;
   struct frame_header *header = &session->header;
-  next->error = frame_decode_header(input.data, COMPRESSION_NONE, NUMBERING_STANDARD, header);
+  next->error = frame_decode_header(input.data, COMPRESSION_NONE, header);
   if (next->error) return;
   if (header->kind != FRAME_NEGOTIATION_REQUEST) next->error = "no negotiation request";
   if (header->encoded_length > HANDSHAKE_MAX_PAYLOAD) {
@@ -70,8 +74,6 @@ static const char *session_negotiate(struct session *session, struct slice encod
   if (reason == NULL) reason = negotiation_select(&request, &session->compression);
   buffer_release(&storage);
   if (reason) return reason;
-  session->numbering =
-      header->command == COMMAND_NEGOTIATE ? NUMBERING_STANDARD : NUMBERING_SHIFTED;
   const struct frame_header response = {.kind = FRAME_NEGOTIATION_RESPONSE,
                                         .compression = COMPRESSION_NONE,
                                         .command = header->command,
@@ -103,7 +105,7 @@ static size_t session_explain_rejection(struct slice input, const char *reason,
                                         struct buffer *out) {
   struct frame_header request;
   if (input.length < FRAME_HEADER_SIZE ||
-      frame_decode_header(input.data, COMPRESSION_NONE, NUMBERING_STANDARD, &request) ||
+      frame_decode_header(input.data, COMPRESSION_NONE, &request) ||
       request.kind != FRAME_NEGOTIATION_REQUEST) {
     return FRAME_HEADER_SIZE;
   }
@@ -154,14 +156,11 @@ static void session_peek(struct client *client, struct next_request *next) {
     struct slice input = connection_input(session->base.connection);
     next->length = FRAME_HEADER_SIZE;
     if (input.length < FRAME_HEADER_SIZE) return;
-    next->error = frame_decode_header(input.data, session->compression, session->numbering, header);
+    next->error = frame_decode_header(input.data, session->compression, header);
     if (next->error == NULL && header->kind != FRAME_REQUEST) next->error = "not a request";
+    if (next->error == NULL && header->command == COMMAND_NEGOTIATE) next->error = "not a command";
     if (next->error) return;
-    session->command = command_find(command_from_wire(session->numbering, header->command));
-    if (session->command == NULL) {
-      next->error = "not a command";
-      return;
-    }
+    session->command = command_find(header->command);
     connection_consume(session->base.connection, FRAME_HEADER_SIZE);
   }
   next->length = header->encoded_length;
@@ -180,6 +179,7 @@ static void session_read_payload(struct call *call) {
                                             &call->decoded, &call->payload);
   if (call->decode_error) return;
   if (call->decoded.length) buffer_release(&call->encoded);
+  if (call->command->id == COMMAND_UNKNOWN) return; /* its payload may have any format */
   if (batch_is_batch(call->payload)) {
     call->is_batch = true;
     if (call->command->id != COMMAND_PUBLISH) {
@@ -226,6 +226,7 @@ static void session_begin(struct client *client) {
   struct call *call = call_of(request_begin(client, sizeof *call));
   call->command = session->command;
   call->header = session->header;
+  call->login = session->login;
   session->command = NULL;
   request_take_input(&call->request, call->header.encoded_length, &call->encoded);
   /* Compressed input costs time even if it decodes to nothing. */
@@ -245,7 +246,9 @@ static void session_begin(struct client *client) {
 /* ------------------------------------------------------------------ protocol interface */
 
 static const struct notification_handler crs2_notifications[] = {
-    {PUSH_NOTIFICATION_PREFIX, push_on_notification}, {NULL, NULL}};
+    {PUSH_NOTIFICATION_PREFIX, push_on_notification},
+    {"group ", push_on_group_changed},
+    {NULL, NULL}};
 
 const struct protocol crs2_protocol = {
     .name = "crs2",

@@ -489,11 +489,15 @@ int cmd_topic_delete(struct cli *cli, int argc, char **argv) {
 
 int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
   int64_t revision = 0;
+  const char *instance = nullptr;
   bool is_dry = false;
   const struct option_spec options[] = {
       {0, "expected-revision", "N", OPTION_INTEGER, &revision, 1, INT64_MAX,
        "Fail unless the topic's revision is N. This makes it safe to retry after a lost response. "
        "Default: the current revision."},
+      {0, "expected-instance", "ID", OPTION_TEXT, &instance, 0, 0,
+       "Fail unless the topic's instance_id is ID, so that a later topic of the same name is not "
+       "truncated."},
       {'n', "dry-run", NULL, OPTION_FLAG, &is_dry, 0, 0,
        "Show what would be lost, without deleting anything."},
   };
@@ -513,14 +517,15 @@ int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
   status = effects_show(cli, "GET /topics/{topic}/effects/truncate", API_FIELDS({"topic", argv[0]}),
                         is_dry);
   if (is_dry || status != EXIT_DONE) return status;
+  struct json_object *topic = nullptr;
   if (revision == 0) {
-    struct json_object *topic;
     status = request_topic(cli, argv[0], &topic);
     if (status != EXIT_DONE) return status;
     revision = api_integer(topic, "revision");
-    json_object_put(topic);
+    if (instance == nullptr) instance = api_string(topic, "instance_id");
   }
-  struct json_object *parameters = API_FIELDS({"topic", argv[0]});
+  struct json_object *parameters = API_FIELDS({"topic", argv[0]}, {"expected_instance", instance});
+  json_object_put(topic);
   json_object_object_add(parameters, "expected_revision", json_object_new_int64(revision));
   status = api_request(cli, "POST /topics/{topic}/truncate", parameters, NULL);
   if (status != EXIT_DONE) return status;

@@ -193,6 +193,23 @@ def test_bench_consumes_its_records_and_deletes_its_topic(cli):
     assert b"pgcursus-bench" not in cli("topic", "list")[1]
 
 
+def test_a_truncation_with_an_instance_spares_a_later_topic_and_newer_records(cli, new_name):
+    topic = new_name()
+
+    def create():
+        assert cli("topic", "create", topic, "-p", 1)[0] == 0
+        instance = json.loads(cli("topic", "describe", topic, "--json")[1])["definition"]["instance_id"]
+        return "topic", "truncate", topic, "--expected-revision", 1, "--expected-instance", instance
+
+    stale = create()
+    cli("topic", "delete", topic)
+    current = create()
+    for command, status, kept in (stale, 1, b"x\n"), (current, 0, b""), (current, 0, b"x\n"):
+        cli("produce", topic, data=b"x\n")
+        assert cli(*command)[0] == status
+        assert cli("consume", topic, "-p", 0, "-e")[1] == kept
+
+
 def test_a_topic_is_altered_truncated_and_deleted(cli, new_name):
     topic = new_name()
     assert cli("topic", "create", topic, "-p", 1)[0] == 0

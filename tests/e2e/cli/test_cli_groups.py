@@ -287,18 +287,9 @@ def test_a_worker_blocked_on_its_output_keeps_its_membership(broker, client, top
     process.stderr.close()
 
 
-@pytest.mark.parametrize("separator, assigned", [("comma", "[0,1,2]"), ("space", "[0 1 2]")])
-def test_a_member_reads_all_partitions_with_either_separator(
-    broker, start_broker, make_topic, new_name, separator, assigned
-):
+def test_a_member_reads_all_of_its_partitions(broker, make_topic, new_name):
     topic = make_topic(partitions=3)
-    if separator != "comma":
-        broker = start_broker(broker.dsn, crs2_assignment_separator=separator)
     with broker.client() as client:
-        joined = client.call("JOIN_GROUP", topic=topic, group=topic, member="m").text
-        assert joined.endswith(f" assignments={assigned}")
-        fields = dict(word.split("=") for word in joined.split()[1:3])
-        assert client.call("SYNC_GROUP", topic=topic, group=topic, **fields).text == f"OK assignments={assigned}"
         for partition in range(3):
             client.publish(topic, str(partition), partition)
     status, out, errors = run(broker, "consume", topic, "-g", new_name(), "-e")

@@ -6,14 +6,11 @@ import gzip
 import importlib
 import json
 import os
-import runpy
 import socket
 import threading
-import uuid
 
 import pytest
 
-import cursus_sdk
 from balanced_brokers import port_of
 from crs2_consumer import wait_for_log_start
 from cursus_sdk import Adapter
@@ -125,48 +122,6 @@ def test_a_group_that_retention_has_overtaken_resumes(cursus, start_broker, data
         with consuming(cursus, adapter.address, "t", mode) as records:
             wait_for_commits(broker, "t", 3)
     assert {record.payload for record in records} == {"retained"}
-
-
-def join(cursus, adapter, topic, group, name):
-    """Joins on a new connection, as the Java SDK does. Returns the member ID and the generation."""
-    with connect(cursus, adapter.address) as connection:
-        status, *words = call(connection, f"JOIN_GROUP topic={topic} group={group} member={name}").split()
-    assert status == "OK", words
-    fields = dict(word.split("=") for word in words)
-    return fields["member"], int(fields["generation"])
-
-
-def test_a_java_consumer_rejoins_under_its_member_id(cursus, adapter, topic, new_name):
-    group, first_name, second_name = new_name(), uuid.uuid4(), uuid.uuid4()
-    first, _ = join(cursus, adapter, topic, group, first_name)
-    second, _ = join(cursus, adapter, topic, group, second_name)
-    assert join(cursus, adapter, topic, new_name(), first_name)[1] == 1
-    assert join(cursus, adapter, topic, group, first_name) == (first, 2)
-    assert join(cursus, adapter, topic, group, second_name) == (second, 2)
-
-
-def test_a_java_consumer_that_was_removed_becomes_one_new_member(cursus, client, adapter, topic, new_name):
-    group, name = new_name(), uuid.uuid4()
-    removed, _ = join(cursus, adapter, topic, group, name)
-    client.call("LEAVE_GROUP", topic=topic, group=group, member=removed)
-    member, generation = join(cursus, adapter, topic, group, name)
-    assert member != removed
-    assert join(cursus, adapter, topic, group, name) == (member, generation)
-
-
-@pytest.mark.parametrize("name", ["worker", "consumer-0a1b2c3d"])
-def test_consumers_that_share_a_base_name_are_separate_members(cursus, adapter, topic, new_name, name):
-    group = new_name()
-    first, _ = join(cursus, adapter, topic, group, name)
-    second, _ = join(cursus, adapter, topic, group, name)
-    assert first != second
-
-
-def test_the_adapter_forgets_the_member_that_joined_longest_ago():
-    member_ids = runpy.run_path(cursus_sdk.EXAMPLE / "adapter.py")["MemberIds"](capacity=2)
-    for consumer in "a", "b", "a", "c":
-        member_ids.remember(consumer, f"{consumer}-0001")
-    assert [member_ids.find(consumer) for consumer in "abc"] == ["a-0001", None, "c-0001"]
 
 
 # ---- without the adapter -------------------------------------------------------------------------

@@ -330,13 +330,14 @@ def test_an_event_is_readable_while_an_older_transaction_is_open(client, second_
 def test_the_envelope_reports_count_and_snapshot(client, events):
     for version in range(1, 6):
         append(client, events, "order-123", version)
-    text = client.response(client.send("READ_STREAM", dict(topic=events, key="order-123"))).text
-    assert text == f'{{"status":"OK","topic":"{events}","key":"order-123","partition":2,"count":5}}'
+    frame = client.response(client.send("READ_STREAM", dict(topic=events, key="order-123")))
+    boundary = f'"stream_version":5,"replay_identity":"{frame.json["replay_identity"]}"'
+    assert frame.text == f'{{"status":"OK","topic":"{events}","key":"order-123","partition":2,"count":5,{boundary}}}'
     assert len(client.recv().batch.records) == 5
     client.call("SAVE_SNAPSHOT", topic=events, key="order-123", version=3, message='the "state"')
     text = client.response(client.send("READ_STREAM", dict(topic=events, key="order-123"))).text
     assert text == (
-        f'{{"status":"OK","topic":"{events}","key":"order-123","partition":2,"count":2,'
+        f'{{"status":"OK","topic":"{events}","key":"order-123","partition":2,"count":2,{boundary},'
         '"snapshot":{"version":3,"payload":"the \\"state\\""}}'
     )
     assert [r.aggregate_version for r in client.recv().batch.records] == [4, 5]
@@ -369,7 +370,8 @@ def test_a_long_stream_is_read_completely(client, second_client, make_topic):
 
 def test_an_unknown_key_is_an_empty_stream(client, events):
     envelope, records = frames(client, topic=events, key="match-42")
-    assert (envelope, records) == ({"status": "OK", "topic": events, "key": "match-42", "partition": 3, "count": 0}, [])
+    stream = dict(status="OK", topic=events, key="match-42", partition=3)
+    assert (envelope, records) == (stream | dict(count=0, stream_version=0, replay_identity=Text()), [])
 
 
 @pytest.mark.parametrize("value", ["0", "x", "", "-1", str(2**63)])

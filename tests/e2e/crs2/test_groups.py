@@ -197,16 +197,16 @@ def test_a_rejected_join_registers_no_group(client, group):
 
 def test_sync_group_returns_the_assignment_after_a_rebalance(client, second_client, wide, group):
     first, generation, assigned = join(client, group, "c1", topic=wide)
-    assert (generation, assigned) == (1, "[0,1,2,3]")
+    assert (generation, assigned) == (1, "[0 1 2 3]")
     second, generation, assigned = join(second_client, group, "c2", topic=wide)
     assert (generation, assigned) == (2, "[2,3]")
     fields = dict(group=group, topic=wide, member=first)
     want = {"current": "2", "requested": "1", "group": group, "member": first}
     for command in ("JOIN_GROUP", "SYNC_GROUP", "HEARTBEAT", "LEAVE_GROUP"):
         rejected(client, command, {**fields, "generation": 1}, "GEN_MISMATCH", **want)
-    assert client.call("SYNC_GROUP", **fields, generation=2).text == "OK assignments=[0,1]"
+    assert client.call("SYNC_GROUP", **fields, generation=2).text == "OK assignments=[0 1]"
     assert client.call("JOIN_GROUP", **fields, generation=2).text == (
-        f"OK generation=2 member={first} assignments=[0,1] resumed=true"
+        f"OK generation=2 member={first} assignments=[0 1] resumed=true"
     )
     assert second_client.call("LEAVE_GROUP", group=group, topic=wide, member=second).text == (
         f"OK group={group} member={second} left=true"
@@ -219,7 +219,7 @@ def test_sync_group_returns_the_assignment_after_a_rebalance(client, second_clie
         member=second,
         group=group,
     )
-    assert client.call("SYNC_GROUP", **fields, generation=3).text == "OK assignments=[0,1,2,3]"
+    assert client.call("SYNC_GROUP", **fields, generation=3).text == "OK assignments=[0 1 2 3]"
 
 
 @pytest.mark.slow
@@ -322,7 +322,7 @@ def test_added_partitions_are_assigned_to_the_members(client, second_client, mak
         lambda: result_code(second_client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH",
         what="the rebalance after adding partitions",
     )
-    assert second_client.call("SYNC_GROUP", **fields, generation=2).text == "OK assignments=[0,1,2]"
+    assert second_client.call("SYNC_GROUP", **fields, generation=2).text == "OK assignments=[0 1 2]"
     assert client.call("REGISTER_GROUP", group=group, topic=topic).ok_fields["registered"] == "true"
 
 
@@ -492,7 +492,7 @@ def test_members_that_rejoin_with_their_ids_start_no_rebalance(client, second_cl
     first, _, _ = join(client, group, "a", **fields)
     second, generation, _ = join(second_client, group, "b", **fields)
     for connection, member, (low, high) in [(second_client, first, (0, 1)), (client, second, (2, 3))] * 2:
-        assigned = f"assignments=[{low},{high}]" if fields else f"topic_assignments={wide}:P{low},{wide}:P{high}"
+        assigned = f"assignments=[{low} {high}]" if fields else f"topic_assignments={wide}:P{low},{wide}:P{high}"
         response = connection.call("JOIN_GROUP", group=group, member=member, **fields)
         assert response.text == f"OK generation={generation} member={member} {assigned}"
 

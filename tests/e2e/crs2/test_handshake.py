@@ -1,4 +1,4 @@
-"""The CRS2 handshake: choice of compression and of the command numbering."""
+"""The CRS2 handshake, and its choice of compression."""
 
 import socket
 
@@ -16,22 +16,10 @@ def test_the_first_compression_offered_by_the_client_is_chosen(broker, first):
         assert client.is_open()
 
 
-def test_negotiate_as_command_47_selects_the_shifted_numbering(broker, topic):
-    with broker.client(shifted=True) as client:
-        frame = client.call("METADATA", topic=topic)
-        assert frame.command == 45
-        assert frame.ok_fields["topic"] == topic
-        client.send("EXIT")
-        assert client.recv().command == 48
+def test_a_handshake_with_another_command_number_closes_the_connection(broker):
+    with broker.client(handshake=False) as client:
+        client.send_raw(crs2.encode_frame(1, 47, 0, 0, crs2.negotiation_payload()))
         assert client.is_closed()
-
-
-def test_the_default_numbering_treats_the_shifted_metadata_id_as_an_internal_command(client, topic):
-    number = crs2.SHIFTED_COMMANDS["METADATA"]
-    request_id = client.send(number, {"topic": topic})
-    with pytest.raises(crs2.BrokerError) as caught:
-        client.response(request_id)
-    assert caught.value.code == "internal_command_unauthorized"
 
 
 def test_a_second_negotiation_closes_the_connection(client):

@@ -4,6 +4,7 @@ import time
 
 import pytest
 
+from crs2_producer import Txn
 from crs2client import COMMANDS, INTERNAL_COMMANDS, Batch, BrokerError, Record, encode_batch
 from fleet import Fleet
 from rejection import batch_rejected, check, rejected
@@ -19,6 +20,7 @@ MATRIX = {
         ["CREATE", "ALTER_TOPIC_CONFIG", "DELETE", "TRUNCATE", "LIST_CLUSTER", "CLUSTER_STATUS", "ELECT_LEADER"],
         [ADMIN],
     ),
+    "TRUNCATE_INSTANCE": [ADMIN],
     **dict.fromkeys(["LIST", "DESCRIBE", "METADATA", "LIST_OFFSETS"], [READ]),
     "PUBLISH": [WRITE],
     **dict.fromkeys(["CONSUME", "STREAM"], [READ, GROUP]),
@@ -119,6 +121,21 @@ def error_of(client, command, fields):
 
 def test_the_permission_matrix_covers_every_command():
     assert set(MATRIX) == set(COMMANDS) - set(INTERNAL_COMMANDS) - {"NEGOTIATE"}
+
+
+def test_a_login_at_the_end_of_a_transactional_message_is_not_stored(as_user, new_name):
+    """Cursus's Python and Java SDKs put it there."""
+    client, topic, login = as_user("root"), new_name(), "principal=root auth_token=token-of-root"
+    client.call("CREATE", topic=topic, partitions=1, event_sourcing="true")
+    unchanged = [f"a {login[:-1]}x", f"{login} a", "a principal=agent auth_token=token-of-agent", "a"]
+    txn = Txn(client, topic).begin()
+    for message in [f"a b  {login}", login, *unchanged]:
+        txn.publish(topic, message)
+    event = dict(topic=topic, key="k", expected_version=1, seqNum=99, message=f"{{}} {login}")
+    for _ in "sent", "repeated":
+        client.call("TXN_APPEND_STREAM", **txn.session, **event)
+    txn.end()
+    assert [record.payload.decode() for record in client.consume_all(topic)] == ["a b ", "", *unchanged, "{}"]
 
 
 def test_protected_commands_require_authentication(as_user):

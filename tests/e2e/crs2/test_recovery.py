@@ -61,7 +61,7 @@ def fetch_offset(consumer, partition=0):
 
 def process(consumer):
     """Consumes the member's partitions from their committed offsets, and commits. Returns {partition: offsets}."""
-    assigned = json.loads(consumer.client.call("SYNC_GROUP", **consumer.fields()).ok_fields["assignments"])
+    assigned = consumer.client.call("SYNC_GROUP", **consumer.fields()).partitions
     seen = {partition: consumer.consume(partition, fetch_offset(consumer, partition)) for partition in assigned}
     for partition, offsets in seen.items():
         consumer.commit(partition, offsets[-1] + 1)

@@ -1,5 +1,7 @@
 """Topic administration over the wire: CREATE as definition and patch, LIST, HELP, DESCRIBE, METADATA, LIST_OFFSETS."""
 
+import re
+
 import pytest
 
 from crs2client import COMMANDS, INTERNAL_COMMANDS, BrokerError
@@ -9,13 +11,19 @@ from rejection import Text, rejected, rejected_in_order
 POSITIVE = {"reason": "must be a positive integer"}
 HELP = (
     "OK commands=CREATE,DELETE,TRUNCATE,LIST,PUBLISH,CONSUME,STREAM,JOIN_GROUP,SYNC_GROUP,LEAVE_GROUP,HEARTBEAT,"
-    "COMMIT_OFFSET,BATCH_COMMIT,FETCH_OFFSET,LIST_OFFSETS,INIT_PRODUCER_ID,BEGIN_TXN,TXN_PUBLISH,"
+    "COMMIT_OFFSET,BATCH_COMMIT,FETCH_OFFSET,LIST_OFFSETS,INIT_PRODUCER_ID,BEGIN_TXN,TXN_PUBLISH,TXN_APPEND_STREAM,"
     "SEND_OFFSETS_TO_TXN,END_TXN,TXN_STATUS,REGISTER_GROUP,GROUP_STATUS,LIST_GROUPS,DESCRIBE,APPEND_STREAM,"
     "READ_STREAM,SAVE_SNAPSHOT,READ_SNAPSHOT,STREAM_VERSION,METADATA,FIND_COORDINATOR,LIST_CLUSTER,CLUSTER_STATUS,"
-    "ELECT_LEADER,HELP,EXIT,ALTER_TOPIC_CONFIG,AGGREGATE_REPLAY_PROOF,AGGREGATE_EVENT_RANGE_READ"
+    "ELECT_LEADER,HELP,EXIT,ALTER_TOPIC_CONFIG,AGGREGATE_REPLAY_PROOF,AGGREGATE_EVENT_RANGE_READ,BROWSE_MESSAGES,"
+    "READ_STREAM_HISTORY,TRUNCATE_INSTANCE"
 )
-# HELP may also list the three newest commands.
-HELP_NEWER = HELP.replace("TXN_PUBLISH,", "TXN_PUBLISH,TXN_APPEND_STREAM,") + ",BROWSE_MESSAGES,READ_STREAM_HISTORY"
+
+
+class Created(str):
+    """Equals a response to CREATE that has this text, and then any instance ID."""
+
+    def __eq__(self, other):
+        return bool(re.fullmatch(re.escape(self) + r" instance_id=[0-9a-f-]{36}", other))
 
 
 def line(topic, **changes):
@@ -39,7 +47,7 @@ def line(topic, **changes):
         effective_min_in_sync_replicas=1,
     )
     assert changes.keys() <= fields.keys() | {"aggregate_replay"}
-    return "OK " + " ".join(f"{k}={v}" for k, v in (fields | changes).items())
+    return Created("OK " + " ".join(f"{k}={v}" for k, v in (fields | changes).items()))
 
 
 # ---- CREATE: rejections --------------------------------------------------------------------------
@@ -450,8 +458,7 @@ def test_list_is_sorted_bytewise_and_omits_unreadable_topics(start_broker, datab
 
 
 def test_help_lists_the_commands_in_the_fixed_order(client):
-    text = client.call("HELP").text
-    assert text in (HELP, HELP_NEWER, HELP_NEWER.replace("TXN_APPEND_STREAM,", ""))
+    assert client.call("HELP").text == HELP
 
 
 # ---- DESCRIBE, METADATA, LIST_OFFSETS ------------------------------------------------------------
@@ -469,13 +476,14 @@ def test_describe_has_the_keys_in_order(client, make_topic):
     assert list(definition) == [
         "name",
         "revision",
+        "instance_id",
         "partitions",
         "replication_factor",
         "idempotent",
         "event_sourcing",
         "policy",
     ]
-    assert [definition[k] for k in list(definition)[:-1]] == [name, 1, 2, 3, False, False]
+    assert [definition[k] for k in list(definition)[:-1]] == [name, 1, Text(), 2, 3, False, False]
     assert list(definition["policy"].items()) == [
         ("retention_hours", 1),
         ("retention_bytes", 2),

@@ -837,6 +837,7 @@ def test_txn_append_stream_checks_the_topic_and_the_version(client, make_topic, 
         "stream_version_conflict",
         expected="2",
         current="0",
+        next="1",
     )
     append_event(client, txn, events, "k", 1, 1)
     rejected(
@@ -846,9 +847,8 @@ def test_txn_append_stream_checks_the_topic_and_the_version(client, make_topic, 
         "transaction_stream_failed",
         reason=Text("conflicts with existing client sequence"),
     )
-    rejected(
-        client, "TXN_APPEND_STREAM", request | {"seqNum": "2"}, "transaction_stream_failed", reason=Text("reserved")
-    )
+    numbers = dict(current="0", expected="1", next="2")
+    rejected(client, "TXN_APPEND_STREAM", request | {"seqNum": "2"}, "stream_version_conflict", **numbers)
     txn.end("abort")
 
 

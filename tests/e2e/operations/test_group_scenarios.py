@@ -1,7 +1,6 @@
 """The same life of a consumer group in every protocol: joining, leaving, a timeout, a broker's failure and fencing."""
 
 import contextlib
-import json
 import select
 import socket
 import struct
@@ -169,7 +168,7 @@ class Crs2(Member):
             joined = self.client.call("JOIN_GROUP", group=self.group, topic=self.topic, member=self.name).ok_fields
             self.id, self.epoch = joined["member"], joined["generation"]
         try:
-            self.owned = set(json.loads(self.call("SYNC_GROUP")["assignments"]))
+            self.owned = set(map(int, self.call("SYNC_GROUP")["assignments"].strip("[]").split()))
         except BrokerError as error:
             assert error.code == "GEN_MISMATCH"
             self.epoch, self.owned = error.fields["current"], set()

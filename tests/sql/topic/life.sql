@@ -75,8 +75,8 @@ SELECT is(pg_temp.error_of($$SELECT * FROM truncate_topic('t', 18446744073709551
           '18446744073709551615', 'regardless_of_its_size');
 UPDATE partition_states SET leader_epoch = 4, preferred_broker = 'n1'
  WHERE log_id = (SELECT log_id FROM topic_definition('t'));
-SELECT is((SELECT (r.revision, r.lifecycle_epoch, r.partition_count)::text FROM truncate_topic('t', 1) r),
-          '(2,2,1)', 'truncation_raises_revision_and_epoch');
+SELECT is((SELECT (r.revision, r.lifecycle_epoch, r.is_repeated)::text FROM truncate_topic('t', 1) r),
+          '(2,2,f)', 'truncation_raises_revision_and_epoch');
 SELECT is((SELECT (d.leader_epoch, d.earliest_offset, d.end_offset)::text FROM describe_topic('t') d),
           '(5,0,0)', 'partitions_restart_with_the_next_leader_epoch');
 SELECT is(pg_temp.contents('t'), NULL, 'nothing_is_left');

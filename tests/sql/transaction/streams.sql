@@ -40,7 +40,7 @@ SELECT is(pg_temp.event('a', 0, 'k', 3, 1), 'conflict, at 1', 'the_version_must_
 SELECT is(pg_temp.event('a', 0, 'k', 2, 1), 'appended 1-1', 'an_event_is_appended');
 SELECT is(pg_temp.event('a', 0, 'k', 2, 1), 'duplicate of 1', 'once');
 SELECT is(pg_temp.event('a', 0, 'k', 3, 1), 'other content', 'the_version_is_content');
-SELECT is(pg_temp.event('a', 0, 'k', 2, 2), 'reserved', 'a_second_one_in_the_transaction_is_rejected');
+SELECT is(pg_temp.event('a', 0, 'k', 2, 2), 'conflict, at 1', 'the_transaction_cannot_use_its_version_again');
 SELECT is(pg_temp.event('b', 0, 'k', 2, 1), 'reserved', 'an_event_of_another_transaction_is_rejected');
 SELECT is(pg_temp.plain('k', 2), 'reserved by a', 'an_event_without_a_transaction_is_rejected');
 SELECT is(pg_temp.plain('k', 9), 'reserved by a', 'regardless_of_its_version');

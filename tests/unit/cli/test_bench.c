@@ -54,7 +54,7 @@ static struct slice open_request(struct buffer *frame, enum compression compress
                                  struct buffer *storage) {
   struct frame_header header;
   struct slice payload;
-  assert_null(frame_decode_header(frame->data, compression, NUMBERING_STANDARD, &header));
+  assert_null(frame_decode_header(frame->data, compression, &header));
   assert_int_equal(header.command, COMMAND_PUBLISH);
   storage->length = 0;
   assert_null(frame_decode_payload(&header,

@@ -105,8 +105,7 @@ struct frame_header client_fixture_take(struct client_fixture *fixture,
                                         struct slice *payload) {
   struct frame_header header;
   assert_true(fixture->to_broker.length >= FRAME_HEADER_SIZE);
-  assert_null(
-      frame_decode_header(fixture->to_broker.data, compression, NUMBERING_STANDARD, &header));
+  assert_null(frame_decode_header(fixture->to_broker.data, compression, &header));
   assert_true(fixture->to_broker.length >= FRAME_HEADER_SIZE + header.encoded_length);
   struct slice encoded =
       slice_of(fixture->to_broker.data + FRAME_HEADER_SIZE, header.encoded_length);

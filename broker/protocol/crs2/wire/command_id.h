@@ -1,7 +1,4 @@
-/* CRS2 command numbers and names (docs/reference/crs2-wire.md#6-command-numbers).
- *
- * Internally, commands always have their standard numbers. A connection that negotiated with
- * command 47 uses the shifted numbering on the wire, in both directions. */
+/* CRS2 command numbers and names (docs/reference/crs2-wire.md#6-command-numbers). */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_COMMAND_ID_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_COMMAND_ID_H
 
@@ -66,22 +63,16 @@
   X(54, TXN_APPEND_STREAM)          \
   X(55, BROWSE_MESSAGES)            \
   X(56, READ_STREAM_HISTORY)        \
+  X(61, TRUNCATE_INSTANCE)          \
   X(500, API_REQUEST) /* an extension of pgcursus, far from the numbers that Cursus assigns */
 
 enum command_id {
+  COMMAND_UNKNOWN,
 #define COMMAND_ENUMERATOR(number, name) COMMAND_##name = (number),
   COMMAND_LIST(COMMAND_ENUMERATOR)
 #undef COMMAND_ENUMERATOR
       COMMAND_COUNT /* one more than the highest number; the numbers have a gap */
 };
-
-enum command_numbering { NUMBERING_STANDARD, NUMBERING_SHIFTED };
-
-/* Converts a wire number to an internal number. Returns 0 if it is unknown. */
-uint16_t command_from_wire(enum command_numbering numbering, uint16_t wire_number);
-
-/* Converts an internal number to a wire number. Returns 0 if it is unknown. */
-uint16_t command_to_wire(enum command_numbering numbering, uint16_t command);
 
 /* Upper-case name, or "UNKNOWN". */
 const char *command_name(uint16_t command);

@@ -29,6 +29,7 @@ static const struct {
     {"event_sourcing_not_enabled", ERROR_VALIDATION},
     {"fetch_batch_too_large", ERROR_VALIDATION},
     {"fetch_wait_too_large", ERROR_VALIDATION},
+    {"unknown_command", ERROR_VALIDATION},
     {"authentication_failed", ERROR_AUTHORIZATION},
     {"authentication_required", ERROR_AUTHORIZATION},
     {"internal_command_unauthorized", ERROR_AUTHORIZATION},

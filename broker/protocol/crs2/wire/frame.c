@@ -56,17 +56,6 @@ static const char *check_meaning(enum frame_kind kind, uint16_t status, uint64_t
   return NULL;
 }
 
-static const char *check_command(const struct frame_header *header,
-                                 enum command_numbering numbering) {
-  if (is_negotiation(header->kind)) {
-    uint16_t standard = command_to_wire(NUMBERING_STANDARD, COMMAND_NEGOTIATE);
-    uint16_t shifted = command_to_wire(NUMBERING_SHIFTED, COMMAND_NEGOTIATE);
-    bool known = header->command == standard || header->command == shifted;
-    return known ? NULL : "invalid command in a negotiation frame";
-  }
-  return command_from_wire(numbering, header->command) ? NULL : "unknown command";
-}
-
 /* Checks that need only the lengths, so that an invalid payload is never read. */
 static const char *check_lengths_agree(const struct frame_header *header) {
   if (header->compression == COMPRESSION_NONE && header->encoded_length != header->decoded_length)
@@ -77,7 +66,7 @@ static const char *check_lengths_agree(const struct frame_header *header) {
 }
 
 const char *frame_decode_header(const uint8_t bytes[FRAME_HEADER_SIZE], enum compression negotiated,
-                                enum command_numbering numbering, struct frame_header *header) {
+                                struct frame_header *header) {
   struct cursor cursor = cursor_over(slice_of(bytes, FRAME_HEADER_SIZE));
   if (cursor_u32(&cursor) != FRAME_MAGIC) return "bad magic";
   if (cursor_u16(&cursor) != FRAME_VERSION) return "unsupported version";
@@ -99,8 +88,9 @@ const char *frame_decode_header(const uint8_t bytes[FRAME_HEADER_SIZE], enum com
   reason = check_meaning(header->kind, status, header->request_id);
   if (reason) return reason;
   header->status = (enum frame_status)status;
-  reason = check_command(header, numbering);
-  return reason ? reason : check_lengths_agree(header);
+  if (is_negotiation(header->kind) && header->command != COMMAND_NEGOTIATE)
+    return "invalid command in a negotiation frame";
+  return check_lengths_agree(header);
 }
 
 const char *frame_decode_payload(const struct frame_header *header, struct slice encoded,

@@ -32,7 +32,7 @@ enum frame_status { FRAME_NONE = 0, FRAME_OK = 1, FRAME_ERROR = 2, FRAME_STREAM_
 struct frame_header {
   enum frame_kind kind;
   enum compression compression; /* COMPRESSION_NONE on negotiation frames */
-  uint16_t command;             /* as numbered on the wire */
+  uint16_t command;             /* enum command_id, or an unknown number */
   enum frame_status status;
   uint64_t request_id;
   uint32_t encoded_length; /* bytes that follow the header */
@@ -40,11 +40,10 @@ struct frame_header {
   uint32_t crc32c; /* of the encoded payload */
 };
 
-/* Parses and validates a header. `negotiated` is the connection's compression and `numbering` its
- * command numbering. Negotiation frames ignore both, and may carry command 46 or 47. */
+/* Parses and validates a header. `negotiated` is the connection's compression, which
+ * negotiation frames ignore. Other frames may have any command number. */
 const char *frame_decode_header(const uint8_t bytes[FRAME_HEADER_SIZE], enum compression negotiated,
-                                enum command_numbering numbering, struct frame_header *header)
-    __attribute__((warn_unused_result));
+                                struct frame_header *header) __attribute__((warn_unused_result));
 
 /* Checks the CRC and decompresses. `encoded` must be `header->encoded_length` bytes. `*payload` is
  * either a view of `encoded` (no compression) or of bytes appended to the empty buffer `storage`,
@@ -58,7 +57,7 @@ const char *frame_decode_payload(const struct frame_header *header, struct slice
 size_t frame_begin(struct buffer *out);
 
 /* Compresses the payload written since frame_begin() and fills in the header. `header` supplies
- * kind, compression, command (wire number), status and request ID; lengths and CRC are computed. On
+ * kind, compression, command, status and request ID; lengths and CRC are computed. On
  * error, `out` is truncated to `start`. */
 const char *frame_finish(struct buffer *out, size_t start, const struct frame_header *header)
     __attribute__((warn_unused_result));

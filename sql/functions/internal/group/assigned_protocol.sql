@@ -21,7 +21,7 @@
 --   * resolve_subscription() share-locks the topics before the group is locked, so that none is deleted or gains
 --     partitions during a registration.
 --   * A pattern never loses a topic because of a client's rights, and gains none that a member may not read.
---   * A member that joins again with its current ID causes no rebalance (join_group()). Two members would otherwise
+--   * A member that joins again causes no rebalance, if rejoining_member() recognizes it. Two members would otherwise
 --     fence each other for ever.
 
 -- join_group: adds a member to a group with broker-side assignment, registering the group if necessary.
@@ -62,8 +62,9 @@ BEGIN
     _current.generation := rebalance_group(_group);
   END IF;
   -- A member that rejoins after a rebalance must not cause the next one, or two members would fence each other for ever.
-  IF EXISTS (SELECT FROM group_members m WHERE m.group_id = _current.group_id AND m.member_id = _member) THEN
-    RETURN QUERY SELECT a.* FROM sync_group(_group, _member, _topic, NULL) a;
+  _member_id := rejoining_member(_current.group_id, _member, _client_host);
+  IF _member_id IS NOT NULL THEN
+    RETURN QUERY SELECT a.* FROM sync_group(_group, _member_id, _topic, NULL) a;
     RETURN;
   END IF;
   PERFORM check_group_size(_current);
@@ -313,6 +314,14 @@ AS $$
                         ELSE jsonb_build_object('actual', _topic) END
 $$;
 
+-- member_uuid: returns the base name of a member ID if that name is a UUID, and otherwise NULL.
+CREATE OR REPLACE FUNCTION pgcursus_internal.member_uuid(_member_id text)
+RETURNS text
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+  SELECT substring(_member_id FROM '^([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})-[0-9]{4}$')
+$$;
+
 -- resolve_subscription (private): resolves a selector to sorted topic names and locks those topics in shared mode.
 --
 -- Arguments: _allowed  the only topics that a pattern may match; NULL: all.
@@ -477,6 +486,29 @@ BEGIN
    WHERE g.name = _group.name
   RETURNING g.* INTO STRICT _group;
   RETURN _group;
+END
+$$;
+
+-- rejoining_member (private): returns the ID of the member of a locked group that a join comes from, or NULL for a new one.
+--
+-- Arguments: _member, _client_host  as join_group().
+-- Tables:    group_members (read).
+--
+-- A member normally rejoins with its ID. Cursus's Java SDK sends its base name again, which is a random UUID. Other base
+-- names may be shared by several consumers, and so may a UUID that a configuration gives to several users or hosts.
+CREATE OR REPLACE FUNCTION pgcursus_internal.rejoining_member(_group_id bigint, _member text, _client_host text)
+RETURNS text
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  IF EXISTS (SELECT FROM group_members m WHERE m.group_id = _group_id AND m.member_id = _member) THEN
+    RETURN _member;
+  END IF;
+  RETURN (SELECT min(m.member_id)
+            FROM group_members m
+           WHERE m.group_id = _group_id AND m.member_id BETWEEN _member || '-0000' AND _member || '-9999'
+             AND member_uuid(m.member_id) = _member
+             AND (m.client_host, m.joined_as ->> 'user') IS NOT DISTINCT FROM (_client_host, current_client() ->> 'user'));
 END
 $$;
 

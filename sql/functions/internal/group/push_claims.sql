@@ -7,7 +7,7 @@
 -- Design
 --   check_push_owner() rejects a fenced member. claim_push() then stores a new claim ID in push_claims and notifies the
 --   brokers. Because a notification is only a hint, a broker with an earlier stream confirms the claim with
---   latest_push_claim().
+--   latest_push_claim(). In the same way, it confirms with has_generation_ended() that a rebalance has ended a stream.
 --
 -- Invariants
 --   * push_claims has at most one row for a group and partition, and claim_push() gives each claim a greater ID than
@@ -47,14 +47,18 @@ $$;
 -- check_push_owner: rejects a CRS2 stream of a fenced member, which would replace that of the partition's owner.
 --
 -- Arguments: _generation  NULL if the client has sent none.
+-- Returns:   whether the stream must end with that generation.
 -- Errors:    PC001 member_not_found, wrong_generation and not_owner, as check_commit_fence().
 -- Tables:    as check_commit_fence().
 --
 -- A client may also stream without joining. So any stream passes if the broker has assigned the partition to no member, and
 -- so does one with neither a generation nor a name that new_member_id() could have generated.
+--
+-- Cursus's Java SDK, whose members are named by UUIDs, opens new streams after a rebalance. If an old one is still open
+-- then, its thread takes over the new connection, and the partition stalls for good.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_push_owner(
   _group text, _member text, _topic text, _generation bigint, _partition int)
-RETURNS void
+RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -68,7 +72,7 @@ BEGIN
                    FROM group_definitions g
                   CROSS JOIN LATERAL members_of(g.group_id) m
                   WHERE g.name = _group AND g.selector NOT IN ('members', 'queue') AND _topic = ANY (g.topics)) THEN
-    RETURN;
+    RETURN false;
   END IF;
   _fence := check_commit_fence(_group, _topic, _member, _generation, ARRAY[_partition]);
   IF _fence.code = 'not_owner' AND _generation IS NULL THEN
@@ -78,6 +82,22 @@ BEGIN
   IF _fence.code IN ('wrong_generation', 'not_owner') OR (_fence.code = 'member_not_found' AND _has_joined) THEN
     PERFORM raise_error(_fence.code, _fence.fields);
   END IF;
+  RETURN _generation IS NOT NULL AND member_uuid(_member) IS NOT NULL;
+END
+$$;
+
+-- has_generation_ended: tests whether a group has rebalanced since a generation. False if that is NULL.
+--
+-- Tables:    group_definitions (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.has_generation_ended(_group text, _generation bigint)
+RETURNS boolean
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+BEGIN
+  RETURN EXISTS (SELECT FROM group_definitions g WHERE g.name = _group AND g.generation <> _generation);
 END
 $$;
 

@@ -31,7 +31,7 @@ RETURNS TABLE (
   topic text, partitions int, replication_factor int, idempotent boolean, event_sourcing boolean,
   aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text, retention_ms bigint, retention_bytes bigint,
   partitioner text, auth_policy text, read_acl json, write_acl json, revision bigint, created_at timestamptz,
-  partition_details json, groups json, tiered boolean, local_bytes bigint, remote_bytes bigint)
+  partition_details json, groups json, tiered boolean, local_bytes bigint, remote_bytes bigint, instance_id text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -58,7 +58,7 @@ BEGIN
                    WHERE l.topic = t.name
                      AND l."group" = ANY (ARRAY(SELECT d.name FROM group_definitions d WHERE t.name = ANY (d.topics)))
                    GROUP BY l."group") g),
-         t.is_tiered, s.local_bytes, s.remote_bytes
+         t.is_tiered, s.local_bytes, s.remote_bytes, t.instance_id::text
     FROM topic_definitions t
    CROSS JOIN LATERAL (
       SELECT sum(p.local_bytes)::bigint AS local_bytes, sum(p.remote_bytes)::bigint AS remote_bytes

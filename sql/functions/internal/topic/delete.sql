@@ -113,26 +113,43 @@ $$;
 
 -- truncate_topic: removes all records of a topic and keeps its definition.
 --
--- Arguments: _topic, _expected_revision.
--- Returns:   as topic_definition().
+-- Arguments: _topic; _expected_revision, _expected_instance  checked unless NULL.
+-- Returns:   revision, lifecycle_epoch  after the truncation;
+--            is_repeated  an earlier call with the same revision and instance has truncated the topic, whose definition
+--              has not changed since. This call has then removed nothing.
 -- Errors:    PC001 topic_in_use {topic, reason}, topic_not_found {topic},
 --            topic_revision_conflict {topic, expected, reason}; lock_not_available: try again.
 -- Tables:    topic_definitions, partition_states (read, written), and as the functions it calls.
 --
 -- The topic gets a new log, whose partitions start at offset 0 in the next leader epoch, and so do its queues. Locking is as in
 -- delete_topic().
-CREATE OR REPLACE FUNCTION pgcursus_internal.truncate_topic(_topic text, _expected_revision numeric)
-RETURNS SETOF pgcursus_internal.topic_description
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
+CREATE OR REPLACE FUNCTION pgcursus_internal.truncate_topic(
+  _topic text, _expected_revision numeric, _expected_instance text DEFAULT NULL,
+  OUT revision bigint, OUT lifecycle_epoch bigint, OUT is_repeated boolean)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _current pgcursus_internal.topic_definitions := lock_topic(_topic);
   _log_id  bigint;
   _queue   pgcursus_internal.group_definitions;
 BEGIN
+  IF _current.instance_id::text <> _expected_instance THEN
+    PERFORM raise_error('topic_revision_conflict', jsonb_build_object(
+      'topic', _topic, 'expected', _expected_revision,
+      'reason', 'the topic has another instance ID: it has been deleted and created again'));
+  END IF;
+  -- A repetition succeeds even if the topic is in use again.
+  is_repeated := (_expected_instance IS NOT NULL AND _current.revision = _expected_revision + 1
+                  AND _current.revision = _current.truncated_revision) IS TRUE;
+  IF is_repeated THEN
+    revision := _current.revision;
+    lifecycle_epoch := _current.lifecycle_epoch;
+    RETURN;
+  END IF;
   PERFORM check_topic_unused(_topic, _current.log_id);
   IF _current.topic_id IS NULL THEN
     PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
@@ -152,14 +169,15 @@ BEGIN
     FROM partition_states p
    WHERE p.log_id = _current.log_id;
   UPDATE topic_definitions t
-     SET (log_id, log_salt, revision, lifecycle_epoch) = (_log_id, DEFAULT, t.revision + 1, t.lifecycle_epoch + 1)
-   WHERE t.topic_id = _current.topic_id;
+     SET (log_id, log_salt, revision, lifecycle_epoch) = (_log_id, DEFAULT, t.revision + 1, t.lifecycle_epoch + 1),
+         truncated_revision = CASE WHEN _expected_instance IS NOT NULL THEN t.revision + 1 END
+   WHERE t.topic_id = _current.topic_id
+  RETURNING t.revision, t.lifecycle_epoch INTO revision, lifecycle_epoch;
   FOR _queue IN SELECT g.* FROM group_definitions g WHERE g.registered AND g.selector = 'queue' AND g.topics @> ARRAY[_topic] LOOP
     PERFORM reset_queue_partition(_queue.group_id, _log_id, n, 0) FROM generate_series(0, _current.partition_count - 1) n;
     PERFORM abandon_dead_letters(_queue.name, _topic);
   END LOOP;
   PERFORM audit('truncate_topic', 'topic', _topic);
-  RETURN QUERY SELECT d.* FROM topic_definition(_topic) d;
 END
 $$;
 

@@ -36,7 +36,7 @@ AS $$
          ceil(greatest((t.configs ->> 'retention.ms')::numeric, 0) / 3600000)::bigint,
          coalesce(t.retention_bytes, 0), t.partitioner, t.auth_policy,
          array_to_string(t.read_acl, ','), array_to_string(t.write_acl, ','),
-         t.revision, t.lifecycle_epoch
+         t.revision, t.lifecycle_epoch, t.instance_id::text
     FROM topic_definitions t
    WHERE t.name = topic_definition._topic
 $$;
@@ -54,7 +54,7 @@ RETURNS TABLE (
   topic text, log_id bigint, partition_count int, replication_factor int, idempotent boolean,
   event_sourcing boolean, aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text,
   retention_hours bigint, retention_bytes bigint, partitioner text, auth_policy text,
-  read_acl text, write_acl text, revision bigint, lifecycle_epoch bigint,
+  read_acl text, write_acl text, revision bigint, lifecycle_epoch bigint, instance_id text,
   partition int, leader_epoch bigint, earliest_offset bigint, end_offset bigint, preferred_broker text,
   high_watermark bigint)
 LANGUAGE sql STABLE SECURITY DEFINER

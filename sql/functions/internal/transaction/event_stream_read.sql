@@ -23,7 +23,8 @@
 --            _use_snapshot  start with the snapshot if its version is at least _from_version;
 --            _max_events, _max_bytes  the page size. An event counts as its payload, key, type and metadata plus
 --              _event_overhead;
---            _follows  as check_stream_history(), for the event before _from_version. A snapshot makes it irrelevant.
+--            _follows  as check_stream_history(), for the event before _from_version. A snapshot makes it irrelevant;
+--            _anchor_version  see anchor_id. NULL: the last requested version.
 -- Returns:   one row per 512 events, at least one. Every row has:
 --            head_version, partition  0 and NULL for an unknown key;
 --            snapshot_version, snapshot_payload  NULL if no snapshot is used; the payload is in the first row only;
@@ -33,7 +34,8 @@
 --            event_count  the number of retained events in this row;
 --            versions, offsets  per event, or only the first if they are consecutive;
 --            payloads, ...  one element per event; NULL if no event has a value;
---            append_id  with _follows, that of the event last_version.
+--            append_id  with _follows, that of the event last_version;
+--            anchor_id  the append ID of the event _anchor_version. Pages with the same one are from the same history.
 -- Errors:    PC001 stale_log; as check_stream_history().
 -- Tables:    stream_versions, stream_snapshots, record_batches, partition_states (read).
 --
@@ -41,14 +43,15 @@
 -- small because one with 10,000 events takes nearly twice as long, mostly for allocating memory.
 CREATE OR REPLACE FUNCTION pgcursus_internal.read_stream_page(
   _log_id bigint, _key bytea, _from_version bigint, _to_version bigint, _use_snapshot boolean,
-  _max_events bigint, _max_bytes bigint, _event_overhead int, _follows bigint DEFAULT NULL)
+  _max_events bigint, _max_bytes bigint, _event_overhead int, _follows bigint DEFAULT NULL,
+  _anchor_version bigint DEFAULT NULL)
 RETURNS TABLE (
   head_version bigint, partition int, snapshot_version bigint, snapshot_payload bytea,
   first_version bigint, last_version bigint, next_bytes bigint, next_offset bigint,
   event_count int, versions bigint[],
   offsets bigint[], payloads bytea[], producer_ids text[], producer_epochs bigint[],
   sequences bigint[], event_types text[], schema_versions bigint[], metadata text[],
-  event_ids text[], payload_digests text[], timestamps bigint[], append_id bigint)
+  event_ids text[], payload_digests text[], timestamps bigint[], append_id bigint, anchor_id bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -66,14 +69,17 @@ DECLARE
   _events     pgcursus_internal.stream_events;
 BEGIN
   PERFORM check_current_log(_log_id);
-  SELECT v.version, v.partition, p.earliest_offset
-    INTO head_version, partition, _earliest
+  SELECT v.version, v.partition, v.append_id, p.earliest_offset
+    INTO head_version, partition, anchor_id, _earliest
     FROM stream_versions v
     JOIN partition_states p ON p.log_id = v.log_id AND p.partition = v.partition
    WHERE v.log_id = _log_id AND v.stream_key = _short
    ORDER BY v.version DESC
    LIMIT 1;
   head_version := coalesce(head_version, 0);
+  IF coalesce(_anchor_version, _to_version) <> head_version THEN
+    anchor_id := stream_append_id(_log_id, _key, coalesce(_anchor_version, _to_version));
+  END IF;
   first_version := _from_version;
   IF _use_snapshot THEN
     SELECT s.version, s.payload, s.version + 1
@@ -125,7 +131,7 @@ BEGIN
     END IF;
     _events.event_count := coalesce(_events.event_count, 0);
     RETURN QUERY SELECT head_version, partition, snapshot_version, snapshot_payload, first_version,
-                        last_version, next_bytes, next_offset, _events.*, append_id;
+                        last_version, next_bytes, next_offset, _events.*, append_id, anchor_id;
     snapshot_payload := NULL;
     _first := _last + 1;
     EXIT WHEN _first > last_version;

@@ -22,7 +22,7 @@
 --     row holds back the last stable offset, and makes the partition receive a marker.
 --   * When a transaction's lock is busy, the later appends to that partition are skipped too (pgcursus.busy_partition),
 --     which preserves the order of records.
---   * An event stream has at most one uncommitted event (check_reservation()).
+--   * The uncommitted events of a stream belong to one transaction, and continue its versions (check_reservation()).
 
 -- append_in_transactions: append_many() for batches of which some are from Kafka or SRWV transactional producers.
 --
@@ -140,9 +140,9 @@ $$;
 --              transaction_timed_out  the transaction must be aborted first;
 --              content_differs        the sequence was used with other content;
 --              over_capacity          too many records or bytes in the transaction: expected_value is the limit;
---              stream_reserved        this or another open transaction has appended to the event's stream;
+--              stream_reserved        another open transaction has appended to the event's stream;
 --              other_partition        the event's stream is in partition current_value;
---              version_conflict       current_value is the stream's version;
+--              version_conflict       current_value is the stream's committed version, and expected_value the next one;
 --              transaction_locked     this session does not wait for the lock (lock_partition()).
 -- Errors:    as append(); serialization_failure if the same request is concurrently appended to another partition, or
 --            if the requests would have different results: retry them one at a time.
@@ -170,8 +170,6 @@ AS $$
 #print_strict_params off
 DECLARE
   _known         pg_catalog.record;
-  _status        pgcursus_internal.append_status;
-  _current       bigint;
   _sequence      bigint;
   _last_sequence bigint;
   _result        pgcursus_internal.append_result;
@@ -254,10 +252,9 @@ BEGIN
   END IF;
 
   IF _is_event THEN
-    SELECT e.status, e.value INTO _status, _current
-      FROM check_reservation(_log_id, _partition, _keys[1], _aggregate_versions[1]) e;
-    IF _status <> 'appended' THEN
-      RETURN not_appended(_status, _current);
+    _result := check_reservation(_log_id, _partition, _keys[1], _aggregate_versions[1], _known.transaction_id);
+    IF _result.status IS NOT NULL THEN
+      RETURN _result;
     END IF;
   END IF;
   SELECT sum(record_size(r.key, r.payload, r.headers, r.event_type, r.metadata))
@@ -440,38 +437,45 @@ $$;
 
 -- check_reservation (private): whether an event may be appended to its stream in a transaction.
 --
--- Arguments: _log_id, _partition, _key; _version  the version of the new event.
--- Returns:   status  appended if allowed; else stream_reserved, other_partition or version_conflict;
---            value   as current_value of append_transactional().
+-- Arguments: _log_id, _partition, _key; _version  the version of the new event; _transaction_id  its transaction.
+-- Returns:   NULL if it may; else other_partition, version_conflict or stream_reserved, as append_transactional().
 -- Errors:    none.
 -- Tables:    stream_versions, stream_reservations (read).
 --
--- The caller holds the partition lock.
+-- The caller holds the partition lock. A transaction continues after its own last event, and any other after the last
+-- committed one.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_reservation(
-  _log_id bigint, _partition int, _key bytea, _version bigint,
-  OUT status pgcursus_internal.append_status, OUT value bigint)
+  _log_id bigint, _partition int, _key bytea, _version bigint, _transaction_id bigint)
+RETURNS pgcursus_internal.append_result
 LANGUAGE plpgsql STABLE
 AS $$
 #print_strict_params off
 DECLARE
-  _last record;
+  _committed record;
+  _reserved  record;
+  _next      bigint;
 BEGIN
-  status := 'appended';
-  SELECT v.version, v.partition INTO _last
+  SELECT v.version, v.partition INTO _committed
     FROM stream_versions v
    WHERE v.log_id = _log_id AND v.stream_key = short_key(_key)
    ORDER BY v.version DESC
    LIMIT 1;
-  IF _last.partition <> _partition THEN
-    status := 'other_partition';
-    value := _last.partition::bigint;
-  ELSIF _version <> coalesce(_last.version, 0) + 1 THEN
-    status := 'version_conflict';
-    value := coalesce(_last.version, 0);
-  ELSIF EXISTS (SELECT
-                  FROM stream_reservations r
-                 WHERE r.log_id = _log_id AND r.stream_key = short_key(_key) AND r.version >= _version) THEN
-    status := 'stream_reserved';
+  _next := coalesce(_committed.version, 0) + 1;
+  SELECT r.version, r.partition, r.transaction_id INTO _reserved
+    FROM stream_reservations r
+   WHERE r.log_id = _log_id AND r.stream_key = short_key(_key) AND r.version >= _next
+   ORDER BY r.version DESC
+   LIMIT 1;
+  IF _reserved.transaction_id = _transaction_id THEN
+    _next := _reserved.version + 1;
   END IF;
+  IF coalesce(_committed.partition, _reserved.partition) <> _partition THEN
+    RETURN not_appended('other_partition', coalesce(_committed.partition, _reserved.partition));
+  ELSIF _version <> _next THEN
+    RETURN not_appended('version_conflict', coalesce(_committed.version, 0), _expected_value => _next);
+  ELSIF _reserved.transaction_id <> _transaction_id THEN
+    RETURN not_appended('stream_reserved');
+  END IF;
+  RETURN NULL;
 END
 $$;

@@ -10,16 +10,15 @@ static void every_command_but_the_negotiation_has_one_row(void **state) {
   (void)state;
   for (uint16_t id = 0; id < COMMAND_COUNT; id++) {
     const struct command *command = command_find(id);
-    if (command_from_wire(NUMBERING_STANDARD, id) == 0 || id == COMMAND_NEGOTIATE) {
-      assert_null(command);
+    if (strcmp(command_name(id), "UNKNOWN") == 0 || id == COMMAND_NEGOTIATE) {
+      assert_int_equal(command->id, COMMAND_UNKNOWN);
       continue;
     }
-    CHECK(command_name(id), command != NULL);
     CHECK(command_name(id), command->id == id);
     assert_string_equal(command->name, command_name(id));
   }
-  assert_null(command_find(COMMAND_COUNT));
-  assert_null(command_find(UINT16_MAX));
+  assert_int_equal(command_find(COMMAND_COUNT)->id, COMMAND_UNKNOWN);
+  assert_int_equal(command_find(UINT16_MAX)->id, COMMAND_UNKNOWN);
 }
 
 static void ids_and_names_are_unique(void **state) {
@@ -71,7 +70,8 @@ static void help_lists_the_original_commands_in_order(void **state) {
       assert_int_equal(rows[i - 1].id, COMMAND_TXN_PUBLISH);
       continue;
     }
-    if (rows[i].id == COMMAND_BROWSE_MESSAGES || rows[i].id == COMMAND_READ_STREAM_HISTORY) {
+    if (rows[i].id == COMMAND_BROWSE_MESSAGES || rows[i].id == COMMAND_READ_STREAM_HISTORY ||
+        rows[i].id == COMMAND_TRUNCATE_INSTANCE) {
       continue;
     }
     buffer_append_text(&names, rows[i].name);
@@ -93,7 +93,9 @@ static const struct {
   const char *commands; /* each followed by a space */
 } matrix[] = {
     {0, "AUTH HELP EXIT API_REQUEST "}, /* the route of an API_REQUEST has its own */
-    {ADMIN, "CREATE ALTER_TOPIC_CONFIG DELETE TRUNCATE LIST_CLUSTER CLUSTER_STATUS ELECT_LEADER "},
+    {ADMIN,
+     "CREATE ALTER_TOPIC_CONFIG DELETE TRUNCATE TRUNCATE_INSTANCE LIST_CLUSTER CLUSTER_STATUS "
+     "ELECT_LEADER "},
     {READ,
      "LIST DESCRIBE METADATA LIST_OFFSETS READ_STREAM STREAM_VERSION READ_SNAPSHOT "
      "AGGREGATE_REPLAY_PROOF AGGREGATE_EVENT_RANGE_READ BROWSE_MESSAGES "

@@ -17,7 +17,7 @@ static void good_header(uint8_t bytes[FRAME_HEADER_SIZE]) {
 }
 
 static const char *decode(const uint8_t *bytes, struct frame_header *header) {
-  return frame_decode_header(bytes, COMPRESSION_NONE, NUMBERING_STANDARD, header);
+  return frame_decode_header(bytes, COMPRESSION_NONE, header);
 }
 
 static void a_header_round_trips(void **state) {
@@ -43,7 +43,6 @@ static void headers_are_checked_in_order(void **state) {
     uint8_t value;
     const char *error;
   } faults[] = {
-      {9, 0, "unknown command"},
       {19, 0, "the request id is zero"},
       {11, 1, "invalid status for this frame kind"},
       {20, 0x80, "the payload is larger than 64 MiB"},
@@ -101,8 +100,7 @@ static void only_the_negotiated_compression_is_accepted(void **state) {
       struct frame_header header;
       good_header(bytes);
       bytes[7] = (uint8_t)(1 | used << 1);
-      const char *error =
-          frame_decode_header(bytes, (enum compression)negotiated, NUMBERING_STANDARD, &header);
+      const char *error = frame_decode_header(bytes, (enum compression)negotiated, &header);
       assert_int_equal(error == NULL, used == negotiated);
     }
 }
@@ -136,20 +134,18 @@ static void handshake_frames_have_a_lower_length_limit(void **state) {
   assert_non_null(decode(bytes, &header));
 }
 
-static void negotiation_carries_46_or_47_in_both_numberings(void **state) {
+static void negotiation_carries_command_46(void **state) {
   (void)state;
-  for (unsigned numbering = 0; numbering < 2; numbering++)
-    for (unsigned command = 0; command < 100; command++) {
-      uint8_t bytes[FRAME_HEADER_SIZE];
-      struct frame_header header;
-      good_header(bytes);
-      bytes[6] = FRAME_NEGOTIATION_REQUEST;
-      bytes[7] = 0;
-      set_u16(bytes + 8, command);
-      const char *error =
-          frame_decode_header(bytes, COMPRESSION_LZ4, (enum command_numbering)numbering, &header);
-      assert_int_equal(error == NULL, command == 46 || command == 47);
-    }
+  for (unsigned command = 0; command < 100; command++) {
+    uint8_t bytes[FRAME_HEADER_SIZE];
+    struct frame_header header;
+    good_header(bytes);
+    bytes[6] = FRAME_NEGOTIATION_REQUEST;
+    bytes[7] = 0;
+    set_u16(bytes + 8, command);
+    const char *error = frame_decode_header(bytes, COMPRESSION_LZ4, &header);
+    assert_int_equal(error == NULL, command == 46);
+  }
 }
 
 static void payloads_are_checked(void **state) {
@@ -190,7 +186,7 @@ static void frames_follow_each_other_in_one_buffer(void **state) {
       struct frame_header got;
       struct buffer storage = {0};
       struct slice payload;
-      assert_null(frame_decode_header(rest.data, header.compression, NUMBERING_STANDARD, &got));
+      assert_null(frame_decode_header(rest.data, header.compression, &got));
       assert_int_equal(got.request_id, i + 1);
       struct slice encoded = slice_of(rest.data + FRAME_HEADER_SIZE, got.encoded_length);
       assert_null(frame_decode_payload(&got, encoded, &storage, &payload));
@@ -287,52 +283,12 @@ static void negotiation_frames_have_no_compression(void **state) {
   assert_null(frame_finish(&out, start, &header));
   assert_int_equal(out.length, FRAME_HEADER_SIZE + 3);
   assert_int_equal(out.data[7], 0);
-  assert_null(frame_decode_header(out.data, COMPRESSION_GZIP, NUMBERING_STANDARD, &got));
+  assert_null(frame_decode_header(out.data, COMPRESSION_GZIP, &got));
   assert_int_equal(got.compression, COMPRESSION_NONE);
   buffer_release(&out);
 }
 
 /* ---- command numbers ---- */
-
-static void numberings_map_both_ways(void **state) {
-  (void)state;
-  for (unsigned numbering = 0; numbering < 2; numbering++) {
-    bool seen[COMMAND_COUNT] = {false};
-    for (uint16_t wire = 1; wire < COMMAND_COUNT; wire++) {
-      if (wire > COMMAND_READ_STREAM_HISTORY && wire != COMMAND_API_REQUEST) continue;
-      uint16_t command = command_from_wire((enum command_numbering)numbering, wire);
-      assert_in_range(command, 1, COMMAND_COUNT - 1);
-      assert_false(seen[command]);
-      seen[command] = true;
-      assert_int_equal(command_to_wire((enum command_numbering)numbering, command), wire);
-    }
-    assert_int_equal(command_from_wire((enum command_numbering)numbering, 0), 0);
-    assert_int_equal(command_from_wire((enum command_numbering)numbering, 57), 0);
-    assert_int_equal(command_from_wire((enum command_numbering)numbering, COMMAND_COUNT), 0);
-    assert_int_equal(command_from_wire((enum command_numbering)numbering, 65535), 0);
-    assert_int_equal(command_to_wire((enum command_numbering)numbering, 65535), 0);
-  }
-}
-
-static void the_shifted_numbering_matches_the_specification(void **state) {
-  (void)state;
-  static const struct {
-    uint16_t wire, command;
-  } rows[] = {{1, COMMAND_AUTH},
-              {28, COMMAND_TXN_PUBLISH},
-              {29, COMMAND_TXN_APPEND_STREAM},
-              {30, COMMAND_SEND_OFFSETS_TO_TXN},
-              {45, COMMAND_METADATA},
-              {46, COMMAND_INTERNAL_BATCH},
-              {47, COMMAND_NEGOTIATE},
-              {48, COMMAND_EXIT},
-              {53, COMMAND_AGGREGATE_REPLAY_PROOF},
-              {54, COMMAND_AGGREGATE_EVENT_RANGE_READ},
-              {55, COMMAND_BROWSE_MESSAGES},
-              {56, COMMAND_READ_STREAM_HISTORY}};
-  for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-    assert_int_equal(command_from_wire(NUMBERING_SHIFTED, rows[i].wire), rows[i].command);
-}
 
 static void command_names_are_case_insensitive(void **state) {
   (void)state;
@@ -354,7 +310,7 @@ int main(void) {
       cmocka_unit_test(only_the_negotiated_compression_is_accepted),
       cmocka_unit_test(lengths_up_to_the_limit_are_accepted),
       cmocka_unit_test(handshake_frames_have_a_lower_length_limit),
-      cmocka_unit_test(negotiation_carries_46_or_47_in_both_numberings),
+      cmocka_unit_test(negotiation_carries_command_46),
       cmocka_unit_test(payloads_are_checked),
       cmocka_unit_test(frames_follow_each_other_in_one_buffer),
       cmocka_unit_test(an_uncompressed_payload_is_not_copied),
@@ -362,8 +318,6 @@ int main(void) {
       cmocka_unit_test(an_oversized_payload_is_rejected_and_rolled_back),
       cmocka_unit_test(a_compressed_form_above_the_limit_is_rejected),
       cmocka_unit_test(negotiation_frames_have_no_compression),
-      cmocka_unit_test(numberings_map_both_ways),
-      cmocka_unit_test(the_shifted_numbering_matches_the_specification),
       cmocka_unit_test(command_names_are_case_insensitive),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

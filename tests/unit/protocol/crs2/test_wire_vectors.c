@@ -48,7 +48,7 @@ static const char *decode_frame(struct slice bytes, enum compression compression
                                 struct slice *payload) {
   struct buffer storage = {0};
   if (bytes.length < FRAME_HEADER_SIZE) return "short";
-  const char *error = frame_decode_header(bytes.data, compression, NUMBERING_STANDARD, header);
+  const char *error = frame_decode_header(bytes.data, compression, header);
   if (!error)
     error = frame_decode_payload(
         header, slice_of(bytes.data + FRAME_HEADER_SIZE, bytes.length - FRAME_HEADER_SIZE),
