@@ -77,7 +77,7 @@ def test_the_documented_commands_print_the_documented_output(broker, tmp_path, p
     (tmp_path / "build").symlink_to(BUILD)
     (tmp_path / "examples").symlink_to(ROOT / "examples")
     addresses = {"127.0.0.1:9000": broker.listen, "9010": str(free_port())}
-    text = (ROOT / page).read_text().rpartition("## Cursus's SDKs")[2].partition("## Write your own client")[0]
+    text = (ROOT / page).read_text().rpartition("## The Wire v1 adapter")[2].partition("## Write your own client")[0]
     text = re.sub("|".join(addresses), lambda found: addresses[found[0]], text)
     blocks = re.findall(r"(?ms)^```(\w+)\n(.*?)^```(?:\n```text\n(.*?)^```)?", text)
     assert any(shown for _, _, shown in blocks)

@@ -53,7 +53,7 @@ def cells(text):
 )
 def test_examples_print_the_documented_output(checkout, page):
     box = re.compile(r"^```(\w+)\n(.*?)^```(?:\n```text\n(.*?)^```)?", re.MULTILINE | re.DOTALL)
-    text = (DOCS / page).read_text().partition("## Cursus's SDKs")[0]  # crs2/test_cursus_example.py runs those
+    text = (DOCS / page).read_text().partition("## The Wire v1 adapter")[0]  # crs2/test_cursus_example.py runs those
     for language, code, shown in box.findall(text):
         if language in checkout.entered:
             printed = checkout.enter(language, code)
