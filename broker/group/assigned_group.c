@@ -13,8 +13,8 @@ static CONTROL_STATEMENT(register_group,
                          .is_exclusive = true);
 static CONTROL_STATEMENT(join_group,
                          .base.sql = "SELECT " ASSIGNMENT_COLUMNS
-                                     " FROM pgcursus_internal.join_group($1,$2,$3,$4,$5)",
-                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT},
+                                     " FROM pgcursus_internal.join_group($1,$2,$3,$4,$5,$6)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_BOOL},
                          .is_exclusive = true);
 static CONTROL_STATEMENT(sync_group,
                          .base.sql = "SELECT " ASSIGNMENT_COLUMNS
@@ -81,13 +81,13 @@ void assigned_group_check_topic(struct request *request, struct slice group, str
 }
 
 void assigned_group_join(struct request *request, struct assigned_member member,
-                         request_callback on_done) {
+                         bool is_unique_name, request_callback on_done) {
   const char *host = arena_format(&request->arena, "/%s", request->identity->address);
-  request_query(
-      request, &join_group,
-      DB_VALUES(db_text(member.group), db_text(member.id), optional_topic(member.topic),
-                db_number(request->config->consumer_session_timeout_ms), db_text(slice_text(host))),
-      on_done);
+  request_query(request, &join_group,
+                DB_VALUES(db_text(member.group), db_text(member.id), optional_topic(member.topic),
+                          db_number(request->config->consumer_session_timeout_ms),
+                          db_text(slice_text(host)), db_number(is_unique_name)),
+                on_done);
 }
 
 void assigned_group_sync(struct request *request, struct assigned_member member,
@@ -131,10 +131,6 @@ void assigned_group_check_push(struct request *request, struct assigned_member m
       DB_VALUES(db_text(member.group), db_text(member.id), db_text(member.topic),
                 db_number_if(member.generation >= 0, member.generation), db_number(partition)),
       on_done);
-}
-
-bool assigned_group_push_ends_with_generation(const struct control_result *result) {
-  return db_get_bool(result->rows, 0, ONLY_COLUMN);
 }
 
 void assigned_group_leave(struct request *request, struct assigned_member member,

@@ -54,10 +54,11 @@ struct member_assignment {
   size_t count;
 };
 
-/* Joining adds a member, whose ID is `member.id` plus a suffix. Syncing confirms an existing member
- * and counts as a heartbeat. Both return the member's assignment. */
+/* Joining adds a member, whose ID is `member.id` plus a suffix. With `is_unique_name`, it resumes
+ * the member that has joined under that name. Syncing confirms an existing member and counts as a
+ * heartbeat. Both return the member's assignment. */
 void assigned_group_join(struct request *request, struct assigned_member member,
-                         request_callback on_done);
+                         bool is_unique_name, request_callback on_done);
 void assigned_group_sync(struct request *request, struct assigned_member member,
                          request_callback on_done);
 struct member_assignment assigned_group_assignment(struct request *request,
@@ -74,7 +75,6 @@ bool assigned_group_is_member(const struct control_result *result);
 /* Fails if the member is fenced, and so must not take over the push of the partition's owner. */
 void assigned_group_check_push(struct request *request, struct assigned_member member,
                                int32_t partition, request_callback on_done);
-bool assigned_group_push_ends_with_generation(const struct control_result *result);
 
 /* ---- describing and listing ---- */
 

@@ -13,4 +13,4 @@ ALTER TYPE pgcursus_internal.topic_description ADD ATTRIBUTE instance_id text;
 
 DROP FUNCTION IF EXISTS
   pgcursus_internal.describe_topic, pgcursus_internal.truncate_topic, pgcursus_internal.check_reservation,
-  pgcursus_internal.read_stream_page, pgcursus_internal.check_push_owner, pgcursus_internal.show_topic;
+  pgcursus_internal.read_stream_page, pgcursus_internal.join_group, pgcursus_internal.show_topic;

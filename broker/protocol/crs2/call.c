@@ -10,6 +10,7 @@
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/session.h"
+#include "protocol/crs2/uuid_member.h"
 
 void call_release_payload(struct call *call) {
   buffer_release(&call->encoded);
@@ -165,6 +166,9 @@ void call_reply_stream_frames(struct call *call, unsigned frame_count, size_t ex
 void call_fail_with(struct call *call, const char *code, const struct error_field *fields,
                     size_t field_count, const char *message) {
   if (call_fail_if_marked(call)) return;
+  if (strcmp(code, "coordinator_not_available") == 0 && uuid_member_is_id(call->arguments.member)) {
+    code = "cluster_metadata_unavailable"; /* the member would rejoin */
+  }
   struct wire_error error = {.code = slice_text(code), .message = slice_text(message)};
   error.error_class = error_class_of(error.code);
   error.retryable = error_is_retryable(error.error_class);

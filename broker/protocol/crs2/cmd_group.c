@@ -11,6 +11,7 @@
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/fields.h"
 #include "protocol/crs2/handlers.h"
+#include "protocol/crs2/uuid_member.h"
 #include "server/access.h"
 
 #define ID_SUFFIX_LENGTH 5u /* appended to the member name on joining */
@@ -162,7 +163,8 @@ void handle_join_group(struct call *call) {
              !has_id_suffix(given->member)) {
     call_fail_command(call, "invalid_member");
   } else {
-    assigned_group_join(&call->request, member_of(call), call_then(call, respond_join));
+    assigned_group_join(&call->request, member_of(call), uuid_member_is_name(given->member),
+                        call_then(call, respond_join));
   }
 }
 

@@ -27,6 +27,7 @@
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/listed_read.h"
 #include "protocol/crs2/reading.h"
+#include "protocol/crs2/uuid_member.h"
 #include "protocol/crs2/wire/frame.h"
 #include "server/client.h"
 
@@ -364,7 +365,8 @@ void push_on_group_changed(void *front_end, const char *group) {
   struct crs2 *crs2 = front_end;
   struct push *push;
   DL_FOREACH(crs2->pushes, push) {
-    if (strcmp(push->group, group) == 0) push_claim_check_generation(&push->claim);
+    if (*group == '\0' || strcmp(push->group, group) == 0)
+      push_claim_check_generation(&push->claim);
   }
 }
 
@@ -433,7 +435,9 @@ static void push_begin(struct reading *reading) {
   DL_APPEND(crs2->pushes, push);
   reservation_take(RESERVED_STREAMS, 1);
   crs2->base.unfinished++;
-  push_claim(push, reading->ends_with_generation ? call->arguments.generation : 0);
+  bool ends_with_generation =
+      call->arguments.generation > 0 && uuid_member_is_id(call->arguments.member);
+  push_claim(push, ends_with_generation ? call->arguments.generation : 0);
   push_arm_timer(push, false);
   call_count(call);
   client_take_over(&call->request, &push->client_push,
@@ -455,9 +459,8 @@ static void push_admit(struct reading *reading) {
 }
 
 static void push_on_owner_checked(struct call *call, const struct control_result *result) {
-  struct reading *reading = call->request.state;
-  reading->ends_with_generation = assigned_group_push_ends_with_generation(result);
-  push_admit(reading);
+  (void)result;
+  push_admit(call->request.state);
 }
 
 static void push_on_found(struct reading *reading) {

@@ -19,7 +19,7 @@ struct crs2;
 void push_on_notification(void *front_end, const char *text);
 
 /* Handles the notification that a group has changed. Its pushes that end with their generation are
- * closed as "removed" if it has rebalanced. */
+ * closed as "removed" if it has rebalanced. An empty name stands for all groups. */
 void push_on_group_changed(void *front_end, const char *group);
 
 /* Advances the group's push to the committed offset `next_offset`, if it is behind. */

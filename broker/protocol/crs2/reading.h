@@ -26,10 +26,9 @@ struct reading_start {
  * arguments. */
 struct reading {
   struct call *call;
-  struct slice group;        /* if empty, committed offsets are ignored */
-  bool is_pattern;           /* the topic argument is a pattern */
-  bool is_fresh;             /* bypass the topic cache */
-  bool ends_with_generation; /* STREAM only; see check_push_owner() */
+  struct slice group; /* if empty, committed offsets are ignored */
+  bool is_pattern;    /* the topic argument is a pattern */
+  bool is_fresh;      /* bypass the topic cache */
   /* Called once the topics are found and authorized, and each source has its offset: the
    * request's, or the committed one if that is higher. */
   void (*on_found)(struct reading *reading);

@@ -496,8 +496,9 @@ int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
        "Fail unless the topic's revision is N. This makes it safe to retry after a lost response. "
        "Default: the current revision."},
       {0, "expected-instance", "ID", OPTION_TEXT, &instance, 0, 0,
-       "Fail unless the topic's instance_id is ID, so that a later topic of the same name is not "
-       "truncated."},
+       "Fail unless the topic has this instance_id, which `topic describe --json` shows. That "
+       "spares a later topic of the same name. With --expected-revision too, a retry succeeds and "
+       "deletes nothing."},
       {'n', "dry-run", NULL, OPTION_FLAG, &is_dry, 0, 0,
        "Show what would be lost, without deleting anything."},
   };
@@ -514,23 +515,37 @@ int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
-  status = effects_show(cli, "GET /topics/{topic}/effects/truncate", API_FIELDS({"topic", argv[0]}),
-                        is_dry);
-  if (is_dry || status != EXIT_DONE) return status;
   struct json_object *topic = nullptr;
-  if (revision == 0) {
+  if (revision == 0 || instance) {
     status = request_topic(cli, argv[0], &topic);
     if (status != EXIT_DONE) return status;
-    revision = api_integer(topic, "revision");
+    if (revision == 0) revision = api_integer(topic, "revision");
     if (instance == nullptr) instance = api_string(topic, "instance_id");
   }
+  /* Such a request loses nothing: the broker rejects it, unless it repeats the last truncation. */
+  bool is_outdated =
+      topic && (revision != api_integer(topic, "revision") ||
+                !slice_equals(slice_text(instance), slice_text(api_string(topic, "instance_id"))));
   struct json_object *parameters = API_FIELDS({"topic", argv[0]}, {"expected_instance", instance});
   json_object_put(topic);
+  if (!is_outdated) {
+    status = effects_show(cli, "GET /topics/{topic}/effects/truncate",
+                          API_FIELDS({"topic", argv[0]}), is_dry);
+  } else if (is_dry) {
+    cli_error("topic \"%s\" has another revision or instance ID, so nothing would be deleted",
+              argv[0]);
+    status = EXIT_REJECTED;
+  }
+  if (is_dry || status != EXIT_DONE) {
+    json_object_put(parameters);
+    return status;
+  }
   json_object_object_add(parameters, "expected_revision", json_object_new_int64(revision));
   status = api_request(cli, "POST /topics/{topic}/truncate", parameters, NULL);
   if (status != EXIT_DONE) return status;
   struct json_object *outcome = API_FIELDS({"topic", argv[0]});
   json_object_object_add(outcome, "truncated", json_object_new_boolean(true));
   json_object_object_add(outcome, "revision", json_object_new_int64(revision + 1));
-  return api_print_outcome(cli, outcome, "Topic %s truncated.", argv[0]);
+  return api_print_outcome(cli, outcome, "Topic %s %s.", argv[0],
+                           is_outdated ? "has already been truncated" : "truncated");
 }

@@ -204,9 +204,11 @@ def test_a_truncation_with_an_instance_spares_a_later_topic_and_newer_records(cl
     stale = create()
     cli("topic", "delete", topic)
     current = create()
-    for command, status, kept in (stale, 1, b"x\n"), (current, 0, b""), (current, 0, b"x\n"):
+    for command, expected, kept in (stale, 1, b"x\n"), (current, 0, b""), (current, 0, b"x\n"):
         cli("produce", topic, data=b"x\n")
-        assert cli(*command)[0] == status
+        assert cli(*command, "--dry-run")[0] == (1 if kept else 0)
+        status, _, errors = cli(*command)
+        assert (status, "loses" in errors) == (expected, not kept)
         assert cli("consume", topic, "-p", 0, "-e")[1] == kept
 
 

@@ -199,7 +199,7 @@ def test_sync_group_returns_the_assignment_after_a_rebalance(client, second_clie
     first, generation, assigned = join(client, group, "c1", topic=wide)
     assert (generation, assigned) == (1, "[0 1 2 3]")
     second, generation, assigned = join(second_client, group, "c2", topic=wide)
-    assert (generation, assigned) == (2, "[2,3]")
+    assert (generation, assigned) == (2, "[2 3]")
     fields = dict(group=group, topic=wide, member=first)
     want = {"current": "2", "requested": "1", "group": group, "member": first}
     for command in ("JOIN_GROUP", "SYNC_GROUP", "HEARTBEAT", "LEAVE_GROUP"):

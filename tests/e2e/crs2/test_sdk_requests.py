@@ -11,7 +11,7 @@ import crs2client as crs2
 from crs2_consumer import Consumer, fill
 from crs2_producer import Txn
 from crs2_stream import Stream
-from harness import SEED, sql
+from harness import SEED, sql, wait_until
 from rejection import Text, check, rejected
 
 # The Java SDK fails on any other form of this response.
@@ -247,7 +247,10 @@ def test_a_member_that_has_left_joins_anew_with_its_uuid(client, make_topic):
     assert join(client, topic, name) == new
 
 
-@pytest.mark.parametrize("name", ["worker", "consumer-0b9f6a52", "app-0b9f6a52-6f3e-4c57-9d0a-3e1c7b2a8d41"])
+@pytest.mark.parametrize(
+    "name",
+    ["worker", "consumer-0b9f6a52", "0b9f6a52-6f3e-4c57-9d0a-3e1c7b2a8d4z", "app-0b9f6a52-6f3e-4c57-9d0a-3e1c7b2a8d41"],
+)
 def test_consumers_that_share_another_base_name_are_separate_members(client, topic, name):
     assert join(client, topic, name)["member"] != join(client, topic, name)["member"]
 
@@ -279,6 +282,42 @@ def test_a_rebalance_closes_only_the_streams_of_members_with_uuids(broker, secon
         assert (near.end(), far.end()) == (dict(reason="removed", offset="2"), dict(reason="removed", offset="1"))
         client.publish(topic, "after", 2)
         assert other.payloads(1) == [b"after"]
+
+
+@pytest.mark.gate
+def test_an_outage_does_not_make_a_member_with_a_uuid_rejoin(make_cluster, start_broker):
+    server = make_cluster()
+    with start_broker(server.create_database()).client() as client:
+        client.call("CREATE", topic="t", partitions=1)
+        java, other = Consumer(client, "a", "t", uuid.uuid4()), Consumer(client, "b", "t")
+        server.stop()
+
+        def error_of(consumer, command):
+            try:
+                client.call(command, **consumer.fields(offsets="P0:0", partition=0, offset=0))
+            except crs2.BrokerError as error:
+                return error.code if error.code != "request_timeout" else None
+
+        for command in "HEARTBEAT", "BATCH_COMMIT", "COMMIT_OFFSET":
+            assert wait_until(lambda: error_of(java, command)) == "cluster_metadata_unavailable"
+            assert wait_until(lambda: error_of(other, command)) == "coordinator_not_available"
+
+
+def test_a_rebalance_whose_notification_was_lost_closes_the_stream(start_broker, database):
+    broker = start_broker(database)
+    with broker.client() as client:
+        client.call("CREATE", topic="t", partitions=1)
+        fill(client, "t", 1)
+        member = join(client, "t", uuid.uuid4())["member"]
+    with Stream(broker, "t", "t", member=member, generation=1, offset=0) as stream:
+        assert stream.payloads(1) == [b"t0"]
+        sql(
+            database,
+            """UPDATE pgcursus_internal.group_definitions SET generation = 2;
+               SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+                WHERE datname = current_database() AND application_name LIKE 'pgcursus %'""",
+        )
+        assert stream.end()["reason"] == "removed"
 
 
 # ---- guarded truncation --------------------------------------------------------------------------

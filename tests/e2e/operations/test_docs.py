@@ -289,5 +289,7 @@ def test_responses_have_the_documented_fields(client, new_name):
     check("AGGREGATE_EVENT_RANGE_READ", topic=replayed, match_id="k", from_sequence=1, to_sequence=1)
 
     check("TRUNCATE", topic=events, expected_revision=1)
+    instance = client.call("CREATE", topic=events).ok_fields["instance_id"]
+    check("TRUNCATE_INSTANCE", topic=events, expected_revision=2, expected_instance=instance)
     check("DELETE", topic=replayed)
     assert set(shown) == {"CONSUME", "STREAM", "AUTH", "EXIT"}

@@ -28,13 +28,15 @@
 --
 -- Arguments: _member  the client's chosen name, or its member ID if it rejoins;
 --            _topic   the topic to consume; may be NULL if the group is registered with a topic list or pattern;
---            _session_timeout_ms  the default session timeout. Expired members are removed before the new one joins.
+--            _session_timeout_ms  the default session timeout. Expired members are removed before the new one joins;
+--            _is_unique_name  only one consumer has the name _member; see rejoining_member().
 -- Returns:   the member's assignment, as assignment_of().
 -- Errors:    PC001 topic_needed, topic_not_assigned_to_group, topic_not_found {topic}, no_member_id {reason}, also as
 --            adopt_group(), store_group() and check_group_size(); serialization_failure.
 -- Tables:    group_definitions, group_members (written), topic_definitions (locked).
 CREATE OR REPLACE FUNCTION pgcursus_internal.join_group(
-  _group text, _member text, _topic text, _session_timeout_ms bigint, _client_host text DEFAULT NULL)
+  _group text, _member text, _topic text, _session_timeout_ms bigint, _client_host text DEFAULT NULL,
+  _is_unique_name boolean DEFAULT false)
 RETURNS SETOF pgcursus_internal.member_assignment
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -62,7 +64,7 @@ BEGIN
     _current.generation := rebalance_group(_group);
   END IF;
   -- A member that rejoins after a rebalance must not cause the next one, or two members would fence each other for ever.
-  _member_id := rejoining_member(_current.group_id, _member, _client_host);
+  _member_id := rejoining_member(_current.group_id, _member, _client_host, _is_unique_name);
   IF _member_id IS NOT NULL THEN
     RETURN QUERY SELECT a.* FROM sync_group(_group, _member_id, _topic, NULL) a;
     RETURN;
@@ -314,14 +316,6 @@ AS $$
                         ELSE jsonb_build_object('actual', _topic) END
 $$;
 
--- member_uuid: returns the base name of a member ID if that name is a UUID, and otherwise NULL.
-CREATE OR REPLACE FUNCTION pgcursus_internal.member_uuid(_member_id text)
-RETURNS text
-LANGUAGE sql IMMUTABLE PARALLEL SAFE
-AS $$
-  SELECT substring(_member_id FROM '^([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})-[0-9]{4}$')
-$$;
-
 -- resolve_subscription (private): resolves a selector to sorted topic names and locks those topics in shared mode.
 --
 -- Arguments: _allowed  the only topics that a pattern may match; NULL: all.
@@ -491,23 +485,26 @@ $$;
 
 -- rejoining_member (private): returns the ID of the member of a locked group that a join comes from, or NULL for a new one.
 --
--- Arguments: _member, _client_host  as join_group().
+-- Arguments: _member, _client_host, _is_unique_name  as join_group().
 -- Tables:    group_members (read).
 --
--- A member normally rejoins with its ID. Cursus's Java SDK sends its base name again, which is a random UUID. Other base
--- names may be shared by several consumers, and so may a UUID that a configuration gives to several users or hosts.
-CREATE OR REPLACE FUNCTION pgcursus_internal.rejoining_member(_group_id bigint, _member text, _client_host text)
+-- A member rejoins with its ID, or with its base name if that is unique. A configuration may have given such a name to
+-- several users or hosts after all, which must not share a member.
+CREATE OR REPLACE FUNCTION pgcursus_internal.rejoining_member(
+  _group_id bigint, _member text, _client_host text, _is_unique_name boolean)
 RETURNS text
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
   IF EXISTS (SELECT FROM group_members m WHERE m.group_id = _group_id AND m.member_id = _member) THEN
     RETURN _member;
+  ELSIF NOT _is_unique_name THEN
+    RETURN NULL;
   END IF;
   RETURN (SELECT min(m.member_id)
             FROM group_members m
            WHERE m.group_id = _group_id AND m.member_id BETWEEN _member || '-0000' AND _member || '-9999'
-             AND member_uuid(m.member_id) = _member
+             AND left(m.member_id, -5) = _member
              AND (m.client_host, m.joined_as ->> 'user') IS NOT DISTINCT FROM (_client_host, current_client() ->> 'user'));
 END
 $$;

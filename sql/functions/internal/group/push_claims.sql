@@ -47,18 +47,14 @@ $$;
 -- check_push_owner: rejects a CRS2 stream of a fenced member, which would replace that of the partition's owner.
 --
 -- Arguments: _generation  NULL if the client has sent none.
--- Returns:   whether the stream must end with that generation.
 -- Errors:    PC001 member_not_found, wrong_generation and not_owner, as check_commit_fence().
 -- Tables:    as check_commit_fence().
 --
 -- A client may also stream without joining. So any stream passes if the broker has assigned the partition to no member, and
 -- so does one with neither a generation nor a name that new_member_id() could have generated.
---
--- Cursus's Java SDK, whose members are named by UUIDs, opens new streams after a rebalance. If an old one is still open
--- then, its thread takes over the new connection, and the partition stalls for good.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_push_owner(
   _group text, _member text, _topic text, _generation bigint, _partition int)
-RETURNS boolean
+RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -72,7 +68,7 @@ BEGIN
                    FROM group_definitions g
                   CROSS JOIN LATERAL members_of(g.group_id) m
                   WHERE g.name = _group AND g.selector NOT IN ('members', 'queue') AND _topic = ANY (g.topics)) THEN
-    RETURN false;
+    RETURN;
   END IF;
   _fence := check_commit_fence(_group, _topic, _member, _generation, ARRAY[_partition]);
   IF _fence.code = 'not_owner' AND _generation IS NULL THEN
@@ -82,7 +78,6 @@ BEGIN
   IF _fence.code IN ('wrong_generation', 'not_owner') OR (_fence.code = 'member_not_found' AND _has_joined) THEN
     PERFORM raise_error(_fence.code, _fence.fields);
   END IF;
-  RETURN _generation IS NOT NULL AND member_uuid(_member) IS NOT NULL;
 END
 $$;
 

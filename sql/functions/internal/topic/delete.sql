@@ -140,7 +140,7 @@ BEGIN
   IF _current.instance_id::text <> _expected_instance THEN
     PERFORM raise_error('topic_revision_conflict', jsonb_build_object(
       'topic', _topic, 'expected', _expected_revision,
-      'reason', 'the topic has another instance ID: it has been deleted and created again'));
+      'reason', 'the topic has another instance ID, and may have been deleted and created again'));
   END IF;
   -- A repetition succeeds even if the topic is in use again.
   is_repeated := (_expected_instance IS NOT NULL AND _current.revision = _expected_revision + 1
