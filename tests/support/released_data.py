@@ -306,8 +306,11 @@ def read_partition(fetch, offset, end):
 
 
 def common_fields(line):
-    """Releases up to 0.5.0 print no is_event, and omit some timestamps. The other protocols show those."""
-    return json.loads(line) | {"timestamp": None, "is_event": None}
+    """Releases up to 0.5.0 print no is_event, and omit some timestamps. The other protocols show those.
+
+    Up to 0.6.0, a stream's envelope has no boundary.
+    """
+    return json.loads(line) | dict.fromkeys(["timestamp", "is_event", "stream_version", "replay_identity"])
 
 
 def read_records(site):
