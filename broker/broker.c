@@ -259,7 +259,7 @@ static void on_listen_change(void *owner, bool listening) {
   connector_runner_wake(broker->connectors);
   configured_groups_note_topic(broker->configured_groups, slice_of(NULL, 0));
   wake_signal_log(broker->parts.wake, 0);
-  front_ends_notify(&broker->front_ends, "listening");
+  front_ends_notify(&broker->front_ends, "group "); /* no name: all groups */
 }
 
 /* If authentication is required, clients must complete it within the handshake timeout. */

@@ -73,6 +73,6 @@ void parked_on_notification(void *front_end, const char *group) {
   struct front_end *own = front_end;
   struct parked *parked, *next;
   DL_FOREACH_SAFE(own->parked, parked, next) {
-    if (slice_equals_text(parked->group, group)) parked_wake(parked);
+    if (*group == '\0' || slice_equals_text(parked->group, group)) parked_wake(parked);
   }
 }

@@ -43,7 +43,7 @@ void parked_wake(struct parked *parked);
 /* Ends the wait. Must be called before responding. */
 void parked_end(struct parked *parked);
 
-/* The notification_handler for group changes. */
+/* The notification_handler for group changes. An empty name stands for all groups. */
 void parked_on_notification(void *front_end, const char *group);
 
 #endif

@@ -248,7 +248,6 @@ static void session_begin(struct client *client) {
 static const struct notification_handler crs2_notifications[] = {
     {PUSH_NOTIFICATION_PREFIX, push_on_notification},
     {"group ", push_on_group_changed},
-    {"listening", push_on_group_changed}, /* the broker may have missed notifications */
     {NULL, NULL}};
 
 const struct protocol crs2_protocol = {

@@ -1,11 +1,14 @@
 """The classic rebalance protocol and committed offsets. The members of a group use different brokers."""
 
+import contextlib
+import json
+
 import pytest
 
 import kafka_wire
 from group_member import age_member
-from harness import wait_until
-from kafka_requests import Error, commit_topics, partition_errors
+from harness import sql, wait_until
+from kafka_requests import Error, Kafka, commit_topics, partition_errors
 from kafka_wire import MINUTES
 
 
@@ -85,6 +88,24 @@ def describe(client, group):
 
 
 # ---- rebalances ----------------------------------------------------------------------------------
+
+
+def test_a_waiting_member_joins_although_its_broker_has_missed_the_notification(start_broker, database):
+    [[definition]] = sql(database, "SELECT to_json(pg_get_functiondef('pgcursus_internal.notify_brokers'::regproc))")
+    # The session that listens also holds the lock of the broker's registration.
+    end_listeners = """SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_database d ON d.oid = database
+                        WHERE classid = 1885823844 AND datname = current_database()"""
+    first, second = (Kafka(start_broker(database).listen) for _ in range(2))
+    with contextlib.closing(first), contextlib.closing(second):
+        ann, bob = Member(first, "g"), Member(second, "g")
+        ann.join()
+        ann.sync()
+        bob.begin_join()
+        ann.wait_for_rebalance()
+        sql(database, json.loads(definition).replace("pg_notify(", "concat("))
+        assert ann.join()["generation_id"] == 2
+        sql(database, end_listeners)
+        assert bob.finish_join()["generation_id"] == 2
 
 
 def test_the_group_uses_a_protocol_that_all_members_support(ann, bob):
