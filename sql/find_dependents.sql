@@ -1,6 +1,7 @@
--- Lists the objects outside our schemas that depend on one of our functions, for check_dependents.sql.
+-- Lists the objects outside our schemas that depend on one of our functions, for check_dependents.sql, and the grants on the
+-- public functions, for finish.sql.
 --
--- It runs after lock.sql, which may wait for long, so that the list is current when the migrations begin.
+-- It runs after lock.sql, which may wait for long, so that the lists are current when the migrations begin.
 DO $$
 BEGIN
   PERFORM set_config('pgcursus.refused_drop', '', true),
@@ -16,5 +17,10 @@ BEGIN
               -- pg_identify_object() has no schema for a rule, a trigger, a policy or a default.
               AND (pg_identify_object_as_address(d.classid, d.objid, d.objsubid)).object_names[1]
                   NOT IN ('pgcursus', 'pgcursus_internal')) f;
+
+  PERFORM set_config('pgcursus.function_grants', coalesce(jsonb_agg(g), '[]')::text, true)
+     FROM (SELECT p.oid AS function_id, p.proname AS name, a.grantee, a.is_grantable
+             FROM pg_proc p, aclexplode(p.proacl) a
+            WHERE p.pronamespace = 'pgcursus'::regnamespace AND a.grantee NOT IN (0, p.proowner)) g;
 END
 $$;

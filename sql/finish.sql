@@ -45,6 +45,36 @@ BEGIN
 END
 $$;
 
+-- A public function that a migration has dropped passes its grants to the new functions of its name; see find_dependents.sql.
+DO $$
+DECLARE
+  _old_objects CONSTANT oid[] := current_setting('pgcursus.old_objects');
+  _successor   record;
+  _statement   text;
+BEGIN
+  FOR _successor IN
+    SELECT p.oid::regprocedure AS function, p.proowner AS owner, p.proacl AS acl,
+           array_agg(format('GRANT EXECUTE ON ROUTINE %s TO %s%s', p.oid::regprocedure, g.grantee::regrole,
+                            CASE WHEN g.is_grantable THEN ' WITH GRANT OPTION' END)) AS grants
+      FROM jsonb_to_recordset(current_setting('pgcursus.function_grants')::jsonb)
+           AS g (function_id oid, name name, grantee oid, is_grantable boolean)
+      JOIN pg_proc p ON p.pronamespace = 'pgcursus'::regnamespace AND p.proname = g.name AND p.oid <> ALL (_old_objects)
+     WHERE NOT EXISTS (SELECT FROM pg_proc o WHERE o.oid = g.function_id)
+     GROUP BY p.oid, p.proowner, p.proacl
+  LOOP
+    -- grants.sql takes every grant on a new object for a default privilege, and revokes it. So revoke the default privileges
+    -- here, and declare the function old.
+    FOREACH _statement IN ARRAY ARRAY(SELECT format('REVOKE ALL ON ROUTINE %s FROM %s', _successor.function, a.grantee::regrole)
+                                        FROM aclexplode(_successor.acl) a
+                                       WHERE a.grantee NOT IN (0, _successor.owner)) || _successor.grants
+    LOOP
+      EXECUTE _statement;
+    END LOOP;
+    PERFORM set_config('pgcursus.old_objects', (current_setting('pgcursus.old_objects')::oid[] || _successor.function::oid)::text, true);
+  END LOOP;
+END
+$$;
+
 -- A migration or a schema-only dump leaves the reserve empty. If housekeeping replaced it, a pg_dump at that moment would fail.
 DO $$
 BEGIN

@@ -1,4 +1,4 @@
-"""An upgrade stops without a change if it would replace a function that an application's object depends on."""
+"""An upgrade that replaces a function keeps its grants, and stops without a change if an application's object depends on it."""
 
 import shutil
 import subprocess
@@ -157,3 +157,30 @@ def test_an_upgrade_also_stops_for_an_object_that_depends_on_a_dropped_view(data
     sql(database, "CREATE VIEW public.own_view AS TABLE pgcursus.schedules")
     script = script_with("DROP VIEW pgcursus.schedules;", tmp_path)
     assert_stops(database, lambda: apply(database, script), "view public.own_view depends on view pgcursus.schedules")
+
+
+def grants_on(dsn, function):
+    query = f"""SELECT DISTINCT a.grantee::regrole::text, a.is_grantable FROM pg_proc p, aclexplode(p.proacl) a
+                 WHERE p.pronamespace = 'pgcursus'::regnamespace AND p.proname = '{function}' AND a.grantee <> p.proowner"""
+    return sorted(sql(dsn, query))
+
+
+def test_a_replaced_function_keeps_its_grants_and_gets_no_others(make_cluster, tmp_path):
+    dsn = make_cluster().create_database(template=None)
+    sql(dsn, (BUILD / "pgcursus.sql").read_text())
+    [[owner]] = sql(dsn, "SELECT nspowner::regrole FROM pg_namespace WHERE nspname = 'pgcursus'")
+    sql(
+        dsn,
+        f"""CREATE ROLE "Team lead"; CREATE ROLE deputy; CREATE ROLE outsider;
+            GRANT USAGE ON SCHEMA pgcursus TO "Team lead";
+            GRANT EXECUTE ON FUNCTION pgcursus.drop_topic TO "Team lead" WITH GRANT OPTION;
+            GRANT EXECUTE ON PROCEDURE pgcursus.drain_outbox TO deputy;
+            SET ROLE "Team lead"; GRANT EXECUTE ON FUNCTION pgcursus.drop_topic TO deputy; RESET ROLE;
+            ALTER DEFAULT PRIVILEGES FOR ROLE {owner} GRANT EXECUTE ON FUNCTIONS TO outsider, deputy WITH GRANT OPTION""",
+    )
+    names = "drop_topic", "drain_outbox", "create_topic", "take"
+    before = {name: grants_on(dsn, name) for name in names}
+    assert before["drop_topic"] == [['"Team lead"', "t"], ["deputy", "f"]]
+    done = apply(dsn, script_with(f"DROP ROUTINE {', '.join(f'pgcursus.{name}' for name in names)};", tmp_path))
+    assert done.returncode == 0, done.stderr
+    assert {name: grants_on(dsn, name) for name in names} == before
