@@ -118,3 +118,9 @@ struct slice db_error_field(const struct db_error *error, const char *name) {
   }
   return slice_of(NULL, 0);
 }
+
+struct slice db_error_message(const struct db_error *error, struct arena *arena) {
+  struct slice reason = db_error_field(error, "reason"), hint = db_error_field(error, "hint");
+  if (!reason.data || !hint.data) return reason;
+  return slice_text(arena_format(arena, "%.*s; %.*s", SLICE_PRINT(reason), SLICE_PRINT(hint)));
+}

@@ -33,7 +33,7 @@ enum db_error_code {
   DB_ERROR_HISTORY_CHANGED,
   DB_ERROR_NOT_A_QUEUE,
   DB_ERROR_POSITION_LOST, /* a queue's start offset was deleted */
-  DB_ERROR_NEEDS_FORCE,   /* the operation would destroy work */
+  DB_ERROR_NEEDS_FORCE,   /* the operation would destroy work, or move keys */
   DB_ERROR_INVALID_RECEIPT,
   DB_ERROR_INVALID_PAGE,
   DB_ERROR_LEASE_LOST,
@@ -120,5 +120,9 @@ struct db_error db_error_parse(const char *code_name, const char *fields, struct
 
 /* Returns the named field, or a slice with NULL data if it is absent. */
 struct slice db_error_field(const struct db_error *error, const char *name);
+
+/* Returns the field "reason", followed by the field "hint" if there is one, for a protocol whose
+ * errors have a single text. The result is NUL-terminated, or has NULL data without a reason. */
+struct slice db_error_message(const struct db_error *error, struct arena *arena);
 
 #endif

@@ -9,9 +9,9 @@
       "pgcursus_internal.save_topic($1, $2,"                                                       \
       " _settings => jsonb_build_object('partitions', $3, 'replication_factor', $4) || $5::jsonb," \
       " _configs => $6::jsonb, _defaults => $7::jsonb, _assignments => $8::jsonb,"                 \
-      " _keeps_unknown => $9, _validate_only => $10)"),                                            \
-  .base.types = {DB_TEXT, DB_TEXT, DB_INT4, DB_INT4, DB_TEXT,                                      \
-                 DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL},                                     \
+      " _keeps_unknown => $9, _validate_only => $10, _force => $11)"),                             \
+  .base.types = {DB_TEXT, DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT,                             \
+                 DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL, DB_BOOL},                                     \
   .audit = {operation, "topic", 1}
 
 static CONTROL_STATEMENT(topic_create, SAVE_TOPIC("create_topic"));
@@ -20,8 +20,8 @@ static CONTROL_STATEMENT(topic_alter_configs, SAVE_TOPIC("alter_topic_configs"))
 static CONTROL_STATEMENT(topic_upsert, SAVE_TOPIC("create_topic"), .is_repeatable = true);
 static CONTROL_STATEMENT(
     topic_add_partitions,
-    .base.sql = "SELECT pgcursus_internal.add_partitions($1, $2, $3, $4::jsonb, $5::jsonb)",
-    .base.types = {DB_TEXT, DB_INT4, DB_BOOL, DB_TEXT, DB_TEXT},
+    .base.sql = "SELECT pgcursus_internal.add_partitions($1, $2, $3, $4::jsonb, $5::jsonb, $6)",
+    .base.types = {DB_TEXT, DB_INT4, DB_BOOL, DB_TEXT, DB_TEXT, DB_BOOL},
     .audit = {"add_partitions", "topic", 1});
 
 static struct db_value object_or_empty(struct slice object) {
@@ -58,7 +58,8 @@ void save_topic(struct request *request, const struct topic_change *change,
                           db_number_if(change->replication_factor > 0, change->replication_factor),
                           object_or_empty(change->settings), object_or_empty(change->configs),
                           defaults_of(request, change), db_text(change->assignments),
-                          db_number(change->keeps_unknown), db_number(change->validate_only)),
+                          db_number(change->keeps_unknown), db_number(change->validate_only),
+                          db_number(change->force)),
                 on_done);
 }
 
@@ -67,6 +68,6 @@ void add_partitions(struct request *request, const struct topic_change *change,
   request_query(request, &topic_add_partitions,
                 DB_VALUES(db_text(change->name), db_number(change->partitions),
                           db_number(change->validate_only), defaults_of(request, change),
-                          db_text(change->assignments)),
+                          db_text(change->assignments), db_number(change->forces_unless_mirrored)),
                 on_done);
 }

@@ -2120,8 +2120,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_87 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_87)
+  version_88 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_88)
 );
 
 -- Applied migrations. The greatest version is the schema version.

@@ -337,12 +337,12 @@ static bool authorize_settings(struct api_call *call, bool is_new) {
 }
 
 /* Passes the body, without the topic name, to save_topic() as its settings. */
-static void save(struct api_call *call, enum topic_mode mode) {
+static void save(struct api_call *call, enum topic_mode mode, bool force) {
   if (!authorize_settings(call, mode != TOPIC_ALTER)) return;
   if (call->body) json_object_object_del(call->body, "topic");
   struct slice settings = slice_text(call->body ? json_object_to_json_string(call->body) : "{}");
   const struct topic_change change = {
-      .name = api_text(call, "topic"), .mode = mode, .settings = settings};
+      .name = api_text(call, "topic"), .mode = mode, .settings = settings, .force = force};
   save_topic(&call->request, &change, on_topic_changed);
 }
 
@@ -353,11 +353,12 @@ void api_create_topic(struct api_call *call) {
   /* The result of a comparison reveals the topic's configs. */
   bool may_exist = api_number(call, "may_exist") && access_shows_configs(&call->request, *name);
   if (call->body) json_object_object_del(call->body, "may_exist");
-  save(call, may_exist ? TOPIC_ENSURE : TOPIC_CREATE);
+  save(call, may_exist ? TOPIC_ENSURE : TOPIC_CREATE, false);
 }
 
 void api_change_topic(struct api_call *call) {
-  save(call, TOPIC_ALTER);
+  if (call->body) json_object_object_del(call->body, "force");
+  save(call, TOPIC_ALTER, api_number(call, "force"));
 }
 
 void api_delete_topic(struct api_call *call) {

@@ -91,7 +91,11 @@ static const struct api_route api_routes[] = {
      "/topics/{topic}",
      {OPERATION_ALTER_TOPIC_CONFIGS, OPERATION_ADD_PARTITIONS, OPERATION_SET_TOPIC_POLICY},
      "Alters a topic. " TOPIC_SETTINGS,
-     {REQUIRED("topic", "Topic name")},
+     {REQUIRED("topic", "Topic name"),
+      OPTIONAL("force",
+               "Required to add partitions or change the partitioner of a compacted topic that "
+               "has records",
+               .type = DB_BOOL, .has_default = true)},
      .has_open_body = true,
      .handle = api_change_topic},
     {"DELETE",

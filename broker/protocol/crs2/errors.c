@@ -68,6 +68,7 @@ static const char *const rejections[DB_ERROR_COUNT] = {
     [DB_ERROR_TOPIC_REJECTED] = "create_topic_failed|topic|reason",
     [DB_ERROR_TOPIC_REVISION_CONFLICT] = "topic_revision_conflict|topic|expected|reason",
     [DB_ERROR_TOPIC_IN_USE] = "topic_delete_blocked|topic|reason",
+    [DB_ERROR_NEEDS_FORCE] = "create_topic_failed|topic|reason",
     [DB_ERROR_TOPIC_ACCESS_DENIED] = "NOT_AUTHORIZED_FOR_TOPIC|operation|topic",
     [DB_ERROR_INVALID_TOPIC_POLICY] = "invalid_topic_policy|field|reason",
     [DB_ERROR_INVALID_MIN_IN_SYNC_REPLICAS] =
@@ -139,9 +140,11 @@ static void fail_rejected(struct call *call, const char *word, const char *detai
   struct values values = {.list = {FIELD_TEXT("command", call->command->name)}, .count = 1};
   for (unsigned i = 0; i < rejection.field_count; i++) {
     struct slice name = rejection.fields[i].name, value = rejection.fields[i].value;
-    bool names_cause =
-        rejection.code == DB_ERROR_COMMIT_REJECTED && slice_equals_text(name, "reason");
-    if (names_cause) value = translate_cause(call, value);
+    if (slice_equals_text(name, "reason")) {
+      value = rejection.code == DB_ERROR_COMMIT_REJECTED
+                  ? translate_cause(call, value)
+                  : db_error_message(&rejection, &call->request.arena);
+    }
     values.list[values.count++] = (struct error_field){.name = name, .value = value};
   }
   const char *error = rejections[rejection.code];

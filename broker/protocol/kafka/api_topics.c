@@ -386,8 +386,10 @@ static bool partitions_begin(struct kafka_call *call, int32_t index) {
     row->error_message = slice_text(reason);
     return false;
   }
+  /* Kafka adds partitions to any compacted topic, and the request has no field to insist. */
   const struct topic_change change = {.name = topic->name,
                                       .partitions = topic->count,
+                                      .forces_unless_mirrored = true,
                                       .assignments = assignments,
                                       .validate_only = request->validate_only};
   add_partitions(&call->request, &change, partitions_on_done);

@@ -14,7 +14,7 @@ enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct contr
     return result->status == CONTROL_FAILED ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_REQUEST_TIMED_OUT;
   }
   struct db_error db_error = db_error_parse(result->code, result->detail, &call->request.arena);
-  struct slice said = db_error_field(&db_error, "reason");
+  struct slice said = db_error_message(&db_error, &call->request.arena);
   if (said.data) *reason = (const char *)said.data;
   switch (db_error.code) {
     case DB_ERROR_TOPIC_EXISTS:
@@ -29,6 +29,7 @@ enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct contr
                  : KAFKA_INVALID_PARTITIONS;
     case DB_ERROR_LIMIT_EXCEEDED:
     case DB_ERROR_TOPIC_IN_USE:
+    case DB_ERROR_NEEDS_FORCE:
       return KAFKA_POLICY_VIOLATION;
     case DB_ERROR_INVALID_TOPIC_POLICY:
       return KAFKA_INVALID_CONFIG;

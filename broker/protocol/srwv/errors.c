@@ -12,6 +12,7 @@ static const enum srwv_error srwv_errors[DB_ERROR_COUNT] = {
     [DB_ERROR_TOPIC_REJECTED] = SRWV_INVALID_REQUEST,
     [DB_ERROR_TOPIC_REVISION_CONFLICT] = SRWV_INVALID_REQUEST,
     [DB_ERROR_TOPIC_IN_USE] = SRWV_INVALID_REQUEST,
+    [DB_ERROR_NEEDS_FORCE] = SRWV_INVALID_REQUEST,
     [DB_ERROR_TOPIC_ACCESS_DENIED] = SRWV_AUTHORIZATION_FAILED,
     [DB_ERROR_INVALID_TOPIC_POLICY] = SRWV_INVALID_CONFIG,
     [DB_ERROR_INVALID_MIN_IN_SYNC_REPLICAS] = SRWV_INVALID_CONFIG,
@@ -56,7 +57,7 @@ enum srwv_error srwv_unavailable_error(const struct srwv_call *call) {
 /* Returns the error's "reason" field, or else its code and first field: "topic exists: orders". */
 static const char *srwv_describe(struct srwv_call *call, const char *word,
                                  const struct db_error *db_error) {
-  struct slice reason = db_error_field(db_error, "reason");
+  struct slice reason = db_error_message(db_error, &call->request.arena);
   if (reason.data) return (const char *)reason.data;
   char *text = arena_copy_text(&call->request.arena, slice_text(word));
   for (char *at = strchr(text, '_'); at; at = strchr(at, '_')) *at = ' ';

@@ -18,6 +18,7 @@ struct topic_fields {
   const char *min_in_sync_replicas, *cleanup_policy, *partitioner;
   int64_t retention_hours, retention_bytes; /* or NOT_GIVEN */
   const char *auth_policy, *read_acl, *write_acl;
+  bool is_forced; /* only for alter */
 };
 
 #define NOT_GIVEN INT64_MIN
@@ -117,7 +118,7 @@ static struct json_object *convert_options(const char *topic, const struct topic
 static int add_configs(struct json_object *settings, int count, char **words) {
   for (int i = 0; i < count; i++) {
     char *value = words[i], *name = strsep(&value, "=");
-    if (!value || strcmp(name, "topic") == 0) {
+    if (!value || strcmp(name, "topic") == 0 || strcmp(name, "force") == 0) {
       return cli_error("invalid config \"%s\": expected CONFIG=VALUE, such as retention.ms=60000",
                        name);
     }
@@ -167,10 +168,12 @@ static int create_topic(struct cli *cli, const char *topic, struct json_object *
   return print_saved(cli, topic, is_created, is_created ? "created" : "already exists");
 }
 
-static int alter_topic(struct cli *cli, const char *topic, struct json_object *settings) {
+static int alter_topic(struct cli *cli, const char *topic, struct json_object *settings,
+                       bool is_forced) {
   if (json_object_object_length(settings) == 1) {
     return cli_error("topic alter: nothing to change (see: pgcursus topic alter --help)");
   }
+  if (is_forced) json_object_object_add(settings, "force", json_object_new_boolean(true));
   struct json_object *response;
   int status = api_request(cli, "PATCH /topics/{topic}", json_object_get(settings), &response);
   print_warning(response);
@@ -184,7 +187,8 @@ static int save_topic(struct cli *cli, bool is_new, const struct topic_fields *v
   struct json_object *settings = convert_options(words[0], values);
   int status = add_configs(settings, count - 1, words + 1);
   if (status == EXIT_DONE) {
-    status = is_new ? create_topic(cli, words[0], settings) : alter_topic(cli, words[0], settings);
+    status = is_new ? create_topic(cli, words[0], settings)
+                    : alter_topic(cli, words[0], settings, values->is_forced);
   }
   json_object_put(settings);
   return status;
@@ -215,7 +219,11 @@ int cmd_topic_create(struct cli *cli, int argc, char **argv) {
 
 int cmd_topic_alter(struct cli *cli, int argc, char **argv) {
   struct topic_fields values;
-  struct option_spec options[TOPIC_OPTIONS];
+  struct option_spec options[TOPIC_OPTIONS + 1] = {
+      [TOPIC_OPTIONS] = {0, "force", NULL, OPTION_FLAG, &values.is_forced, 0, 0,
+                         "Add partitions or change the partitioner although the topic is compacted "
+                         "and has records. "
+                         "Compaction never removes the old values of the keys that move."}};
   list_topic_options(&values, options);
   struct option_usage usage = {
       .command = "topic alter",
@@ -228,7 +236,7 @@ int cmd_topic_alter(struct cli *cli, int argc, char **argv) {
           "  pgcursus topic alter orders retention.ms=600000 compression.type=\n"
           "  pgcursus topic alter orders --min-in-sync-replicas default\n",
       .options = options,
-      .option_count = TOPIC_OPTIONS,
+      .option_count = TOPIC_OPTIONS + 1,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;

@@ -433,3 +433,19 @@ def test_an_upgrade_keeps_the_grants_and_views_on_the_configuration_of_queues(ma
     granted = "SELECT has_function_privilege(%s, 'pgcursus.configure_queue'::regproc, 'EXECUTE%s')"
     assert sql(database, granted % ("'operator'", " WITH GRANT OPTION")) == [["t"]]
     assert sql(database, granted % ("'public'", "")) == [["f"]]
+
+
+@pytest.mark.parametrize("dump", populated.RELEASE_DUMPS, ids=lambda dump: dump.name)
+def test_an_upgrade_keeps_the_grant_on_alter_topic(make_cluster, dump):
+    database = restore(make_cluster(), dump)
+    sql(
+        database,
+        """CREATE ROLE deployer IN ROLE pgcursus_writer; CREATE ROLE application IN ROLE pgcursus_writer;
+           GRANT EXECUTE ON FUNCTION pgcursus.alter_topic TO deployer""",
+    )
+    status, output = migrate(BROKER, database)
+    assert status == 0, output
+    assert sql(database, "SET ROLE deployer; SELECT pgcursus.alter_topic('plain', 9, force => true)") == [["t"]]
+    assert sql(
+        database, "SELECT has_function_privilege('application', 'pgcursus.alter_topic'::regproc, 'EXECUTE')"
+    ) == [["f"]]

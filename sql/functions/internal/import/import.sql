@@ -71,7 +71,7 @@ BEGIN
     RETURN _import.dropped_configs;
   END IF;
   IF _found.partition_count < _partitions THEN
-    PERFORM save_topic(_topic, 'alter', jsonb_build_object('partitions', _partitions));
+    PERFORM save_topic(_topic, 'alter', jsonb_build_object('partitions', _partitions), _force => true);  -- the source has moved the keys
   END IF;
   INSERT INTO partition_imports (topic_id, partition)
   SELECT _found.topic_id, generate_series(0, _partitions - 1)

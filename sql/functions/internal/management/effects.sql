@@ -182,7 +182,7 @@ BEGIN
   IF _force THEN
     DELETE FROM group_members m WHERE m.group_id = _current.group_id AND _current.selector = 'queue';
   ELSE
-    PERFORM raise_error('needs_force', jsonb_build_object('reason', left(string_agg(e.message, ' '), 800)))
+    PERFORM raise_error('needs_force', jsonb_build_object('reason', rtrim(left(string_agg(e.message, ' '), 800), '.')))
        FROM group_deletion_effects(_group) e
       WHERE e.needs_force
      HAVING count(*) > 0;

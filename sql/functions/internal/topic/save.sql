@@ -34,17 +34,19 @@
 --                       its max_topics, max_partitions_per_topic and max_partitions. NULL: topic_defaults, and no limits;
 --            _assignments    as in assign_replicas(), or NULL;
 --            _keeps_unknown  store configs that topic_config_rules() does not have;
---            _validate_only  check the request but change nothing.
+--            _validate_only  check the request but change nothing;
+--            _force     also make a change that check_keys_stay() rejects.
 -- Returns:   as topic_definition().
 -- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_rejected {topic, reason},
 --            invalid_min_in_sync_replicas {value, replication_factor}; as parse_topic_settings(), check_topic_definition(),
---            check_topic_limits() and store_topic().
+--            check_topic_limits(), check_keys_stay() and store_topic().
 -- Tables:    topic_defaults (read), topic_definitions (locked), and as store_topic().
 --
 -- A request that changes anything increments the revision. An advisory lock serializes those that can add partitions.
 CREATE OR REPLACE FUNCTION pgcursus_internal.save_topic(
   _topic text, _mode text, _settings jsonb DEFAULT '{}', _configs jsonb DEFAULT '{}', _defaults jsonb DEFAULT NULL,
-  _assignments jsonb DEFAULT NULL, _keeps_unknown boolean DEFAULT false, _validate_only boolean DEFAULT false)
+  _assignments jsonb DEFAULT NULL, _keeps_unknown boolean DEFAULT false, _validate_only boolean DEFAULT false,
+  _force boolean DEFAULT false)
 RETURNS SETOF pgcursus_internal.topic_description
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -124,6 +126,9 @@ BEGIN
       _max_topics => (_defaults ->> 'max_topics')::bigint, _max_partitions => (_defaults ->> 'max_partitions')::bigint,
       _max_partitions_per_topic => (_defaults ->> 'max_partitions_per_topic')::bigint);
   END IF;
+  IF _force IS NOT TRUE THEN
+    PERFORM check_keys_stay(_current, _wanted);
+  END IF;
 
   BEGIN
     IF _wanted IS DISTINCT FROM _current THEN
@@ -200,7 +205,7 @@ $$;
 
 -- alter_topic_as: implements alter_topic() for the role that _ticket proves; see authorize_administrator().
 CREATE OR REPLACE FUNCTION pgcursus_internal.alter_topic_as(
-  _ticket text, topic text, partitions int, settings jsonb, if_exists boolean)
+  _ticket text, topic text, partitions int, settings jsonb, if_exists boolean, force boolean)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -212,7 +217,7 @@ DECLARE
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.alter_topic');
   PERFORM force_synchronous_commit();
-  PERFORM save_topic(topic, 'alter', with_partitions(settings, partitions));
+  PERFORM save_topic(topic, 'alter', with_partitions(settings, partitions), _force => force);
   RETURN true;
 EXCEPTION WHEN SQLSTATE 'PC001' THEN
   GET STACKED DIAGNOSTICS _detail = PG_EXCEPTION_DETAIL;
@@ -226,7 +231,7 @@ $$;
 -- fail_topic_change: reports an error of raise_error() to an SQL client that creates, alters or drops a topic.
 --
 -- Arguments: _verb  create, alter or drop; _topic; _code, _fields  as passed to raise_error().
--- Errors:    duplicate_object, undefined_object, object_in_use or invalid_parameter_value.
+-- Errors:    duplicate_object, undefined_object, object_not_in_prerequisite_state, object_in_use or invalid_parameter_value.
 CREATE OR REPLACE FUNCTION pgcursus_internal.fail_topic_change(_verb text, _topic text, _code text, _fields jsonb)
 RETURNS void
 LANGUAGE plpgsql STABLE
@@ -244,6 +249,9 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'duplicate_object', MESSAGE = format('topic "%s" already exists', _topic);
   ELSIF _code = 'topic_not_found' THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object', MESSAGE = format('topic "%s" does not exist', _topic);
+  ELSIF _code = 'needs_force' THEN
+    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
+      MESSAGE = format('cannot %s topic "%s": %s', _verb, _topic, _reason), HINT = 'To do it anyway, pass force => true.';
   END IF;
   RAISE EXCEPTION USING ERRCODE = CASE _code WHEN 'topic_in_use' THEN 'object_in_use' ELSE 'invalid_parameter_value' END,
     MESSAGE = format('cannot %s topic "%s": %s', _verb, _topic, _reason);
@@ -254,12 +262,14 @@ $$;
 --
 -- Arguments: _topic; _partitions  the new count; _validate_only  check the request but change nothing;
 --            _defaults  as in save_topic();
---            _assignments  as in assign_replicas(), for the new partitions; or NULL.
+--            _assignments  as in assign_replicas(), for the new partitions; or NULL;
+--            _forces_unless_mirrored  pass _force to save_topic(), unless the topic mirrors a table.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_not_found {topic}, topic_rejected {topic, reason}, and as save_topic().
--- Tables:    as save_topic().
+-- Tables:    as save_topic() and mirrors_of_topic().
 CREATE OR REPLACE FUNCTION pgcursus_internal.add_partitions(
-  _topic text, _partitions int, _validate_only boolean, _defaults jsonb, _assignments jsonb)
+  _topic text, _partitions int, _validate_only boolean, _defaults jsonb, _assignments jsonb,
+  _forces_unless_mirrored boolean DEFAULT false)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -288,7 +298,8 @@ BEGIN
     PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'field', 'assignments', 'reason', _reason));
   END IF;
   PERFORM save_topic(_topic, 'alter', jsonb_build_object('partitions', _partitions), _defaults => _defaults,
-                     _assignments => _assignments, _validate_only => _validate_only);
+                     _assignments => _assignments, _validate_only => _validate_only,
+                     _force => _forces_unless_mirrored AND cardinality(mirrors_of_topic(_topic)) = 0);
 END
 $$;
 

@@ -7,7 +7,8 @@
 -- Design
 --   save_topic() passes the current and the new definition to check_topic_definition(), which calls check_tiering() for
 --   the configs of tiered storage. check_topic_limits() compares the numbers of topics and partitions with a broker's
---   limits. The functions only read, and raise the first error that they find.
+--   limits. check_keys_stay() rejects a valid change that the caller has to force. The functions only read, and raise
+--   the first error that they find.
 --
 -- Invariants
 --   * The number of partitions never decreases, and idempotent, event_sourcing, aggregate_replay and the storage format
@@ -17,6 +18,7 @@
 --   * A tiered topic is not compacted, has no event streams and is not a dead-letter topic (check_tiering()).
 --   * check_topic_limits() allows at most 65,536 partitions per topic, whatever the broker's limit, because a lock key
 --     has 16 bits for the partition.
+--   * A compacted topic with records changes its number of partitions or its partitioner only by force.
 
 -- check_topic_definition: checks that the settings of a topic fit each other, and what exists.
 --
@@ -151,6 +153,41 @@ BEGIN
 END
 $$;
 
+-- check_keys_stay: rejects new partitions or another partitioner for a compacted topic that has records.
+--
+-- Arguments: as check_topic_definition().
+-- Errors:    PC001 needs_force {topic, reason, hint}. The hint is for the protocols that cannot force a change.
+-- Tables:    as has_records() and mirrors_of_topic().
+--
+-- Compaction works within a partition. Once a key has moved, neither a newer value nor a tombstone removes its old value.
+--
+-- The check guards against an oversight, and takes no lock: publish() must never wait, and Kafka's producers choose partitions
+-- from metadata that they keep for minutes. It therefore misses the first records of an empty topic while they are uncommitted.
+-- Nor does it remember a change that was made while compaction was off, when a key may be in any partition anyway.
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_keys_stay(
+  _current pgcursus_internal.topic_definitions, _wanted pgcursus_internal.topic_definitions)
+RETURNS void
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _change CONSTANT text := CASE WHEN _wanted.partition_count <> _current.partition_count THEN 'adding partitions'
+                                WHEN _wanted.partitioner <> _current.partitioner THEN 'changing the partitioner' END;
+  _tables text;
+BEGIN
+  IF _change IS NULL OR (_current.cleanup_policy NOT LIKE '%compact' AND _wanted.cleanup_policy NOT LIKE '%compact') THEN
+    RETURN;
+  ELSIF NOT has_records(_current.log_id) THEN
+    RETURN;
+  END IF;
+  _tables := nullif(left(array_to_string(mirrors_of_topic(_current.name), ', '), 200), '');
+  PERFORM raise_error('needs_force', jsonb_build_object(
+    'topic', _current.name,
+    'reason', format('%s can move the keys of this compacted topic to other partitions, and compaction would never remove '
+                     'their old values%s', _change, ', including the deleted rows of table ' || _tables),
+    'hint', 'use pgcursus topic alter --force, or pgcursus.alter_topic(..., force => true) in SQL, to do it anyway'));
+END
+$$;
+
 -- check_tiering (private): checks a topic's configs for tiered storage, by Kafka's rules (KIP-405, KIP-950, KIP-1241).
 --
 -- Arguments: as check_topic_definition().
@@ -210,5 +247,22 @@ BEGIN
         _unit, _configs ->> ('remote.copy.lag.' || _unit), coalesce(_local, _total)::text);
     END IF;
   END LOOP;
+END
+$$;
+
+-- has_records (private): tests whether a log has records. Those in the outbox and delayed ones count, because their partition is chosen.
+--
+-- Tables:    partition_states, outbox_records, delayed_records (read), and as partition_end().
+--
+-- The relay moves records between these tables, so all are read in one snapshot. `partition >= 0` selects their indexes.
+CREATE OR REPLACE FUNCTION pgcursus_internal.has_records(_log_id bigint)
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  PERFORM FROM batch_storage_guard;
+  RETURN EXISTS (SELECT FROM partition_states p WHERE p.log_id = _log_id AND partition_end(p.log_id, p.partition) > p.log_start_offset)
+      OR EXISTS (SELECT FROM outbox_records o WHERE o.log_id = _log_id AND o.partition >= 0)
+      OR EXISTS (SELECT FROM delayed_records d WHERE d.log_id = _log_id AND d.partition >= 0);
 END
 $$;
