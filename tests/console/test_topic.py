@@ -264,6 +264,21 @@ def test_editing_a_topic_keeps_its_unchanged_and_hidden_configs(browser, broker,
         assert config(broker, topic, name) == (str(value), "topic")
 
 
+def test_moving_the_keys_of_a_compacted_topic_needs_a_confirmation(browser, broker, topic):
+    alter(broker, topic, {"cleanup.policy": "compact"})
+    sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', key => 'ann', payload => 1)")
+    browser.open(broker, f"topics/{topic}")
+    browser.open_dialog("Edit")
+    browser.fill("Partitions", "2\n")
+    browser.see("compaction would never remove their old values")
+    assert settings(broker, topic, "partitions") == [["1"]]
+    browser.check_page("topic-edit-force")
+    browser.click("Move the keys anyway")
+    browser.click("Save")
+    browser.see("Saved topic")
+    assert settings(broker, topic, "partitions") == [["2"]]
+
+
 def test_two_editors_of_a_topic_keep_each_others_changes(browser, broker, topic):
     browser.open(broker, f"topics/{topic}")
     browser.open_dialog("Edit")

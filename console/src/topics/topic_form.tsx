@@ -2,13 +2,13 @@
 
 import { type ReactNode, useState } from 'react';
 import { topicPage } from '../core/addresses';
-import { get, send } from '../core/api';
+import { get, hasCode, send } from '../core/api';
 import type { Integer } from '../core/exact_json';
 import { type May, useSession } from '../core/session';
 import { type Scale, durations, formatLimit, parseQuantity, sizes } from '../core/units';
 import { Dialog, Opener } from '../parts/dialog';
 import { isEmpty, nothingChanged, useEdits } from '../parts/edits';
-import { type Bind, QuantityField, Select, TextField, useForm } from '../parts/fields';
+import { type Bind, Checkbox, QuantityField, Select, TextField, useForm } from '../parts/fields';
 import { type Topic, policyNames, topicPath } from './settings';
 
 // The fields of the form, by their names in a request.
@@ -173,19 +173,26 @@ export function EditTopic({ topic, may }: { topic: Topic; may: May }): ReactNode
     async () => settingsOf(await readAgain(topic)),
     (name) => labels[name as Name],
   );
+  const [needsForce, setNeedsForce] = useState(false); // the broker has refused to move keys
+  const [isForced, setForced] = useState(false);
   const hasLists = settings.auth_policy === 'acl';
   async function save() {
     const form = { ...settings, ...(!hasLists && { read_acl: initial.read_acl, write_acl: initial.write_acl }) };
     for (const name of Object.keys(form) as Name[]) form[name] = standardText(name, form[name]);
     const edits = await editsOf(form);
     if (isEmpty(edits)) return nothingChanged;
-    await send('PATCH', topicPath(topic.topic), bodyOf(edits));
+    try {
+      await send('PATCH', topicPath(topic.topic), { ...bodyOf(edits), ...(isForced && { force: true }) });
+    } catch (failure) {
+      if (hasCode(failure, 'needs_force')) setNeedsForce(true);
+      throw failure;
+    }
     return `Saved topic ${topic.topic}.`;
   }
   const partitions = <Partitions bind={bind} topic={topic} disabled={!may('add_partitions')} />;
   const isPolicyFixed = !may('set_topic_policy');
   return (
-    <Dialog title={`Edit ${topic.topic}`} button="Save" onSubmit={save}>
+    <Dialog title={`Edit ${topic.topic}`} button="Save" isDangerous={isForced} onSubmit={save}>
       {topic.cleanup_policy === undefined ? (
         <>
           {partitions}
@@ -212,6 +219,11 @@ export function EditTopic({ topic, may }: { topic: Topic; may: May }): ReactNode
             </div>
           )}
         </>
+      )}
+      {needsForce && (
+        <Checkbox value={isForced} onChange={setForced}>
+          Move the keys anyway. Their old values stay in the topic.
+        </Checkbox>
       )}
     </Dialog>
   );
