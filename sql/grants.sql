@@ -10,7 +10,7 @@
 --
 -- pgcursus_broker can execute the functions that brokers call. It has no table privileges, except for reading the
 -- schema history. pgcursus_reader can use the views and the functions that read, pgcursus_writer the functions that
--- write. PUBLIC has no privileges. The administrative functions, such as set_user(), require membership in
+-- write. PUBLIC cannot use the schemas. The administrative functions, such as set_user(), require membership in
 -- pgcursus_owner or an explicit grant.
 
 WITH administrative (names) AS (VALUES ('
@@ -36,6 +36,7 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.read_as,
   pgcursus_internal.offset_at_as, pgcursus_internal.listen_as, pgcursus_internal.bytes_of,
+  pgcursus_internal.key_of, pgcursus_internal.outbox_states,
   pgcursus_internal.record_ranges_as, pgcursus_internal.next_batches_as, pgcursus_internal.batch_records_as,
   pgcursus_internal.read_stream_as, pgcursus_internal.decode_payload_as, pgcursus_internal.kv_changes_as,
   pgcursus_internal.kv_get_as, pgcursus_internal.kv_history_as, pgcursus_internal.kv_listen_as,
@@ -334,7 +335,7 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_reader', 'SELECT', 'TABLE', '
   pgcursus.topics, pgcursus.partitions, pgcursus.records, pgcursus.raw_records,
   pgcursus.groups, pgcursus.members, pgcursus.group_lag, pgcursus.queues, pgcursus.transactions, pgcursus.streams,
-  pgcursus.brokers, pgcursus.partition_holders, pgcursus.help
+  pgcursus.brokers, pgcursus.partition_holders, pgcursus.outboxes, pgcursus.help
 '),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus.read, pgcursus.read_text, pgcursus.read_json, pgcursus.offset_at, pgcursus.read_stream, pgcursus.listen,
@@ -361,10 +362,20 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.bytes_of, pgcursus_internal.bytes_of_each, pgcursus_internal.enqueue_record, pgcursus_internal.enqueue_record_batch, pgcursus_internal.append_now,
   pgcursus_internal.append_batch_now, pgcursus_internal.append_to_stream, pgcursus_internal.lock_stream_partitions, pgcursus_internal.change_key,
-  pgcursus_internal.check_outbox, pgcursus_internal.outbox_approval, pgcursus_internal.collect_rows, pgcursus_internal.publish_rows,
+  pgcursus_internal.prepare_outbox, pgcursus_internal.prepare_outbox_removal, pgcursus_internal.publish_rows,
   pgcursus_internal.append_batch_to_stream, pgcursus_internal.save_snapshot_as,
-  pgcursus_internal.fail_unnamed_payload, pgcursus_internal.kv_operation, pgcursus_internal.publish_many_as
-')
+  pgcursus_internal.fail_unnamed_payload, pgcursus_internal.kv_operation, pgcursus_internal.publish_many_as,
+  pgcursus_internal.key_of, pgcursus_internal.restore_lastval
+'),
+
+-- A role that writes to a table with an outbox evaluates the conditions of its triggers, and may then call lastval(). It
+-- cannot name these objects without USAGE on the schema, and they publish nothing; see outbox/table_triggers.sql.
+('public', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.outbox_queries, pgcursus_internal.convert_row, pgcursus_internal.stage_change,
+  pgcursus_internal.stage_truncation, pgcursus_internal.read_removed_keys, pgcursus_internal.saved_lastval
+'),
+('public', 'SELECT', 'SEQUENCE', 'pgcursus_internal.restored_lastval'),
+('public', 'UPDATE', 'SEQUENCE', 'pgcursus_internal.restored_lastval')
 ), schemas AS (
   SELECT n.oid, n.nspname, n.nspowner, n.nspacl, pg_get_userbyid(n.nspowner) AS owner,
          obj_description(n.oid, 'pg_namespace') AS comment
@@ -433,6 +444,8 @@ WITH administrative (names) AS (VALUES ('
     FROM listed l
     JOIN known_roles r ON r.wanted = l.role AND r.prefix = (SELECT c.prefix FROM choice c)
    UNION ALL
+  SELECT l.kind, l.name, 0, l.privilege FROM listed l WHERE l.role = 'public'
+   UNION ALL
   SELECT o.kind, o.name, 0, 'USAGE' FROM objects o WHERE o.kind = 'TYPE'
 ), inherited AS (
   -- A privilege on most private tables or functions comes from the default privileges of an earlier installation or a
@@ -476,6 +489,7 @@ WITH administrative (names) AS (VALUES ('
   SELECT DISTINCT o.kind, o.name, s.grantee, CASE o.kind WHEN 'TABLE' THEN 'SELECT' WHEN 'SCHEMA' THEN 'USAGE' ELSE 'EXECUTE' END
     FROM granted_sources s
     JOIN helpers n ON strpos(s.body, split_part(n.name, '.', 2) || '(') > 0
+                   OR n.name = 'pgcursus_internal.bytes_of' AND strpos(s.body, 'key_of(') > 0
     JOIN objects o ON (o.kind, o.name) = (n.kind, n.name)
                    OR s.body LIKE '%caller_ticket%'
                       AND o.name IN ('pgcursus_internal', 'pgcursus_internal.caller_tickets', 'pgcursus_internal.caller_ticket',

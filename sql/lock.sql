@@ -61,6 +61,8 @@ DECLARE
   _gate         CONSTANT oid := to_regclass('pgcursus_internal.schema_gate');
   _gates        CONSTANT name[] := '{schema_gate,caller_tickets,queue_positions,outbox_records,delayed_records,queue_deliveries,
                                      batch_storage_guard}';
+  _sources      CONSTANT oid[] := current_setting('pgcursus.old_outbox_tables');  -- the application's; see find_old_outboxes.sql
+  _owner        CONSTANT text := current_user;
   _delay_limit  CONSTANT interval := interval '8 s';
   _max_delay    interval := interval '2 s';  -- of one attempt
   _detection    record;                      -- the shortest and the longest deadlock_timeout
@@ -96,6 +98,7 @@ BEGIN
     INTO _order, _tables
     FROM pg_class c
    WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND c.relkind IN ('r', 'v');
+  _order := _sources || _order;
 
   <<attempts>>
   FOR _attempt IN 1 .. 1000 LOOP
@@ -179,8 +182,10 @@ BEGIN
                  AND l.pid IS DISTINCT FROM pg_backend_pid()) THEN
               PERFORM set_config('lock_timeout', greatest(ceil(extract(epoch FROM _safe_until - clock_timestamp()) * 1000), 1)::text, true);
               -- LOCK TABLE would also lock what a view reads, in an order of its own.
-              EXECUTE format(CASE WHEN _relation = ANY (_tables) THEN 'LOCK TABLE ONLY %s' ELSE 'ALTER VIEW %s OWNER TO CURRENT_USER' END,
+              PERFORM set_config('role', current_setting('pgcursus.migrating_role'), true) WHERE _relation = ANY (_sources);
+              EXECUTE format(CASE WHEN _relation = ANY (_tables || _sources) THEN 'LOCK TABLE ONLY %s' ELSE 'ALTER VIEW %s OWNER TO CURRENT_USER' END,
                              _relation::regclass);
+              PERFORM set_config('role', _owner, true);
               EXIT;
             END IF;
           EXCEPTION WHEN lock_not_available THEN

@@ -4,6 +4,7 @@ DO $$
 DECLARE
   _schemas CONSTANT oid[] := ARRAY['pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace];
 BEGIN
+  PERFORM set_config('pgcursus.migrating_role', current_user, true);  -- for find_old_outboxes.sql
   -- The schema's owner creates all objects.
   PERFORM set_config('role', pg_get_userbyid(n.nspowner), true) FROM pg_namespace n WHERE n.nspname = 'pgcursus';
   -- grants.sql removes the default privileges from all other objects.

@@ -16,3 +16,10 @@ BEGIN
   RETURN _total;
 END
 $$;
+
+-- Removes the records that wait in the outbox, and returns them in order as KEY=PAYLOAD. A tombstone is its key and a minus.
+CREATE FUNCTION pg_temp.published_records() RETURNS text
+LANGUAGE sql AS $$
+  WITH taken AS (DELETE FROM pgcursus_internal.outbox_records o RETURNING o.*)
+  SELECT string_agg(concat(pgcursus.text_of(t.key), coalesce('=' || pgcursus.text_of(t.payload), '-')), ' ' ORDER BY t.id) FROM taken t
+$$;

@@ -247,7 +247,7 @@ def populate(broker):
         "deferred_notifications",
         "removed_logs",
         "outbox_records",
-        "outbox_key_states",
+        "staged_changes",
         "delayed_count_changes",
         "skipped_outbox_records",
         "job_state_cleanups",

@@ -126,7 +126,7 @@ CREATE OR REPLACE FUNCTION pgcursus.erase(
 LANGUAGE sql VOLATILE
 AS $$
   SELECT * FROM pgcursus_internal.erase_as(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key),
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key),
     pg_catalog.pg_typeof(key) OPERATOR(pg_catalog.<>) pg_catalog.pg_typeof(NULL::pg_catalog.tid),  -- only the default has this type
     partition, offsets, since, until, preview)
 $$;

@@ -5,18 +5,14 @@
 --   also wait in the outbox until they are relayed, and some installations have no running broker to do that.
 --
 -- Design
---   outbox() and drop_outbox() create and drop triggers on the table, with the caller's privileges. The triggers are
---   the only definition of a table's outbox, so the definition follows the table through RENAME, DROP and pg_dump.
+--   outbox() and drop_outbox() create and drop triggers on the table, with the caller's privileges. See
+--   outbox/table_definitions.sql and outbox/table_triggers.sql.
 --
 --   maintain() lets an application's process stand in for a broker. One caller at a time has a lease, and each of its
 --   calls does one step of relaying or housekeeping. drain_outbox() instead relays everything that is due, with a
 --   commit after each step. relay_status() tells whether a broker or a stand-in is relaying. See docs/guides/sql.md#publish-in-a-transaction.
 --
 -- Invariants
---   * The first argument of every outbox trigger is the topic. drop_outbox() finds the triggers of a topic by that
---     argument.
---   * PostgreSQL fires triggers in the order of their names, and the names that outbox() chooses put collect_rows()
---     before publish_rows(), except in the statement triggers for INSERT.
 --   * maintain() takes or renews the lease only after finding no live broker, and only under the relay's advisory lock,
 --     for which it never waits.
 --   * maintain() and relay_status() are SECURITY DEFINER and take no ticket, so they lock schema_gate themselves,
@@ -26,105 +22,54 @@
 --
 -- Arguments: source   the table, including its partitions;
 --            topic;
---            key      the column to use as the record key; NULL: the primary key (a JSON array if it has several
---              columns), or no key if the table has none;
---            payload  the column to use as the payload; NULL: the whole row as a JSON object;
+--            key      the column to use as the record key; NULL: the primary key, or no key if the table has none. A key
+--              of several columns is a JSON array, as publish() makes of ROW(a, b);
+--            payload  the column to use as the payload; NULL: the row as a JSON object;
 --            headers  a column with headers in the format of publish(); optional;
 --            events   any of insert, update and delete. With delete, a key that is deleted, truncated or changed gets a
---              tombstone. With all three, the last record of each key matches the table's row.
+--              tombstone. With all three, the last record of each key matches the table's row;
+--            columns  instead of payload: the members of the JSON object; NULL: all columns. An update that changes
+--              neither them nor the key publishes nothing.
 -- Returns:   nothing. An existing outbox for the same table and topic is replaced.
--- Example:   SELECT pgcursus.outbox('shop.orders', 'orders', events => '{insert,update,delete}');
+-- Example:   SELECT pgcursus.outbox('shop.orders', 'orders', columns => '{id,total}', events => '{insert,update,delete}');
 -- Errors:    insufficient_privilege if the caller does not own the table or its owner may not publish;
---            undefined_column; undefined_object for an unknown topic; invalid_parameter_value for an unknown event, or
---            for delete without a key; serialization_failure if the outbox is changed concurrently.
+--            undefined_column; undefined_object for an unknown topic; invalid_parameter_value for an unknown event, or a
+--            table that is not supported; serialization_failure if the outbox is changed concurrently.
 -- Tables:    creates triggers on the source table.
 --
--- Timestamps are published in UTC, and bytea in hex. Headers that publish() would reject become one header,
--- pgcursus-invalid-headers. A write to the table fails if its record is too large. With delete, TRUNCATE needs
--- READ COMMITTED and the right to read every row.
+-- The source is an ordinary table without inheritance children, or a partitioned table of such tables. With delete, it
+-- must be logged, its key needs a unique index that is not deferrable or partial, and a row's key must not be NULL. A
+-- partitioned table with update also needs insert, because a row that moves is deleted and inserted.
 --
--- It runs with the caller's privileges, like CREATE TRIGGER. Changes by any role are published. The triggers are the
--- outbox's only definition, so it follows the table through RENAME, SET SCHEMA, DROP and pg_dump:
---   collect, publish       fire in this order for each row. Arguments: the topic, the events, and which of key,
---                          payload and headers are named columns;
---   insert_open,           with events => '{insert}', fire once for each statement instead, unless the table is
---   insert_send            partitioned. PostgreSQL fires no statement triggers for rows that are routed to a partition or
---                          applied by logical replication, so partitions and replicas keep using the first pair;
---   truncate_collect, ...  the first pair for TRUNCATE, which PostgreSQL does not copy to partitions;
---   key, payload, headers  never fire. Their UPDATE OF clause is a column reference that PostgreSQL maintains.
+-- A write to the table fails if that no longer holds, if a named column was dropped or another column has taken its
+-- original name, if the primary key that it uses was changed, or if the record is too large. With delete, TRUNCATE needs
+-- READ COMMITTED and the right to read every row. The view outboxes shows such problems.
+--
+-- Timestamps are published in UTC, and bytea in hex. Headers that publish() would reject become one header,
+-- pgcursus-invalid-headers. Changes by any role are published. The triggers are the outbox's only definition, so it
+-- follows the table through RENAME, SET SCHEMA, DROP and pg_dump.
 CREATE OR REPLACE FUNCTION pgcursus.outbox(
   source regclass, topic text, key text DEFAULT NULL, payload text DEFAULT NULL, headers text DEFAULT NULL,
-  events text[] DEFAULT '{insert}')
+  events text[] DEFAULT '{insert}', columns text[] DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 SET debug_print_plan = off
 AS $$
 DECLARE
-  _prefix CONSTANT pg_catalog.text := format('pgcursus_outbox_%s_', left(md5(outbox.topic), 8));
-  _events CONSTANT pg_catalog.text[] := ARRAY(SELECT DISTINCT e FROM unnest(outbox.events) e ORDER BY e);
-  _roles  pg_catalog.text[] := ARRAY[]::text[];
-  _role   pg_catalog.text;
-  _column pg_catalog.text;
-  _step   pg_catalog.text;
-  _table  pg_catalog.regclass;
-  _by_row pg_catalog.text;  -- the condition for the row triggers; NULL: there are no statement triggers
+  _statements CONSTANT pg_catalog.text[] := pgcursus_internal.prepare_outbox(
+    pgcursus_internal.caller_ticket(), source, topic, key, payload, headers, events, columns);
+  _statement pg_catalog.text;
 BEGIN
-  IF outbox.source IS NULL OR _events = '{}' OR NOT _events <@ ARRAY['insert', 'update', 'delete'] THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'source must be a table, and events must be one or more of insert, update and delete';
-  END IF;
-  IF 'delete' = ANY (_events) AND coalesce(outbox.key, '') = ''
-     AND NOT EXISTS (SELECT FROM pg_index i WHERE i.indrelid = outbox.source AND i.indisprimary) THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('cannot publish deletes of table "%s" because it has no primary key', outbox.source),
-      HINT = 'Name a unique column with the argument "key".';
-  END IF;
-  PERFORM pgcursus_internal.check_outbox(pgcursus_internal.caller_ticket(), outbox.source, outbox.topic,
-                                         ARRAY[outbox.key, outbox.payload, outbox.headers]);
-  PERFORM pgcursus.drop_outbox(outbox.source, outbox.topic);
-
-  FOR _role, _column IN
-    SELECT c.role, c.name
-      FROM (VALUES ('key', outbox.key), ('payload', outbox.payload), ('headers', outbox.headers)) AS c (role, name)
-     WHERE c.name <> ''
-  LOOP
-    EXECUTE format(
-      'CREATE TRIGGER %I AFTER UPDATE OF %I ON %s FOR EACH ROW WHEN (false) EXECUTE FUNCTION pgcursus_internal.publish_rows(%L, %L)',
-      _prefix || _role, _column, outbox.source, outbox.topic, _role);
-    _roles := _roles || _role;
+  PERFORM pgcursus.drop_outbox(source, topic);
+  FOREACH _statement IN ARRAY _statements LOOP
+    EXECUTE _statement;
   END LOOP;
-  IF _events = '{insert}' AND (SELECT c.relkind FROM pg_class c WHERE c.oid = outbox.source) = 'r' THEN
-    _by_row := format('pg_partition_root(%L) IS NOT NULL OR current_setting(''session_replication_role'') = ''replica''', outbox.source);
-    FOREACH _step IN ARRAY ARRAY['publish', 'collect'] LOOP
-      EXECUTE format('CREATE TRIGGER %I AFTER INSERT ON %s REFERENCING NEW TABLE AS inserted WHEN (NOT (%s))'
-                     ' EXECUTE FUNCTION pgcursus_internal.%s_rows(%L, %L, %L)',
-                     _prefix || CASE _step WHEN 'publish' THEN 'insert_open' ELSE 'insert_send' END, outbox.source, _by_row,
-                     _step, outbox.topic, _events, _roles);
-    END LOOP;
-  END IF;
-  FOREACH _step IN ARRAY ARRAY['collect', 'publish'] LOOP
-    EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s FOR EACH ROW %s EXECUTE FUNCTION pgcursus_internal.%s_rows(%L, %L, %L)',
-                   _prefix || _step, array_to_string(_events, ' OR '), outbox.source, 'WHEN (' || _by_row || ')', _step,
-                   outbox.topic, _events, _roles);
-    CONTINUE WHEN 'delete' <> ALL (_events);
-    FOR _table IN
-      SELECT outbox.source
-       UNION
-      SELECT p.relid
-        FROM pg_partition_tree(outbox.source) p
-        JOIN pg_class c ON c.oid = p.relid AND c.relkind IN ('r', 'p')
-    LOOP
-      EXECUTE format('CREATE TRIGGER %I BEFORE TRUNCATE ON %s EXECUTE FUNCTION pgcursus_internal.%s_rows(%L, %L, %L)',
-                     _prefix || 'truncate_' || _step, _table, _step, outbox.topic, _events, _roles);
-    END LOOP;
-  END LOOP;
-  EXECUTE format('COMMENT ON TRIGGER %I ON %s IS %L', _prefix || 'publish', outbox.source,
-                 pgcursus_internal.outbox_approval(outbox.topic));
-  PERFORM pgcursus_internal.audit_outbox(pgcursus_internal.caller_ticket(), outbox.source, outbox.topic, false);
+  PERFORM pgcursus_internal.outbox_queries(source, topic, 'INSERT');  -- CREATE TRIGGER may have waited for a migration
+  PERFORM pgcursus_internal.audit_outbox(pgcursus_internal.caller_ticket(), source, topic, _is_removal => false);
 EXCEPTION WHEN duplicate_object THEN
   RAISE EXCEPTION USING ERRCODE = 'serialization_failure', HINT = 'Retry the transaction.',
-    MESSAGE = format('the outbox of table %s was changed concurrently', outbox.source);
+    MESSAGE = format('the outbox of table %s was changed concurrently', source);
 END
 $$;
 
@@ -146,25 +91,14 @@ SET search_path = pg_catalog, pg_temp
 SET debug_print_plan = off
 AS $$
 DECLARE
-  _trigger pg_catalog.record;
+  _statement pg_catalog.text;
 BEGIN
-  PERFORM pgcursus_internal.audit_outbox(pgcursus_internal.caller_ticket(), drop_outbox.source, drop_outbox.topic, true);
-  FOR _trigger IN
-    SELECT t.tgname, t.tgrelid::regclass AS source
-      FROM pg_trigger t
-     WHERE t.tgfoid IN ('pgcursus_internal.collect_rows()'::regprocedure, 'pgcursus_internal.publish_rows()'::regprocedure)
-       AND (t.tgrelid = drop_outbox.source
-            OR (t.tgparentid = 0 AND t.tgrelid IN (SELECT p.relid FROM pg_partition_tree(drop_outbox.source) p)
-                -- Keep a partition's own outbox to another topic.
-                AND (drop_outbox.topic IS NOT NULL
-                     OR EXISTS (SELECT FROM pg_trigger s WHERE s.tgrelid = drop_outbox.source AND s.tgargs = t.tgargs))))
-       AND (drop_outbox.topic IS NULL OR position(convert_to(drop_outbox.topic, 'UTF8') || decode('00', 'hex') IN t.tgargs) = 1)
-  LOOP
+  FOREACH _statement IN ARRAY pgcursus_internal.prepare_outbox_removal(pgcursus_internal.caller_ticket(), source, topic) LOOP
     BEGIN
-      EXECUTE format('DROP TRIGGER %I ON %s', _trigger.tgname, _trigger.source);
+      EXECUTE _statement;
     EXCEPTION WHEN undefined_object THEN
       RAISE EXCEPTION USING ERRCODE = 'serialization_failure', HINT = 'Retry the transaction.',
-        MESSAGE = format('the outbox of table %s was changed concurrently', drop_outbox.source);
+        MESSAGE = format('the outbox of table %s was changed concurrently', source);
     END;
   END LOOP;
 END

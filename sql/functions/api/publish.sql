@@ -11,12 +11,13 @@
 --   publish_status() reports the fate of a record, cancel_delayed() withdraws a delayed one, and schedule() publishes a
 --   record at the times of a cron expression.
 --
---   Each function runs as its caller, converts keys and payloads with bytes_of() (outbox/publish_record.sql), and calls
+--   Each function runs as its caller, converts keys and payloads (outbox/publish_record.sql), and calls
 --   a SECURITY DEFINER function with the caller's ticket (auth/callers.sql). publish() first tries without a ticket,
 --   which is enough for a topic that is open to every writer. See docs/guides/sql.md#publish-in-a-transaction.
 --
 -- Invariants
 --   * No function here is SECURITY DEFINER, because converting a value can run a cast that the caller owns.
+--   * No function here changes lastval(), because an application's trigger may call it (base/lastval.sql).
 --   * The overloads of publish() for anyelement and for text have the same parameters and defaults, and so have those
 --     of publish_now(). A call without a payload is therefore ambiguous or reaches fail_unnamed_payload(), and never
 --     writes a tombstone.
@@ -58,14 +59,18 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _key     CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(key);
+  _key     CONSTANT pg_catalog.bytea := pgcursus_internal.key_of(key);
   _payload CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(payload);
+  _lastval bigint := pgcursus_internal.saved_lastval();
+  _id      bigint;
 BEGIN
-  RETURN coalesce(
+  _id := coalesce(
     pgcursus_internal.enqueue_record(NULL, topic, _key, _payload, partition, event_type, metadata, created_at, headers,
                                      idempotency_key, deliver_at),
     pgcursus_internal.enqueue_record(pgcursus_internal.caller_ticket(), topic, _key, _payload, partition, event_type, metadata,
                                      created_at, headers, idempotency_key, deliver_at));
+  _lastval := pgcursus_internal.restore_lastval(_lastval);
+  RETURN _id;
 END
 $$;
 
@@ -78,14 +83,18 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _key     CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(key);
+  _key     CONSTANT pg_catalog.bytea := pgcursus_internal.key_of(key);
   _payload CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(payload);
+  _lastval bigint := pgcursus_internal.saved_lastval();
+  _id      bigint;
 BEGIN
-  RETURN coalesce(
+  _id := coalesce(
     pgcursus_internal.enqueue_record(NULL, topic, _key, _payload, partition, event_type, metadata, created_at, headers,
                                      idempotency_key, deliver_at),
     pgcursus_internal.enqueue_record(pgcursus_internal.caller_ticket(), topic, _key, _payload, partition, event_type, metadata,
                                      created_at, headers, idempotency_key, deliver_at));
+  _lastval := pgcursus_internal.restore_lastval(_lastval);
+  RETURN _id;
 END
 $$;
 
@@ -137,10 +146,15 @@ CREATE OR REPLACE FUNCTION pgcursus.publish_batch(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _lastval bigint := pgcursus_internal.saved_lastval();
+  _result  bigint;
 BEGIN
-  RETURN pgcursus_internal.enqueue_record_batch(
+  _result := pgcursus_internal.enqueue_record_batch(
     pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of_each(keys),
     pgcursus_internal.bytes_of_each(payloads), partition, event_types, metadata, created_at, headers, idempotency_keys);
+  _lastval := pgcursus_internal.restore_lastval(_lastval);
+  RETURN _result;
 END
 $$;
 
@@ -160,10 +174,15 @@ CREATE OR REPLACE FUNCTION pgcursus.publish_many(
 RETURNS bigint[]
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _lastval bigint := pgcursus_internal.saved_lastval();
+  _result  bigint[];
 BEGIN
-  RETURN pgcursus_internal.publish_many_as(
+  _result := pgcursus_internal.publish_many_as(
     pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of_each(keys), pgcursus_internal.bytes_of_each(payloads),
     partition, event_types, metadata, created_at, headers, idempotency_keys, deliver_at);
+  _lastval := pgcursus_internal.restore_lastval(_lastval);
+  RETURN _result;
 END
 $$;
 
@@ -207,9 +226,14 @@ CREATE OR REPLACE FUNCTION pgcursus.cancel_delayed(
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _lastval bigint := pgcursus_internal.saved_lastval();
+  _result  boolean;
 BEGIN
-  RETURN pgcursus_internal.cancel_delayed_as(
-    pgcursus_internal.caller_ticket(), topic, id, idempotency_key, pgcursus_internal.bytes_of(key));
+  _result := pgcursus_internal.cancel_delayed_as(
+    pgcursus_internal.caller_ticket(), topic, id, idempotency_key, pgcursus_internal.key_of(key));
+  _lastval := pgcursus_internal.restore_lastval(_lastval);
+  RETURN _result;
 END
 $$;
 
@@ -235,7 +259,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN pgcursus_internal.append_now(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key), pgcursus_internal.bytes_of(payload),
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key), pgcursus_internal.bytes_of(payload),
     partition, event_type, metadata, created_at, headers);
 END
 $$;
@@ -249,7 +273,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN pgcursus_internal.append_now(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key), pgcursus_internal.bytes_of(payload),
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key), pgcursus_internal.bytes_of(payload),
     partition, event_type, metadata, created_at, headers);
 END
 $$;
@@ -301,12 +325,15 @@ RETURNS TABLE (record_partition int, record_offset bigint)
 LANGUAGE plpgsql VOLATILE
 SET debug_print_plan = off
 AS $$
+DECLARE
+  _lastval bigint := pgcursus_internal.saved_lastval();
 BEGIN
   RETURN QUERY
   SELECT a.*
     FROM pgcursus_internal.append_batch_now(
       pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of_each(keys),
       pgcursus_internal.bytes_of_each(payloads), partition, event_types, metadata, created_at, headers) a;
+  _lastval := pgcursus_internal.restore_lastval(_lastval);
 END
 $$;
 
@@ -334,10 +361,15 @@ CREATE OR REPLACE FUNCTION pgcursus.schedule(
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _lastval bigint := pgcursus_internal.saved_lastval();
+  _result  pg_catalog.timestamptz;
 BEGIN
-  RETURN pgcursus_internal.schedule_as(
+  _result := pgcursus_internal.schedule_as(
     pgcursus_internal.caller_ticket(), name, topic, cron, time_zone, pgcursus_internal.bytes_of(payload),
-    pgcursus_internal.bytes_of(key), headers, event_type);
+    pgcursus_internal.key_of(key), headers, event_type);
+  _lastval := pgcursus_internal.restore_lastval(_lastval);
+  RETURN _result;
 END
 $$;
 
@@ -352,7 +384,12 @@ CREATE OR REPLACE FUNCTION pgcursus.unschedule(name text)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _lastval bigint := pgcursus_internal.saved_lastval();
+  _result  boolean;
 BEGIN
-  RETURN pgcursus_internal.unschedule_as(pgcursus_internal.caller_ticket(), name);
+  _result := pgcursus_internal.unschedule_as(pgcursus_internal.caller_ticket(), name);
+  _lastval := pgcursus_internal.restore_lastval(_lastval);
+  RETURN _result;
 END
 $$;

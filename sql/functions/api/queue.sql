@@ -371,8 +371,13 @@ CREATE OR REPLACE FUNCTION pgcursus.cancel_job("group" text, topic text, id bigi
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _lastval bigint := pgcursus_internal.saved_lastval();
+  _result  boolean;
 BEGIN
-  RETURN pgcursus_internal.change_job_as(pgcursus_internal.caller_ticket(), "group", topic, id, true);
+  _result := pgcursus_internal.change_job_as(pgcursus_internal.caller_ticket(), "group", topic, id, true);
+  _lastval := pgcursus_internal.restore_lastval(_lastval);
+  RETURN _result;
 END
 $$;
 
@@ -387,8 +392,13 @@ CREATE OR REPLACE FUNCTION pgcursus.cancel_jobs("group" text, topic text, ids bi
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _lastval bigint := pgcursus_internal.saved_lastval();
+  _result  bigint;
 BEGIN
-  RETURN pgcursus_internal.cancel_jobs_as(pgcursus_internal.caller_ticket(), "group", topic, ids);
+  _result := pgcursus_internal.cancel_jobs_as(pgcursus_internal.caller_ticket(), "group", topic, ids);
+  _lastval := pgcursus_internal.restore_lastval(_lastval);
+  RETURN _result;
 END
 $$;
 

@@ -150,7 +150,7 @@ AS $$
               ELSE pgcursus.text_of(r.key) END
     FROM pgcursus_internal.record_ranges_as(
            pgcursus_internal.caller_ticket(), records.topic, records.partition, from_offset, since, until,
-           pgcursus_internal.bytes_of(records.key), timestamp_since, timestamp_until, last, max_records, raw,
+           pgcursus_internal.key_of(records.key), timestamp_since, timestamp_until, last, max_records, raw,
            contains) p
    CROSS JOIN LATERAL (
       -- A PL/pgSQL function computes all its rows at once, but a recursive query only those that are fetched. So each
@@ -162,14 +162,14 @@ AS $$
           FROM steps s
          CROSS JOIN LATERAL pgcursus_internal.next_batches_as(
                  pgcursus_internal.caller_ticket(), records.topic, p.partition, s.next_offset, p.end_offset,
-                 pgcursus_internal.bytes_of(records.key), timestamp_since, timestamp_until, s.record_count,
+                 pgcursus_internal.key_of(records.key), timestamp_since, timestamp_until, s.record_count,
                  _is_backward => false) n
          WHERE s.next_offset OPERATOR(pg_catalog.<) p.end_offset)
       SELECT b.*
         FROM steps s
        CROSS JOIN LATERAL pgcursus_internal.batch_records_as(
                pgcursus_internal.caller_ticket(), records.topic, p.partition, p.start_offset, p.end_offset,
-               pgcursus_internal.bytes_of(records.key), timestamp_since, timestamp_until, s.base_offsets, raw,
+               pgcursus_internal.key_of(records.key), timestamp_since, timestamp_until, s.base_offsets, raw,
                contains, p.patterns) b
        WHERE s.base_offsets IS NOT NULL
          AND CASE WHEN b.unsupported_codec IS NULL THEN true

@@ -12,7 +12,7 @@
 --   save_snapshot() and read_snapshot() share their snapshots with CRS2. See docs/guides/crs2.md#event-streams.
 --
 -- Invariants
---   * All functions convert a key with bytes_of(), so the same value identifies the same aggregate in each of them.
+--   * All functions convert a key with key_of(), so the same value identifies the same aggregate in each of them.
 
 -- append_stream: appends an event to an aggregate's stream in the caller's transaction.
 --
@@ -41,7 +41,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN pgcursus_internal.append_to_stream(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key), expected_version, event_type,
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key), expected_version, event_type,
     pgcursus_internal.bytes_of(payload), metadata, schema_version, event_id, producer_id, sequence, producer_epoch);
 END
 $$;
@@ -56,7 +56,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN pgcursus_internal.append_to_stream(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key), expected_version, event_type,
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key), expected_version, event_type,
     pgcursus_internal.bytes_of(payload), metadata, schema_version, event_id, producer_id, sequence, producer_epoch);
 END
 $$;
@@ -86,7 +86,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN pgcursus_internal.append_batch_to_stream(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key), expected_version, event_types,
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key), expected_version, event_types,
     pgcursus_internal.bytes_of_each(payloads), metadata, schema_versions, event_ids, producer_id, sequence, producer_epoch);
 END
 $$;
@@ -128,7 +128,7 @@ RETURNS SETOF pgcursus.stream_event
 LANGUAGE sql STABLE
 AS $$
   SELECT * FROM pgcursus_internal.read_stream_as(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key), from_version)
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key), from_version)
 $$;
 
 -- save_snapshot: saves the snapshot of an aggregate in the caller's transaction, replacing the previous one.
@@ -151,7 +151,7 @@ SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.save_snapshot_as(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key), version, pgcursus_internal.bytes_of(payload));
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key), version, pgcursus_internal.bytes_of(payload));
 END
 $$;
 
@@ -163,7 +163,7 @@ SET debug_print_plan = off
 AS $$
 BEGIN
   PERFORM pgcursus_internal.save_snapshot_as(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key), version, pgcursus_internal.bytes_of(payload));
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key), version, pgcursus_internal.bytes_of(payload));
 END
 $$;
 
@@ -179,5 +179,5 @@ CREATE OR REPLACE FUNCTION pgcursus.read_snapshot(topic text, key anycompatible)
 RETURNS TABLE (version bigint, payload bytea)
 LANGUAGE sql STABLE
 AS $$
-  SELECT * FROM pgcursus_internal.read_snapshot_as(pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key))
+  SELECT * FROM pgcursus_internal.read_snapshot_as(pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key))
 $$;

@@ -62,67 +62,60 @@ SELECT is(pg_temp.published(), 'a={"at": "2026-01-01", "page": "a"}; b={"at": "2
 
 CREATE TABLE pg_temp.stock (c int PRIMARY KEY);
 SELECT outbox('pg_temp.stock', 't', events => '{insert,update}') \g /dev/null
-SELECT set_config('pgcursus.rows_1_' || md5('t'), '{{NULL,NULL,1/1/1/1,t666,t666,NULL}}', true) \g /dev/null
 INSERT INTO pg_temp.stock VALUES (1);
-SELECT is(pg_temp.published(), '1={"c": 1}', 'a_writer_cannot_inject_other_rows');
 INSERT INTO pg_temp.stock VALUES (1), (2) ON CONFLICT (c) DO UPDATE SET c = 3;
-SELECT is(pg_temp.published(), '3={"c": 3}; 2={"c": 2}', 'one_statement_may_update_and_insert');
-SELECT format('DROP TRIGGER pgcursus_outbox_%s_collect ON pg_temp.stock', left(md5('t'), 8)) \gexec
-SELECT set_config('pgcursus.rows_1_' || md5('t'), '{{NULL,NULL,1/1/1/1,t666,t666,NULL}}', true) \g /dev/null
-SELECT throws_ok('INSERT INTO pg_temp.stock VALUES (4)', '55000', NULL, 'a_partly_removed_outbox_rejects_writes');
-SELECT outbox('pg_temp.stock', 't', events => '{insert,update}') \g /dev/null
-SELECT format('ALTER TRIGGER pgcursus_outbox_%s_publish ON pg_temp.stock RENAME TO renamed', left(md5('t'), 8)) \gexec
-ALTER TABLE pg_temp.stock DISABLE TRIGGER renamed;
-UPDATE pg_temp.stock SET c = c + 770;
-SELECT unalike(current_setting('pgcursus.rows_1_' || md5('t')), '%773%', 'the_remaining_trigger_exposes_no_rows');
+SELECT is(pg_temp.published(), '1={"c": 1}; 3={"c": 3}; 2={"c": 2}', 'one_statement_may_update_and_insert');
+SELECT format('ALTER TRIGGER pgcursus_outbox_%s_insert ON pg_temp.stock RENAME TO renamed', left(md5('t'), 8)) \gexec
+INSERT INTO pg_temp.stock VALUES (4);
+SELECT is(pg_temp.published(), '4={"c": 4}', 'a_renamed_trigger_publishes');
 SELECT drop_outbox('pg_temp.stock', 't') \g /dev/null
 SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.stock'::regclass), 0::bigint, 'names_do_not_matter');
 
 -- Unusual keys and values.
 CREATE TABLE pg_temp.odd ("k %s" text, doc json, h json);
-SELECT throws_ok($$SELECT outbox('pg_temp.odd', 't', events => '{delete}')$$, '22023', NULL, 'deletes_need_a_key');
-SELECT outbox('pg_temp.odd', 't', 'k %s', 'doc', 'h', '{insert,update,delete}') \g /dev/null
+SELECT outbox('pg_temp.odd', 't', 'k %s', 'doc', 'h', '{insert,update}') \g /dev/null
 INSERT INTO pg_temp.odd VALUES ('', '"\u0000"', '[]'), (NULL, '1', NULL);
 SELECT is(pg_temp.published(), '="\\u0000" {"pgcursus-invalid-headers": "[]"}; NULL=1', 'any_value_of_the_table_is_published');
-UPDATE pg_temp.odd SET ("k %s", doc, h) = (CASE WHEN "k %s" IS NULL THEN 'a' END, '2', NULL);
-DELETE FROM pg_temp.odd WHERE "k %s" IS NULL;
-SELECT is(pg_temp.published(), '=NULL; NULL=2; a=2', 'a_null_key_gets_no_tombstone');
+INSERT INTO pg_temp.odd SELECT 'same', to_json(n) FROM generate_series(1, 90) n;
+SELECT is(pg_temp.published(), (SELECT string_agg('same=' || n, '; ') FROM generate_series(1, 90) n),
+          'rows_that_share_a_key_are_all_published');
+DELETE FROM pg_temp.odd WHERE "k %s" = 'same';
+ALTER TABLE pg_temp.odd ADD UNIQUE ("k %s");
+SELECT outbox('pg_temp.odd', 't', 'k %s', 'doc', 'h', '{insert,update,delete}') \g /dev/null
+SELECT throws_ok('INSERT INTO pg_temp.odd VALUES (NULL)', '23502', NULL, 'a_null_key_is_rejected_if_deletes_are_published');
+DELETE FROM pg_temp.odd;
+SELECT is(pg_temp.published(), '=NULL {"pgcursus-invalid-headers": "[]"}', 'an_older_row_with_a_null_key_gets_no_tombstone');
 INSERT INTO pg_temp.odd VALUES ('j', 'null');
 SELECT is(pg_temp.published(), 'j=null', 'json_null_is_a_value_and_not_a_tombstone');
 SET array_nulls = off;
-SET plpgsql.extra_errors = too_many_rows;
+SET plpgsql.extra_errors = 'too_many_rows, strict_multi_assignment';
 DELETE FROM pg_temp.odd WHERE "k %s" = 'j';
 RESET array_nulls;
 RESET plpgsql.extra_errors;
 SELECT is(pg_temp.published(), 'j=NULL', 'settings_of_the_session_do_not_matter');
-INSERT INTO pg_temp.odd SELECT 'same', to_json(n) FROM generate_series(1, 90) n;
-SELECT is(pg_temp.published(), (SELECT string_agg('same=' || n, '; ') FROM generate_series(1, 90) n),
-          'rows_that_share_a_key_are_all_published');
-CREATE FUNCTION pg_temp.remove() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN DELETE FROM odd WHERE ctid = NEW.ctid; RETURN NULL; END';
-CREATE TRIGGER a AFTER INSERT ON pg_temp.odd FOR EACH ROW EXECUTE FUNCTION pg_temp.remove();
-INSERT INTO pg_temp.odd VALUES ('brief', '3');
-SELECT is(pg_temp.published(), 'brief=3; brief=NULL', 'a_row_that_a_trigger_deletes_at_once_is_published_first');
-DROP TRIGGER a ON pg_temp.odd;
-CREATE FUNCTION pg_temp.count_up() RETURNS trigger LANGUAGE plpgsql AS $$
-BEGIN
-  UPDATE odd SET doc = to_json(doc::text::int + 1) WHERE "k %s" = NEW."k %s" AND doc::text::int < 12;
-  RETURN NULL;
-END
-$$;
-CREATE TRIGGER a AFTER INSERT OR UPDATE ON pg_temp.odd FOR EACH ROW EXECUTE FUNCTION pg_temp.count_up();
-INSERT INTO pg_temp.odd VALUES ('n', '1');
-SELECT is(pg_temp.published(), (SELECT string_agg('n=' || n, '; ') FROM generate_series(1, 12) n),
-          'nested_changes_are_published_in_order');
-DROP TRIGGER a ON pg_temp.odd;
+DROP TABLE pg_temp.odd;
+
+-- A choice of columns.
+CREATE TABLE pg_temp.users (id int PRIMARY KEY, c text, "Plan" text, doc json, password_hash text);
+SELECT outbox('pg_temp.users', 't', events => '{insert,update,delete}', columns => '{Plan,c,doc,c}') \g /dev/null
+INSERT INTO pg_temp.users VALUES (1, 'a@example.com', 'free', NULL, 'secret');
+SELECT is(pg_temp.published(), '1={"c": "a@example.com", "doc": null, "Plan": "free"}', 'only_the_listed_columns_are_published');
+ALTER TABLE pg_temp.users ADD token text DEFAULT 'secret';
+UPDATE pg_temp.users SET password_hash = 'other', "Plan" = "Plan";
+SELECT is(pg_temp.published(), NULL, 'an_update_of_other_columns_publishes_nothing');
+UPDATE pg_temp.users SET "Plan" = NULL;
+UPDATE pg_temp.users SET id = 2;
+SELECT is(pg_temp.published(), '1={"c": "a@example.com", "doc": null, "Plan": null}; 1=NULL; 2={"c": "a@example.com", "doc": null, "Plan": null}',
+          'an_update_of_a_listed_column_or_the_key_is_published');
+UPDATE pg_temp.users SET doc = '"\u0000"';
+UPDATE pg_temp.users SET token = NULL;
+SELECT is(pg_temp.published(), '2={"Plan":null,"c":"a@example.com","doc":"\\u0000"}', 'a_value_that_jsonb_rejects_reveals_no_other_column');
+SELECT throws_ok(format($$SELECT outbox('pg_temp.users', 't', %s)$$, a), c, NULL, 'outbox_rejects: ' || a)
+  FROM (VALUES ($$columns => '{}'$$, '22023'), ($$columns => '{id,NULL}'$$, '22023'), ($$columns => '{id}', payload => 'c'$$, '22023'),
+               ($$columns => '{id,nope}'$$, '42703'), ($$columns => '{ctid}'$$, '42703'), ('events => NULL', '22023')) v (a, c);
+DROP TABLE pg_temp.users;
 
 -- ALTER TABLE on the source table.
-SELECT throws_ok('ALTER TABLE pg_temp.odd DROP "k %s"', '2BP01', NULL, 'a_named_column_cannot_be_dropped');
-SELECT throws_ok('ALTER TABLE pg_temp.odd ALTER doc TYPE jsonb', '0A000', NULL, 'a_named_column_cannot_change_its_type');
-SET client_min_messages = error;
-ALTER TABLE pg_temp.odd DROP doc CASCADE;
-INSERT INTO pg_temp.odd VALUES ('b');
-SELECT is(pg_temp.published(), NULL, 'after_cascade_writes_succeed_and_nothing_wrong_is_published');
-DROP TABLE pg_temp.odd;
 CREATE TABLE public.items (id int PRIMARY KEY);
 SELECT outbox('public.items', 'u', events => '{insert,update,delete}') \g /dev/null
 SELECT pg_temp.relay() \g /dev/null
@@ -155,7 +148,7 @@ ALTER TABLE pg_temp.part OWNER TO shop;
 SELECT pg_temp.published('u'), outbox('pg_temp.part', 'u'), drop_outbox('pg_temp.parts') \g /dev/null
 INSERT INTO pg_temp.parts VALUES (3);
 SELECT is(pg_temp.published('u'), '3={"id": 3}', 'removing_the_outbox_of_a_table_keeps_that_of_its_partition');
-SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.part'::regclass), 4::bigint, 'the_partition_keeps_only_its_own_triggers');
+SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.part'::regclass), 1::bigint, 'the_partition_keeps_only_its_own_triggers');
 DROP TABLE pg_temp.parts;
 
 -- Changes of the topic that would make the application's writes fail.

@@ -85,9 +85,11 @@ SELECT set_eq($$SELECT proname::text FROM entry_points WHERE proargnames[1] IS D
   'other_headers', 'unpack_records', 'fail_unsupported_codec', 'fail_offloaded_record', 'reject_record_change',
   'check_storage_snapshot', 'registered_brokers', 'relay_outbox', 'relay_status', 'dead_letter_id', 'is_dead_letter',
   -- These serve the views.
-  'is_authorized', 'partition_end', 'group_state', 'count_live_members', 'count_jobs', 'earliest_due_time',
+  'is_authorized', 'partition_end', 'group_state', 'count_live_members', 'count_jobs', 'earliest_due_time', 'outbox_states',
   -- These act for the owner of a table or function.
-  'publish_rows', 'check_connector_step'
+  'publish_rows', 'check_connector_step',
+  -- These serve the conditions of an outbox's triggers, and publish nothing.
+  'outbox_queries', 'stage_change'
 ], 'every_other_entry_point_takes_a_ticket');
 SELECT throws_ok(format('SELECT %s(%s)', p.proname,
                         (SELECT string_agg(CASE t::regtype::text WHEN 'text' THEN '''salaries''' WHEN 'boolean' THEN 'true'
@@ -145,8 +147,8 @@ CREATE TABLE app.payments (id int PRIMARY KEY);
 GRANT ALL ON app.payments TO test_app;
 SET LOCAL ROLE test_app;
 SELECT throws_like($$SELECT pgcursus.outbox('app.payments', 'salaries')$$, 'must be owner%', 'only_the_owner_creates_an_outbox');
-CREATE TRIGGER a AFTER INSERT ON app.payments FOR EACH ROW EXECUTE FUNCTION collect_rows('salaries', '{insert}', '{}');
-CREATE TRIGGER b AFTER INSERT ON app.payments FOR EACH ROW EXECUTE FUNCTION publish_rows('salaries', '{insert}', '{}');
+CREATE TRIGGER a AFTER INSERT ON app.payments FOR EACH ROW WHEN (stage_change('salaries', 'INSERT', NEW.tableoid, NEW.ctid, ARRAY[NULL, 'k', 'v']::bytea[], 0))
+  EXECUTE FUNCTION publish_rows('salaries', '{"events": ["insert"]}');
 SELECT throws_like('INSERT INTO app.payments VALUES (1)', '%denies write access to role "test_app"', 'forged_triggers_do_not_publish');
 RESET ROLE;
 SELECT outbox('app.payments', 'salaries') \g /dev/null

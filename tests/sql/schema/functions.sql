@@ -28,10 +28,11 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o
             WHERE o.prosecdef
               AND NOT 'search_path=pgcursus_internal, pgcursus, pg_catalog, pg_temp' = ANY (o.proconfig)), NULL,
           'security_definer_functions_pin_the_search_path');
-SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
-            WHERE a.grantee = 0), NULL, 'no_function_is_open_to_the_public');
-SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o WHERE o.proacl IS NULL), NULL,
-          'no_function_has_the_default_privileges');
+SELECT is((SELECT array_agg(o.proname::text ORDER BY o.proname) FROM pg_temp.ours o WHERE has_function_privilege('public', o.oid, 'EXECUTE')),
+          '{convert_row,outbox_queries,read_removed_keys,saved_lastval,stage_change,stage_truncation}',
+          'only_the_conditions_of_outbox_triggers_are_open_to_the_public');
+SELECT ok(NOT has_schema_privilege('public', 'pgcursus', 'USAGE') AND NOT has_schema_privilege('public', 'pgcursus_internal', 'USAGE'),
+          'the_public_can_name_no_object');
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
             WHERE NOT o.prosecdef AND a.grantee <> o.proowner
               -- These identify the caller.
@@ -42,7 +43,9 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
               AND o.proname NOT IN ('json_of', 'text_of', 'schema_id_of', 'version', 'kv_operation', 'lock_class',
                                     'topics_of_group', 'visible_owners')
               -- These run the caller's function, create triggers on the caller's tables, or commit.
-              AND o.proname NOT IN ('project', 'outbox', 'outbox_approval', 'drop_outbox', 'collect_rows', 'drain_outbox')
+              AND o.proname NOT IN ('project', 'outbox', 'drop_outbox', 'stage_truncation', 'read_removed_keys', 'drain_outbox')
+              -- They read and set the caller's lastval().
+              AND o.proname NOT IN ('saved_lastval', 'restore_lastval')
               -- They see and terminate the sessions of their caller's role.
               AND o.proname NOT IN ('broker_sessions', 'terminate_stalled_sessions', 'terminate_overdue_connectors',
                                     'run_housekeeping_task')
@@ -57,9 +60,9 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o WHERE o.prosecdef AND o.
 SELECT is((SELECT array_agg(c.relname::text ORDER BY c.relname) FROM pg_class c
             WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND c.relkind IN ('r', 'v', 'S')
               AND c.relowner <> 'pgcursus_owner'::regrole), NULL, 'the_owner_owns_every_relation');
-SELECT is((SELECT array_agg(c.relname::text) FROM pg_class c, aclexplode(c.relacl) a
-            WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND a.grantee = 0), NULL,
-          'no_relation_is_open_to_the_public');
+SELECT is((SELECT array_agg(DISTINCT c.relname::text) FROM pg_class c, aclexplode(c.relacl) a
+            WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND a.grantee = 0),
+          '{restored_lastval}', 'only_the_sequence_for_lastval_is_open_to_the_public');
 SELECT is((SELECT count(*) FROM pg_index i WHERE i.indrelid = 'record_batches'::regclass), 2::bigint,
           'record_batches_has_two_indexes');
 SELECT is((SELECT array_agg(a.attname::text) FROM pg_attribute a

@@ -48,7 +48,7 @@ DECLARE
 BEGIN
   FOREACH _subject IN ARRAY ARRAY['settings', 'server information', 'standbys', 'slots', 'snapshots', 'retention', 'erasure', 'queues',
                                   'compaction', 'bloat', 'table sizes', 'kept records', 'locks', 'housekeeping', 'connection limits',
-                                  'roles', 'access rules', 'connectors', 'functions and views', 'invariants'] LOOP
+                                  'roles', 'access rules', 'outboxes', 'connectors', 'functions and views', 'invariants'] LOOP
     BEGIN
       CASE _subject
       WHEN 'settings' THEN RETURN QUERY
@@ -210,6 +210,15 @@ BEGIN
                           AND (u.dbid, u.classid) = (d.oid, 'pg_namespace'::regclass));
       WHEN 'access rules' THEN RETURN QUERY
         SELECT * FROM check_access();
+      WHEN 'outboxes' THEN RETURN QUERY
+        -- Check outbox_unsound (warning): Writes to a table with an outbox fail, or some of its changes fire no trigger.
+        SELECT 'outbox_unsound', 'warning',
+               format(CASE WHEN o.fails_writes THEN 'Writes to table %s fail, as it cannot be published to topic %s: %s.'
+                           ELSE 'Changes of table %s can be missing from topic %s: %s.' END, o.source, o.topic, o.problem),
+               o.remedy
+          FROM outbox_states() o
+         WHERE o.problem IS NOT NULL
+         ORDER BY o.source::text, o.topic;
       WHEN 'connectors' THEN RETURN QUERY
         -- Check connector_failed (warning): A connector has stopped because of an error.
         SELECT 'connector_failed', 'warning', format('Connector %s has failed: %s', c.name, left(c.error, 300)),

@@ -6,7 +6,7 @@
 --   the session.
 --
 -- Design
---   bytes_of() converts a key or a payload in the public function, with the caller's privileges. publishable_topic()
+--   key_of() and bytes_of() convert a key and a payload in the public function, with the caller's privileges. publishable_topic()
 --   authorizes the caller, and admit_record() applies the limits of docs/operations/sizing.md#rules-for-records.
 --   choose_partition() applies the topic's partitioner, with murmur2() for Kafka's default and partition_of_key() for
 --   hash_key.
@@ -21,7 +21,7 @@
 --
 -- Returns:   the value's JSON representation in UTF-8, without quotes around a string: 42, true, 2026-01-31, an object
 --            for a row, an array for an array. The overloads for bytea, text and json preserve every byte.
---            A row or array whose json values jsonb rejects, as described in column_bytes(), is not normalized.
+--            A row or array with a json value that jsonb rejects, such as \u0000, is not normalized.
 --
 -- It may call user-defined casts, so it must run with the caller's privileges. The output formats are pinned because a
 -- key's bytes select its partition and must not depend on session settings.
@@ -58,6 +58,12 @@ AS $$
   SELECT pg_catalog.convert_to(_value, 'UTF8')
 $$;
 
+-- bytes_of (overload): for "char", for which the first form and that for text would be ambiguous.
+CREATE OR REPLACE FUNCTION pgcursus_internal.bytes_of(_value "char")
+RETURNS bytea
+LANGUAGE sql STABLE
+RETURN convert_to(_value, 'UTF8');
+
 -- bytes_of (overload): for json, which preserves whitespace.
 CREATE OR REPLACE FUNCTION pgcursus_internal.bytes_of(_value json)
 RETURNS bytea
@@ -72,6 +78,27 @@ RETURNS bytea
 LANGUAGE sql STABLE
 AS $$
   SELECT pg_catalog.convert_to(_value OPERATOR(pg_catalog.#>>) '{}', 'UTF8')
+$$;
+
+-- key_of: converts a value to the bytes of a record key, as bytes_of() does.
+--
+-- The exception is ROW(a, b), which gives the JSON array that outbox() publishes for a composite key. The row of a subquery has
+-- the same type, but named fields, and stays an object. jsonb sorts members by their length first, so f10 follows f9.
+CREATE OR REPLACE FUNCTION pgcursus_internal.key_of(_value anyelement)
+RETURNS bytea
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _row pg_catalog.jsonb;
+BEGIN
+  IF pg_catalog.pg_typeof(_value) OPERATOR(pg_catalog.=) pg_catalog.pg_typeof(NULL::pg_catalog.record) THEN
+    _row := pg_catalog.convert_from(pgcursus_internal.bytes_of(_value), 'UTF8')::pg_catalog.jsonb;
+    IF _row OPERATOR(pg_catalog.?) 'f1' THEN
+      RETURN pgcursus_internal.bytes_of(pg_catalog.jsonb_path_query_array(_row, 'strict $.*'));
+    END IF;
+  END IF;
+  RETURN pgcursus_internal.bytes_of(_value);
+END
 $$;
 
 -- bytes_of_each: applies bytes_of() to each element of an array, in order.
@@ -166,7 +193,7 @@ $$;
 -- choose_partition: returns _partition if it is given, otherwise the partition that the topic's partitioner selects.
 --
 -- Without a key, or with round_robin, the choice is random. murmur2 hashes an empty key, as Kafka's Java producer does;
--- hash_key follows CRS2 and treats it as no key.
+-- hash_key follows CRS2 and treats it as no key. random() would change the numbers that the session gets after setseed().
 CREATE OR REPLACE FUNCTION pgcursus_internal.choose_partition(
   _partitioner text, _partition_count int, _partition int, _key bytea)
 RETURNS int
@@ -176,7 +203,7 @@ AS $$
                   CASE WHEN _partition_count = 1 THEN 0
                        WHEN _partitioner = 'hash_key' AND _key <> '' THEN pgcursus_internal.partition_of_key(_key, _partition_count)
                        WHEN _partitioner = 'murmur2' THEN (pgcursus_internal.murmur2(_key) % _partition_count)::int END,
-                  floor(random() * _partition_count)::int)
+                  (uuid_hash(gen_random_uuid()) & 2147483647) % _partition_count)
 $$;
 
 -- murmur2: computes the 32-bit MurmurHash2 of a key without its sign bit, as Kafka's default partitioner does.

@@ -28,7 +28,7 @@
 --              partition is locked or among these, and the caller adds a hold for it.
 -- Returns:   a relay_result per batch, in partition and offset order, and one for any duplicates. `more` is NULL.
 -- Errors:    none.
--- Tables:    outbox_records, outbox_key_states, and as append() and store_record_ids() (written),
+-- Tables:    outbox_records, and as append() and store_record_ids() (written),
 --            published_keys (read).
 --
 -- Records with a used idempotency key are dropped, as are those of a truncated or deleted topic; the result counts
@@ -53,7 +53,6 @@ BEGIN
     -- The aggregates use the order of the subquery, which saves a sort for each.
     SELECT t.log_id, t.partition, t.batch = 0 AS is_first, count(*)::int AS record_count,
            min(t.topic) AS topic, min(t.staged_at) AS staged_at,
-           array_agg(t.key_state_id) FILTER (WHERE t.key_state_id IS NOT NULL) AS key_state_ids,
            sum(record_size(t.key, t.payload, t.headers, t.event_type, t.metadata, t.event_id, t.payload_digest))::int AS byte_count,
            array_agg(t.id) AS ids, array_agg(coalesce(t.delayed_id, t.id)) AS published_ids,
            array_agg(t.byte_count) AS sizes, array_agg(t.payload) AS payloads,
@@ -76,9 +75,6 @@ BEGIN
      GROUP BY t.log_id, t.partition, t.batch
      ORDER BY t.log_id, t.partition, t.batch
   LOOP
-    IF _batch.key_state_ids IS NOT NULL THEN
-      DELETE FROM outbox_key_states k WHERE k.id = ANY (_batch.key_state_ids);
-    END IF;
     _duplicates := _duplicates - _batch.record_count;
     _moved := relay_result_of(_log_id => _batch.log_id, _partition => _batch.partition, _topic => _batch.topic);
     IF _batch.is_first AND _holds IS NOT NULL THEN
@@ -134,10 +130,10 @@ $$;
 --
 -- Arguments: _log_id, _partition; _before_id  only records with a smaller ID are appended.
 -- Errors:    as check_snapshot() and append_locked_outbox_records().
--- Tables:    as check_snapshot(), unrelayed_records() and append_locked_outbox_records().
+-- Tables:    staged_changes (read), and as check_snapshot(), unrelayed_records() and append_locked_outbox_records().
 --
 -- A direct append would otherwise overtake records that were published before it, in this transaction or a committed one.
--- In a trigger, the transaction's own row changes stay: enqueue_row_change() may yet put earlier ones before them.
+-- A change of a table that is still staged has a place before the transaction's later records, so those stay in the outbox.
 CREATE OR REPLACE FUNCTION pgcursus_internal.flush_outbox(
   _log_id bigint, _partition int, _before_id bigint DEFAULT 9223372036854775807)
 RETURNS void
@@ -157,7 +153,12 @@ BEGIN
   _ids := ARRAY(SELECT o.id
                   FROM unrelayed_records(_log_id, _partition) o
                  WHERE o.id < _before_id
-                   AND (pg_trigger_depth() = 0 OR o.key_state_id IS NULL OR o.xid <> pg_current_xact_id()));
+                   AND CASE WHEN o.xid = pg_current_xact_id_if_assigned()
+                            THEN o.id < (SELECT coalesce(min(least(s.tombstone_id, s.record_id)), _before_id)
+                                           FROM staged_changes s
+                                          WHERE s.xid = pg_current_xact_id_if_assigned()
+                                            AND s.topic = (SELECT t.name FROM topic_definitions t WHERE t.log_id = _log_id))
+                            ELSE true END);
   IF _ids <> '{}' THEN
     PERFORM append_locked_outbox_records(_ids);
   END IF;

@@ -54,7 +54,9 @@ BEGIN
    WHERE NOT EXISTS (SELECT FROM unseen_xids(_delivery.horizon) x WHERE c.xid BETWEEN x.first_xid AND x.last_xid)
    UNION ALL
   SELECT 'the count of delayed records is correct', format('topic "%s", where %s are not counted', t.name, e.missing_count)
-    FROM delayed_count_errors() e JOIN topic_definitions t USING (log_id);
+    FROM delayed_count_errors() e JOIN topic_definitions t USING (log_id)
+   UNION ALL
+  SELECT DISTINCT 'a staged change ends with its statement', format('a change of table %s', s.table_id::regclass) FROM staged_changes s;
 END
 $$;
 

@@ -12,40 +12,50 @@
 --   A change to topics or ACLs calls working_outboxes() before it, and check_outboxes_work() after it.
 --
 -- Invariants
---   * The triggers are the only definition of an outbox. No table lists them.
---   * check_outbox() locks the topic's row, so a concurrent deletion of the topic sees the new outbox.
+--   * prepare_outbox() locks the topic's row, so a concurrent deletion of the topic sees the new outbox.
 
--- check_outbox: validates the arguments of outbox().
+-- prepare_outbox: authorizes a call of outbox(), and returns the statements that create its triggers.
 --
--- Arguments: _ticket; _source, _topic  the table and the topic to which it is published;
---            _columns  the names of the columns that must exist; NULL and '' are ignored.
--- Returns:   nothing. The topic cannot be deleted until the transaction ends; from then on delete_topic() sees the
---            outbox.
--- Errors:    insufficient_privilege unless the caller owns the table; as outbox_topic(); undefined_column.
+-- Arguments: _ticket; the others as in outbox().
+-- Errors:    insufficient_privilege unless the caller owns the table; as outbox_settings(), outbox_topic() and outbox_creation().
 -- Tables:    topic_definitions (locked).
-CREATE OR REPLACE FUNCTION pgcursus_internal.check_outbox(_ticket text, _source regclass, _topic text, _columns text[])
-RETURNS void
+--
+-- The topic cannot be deleted until the transaction ends. From then on, delete_topic() sees the outbox.
+CREATE OR REPLACE FUNCTION pgcursus_internal.prepare_outbox(
+  _ticket text, _source regclass, _topic text, _key text, _payload text, _headers text, _events text[], _columns text[])
+RETURNS text[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
-#print_strict_params off
 DECLARE
-  _missing pg_catalog.text;
+  _settings pg_catalog.jsonb;
 BEGIN
+  PERFORM verified_caller(_ticket);
+  _settings := outbox_settings(_source, _key, _payload, _headers, _events, _columns);
   IF NOT owns_table(_ticket, _source) THEN
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege', MESSAGE = format('must be owner of table %s', _source);
   END IF;
   PERFORM FROM topic_definitions t WHERE t.name = _topic FOR KEY SHARE;
   PERFORM outbox_topic(_source, _topic, _is_approved => true);
-  SELECT c INTO _missing
-    FROM unnest(_columns) c
-   WHERE c <> '' AND NOT EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = _source AND a.attname = c AND a.attnum > 0);
-  IF FOUND THEN
-    RAISE EXCEPTION USING ERRCODE = 'undefined_column',
-      MESSAGE = format('column "%s" of table %s does not exist', _missing, _source);
-  END IF;
+  RETURN outbox_creation(_source, _topic, _settings, _is_approved => true);
+END
+$$;
+
+-- prepare_outbox_removal: records a call of drop_outbox(), and returns the statements that drop the triggers.
+--
+-- Errors:    as audit_outbox().
+CREATE OR REPLACE FUNCTION pgcursus_internal.prepare_outbox_removal(_ticket text, _source regclass, _topic text)
+RETURNS text[]
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+BEGIN
+  PERFORM audit_outbox(_ticket, _source, _topic, _is_removal => true);
+  RETURN outbox_removal(_source, _topic);
 END
 $$;
 
@@ -67,18 +77,13 @@ DECLARE
   _open  topic_definitions;
 BEGIN
   IF pg_partition_root(_source) <> _source THEN
-    _source := coalesce((SELECT a.relid
-                           FROM pg_partition_ancestors(_source) WITH ORDINALITY AS a (relid, height)
-                           JOIN pg_trigger t ON t.tgrelid = a.relid AND t.tgfoid = 'pgcursus_internal.publish_rows()'::regprocedure
-                          WHERE split_part(encode(t.tgargs, 'escape'), E'\\000', 1) = _topic
-                          ORDER BY a.height DESC
-                          LIMIT 1), _source);
+    _source := coalesce(outbox_source(_source, _topic), _source);
   END IF;
   SELECT pg_get_userbyid(c.relowner) INTO _owner FROM pg_class c WHERE c.oid = _source;
   IF NOT has_function_privilege(_owner, 'pgcursus_internal.publish_rows()'::regprocedure, 'EXECUTE') THEN
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
       MESSAGE = format('role %s, which owns table %s, may not publish', _owner, _source),
-      HINT = 'Grant role pgcursus_writer to the owner.';
+      HINT = format('Grant role %s to the owner.', writer_role());
   END IF;
   SELECT t.* INTO _open  -- as in publish(), a topic that is open to every writer needs no authorizer
     FROM topic_definitions t, open_to_all(t.name, t.auth_policy, false)
@@ -92,7 +97,6 @@ END
 $$;
 
 -- outbox_approval: returns the comment by which a table's owner approves the triggers of an outbox; see outbox_roles().
--- The body is parsed when the function is created, so it needs no SET clause, and can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_approval(_topic text)
 RETURNS text
 LANGUAGE sql IMMUTABLE
@@ -119,11 +123,7 @@ BEGIN
   END IF;
   PERFORM audit(CASE WHEN _is_removal THEN 'remove_outbox' ELSE 'create_outbox' END, 'table', _source::text,
                 jsonb_build_object('topic', o.topic))
-     FROM (SELECT DISTINCT convert_from(substr(t.tgargs, 1, position(decode('00', 'hex') IN t.tgargs) - 1), 'UTF8')
-             FROM pg_trigger t
-            WHERE t.tgrelid = _source AND t.tgnargs > 0
-              AND t.tgfoid = 'pgcursus_internal.publish_rows()'::regprocedure
-          ) AS o (topic)
+     FROM (SELECT DISTINCT t.topic FROM outbox_triggers(_source) t) o
     WHERE o.topic = coalesce(_topic, o.topic);
   IF NOT FOUND AND _topic IS NOT NULL AND NOT EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic) THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object', MESSAGE = format('topic "%s" does not exist', _topic);
@@ -131,27 +131,35 @@ BEGIN
 END
 $$;
 
--- working_outboxes: the outboxes that can publish: the topic exists and outbox_roles() may write to it.
+-- working_outboxes: the outboxes that outbox_may_publish() accepts.
 --
 -- Arguments: none.
 -- Returns:   the oid of one trigger of each outbox, for check_outboxes_work().
 -- Errors:    none.
--- Tables:    topic_definitions, acl_entries (read).
+-- Tables:    as outbox_may_publish().
 CREATE OR REPLACE FUNCTION pgcursus_internal.working_outboxes()
 RETURNS oid[]
 LANGUAGE sql STABLE
 AS $$
-  SELECT ARRAY(
-    SELECT g.oid
-      FROM pg_depend d
-      JOIN pg_trigger g ON g.oid = d.objid AND g.tgnargs = 3 AND g.tgtype & 1 = 1 AND g.tgparentid = 0
-      JOIN pg_class c ON c.oid = g.tgrelid
-      JOIN pgcursus_internal.topic_definitions t ON t.name = split_part(encode(g.tgargs, 'escape'), E'\\000', 1)
-     WHERE d.refclassid = 'pg_proc'::regclass AND d.refobjid = 'pgcursus_internal.publish_rows()'::regprocedure
-       AND d.classid = 'pg_trigger'::regclass
-       AND has_function_privilege(c.relowner, 'pgcursus_internal.publish_rows()', 'EXECUTE')
-       AND pgcursus_internal.find_denial(pgcursus_internal.caller_with_roles(pgcursus_internal.outbox_roles(c.oid, t.name)),
-                                         'produce', 'topic', t.name, t) IS NULL)
+  SELECT ARRAY(SELECT (SELECT min(t.trigger_id) FROM outbox_triggers(o.source) t WHERE t.topic = o.topic)
+                 FROM table_outboxes() o
+                WHERE outbox_may_publish(o.source, o.topic))
+$$;
+
+-- outbox_may_publish: tells whether an outbox's topic exists, and outbox_roles() may write to it.
+--
+-- Tables:    topic_definitions, acl_entries (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_may_publish(_source regclass, _topic text)
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN EXISTS (
+    SELECT
+      FROM pg_class c, topic_definitions t
+     WHERE c.oid = _source AND t.name = _topic AND has_function_privilege(c.relowner, 'pgcursus_internal.publish_rows()', 'EXECUTE')
+       AND find_denial(caller_with_roles(outbox_roles(_source, _topic)), 'produce', 'topic', _topic, t) IS NULL);
+END
 $$;
 
 -- check_outboxes_work: rejects a change to topics or ACLs after which writes to a table with an outbox would fail.
@@ -213,4 +221,14 @@ BEGIN
                           WHERE r.rolname <> _owner AND NOT r.rolsuper AND has_table_privilege(r.oid, _source, 'TRIGGER')
                             AND has_function_privilege(r.oid, 'publish_rows()', 'EXECUTE'));
 END
+$$;
+
+-- writer_role (private): the name of this installation's role for writers, which differs in a copy of the database.
+CREATE OR REPLACE FUNCTION pgcursus_internal.writer_role()
+RETURNS text
+LANGUAGE sql STABLE
+AS $$
+  SELECT coalesce(min(a.grantee::regrole::text) FILTER (WHERE pg_get_userbyid(a.grantee) ~ '^pgcursus(_.+)?_writer$'), min(p.proowner::regrole::text))
+    FROM pg_proc p, aclexplode(p.proacl) a
+   WHERE p.oid = 'pgcursus_internal.publish_rows()'::regprocedure
 $$;

@@ -104,11 +104,7 @@ BEGIN
     PERFORM lock_log(_topic.log_id, _topic.partition_count);
     PERFORM truncate_topic(_topic.name, NULL);
     -- The relay would otherwise warn that it has dropped these.
-    WITH removed AS (
-      DELETE FROM outbox_records o WHERE o.log_id = _topic.log_id AND o.partition >= 0  -- selects the index
-      RETURNING o.key_state_id
-    )
-    DELETE FROM outbox_key_states k WHERE k.id IN (SELECT r.key_state_id FROM removed r);
+    DELETE FROM outbox_records o WHERE o.log_id = _topic.log_id AND o.partition >= 0;  -- selects the index
     LOOP
       EXIT WHEN (remove_delayed_records(_topic.log_id, 0)).removed = 0;
     END LOOP;
@@ -206,11 +202,9 @@ BEGIN
     CONTINUE WHEN has_table_privilege(_role, 'pgcursus.records', 'SELECT')
               AND find_denial(caller_with_roles(ARRAY[_role]), 'fetch', 'topic', _topic) IS NULL;
     SELECT format('The topic receives the rows of table %s.', c.oid::regclass) INTO _hidden
-      FROM pg_trigger g
-      JOIN pg_class c ON c.oid = g.tgrelid
-     WHERE g.tgfoid = 'pgcursus_internal.publish_rows()'::regprocedure AND g.tgparentid = 0
-       AND split_part(encode(g.tgargs, 'escape'), E'\\000', 1) = _topic
-       AND NOT pg_has_role(_role, c.relowner, 'USAGE')
+      FROM table_outboxes() o
+      JOIN pg_class c ON c.oid = o.source
+     WHERE o.topic = _topic AND NOT pg_has_role(_role, c.relowner, 'USAGE')
        AND (c.relrowsecurity OR NOT has_table_privilege(_role, c.oid, 'SELECT'));
     IF FOUND OR _role <> sql_role() THEN
       RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
