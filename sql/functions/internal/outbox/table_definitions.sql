@@ -58,6 +58,17 @@ AS $$
      AND d.classid = 'pg_trigger'::regclass
 $$;
 
+-- mirrors_of_topic: the tables that publish their deletes to a topic, and so need its keys to stay in their partitions.
+CREATE OR REPLACE FUNCTION pgcursus_internal.mirrors_of_topic(_topic text)
+RETURNS regclass[]
+LANGUAGE sql STABLE
+AS $$
+  SELECT ARRAY(SELECT o.source
+                 FROM table_outboxes() o, outbox_triggers(o.source) t
+                WHERE o.topic = _topic AND t.topic = _topic AND t.event = 'delete'
+                ORDER BY 1)
+$$;
+
 -- outbox_source: the table whose outbox publishes the rows of a table or partition to a topic.
 --
 -- Returns:   NULL if there is none, as for a detached partition, which keeps its trigger for TRUNCATE.
