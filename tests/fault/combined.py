@@ -33,6 +33,7 @@ import combined_idle
 import combined_jobs
 import combined_kafka
 import combined_library
+import combined_mirror
 import combined_mistakes as mistakes
 import combined_packed
 import combined_patroni
@@ -77,6 +78,7 @@ REQUIRED_COVERAGE = [
     *combined_shared.REQUIRED_COVERAGE,
     *combined_jobs.REQUIRED_COVERAGE,
     *combined_erasure.REQUIRED_COVERAGE,
+    *combined_mirror.REQUIRED_COVERAGE,
 ]
 
 
@@ -136,6 +138,7 @@ def take_audit(cluster):
         registers.update(session.execute("SELECT key, value_text FROM pgcursus.kv").fetchall())
         append_times = combined_delay.append_times(session)
         sink_rows = combined_connect.sink_rows(session)
+        mirror = combined_mirror.read(session)
         id_counts = session.execute(TRANSACTIONAL_ID_COUNTS).fetchall()
         session.execute("COMMIT")
         if cluster.store:
@@ -144,6 +147,7 @@ def take_audit(cluster):
         "AUDIT",
         append_times=append_times,
         sink_rows=sink_rows,
+        mirror=mirror,
         id_counts=id_counts,
         logs=logs,
         registers=registers,
@@ -367,6 +371,7 @@ class Run:
         # Each module has producers() and consumers().
         self.modules = [workloads, combined_connect, combined_delay, combined_packed, combined_shared, combined_streams]
         self.modules += [combined_crowd, combined_erasure, combined_idle, combined_jobs, combined_library, storage]
+        self.modules.append(combined_mirror)
         if options.streams_application:
             # Kafka Streams initializes its producer before it restores its state. If the ID expires meanwhile, it starts again.
             self.cluster.settings = self.cluster.settings | {"transactional_id_expiration_ms": 60000}
@@ -463,6 +468,7 @@ class Run:
             "SELECT pgcursus.kv_put(%s, key, 'initial') FROM unnest(%s::text[]) key", [BUCKET, list(KEYS)]
         )
         combined_access.create(self.cluster, [] if self.options.no_acls else combined_access.GUARDED)
+        combined_mirror.create(self.cluster)
         if self.options.python_workers:
             combined_python.create(self.cluster, has_acls=not self.options.no_acls)
         if self.cluster.store:
@@ -566,6 +572,7 @@ class Run:
         wait_for("the index of removed events is deleted", lambda: self.cluster.query(surplus))
         self.cluster.query("SELECT pgcursus.drop_connector(name) FROM pgcursus.connectors")
         self.cluster.query("SELECT pgcursus.drop_bucket(%s)", [BUCKET])
+        combined_mirror.drop_outbox(self.cluster)
         wait_for("the topics are deleted", lambda: resources.drop_topics(self.cluster))
         wait_for("housekeeping has emptied the tables", self.find_leftovers)
 

@@ -1,4 +1,4 @@
-"""The invariants of combined.py (C1 to C48). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C52). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
@@ -53,10 +53,13 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     TOTALS      counts {stage: objects, fault: the records that its copy of the database has read} of the whole run
     ERASE       record_key; the `traces` that the tables then had, and whether the record beside it stayed (keeps_neighbour)
     SEE_CUSTOMERS  keys that a worker or a broker's consumer has received; the second may come from a cache (is_cached)
+    MODIFY      label, name, parameters: a statement on the mirrored table, which `returned` at that time (None: it did not).
+                OK: committed, failed: rolled back. An insert has serials (the row's serial value, lastval() afterwards)
+    MIRROR      mirror: a Mirror
     ERROR       a response that no fault explains
     BASELINE, AUDIT   the state before and after the round: logs {partition: Log}, registers {register: value},
                 dead_letters {value}, append_times {value: Unix ms} of delayed records,
-                sink_rows [(offset, value)] that the sink connector has stored,
+                sink_rows [(offset, value)] that the sink connector has stored, mirror (a Mirror),
                 id_counts [(principal, stored number, real number)] of unexpired transactional ids,
                 groups {group: topic}, and the time by which the groups had `drained` their topics
 
@@ -105,6 +108,14 @@ class Tiers(typing.NamedTuple):
     remote_bytes: int
     offloaded_bytes: int
     objects: list  # (base offset, end offset, size, byte count) of the stored ones, in order
+
+
+class Mirror(typing.NamedTuple):
+    """A table with an outbox and its compacted topic, in one snapshot. combined_mirror.py describes the rows."""
+
+    rows: dict  # key -> row
+    records: dict  # key -> [(partition number, offset, row or None for a tombstone)], in order
+    unrelayed: int = 0  # records of the topic that are still in the outbox
 
 
 def baseline(history):
@@ -871,6 +882,57 @@ def check_erasures(history):
         assert not [key for key in read.keys if erased.get(key, math.inf) < since], read
 
 
+def check_mirror_equals_table(history):
+    """C49: a key's last record is the row of the mirrored table; a key without a row ends in a tombstone or has no record"""
+    for o in history.of("MIRROR", "AUDIT"):
+        if o.mirror.unrelayed and o.kind != "AUDIT":
+            continue
+        for key in o.mirror.rows.keys() | o.mirror.records.keys():
+            row, records = o.mirror.rows.get(key), o.mirror.records.get(key, [])
+            last = records[-1][2] if records else None
+            assert last == row, f"{o.kind} at {o.began:.3f}: key {key} has the row {row}, but ends in {records[-3:]}"
+
+
+def mirrored_keys(history):
+    """(key, records) for each key in each snapshot of the mirror."""
+    return [pair for o in history.of("MIRROR", "AUDIT") for pair in o.mirror.records.items()]
+
+
+def check_mirror_order(history):
+    """C50: the records of a mirrored key are in one partition and in the order of its changes, each once"""
+    # The statements of earlier rounds are not in the history, and precede all that are.
+    spans = collections.defaultdict(lambda: (-math.inf, -math.inf))
+    spans.update((o.label, (o.began, o.returned or math.inf)) for o in history.of("MODIFY", outcome=None))
+    for key, records in mirrored_keys(history):
+        assert len({number for number, _, _ in records}) == 1, f"key {key} is in several partitions: {records}"
+        versions, latest_begin = {}, -math.inf
+        for number, offset, row in records:
+            if row is None:
+                continue
+            began, returned = spans[row["label"]]
+            where = f"{row} at offset {offset} of partition {number}"
+            assert row["version"] > versions.get(row["id"], 0), f"{where} follows version {versions[row['id']]}"
+            assert returned >= latest_begin, f"{where} follows the record of a later statement: {records}"
+            versions[row["id"]], latest_begin = row["version"], max(latest_begin, began)
+
+
+def check_mirror_omits_rollbacks(history):
+    """C51: no record of the mirror is of a statement that was rolled back"""
+    rolled_back = {o.label: o for o in history.of("MODIFY", outcome="failed")}
+    for _, records in mirrored_keys(history):
+        for number, offset, row in records:
+            statement = row and rolled_back.get(row["label"])
+            assert not statement, f"offset {offset} of partition {number} has {row} of {statement}"
+
+
+def check_lastval(history):
+    """C52: after an insert into a table with an outbox, lastval() is the row's serial value"""
+    for o in history.of("MODIFY", outcome=None):
+        if o.serials:
+            serial, lastval = o.serials
+            assert lastval == serial, f"lastval() is {lastval} instead of {serial} after {o}"
+
+
 ALWAYS = [
     check_last_copy_is_kept,
     check_intruders_are_denied,
@@ -899,6 +961,10 @@ AFTER_DRAIN = [
     check_retries,
     check_delays,
     check_connectors,
+    check_mirror_equals_table,
+    check_mirror_order,
+    check_mirror_omits_rollbacks,
+    check_lastval,
     check_streams_counts,
     check_key_order,
     check_shared_groups,

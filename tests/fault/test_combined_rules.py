@@ -4,7 +4,7 @@ import pytest
 
 import combined_rules as rules
 from combined_resources import Sample, TableSize, explain_growth, find_growth
-from combined_rules import COMMITTED, EXACTLY_ONCE_GROUP, INPUT, OUTPUT, QUEUE, UNCOMMITTED, Log, Tiers
+from combined_rules import COMMITTED, EXACTLY_ONCE_GROUP, INPUT, OUTPUT, QUEUE, UNCOMMITTED, Log, Mirror, Tiers
 from test_rules import Story
 
 IN, OUT, JOBS, STATE, BRIEF = (INPUT, 0), (OUTPUT, 0), (QUEUE, 0), ("state", 0), ("brief", 0)
@@ -89,6 +89,29 @@ def tell_tiering(story):
     tell("INVENTORY", "inventory", bucket=bucket, named=named, stored={"stored": 10}, discarded={"lost"})
     tell("LOSSES", "losses", lost=[("offloaded", (7, 0), 0, 2)], local_starts={(7, 0): 2})
     tell("TOTALS", "totals", counts=dict(uploaded=3, deleted=1))
+
+
+def row(label, id=1, version=1):
+    return dict(label=label, id=id, version=version)
+
+
+def tell_mirror(story):
+    """Returns the final state, in which compaction has removed all records of the key `gone`."""
+
+    def modify(label, outcome="OK", serials=None, duration=0.1):
+        operation = story.tell("MODIFY", label, outcome, label=label, serials=serials)
+        operation.returned = operation.began + duration
+
+    modify("insert", serials=(1, 1))
+    modify("undone", "failed", serials=(2, 2))
+    modify("blocked insert", None, duration=5)  # until the row that it meets has been updated and deleted
+    modify("update")
+    rows = [row("last round", id=9), None, row("insert"), row("update", version=2), None, row("blocked insert", id=3)]
+    records = [(0, offset, value) for offset, value in enumerate(rows)]
+    gone = [(1, 0, row("last round", id=8)), (1, 1, None)]
+    story.tell("MIRROR", "lagging", mirror=Mirror({"k": rows[-1]}, {"k": records[:3]}, unrelayed=3))
+    story.tell("MIRROR", "mirror", mirror=Mirror({"k": rows[-1]}, {"k": records, "gone": gone}))
+    return Mirror({"k": rows[-1]}, {"k": records[-1:]})
 
 
 def faultless_story():
@@ -194,6 +217,7 @@ def faultless_story():
     tell("TRIM", "trim", partition=IN, offset=1)
     tell_jobs(story)
     tell_tiering(story)
+    mirror = tell_mirror(story)
     groups = {"readers": INPUT, EXACTLY_ONCE_GROUP: INPUT, "auditors": OUTPUT}
     tell(
         "AUDIT",
@@ -202,6 +226,7 @@ def faultless_story():
         append_times={"published": 1000},
         id_counts=[("", 2, 2), ("ann", 0, 0)],
         sink_rows=[(0, "row")],
+        mirror=mirror,
         groups=groups,
         drained=story.now,
         logs={
@@ -236,6 +261,12 @@ def store(partition, records):
     return doctor
 
 
+def mirrored(name, key, *rows):
+    """Replaces the records of a key in a snapshot of the mirror; None is a tombstone."""
+    records = [(0, offset, value) for offset, value in enumerate(rows)]
+    return lambda story: story.named[name].mirror.records.update({key: records})
+
+
 def tier(name, **fields):
     return lambda story: story.change(name, tiers={IN: story.named[name].tiers[IN]._replace(**fields)})
 
@@ -256,6 +287,30 @@ def both(*doctors):
 
 
 DOCTORED = {
+    rules.check_mirror_equals_table: {
+        "an old version is last": mirrored("mirror", "k", row("insert")),
+        "a row ends in a tombstone": mirrored("mirror", "k", row("blocked insert", id=3), None),
+        "a row has no record": lambda story: story.named["audit"].mirror.records.clear(),
+        "a tombstone is compacted before its value": mirrored("audit", "gone", row("last round", id=8)),
+        "a record is never relayed": change("audit", mirror=Mirror({"k": row("insert")}, {}, unrelayed=1)),
+    },
+    rules.check_mirror_order: {
+        "a trigger's change overtakes its cause": mirrored("lagging", "k", row("insert", version=2), row("insert")),
+        "a record is repeated": mirrored("audit", "k", row("insert"), row("insert")),
+        "a later statement overtakes": mirrored("mirror", "k", row("update", id=3), None, row("insert")),
+        "a record of the last round is late": mirrored("mirror", "k", row("insert"), row("last round", id=9)),
+        "a tombstone in another partition": lambda story: story.named["mirror"]
+        .mirror.records["k"]
+        .append((1, 2, None)),
+    },
+    rules.check_mirror_omits_rollbacks: {
+        "a superseded record": mirrored("lagging", "k", row("undone", id=2), None),
+        "the last record": change("blocked insert", outcome="failed"),
+    },
+    rules.check_lastval: {
+        "the ID of the record": change("insert", serials=(1, 700)),
+        "before a rollback": change("undone", serials=(2, 701)),
+    },
     rules.check_erasures: {
         "a trace": tell("ERASE", record_key="k", traces=[("k", 7)], keeps_neighbour=True),
         "a lost neighbour": tell("ERASE", record_key="k", traces=[], keeps_neighbour=False),
