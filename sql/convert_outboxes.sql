@@ -50,10 +50,11 @@ BEGIN
        WHERE _old.enabled <> 'O' AND CASE e.event WHEN 'truncate' THEN 'delete' = ANY (_old.events) ELSE p.relid = _old.source END);
     PERFORM FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid
       WHERE a.attrelid = _old.source AND (a.attname = _old.names ->> 'key' OR _settings -> 'primary_key' @> jsonb_build_array(jsonb_build_array(a.attname)))
-        AND CASE WHEN jsonb_array_length(_settings -> 'primary_key') > 1 THEN y.typcategory IN ('A', 'C')
-                 ELSE y.typoutput IN ('bpcharout'::regproc, 'jsonb_out'::regproc) END;
+        AND (y.typoutput IN ('float4out'::regproc, 'float8out'::regproc)
+             OR CASE WHEN jsonb_array_length(_settings -> 'primary_key') > 1 THEN y.typcategory IN ('A', 'C')
+                     ELSE y.typoutput IN ('bpcharout'::regproc, 'jsonb_out'::regproc) END);
     IF FOUND THEN
-      RAISE WARNING 'some rows of table % now get other keys in topic "%"', _old.source, _old.topic
+      RAISE WARNING 'rows of table % may now get other keys in topic "%"', _old.source, _old.topic
         USING HINT = 'See "Before you upgrade" in the changelog.';
     END IF;
   END LOOP;
@@ -67,6 +68,14 @@ BEGIN
   DROP FUNCTION pgcursus_internal.collect_rows() CASCADE;
   PERFORM set_config('role', current_setting('pgcursus.migrating_role'), true);
   FOREACH _statement IN ARRAY coalesce(_statements, '{}') LOOP
+    EXECUTE _statement;
+  END LOOP;
+  FOR _statement IN  -- a detached partition has kept its triggers for TRUNCATE
+    SELECT format('DROP TRIGGER %I ON %s', t.tgname, t.tgrelid::regclass)
+      FROM pg_trigger t
+     WHERE t.tgrelid = ANY (current_setting('pgcursus.old_outbox_tables')::oid[]) AND t.tgnargs = 3 AND t.tgtype & 1 = 0
+       AND t.tgfoid = 'pgcursus_internal.publish_rows()'::regprocedure
+  LOOP
     EXECUTE _statement;
   END LOOP;
   PERFORM set_config('role', _owner, true);

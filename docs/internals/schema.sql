@@ -95,6 +95,9 @@ CREATE SEQUENCE outbox_relay_idle AS bigint MINVALUE 0 MAXVALUE 1;
 -- 1 if publishers notify a caller of maintain(), 0 if they notify the brokers.
 CREATE SEQUENCE outbox_relay_is_stand_in AS bigint MINVALUE 0 MAXVALUE 1;
 
+-- The result of lastval() in a session that has published; see restore_lastval().
+CREATE SEQUENCE restored_lastval AS bigint MINVALUE -9223372036854775808 START 0 CYCLE;
+
 -- The first value of storage_over_limit since usage last exceeded the limit; see is_exempt_from_storage_limit().
 CREATE SEQUENCE storage_first_over_limit AS bigint MINVALUE 0;
 
@@ -507,8 +510,8 @@ CREATE TABLE console_sessions (
 -- The notifications of SQL clients while max_prepared_transactions is above 0, until a broker sends them; see
 -- notify_brokers().
 CREATE TABLE deferred_notifications (
-  -- Order of the calls.
-  id bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
+  -- The time of the call, and random bytes.
+  id bytea NOT NULL DEFAULT timestamptz_send(clock_timestamp()) || uuid_send(gen_random_uuid()),
   -- As passed to notify_brokers().
   kind text NOT NULL,
   -- Likewise.
@@ -1317,22 +1320,6 @@ CREATE TABLE offset_trim_progress (
   CONSTRAINT offset_trim_progress_id_check CHECK (id)
 );
 
--- The records that a transaction has published for each key of an outbox() table; see enqueue_row_change(). Only
--- that transaction uses the row, and the relay deletes it with the key's records.
-CREATE UNLOGGED TABLE outbox_key_states (
-  -- Hash of the transaction, table, log and key.
-  id bytea NOT NULL,
-  -- Row versions seen for the key.
-  versions jsonb NOT NULL DEFAULT '{}'::jsonb,
-  -- The key's last record in outbox_records.
-  last_id bigint NOT NULL DEFAULT 0,
-  -- Whether that record is a tombstone.
-  is_tombstone boolean NOT NULL DEFAULT false,
-  -- A copy of the live row's record, published again if last_id belongs to a removed row version.
-  repeat_id bigint,
-  CONSTRAINT outbox_key_states_pkey PRIMARY KEY (id)
-) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1, fillfactor=80);
-
 -- The relay's progress: it has processed the outbox rows that are visible in `seen` and have an id up to
 -- `position`. Each step inserts a row and deletes the previous one.
 CREATE TABLE outbox_progress (
@@ -1385,8 +1372,6 @@ CREATE TABLE outbox_records (
   staged_at timestamp with time zone NOT NULL DEFAULT statement_timestamp(),
   -- Topic name for log messages, because the log may no longer belong to a topic.
   topic text COLLATE "C",
-  -- See outbox_key_states.
-  key_state_id bytea,
   -- Dead letters only: copied from the original record.
   schema_version bigint,
   -- Dead letters only.
@@ -2120,8 +2105,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_88 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_88)
+  version_89 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_89)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2270,6 +2255,34 @@ CREATE TABLE stable_offset_floors (
   stable_offset bigint NOT NULL,
   CONSTRAINT stable_offset_floors_pkey PRIMARY KEY (log_id, partition, stable_offset)
 );
+
+-- The changes of tables with an outbox, from the moment of the change until its trigger fires at the end of the
+-- statement. No other transaction sees a row.
+CREATE UNLOGGED TABLE staged_changes (
+  -- The transaction that has made the change.
+  xid xid8 NOT NULL,
+  -- The table or partition.
+  table_id oid NOT NULL,
+  -- Topic name.
+  topic text COLLATE "C" NOT NULL,
+  -- As TG_OP.
+  operation text COLLATE "C" NOT NULL,
+  -- The ctid of the new or deleted row. For TRUNCATE, any unique text.
+  row_id text COLLATE "C" NOT NULL,
+  -- The ID in outbox_records for the tombstone of removed_key.
+  tombstone_id bigint,
+  -- The key that the table no longer has. NULL: there is no tombstone.
+  removed_key bytea,
+  -- The ID in outbox_records for the new row. NULL: there is none.
+  record_id bigint,
+  -- Record key.
+  key bytea,
+  -- Record value.
+  payload bytea STORAGE EXTERNAL,
+  -- The value of the headers column, as JSON.
+  headers bytea,
+  CONSTRAINT staged_changes_pkey PRIMARY KEY (xid, table_id, topic, operation, row_id)
+) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
 
 -- The caller of maintain() that stands in for a broker, and its schedule. There is at most one row, and none
 -- after a crash or a failover. The relay's advisory lock protects it.
@@ -3624,6 +3637,24 @@ CREATE TYPE stream_proof AS (
   proof_hwm bigint,
   status text,
   diagnostic text
+);
+
+-- A table's outbox, with the current names of its columns; see inspect_outbox().
+CREATE TYPE table_outbox AS (
+  -- Of insert, update and delete.
+  events text[],
+  -- The named key column, or those of the primary key. NULL: the records have no key.
+  key_columns text[],
+  -- NULL: the row.
+  payload text,
+  -- NULL: none.
+  headers text,
+  -- The columns of the row that are published. NULL: all.
+  columns text[],
+  -- Why the outbox is not sound. NULL: it is.
+  problem text,
+  -- A sentence for the hint.
+  remedy text
 );
 
 -- The result of topic_definition(). Its fields have the meaning of the columns of the view topics.

@@ -29,7 +29,7 @@ VALUES = {
     "uuid": [f"'{str(n) * 32}'" for n in range(5)],
     "timestamp with time zone": ["'2026-01-01 00:00+00'", "'2026-07-01 12:00:00.5+02'", "'infinity'"],
     "bytea": ["''", "'\\x00'", "'\\xff61'", "'a'"],
-    "json": ["NULL", "'null'", "'{\"b\": 1,  \"a\": [2]}'", "'\"\\u0000\"'"],
+    "json": ["NULL", "'null'", '\'{"b": 1,  "a": [2]}\'', "'\"\\u0000\"'"],
     "interval": ["NULL", "'1 day 2 hours'"],
 }
 KEY_TYPES = ["integer", "text", "character(4)", "uuid", "timestamp with time zone", "bytea"]
@@ -108,10 +108,8 @@ class Model:
                 f"""CREATE TABLE {table}_{remainder} ({", ".join(rng.sample(columns, len(columns)))});
                     ALTER TABLE {table} ATTACH PARTITION {table}_{remainder} FOR VALUES WITH (MODULUS 2, REMAINDER {remainder})"""
             )
-        self.checker.execute(
-            f"""CREATE TRIGGER "~stamp" BEFORE INSERT OR UPDATE ON {table} FOR EACH ROW
-                EXECUTE FUNCTION stamp({"1" if self.lists_columns else ""})"""
-        )
+        self.checker.execute(f"""CREATE TRIGGER "~stamp" BEFORE INSERT OR UPDATE ON {table} FOR EACH ROW
+                EXECUTE FUNCTION stamp({"1" if self.lists_columns else ""})""")
         for number, (name, timing) in enumerate([("a", "AFTER"), ("z", "AFTER"), ("b", "BEFORE")]):
             if rng.random() < 0.6:
                 self.checker.execute(
@@ -182,7 +180,13 @@ class Model:
                 f"WITH gone AS (DELETE FROM {table} WHERE {some} RETURNING *) {insert} SELECT {names} FROM gone",
                 f"""MERGE INTO {table} t USING (VALUES {rows}) s ({names}) ON t.v = s.v WHEN MATCHED AND s.v % 2 = 0 THEN DELETE
                     WHEN MATCHED THEN UPDATE SET v = {v} WHEN NOT MATCHED THEN INSERT ({names}) VALUES ({names})""",
-                rng.choice([f"TRUNCATE {table}{'_0' if self.is_partitioned else ''}", f"TRUNCATE {table}", f"SET {rng.choice(SETTINGS)}"]),
+                rng.choice(
+                    [
+                        f"TRUNCATE {table}{'_0' if self.is_partitioned else ''}",
+                        f"TRUNCATE {table}",
+                        f"SET {rng.choice(SETTINGS)}",
+                    ]
+                ),
             ]
         )
 
@@ -215,7 +219,9 @@ class Model:
         """Returns whether it has committed."""
         rng = self.rng
         if session.info.transaction_status == psycopg.pq.TransactionStatus.IDLE:
-            session.execute(f"BEGIN ISOLATION LEVEL {rng.choice(['READ COMMITTED'] * 3 + ['REPEATABLE READ', 'SERIALIZABLE'])}")
+            session.execute(
+                f"BEGIN ISOLATION LEVEL {rng.choice(['READ COMMITTED'] * 3 + ['REPEATABLE READ', 'SERIALIZABLE'])}"
+            )
         elif rng.random() < 0.3:
             try:
                 session.execute("ROLLBACK" if rng.random() < 0.1 else "COMMIT")
@@ -230,7 +236,11 @@ class Model:
         except psycopg.Error as error:
             if error.sqlstate == NOT_SOUND and self.may_be_unsound:
                 self.coverage["not sound"] += 1
-            elif not error.sqlstate.startswith(REFUSALS) or "pgcursus" in (error.diag.context or "") and error.sqlstate[:2] in ("22", "42"):
+            elif (
+                not error.sqlstate.startswith(REFUSALS)
+                or "pgcursus" in (error.diag.context or "")
+                and error.sqlstate[:2] in ("22", "42")
+            ):
                 raise
         return False
 
@@ -252,13 +262,20 @@ class Model:
     def check(self):
         self.checker.execute("CALL pgcursus.drain_outbox()")
         query = 'SELECT partition, key, payload_text FROM pgcursus.records(%s) ORDER BY partition, "offset"'
-        records = [(partition, key, text and json.loads(text)) for partition, key, text in self.checker.execute(query, [self.topic])]
+        records = [
+            (partition, key, text and json.loads(text))
+            for partition, key, text in self.checker.execute(query, [self.topic])
+        ]
         self.check_order(records)
         topic = {key: row for key, row in {key: row for _, key, row in records}.items() if row}
         try:
-            rows = [json.loads(text) for (text,) in self.checker.execute(f"SELECT to_json(r.*)::text FROM {self.table} r")]
+            rows = [
+                json.loads(text) for (text,) in self.checker.execute(f"SELECT to_json(r.*)::text FROM {self.table} r")
+            ]
             columns = {column.number: column for column in self.columns(self.checker)}
-            [problem] = self.checker.execute("SELECT problem FROM pgcursus.outboxes WHERE topic = %s", [self.topic]).fetchone()
+            [problem] = self.checker.execute(
+                "SELECT problem FROM pgcursus.outboxes WHERE topic = %s", [self.topic]
+            ).fetchone()
         except psycopg.errors.LockNotAvailable:  # the other session is changing the table
             return
         assert sorted(row["stamp"] for row in topic.values()) == sorted(row["stamp"] for row in rows)
@@ -312,7 +329,9 @@ def test_the_topic_equals_the_table_after_each_commit(monkeypatch, make_cluster,
     dsn = make_cluster(is_new=True, autovacuum="off").dsn  # its locks would make runs differ
     harness.migrate(dsn)
     options = dict(autocommit=True, prepare_threshold=None, options="-c lock_timeout=1ms -c TimeZone=UTC")
-    with psycopg.connect(dsn, **options) as checker, psycopg.connect(dsn, **options) as one, psycopg.connect(dsn, **options) as two:
+    with psycopg.connect(dsn, **options) as checker, psycopg.connect(dsn, **options) as one, psycopg.connect(
+        dsn, **options
+    ) as two:
         checker.execute(SCHEMA)
         coverage = collections.Counter()
         for number in itertools.count():

@@ -25,7 +25,7 @@
 -- publish: publishes one record in the caller's transaction. It reaches the log shortly after the commit.
 --
 -- Arguments: topic;
---            key          any type, converted like payload; omitted or NULL: no key;
+--            key          any type, converted like payload, but ROW(a, b) to a JSON array; omitted or NULL: no key;
 --            payload      required; any type; text, json and bytea are stored byte for byte, and other types as JSON text
 --              without the quotes around a string; NULL: a tombstone;
 --            partition    NULL: the topic's partitioner chooses; with no key or with round_robin, any partition;
@@ -246,7 +246,7 @@ $$;
 -- Tables:    as append_now().
 --
 -- It first appends the partition's records that publish() has accepted and that this transaction can see, so it never
--- overtakes them.
+-- overtakes them. The exception is a call within a statement that changes a table with an outbox for the same topic.
 --
 -- Use it in short transactions that need the offset, and publish() otherwise: all other writers of the partition wait
 -- until the transaction ends. To avoid deadlocks, write to several partitions in topic and partition order, as

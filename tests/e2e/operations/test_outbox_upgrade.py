@@ -34,7 +34,10 @@ def old(old_cluster):
     sql(dsn, f"ALTER DATABASE {name} OWNER TO admin; GRANT ALL ON SCHEMA public TO shop")
     sql(dsn_with(dsn, user="admin"), old_cluster.script)
     [[owner]] = sql(dsn, "SELECT nspowner::regrole FROM pg_namespace WHERE nspname = 'pgcursus'")
-    sql(dsn, f"GRANT {owner.removesuffix('_owner')}_writer TO shop; SELECT pgcursus.create_topic(t, 1) FROM unnest('{{a,b,c}}'::text[]) t")
+    sql(
+        dsn,
+        f"GRANT {owner.removesuffix('_owner')}_writer TO shop; SELECT pgcursus.create_topic(t, 1) FROM unnest('{{a,b,c}}'::text[]) t",
+    )
     return dsn
 
 
@@ -57,7 +60,9 @@ def test_outboxes_keep_their_settings_and_get_the_order_of_their_changes(old):
             ALTER TABLE history RENAME trace TO headers;
             CREATE TABLE visits (id int, at timestamptz, PRIMARY KEY (id, at)) PARTITION BY RANGE (id);
             CREATE TABLE early PARTITION OF visits FOR VALUES FROM (0) TO (10);
+            CREATE TABLE detached PARTITION OF visits FOR VALUES FROM (-10) TO (0);
             SELECT pgcursus.outbox('visits', 'b', {MIRROR});
+            ALTER TABLE visits DETACH PARTITION detached;
             CREATE TABLE later PARTITION OF visits DEFAULT;
             INSERT INTO visits VALUES (10, '2026-01-01 00:00+00');
             CREATE TABLE paused (id int PRIMARY KEY);
@@ -65,12 +70,17 @@ def test_outboxes_keep_their_settings_and_get_the_order_of_their_changes(old):
             ALTER TABLE paused DISABLE TRIGGER USER""",
     )
     harness.migrate(old)
-    assert sql(old, "SELECT source, key, payload, headers, problem ~ 'is disabled' FROM pgcursus.outboxes ORDER BY topic") == [
+    assert sql(
+        old, "SELECT source, key, payload, headers, problem ~ 'is disabled' FROM pgcursus.outboxes ORDER BY topic"
+    ) == [
         ["history", "{subject}", "event", "headers", ""],
         ["visits", "{id,at}", "", "", ""],
         ["paused", "{id}", "", "", "t"],
     ]
-    as_shop(old, "INSERT INTO history VALUES ('k', 'created'); TRUNCATE later; INSERT INTO paused VALUES (1); TRUNCATE paused")
+    as_shop(
+        old,
+        "INSERT INTO history VALUES ('k', 'created'); TRUNCATE later; INSERT INTO paused VALUES (1); TRUNCATE paused",
+    )
     assert sql(old, RECORDS.format("a")) == [["k", "created"], ["k", "approved"]]
     [[key, _], tombstone] = sql(old, RECORDS.format("b"))
     assert tombstone == [key, "-"]
@@ -109,8 +119,11 @@ def test_the_upgrading_role_needs_the_rights_of_the_tables_owner(old):
 
 
 def test_the_changelogs_step_moves_the_rows_of_a_character_key(old):
-    as_shop(old, f"CREATE TABLE t (code char(4) PRIMARY KEY); SELECT pgcursus.outbox('t', 'a', {MIRROR}); INSERT INTO t VALUES ('ab')")
-    assert "table public.t now get other keys" in migrate(old).stderr
+    as_shop(
+        old,
+        f"CREATE TABLE t (code char(4) PRIMARY KEY); SELECT pgcursus.outbox('t', 'a', {MIRROR}); INSERT INTO t VALUES ('ab')",
+    )
+    assert "table public.t may now get other keys" in migrate(old).stderr
     as_shop(old, "SELECT pgcursus.publish('a', to_json(code) #>> '{}', NULL::text) FROM t; UPDATE t SET code = code")
     assert dict(sql(old, RECORDS.format("a"))) == {"ab  ": "-", "ab": '{"code": "ab  "}'}
 

@@ -7,8 +7,7 @@ from sessions import ROOT, equal, finish, psql
 
 # Functions that write records, offsets, memberships or the broker's own bookkeeping. Add a function here only if no
 # administrator would look for its calls in the audit log.
-DATA_PLANE = set(
-    """
+DATA_PLANE = set("""
     abort_overdue_transactions abort_srwv_transaction acknowledge add_crs2_transaction_offsets
     add_srwv_transaction_write add_transaction_offsets advance_high_watermarks append append_batch_now append_events
     append_in_transactions append_many append_now append_stream append_to_object append_to_stream append_transactional
@@ -20,7 +19,7 @@ DATA_PLANE = set(
     cancel_delayed cancel_delayed_as change_bucket change_key change_key_at_revision check_log_epoch
     check_outbox_delay claim_push
     classic_group_join_member classic_group_record_heartbeat classic_group_remove_members classic_group_sync_late
-    classic_group_sync_member clean_transactions collect_rows commit_group_offsets commit_offset commit_offset_as
+    classic_group_sync_member clean_transactions commit_group_offsets commit_offset commit_offset_as
     commit_offsets commit_srwv_transaction compact_logs consume consume_as consumer_group_heartbeat delete_object
     deliver_due_records drain_outbox end_console_session end_producer_transaction end_transaction
     end_transaction_and_bump enqueue_record enqueue_record_batch expire_audit_events expire_buckets
@@ -40,8 +39,7 @@ DATA_PLANE = set(
     maintain release_disk_reserve report_failed_write store_housekeeping_settings
     transaction_status trim_buckets trim_offset_commits report_broker_activity unregister_broker wake_listeners
     wake_limited_queues
-""".split()
-)
+""".split())
 
 # A data-plane call reaches audit() through these only in rare cases. The broker does not log the event.
 SIDE_EFFECTS = {"dead_letter_topic", "end_overdue", "require_acls", "require_authentication", "store_broker_limits"}

@@ -24,11 +24,8 @@ def replay(session, topic):
 with Session() as one, Session() as two, Session() as reader:
     one.run("\\set ON_ERROR_ROLLBACK on\nSELECT")
     # The transaction that began first changes the row last.
-    psql(
-        create_topic("c")
-        + f"""; CREATE TABLE c (dropped int, id int PRIMARY KEY, code text UNIQUE, v text);
-         INSERT INTO c VALUES (0, 1, 'a', ''), (0, 2, 'b', ''); SELECT pgcursus.outbox('c', 'c', {ALL})"""
-    )
+    psql(create_topic("c") + f"""; CREATE TABLE c (dropped int, id int PRIMARY KEY, code text UNIQUE, v text);
+         INSERT INTO c VALUES (0, 1, 'a', ''), (0, 2, 'b', ''); SELECT pgcursus.outbox('c', 'c', {ALL})""")
     one.run("BEGIN; UPDATE c SET v = 'one' WHERE id = 2")
     two.run("BEGIN; DELETE FROM c WHERE id = 1")
     one.send("INSERT INTO c VALUES (0, 1, 'a', 'one'); COMMIT")
@@ -73,7 +70,10 @@ with Session() as one, Session() as two, Session() as reader:
     psql(create_topic("news") + "; CREATE TABLE news (id int PRIMARY KEY); SELECT pgcursus.outbox('news', 'news')")
     one.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
     two.run("ALTER TABLE news DROP CONSTRAINT news_pkey")
-    ok("after the snapshot" in one.run("INSERT INTO news VALUES (1); ROLLBACK"), "a_dropped_key_is_noticed_from_any_snapshot")
+    ok(
+        "after the snapshot" in one.run("INSERT INTO news VALUES (1); ROLLBACK"),
+        "a_dropped_key_is_noticed_from_any_snapshot",
+    )
     two.run("ALTER TABLE news ADD PRIMARY KEY (id); BEGIN; ALTER TABLE news DROP CONSTRAINT news_pkey")
     one.send("COPY news FROM PROGRAM 'echo 1'")  # it takes its snapshot before it waits
     wait_until_blocked(reader, one)
@@ -93,21 +93,20 @@ with Session() as one, Session() as two, Session() as reader:
     one.run("ROLLBACK")
 
 # Restored tables have new OIDs, and lower column numbers where a column was dropped.
-psql(
-    create_topic("parted")
-    + f"""; CREATE TABLE parted (dropped int, id int PRIMARY KEY) PARTITION BY RANGE (id);
+psql(create_topic("parted") + f"""; CREATE TABLE parted (dropped int, id int PRIMARY KEY) PARTITION BY RANGE (id);
      CREATE TABLE parted_low PARTITION OF parted FOR VALUES FROM (MINVALUE) TO (4);
      CREATE TABLE parted_high PARTITION OF parted DEFAULT;
      SELECT pgcursus.outbox('parted', 'parted', {ALL});
      ALTER TABLE parted DROP dropped;
-     INSERT INTO parted VALUES (1), (5)"""
-)
+     INSERT INTO parted VALUES (1), (5)""")
 tables = ["-t", "c", "-t", "parted*", "-t", "news"]
 dump = subprocess.run(["pg_dump", *tables, URI], check=True, capture_output=True, text=True).stdout
 psql("DROP TABLE c, parted, news;" + dump)
 with Session() as restored:
     equal(restored.run("SELECT count(*), min(problem) FROM outboxes"), "3|", "outboxes_are_sound_after_a_dump")
-    restored.run("UPDATE c SET name = 'moved', v = '6' WHERE id = 5; UPDATE parted SET id = 7 - id; TRUNCATE parted_low")
+    restored.run(
+        "UPDATE c SET name = 'moved', v = '6' WHERE id = 5; UPDATE parted SET id = 7 - id; TRUNCATE parted_low"
+    )
     equal(
         (replay(restored, "c").get("key"), replay(restored, "c").get("moved")),
         (None, 6),
@@ -115,5 +114,7 @@ with Session() as restored:
     )
     equal(replay(restored, "parted"), {"6": {"id": 6}}, "partitions_are_followed_through_a_dump")
     restored.run("INSERT INTO news VALUES (2), (3)")
-    equal(sorted(key for key, _ in records(restored, "news")), ["1", "2", "3"], "inserts_are_published_once_after_a_dump")
+    equal(
+        sorted(key for key, _ in records(restored, "news")), ["1", "2", "3"], "inserts_are_published_once_after_a_dump"
+    )
 finish()

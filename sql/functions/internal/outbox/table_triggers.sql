@@ -149,9 +149,9 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 #print_strict_params off
 DECLARE
-  _topic   pgcursus_internal.topic_definitions;
-  _change  pgcursus_internal.staged_changes;
-  _ignored bigint;
+  _topic  pgcursus_internal.topic_definitions;
+  _change pgcursus_internal.staged_changes;
+  _id     bigint;
 BEGIN
   LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
   _topic := outbox_topic(TG_RELID, TG_ARGV[0]);
@@ -169,7 +169,7 @@ BEGIN
        WHERE (s.xid, s.table_id, s.topic, s.operation) = (pg_current_xact_id(), TG_RELID, TG_ARGV[0], TG_OP)
       RETURNING s.*
     LOOP
-      _ignored := enqueue_change(_topic, _change);
+      _id := enqueue_change(_topic, _change);
     END LOOP;
   ELSE
     _change := take_staged_change(TG_RELID, TG_ARGV[0], TG_OP, CASE TG_OP WHEN 'DELETE' THEN OLD.ctid ELSE NEW.ctid END::text);
@@ -178,9 +178,13 @@ BEGIN
         MESSAGE = format('cannot publish a row of table %s to topic "%s" because its key is NULL', TG_RELID::regclass, _topic.name),
         DETAIL = 'The outbox publishes deletes, and a tombstone needs a key.';
     END IF;
-    _ignored := enqueue_change(_topic, _change);
+    _id := enqueue_change(_topic, _change);
   END IF;
-  IF pg_sequence_last_value('outbox_relay_idle') = 1 THEN
+  IF _id IS NULL THEN
+    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
+      MESSAGE = format('cannot publish table %s to topic "%s" because its triggers are incomplete', TG_RELID::regclass, _topic.name),
+      HINT = 'Call pgcursus.outbox() for the table again, or pgcursus.drop_outbox().';
+  ELSIF pg_sequence_last_value('outbox_relay_idle') = 1 THEN
     PERFORM notify_relay();
   END IF;
   RETURN NULL;
@@ -189,7 +193,7 @@ $$;
 
 -- take_staged_change (private): removes and returns the staged change of a row.
 --
--- Errors:    object_not_in_prerequisite_state if there is none.
+-- Returns:   a change without IDs if there is none.
 -- Tables:    staged_changes (written).
 --
 -- At SERIALIZABLE, an index scan takes a predicate lock on a page into which other transactions insert, and would make unrelated
@@ -213,18 +217,13 @@ BEGIN
      WHERE (s.xid, s.table_id, s.topic, s.operation, s.row_id) = (pg_current_xact_id(), _table::oid, _topic, _operation, _row)
     RETURNING s.* INTO _change;
   END IF;
-  IF coalesce(_change.tombstone_id, _change.record_id) IS NULL THEN
-    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-      MESSAGE = format('cannot publish table %s to topic "%s" because its triggers are incomplete', _table, _topic),
-      HINT = 'Call pgcursus.outbox() for the table again, or pgcursus.drop_outbox().';
-  END IF;
   RETURN _change;
 END
 $$;
 
 -- enqueue_change (private): inserts the tombstone and the record of a staged change into the outbox.
 --
--- Returns:   as enqueue_trigger_record(). Callers assign it, which is cheaper than PERFORM.
+-- Returns:   the ID of the last record; NULL if there is none.
 CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_change(
   _topic pgcursus_internal.topic_definitions, _change pgcursus_internal.staged_changes)
 RETURNS bigint
