@@ -34,11 +34,13 @@ VALUES = {
 }
 KEY_TYPES = ["integer", "text", "character(4)", "uuid", "timestamp with time zone", "bytea"]
 SETTINGS = ["TimeZone = 'Asia/Kolkata'", "DateStyle = 'ISO, DMY'", "bytea_output = escape", "IntervalStyle = iso_8601"]
-# The classes and codes with which PostgreSQL or the outbox may refuse a random statement.
-REFUSALS = ("0A", "21", "22", "23", "27", "2B", "40", "42", "55006", "55P03")
+# The classes and codes with which the outbox may refuse a statement although it is sound, and those that only PostgreSQL may use.
+# Above READ COMMITTED, ALTER TABLE fails with XX000 if another session has replaced a constraint.
+REFUSALS = ("0A", "40", "55P03")
+OWN_ERRORS = ("21", "22", "23", "27", "2B", "42", "55006", "XX000")
 NOT_SOUND = "55000"
 # A run continues until each of these has happened.
-REQUIRED_COVERAGE = ["changed", "nested", "not sound", "repaired", "harmless DDL", "TRUNCATE", "moved"]
+REQUIRED_COVERAGE = ["changed", "nested", "not sound", "repaired", "wider key", "harmless DDL", "TRUNCATE", "moved"]
 
 SCHEMA = """
     CREATE SEQUENCE stamps;
@@ -77,6 +79,11 @@ class Column:
     name: str  # quoted
     type: str
     is_generated: bool
+
+
+def is_refusal(error):
+    is_from_outbox = "pgcursus" in (error.diag.context or "")
+    return error.sqlstate.startswith(REFUSALS if is_from_outbox else REFUSALS + OWN_ERRORS)
 
 
 class Model:
@@ -124,14 +131,16 @@ class Model:
         found = [Column(*row) for row in session.execute(query, [self.table])]
         return [column for column in found if column.name not in ("v", "stamp", "writer")]
 
+    def unique_columns(self):
+        query = "SELECT max(conkey) FROM pg_constraint WHERE conname = %s AND NOT condeferrable"
+        return self.checker.execute(query, [f"{self.table}_key"]).fetchone()[0]
+
     def create_outbox(self):
         """Publishes the table to a new topic, beginning with its rows, as the guide does. Returns False if it has no key."""
-        query = "SELECT conkey FROM pg_constraint WHERE conname = %s"
-        constraint = self.checker.execute(query, [f"{self.table}_key"]).fetchone()
-        if not constraint:
-            return False
-        self.key, self.topic = constraint[0], next(self.topics)
+        self.key, self.topic = self.unique_columns(), next(self.topics)
         columns = {column.number: column for column in self.columns(self.checker)}
+        if not self.key or not columns.keys() >= set(self.key):  # it may include the stamp
+            return False
         self.listed = self.rng.sample(sorted(columns), 1) if self.lists_columns else None
         names = "(SELECT array_agg(attname::text) FROM pg_attribute WHERE attrelid = '{}'::regclass AND attnum = ANY (ARRAY{}))"
         arguments = f", key => {names.format(self.table, self.key)}[1]" if self.names_key else ""
@@ -197,7 +206,9 @@ class Model:
         is_used = column.number in self.key + (self.listed or [])
         kind = rng.choice(["VIRTUAL", "STORED"] if self.has_virtual_columns else ["STORED"])
         new_key = f"{alter} DROP CONSTRAINT IF EXISTS {self.table}_key, ADD CONSTRAINT {self.table}_key"
-        new_key += f" {'UNIQUE' if self.names_key else 'PRIMARY KEY'} ({column.name})"
+        new_key += " UNIQUE" if self.names_key else " PRIMARY KEY"
+        key = ", ".join([column.name for column in columns if column.number in self.key] + ["stamp"])
+        new_key, wider_key = f"{new_key} ({column.name})", f"{new_key} ({key})"
         swap = f"{alter} ADD {fresh} {column.type}; {alter} RENAME {column.name} TO {next(self.names)}; {alter} RENAME {fresh} TO {column.name}"
         return rng.choice(
             [
@@ -210,6 +221,7 @@ class Model:
                 (swap, not is_used),
                 (new_key, False),
                 (f"{new_key} DEFERRABLE", False),
+                (wider_key, False),
                 (f"{alter} DROP CONSTRAINT {self.table}_key", False),
                 (f"CREATE TABLE {fresh} () INHERITS ({self.table})", False),
             ]
@@ -236,11 +248,7 @@ class Model:
         except psycopg.Error as error:
             if error.sqlstate == NOT_SOUND and self.may_be_unsound:
                 self.coverage["not sound"] += 1
-            elif (
-                not error.sqlstate.startswith(REFUSALS)
-                or "pgcursus" in (error.diag.context or "")
-                and error.sqlstate[:2] in ("22", "42")
-            ):
+            elif not is_refusal(error):
                 raise
         return False
 
@@ -257,6 +265,7 @@ class Model:
         session.execute(statement)
         self.may_be_unsound |= not stays_sound
         self.coverage["harmless DDL"] += stays_sound
+        self.coverage["wider key"] += statement.endswith("stamp)")
         [self.shape_since] = session.execute("SELECT nextval('stamps')").fetchone()
 
     def check(self):
@@ -280,6 +289,7 @@ class Model:
             return
         assert sorted(row["stamp"] for row in topic.values()) == sorted(row["stamp"] for row in rows)
         assert self.may_be_unsound or not problem
+        assert problem or self.unique_columns() == self.key
         if problem:
             return
         names = {number: column.name.strip('"') for number, column in columns.items()}
@@ -338,6 +348,7 @@ def test_the_topic_equals_the_table_after_each_commit(monkeypatch, make_cluster,
             Model(random.Random(f"{SEED} {number}"), f"t{number}", checker, coverage).run([one, two])
             one.execute("ROLLBACK")
             two.execute("ROLLBACK")
+            checker.execute(f"DROP TABLE t{number} CASCADE")
             if number + 1 >= TABLES and all(coverage[name] for name in REQUIRED_COVERAGE):
                 break
         assert checker.execute("SELECT count(*) FROM pgcursus_internal.staged_changes").fetchone() == (0,)

@@ -328,6 +328,7 @@ def test_every_check_is_documented_and_provoked_by_a_test():
     files += ["e2e/storage/test_compaction_backlog.py", "e2e/storage/test_life_cycle.py"]
     files += ["e2e/operations/test_schema_script.py", "sql/storage/policy.sql"]
     files += ["e2e/storage/test_min_insync_replicas.py", "e2e/cli/test_effects.py", "sql/queue/owed_jobs.sql"]
+    files += ["sql/outbox/table_soundness.sql"]
     tests = "".join((ROOT / "tests" / file).read_text() for file in files)
     assert sorted(documented) == checks
     assert [check for check in checks if check not in tests] == []
