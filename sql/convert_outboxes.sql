@@ -37,17 +37,12 @@ BEGIN
           USING ERRCODE = 'invalid_parameter_value', HINT = 'Call pgcursus.outbox() for the table again.';
       END IF;
       _settings := outbox_settings(_old.source, _old.names ->> 'key', _old.names ->> 'payload', _old.names ->> 'headers', _old.events, NULL);
-      _statements := _statements || outbox_removal(_old.source, _old.topic) || outbox_creation(_old.source, _old.topic, _settings, _old.is_approved);
+      _statements := _statements || outbox_removal(_old.source, _old.topic)
+                     || outbox_creation(_old.source, _old.topic, _settings, _old.is_approved, _old.enabled);
     EXCEPTION WHEN invalid_parameter_value THEN
       GET STACKED DIAGNOSTICS _hint = PG_EXCEPTION_HINT;
       _problems := _problems || format('%s. %s', SQLERRM, _hint);
     END;
-    _statements := _statements || ARRAY(
-      SELECT format('ALTER TABLE %s %s TRIGGER %I', p.relid,
-                    CASE _old.enabled WHEN 'D' THEN 'DISABLE' WHEN 'A' THEN 'ENABLE ALWAYS' ELSE 'ENABLE REPLICA' END,
-                    outbox_trigger_name(_old.topic, e.event))
-        FROM table_and_partitions(_old.source) p, unnest(_old.events || 'truncate'::text) AS e (event)
-       WHERE _old.enabled <> 'O' AND CASE e.event WHEN 'truncate' THEN 'delete' = ANY (_old.events) ELSE p.relid = _old.source END);
     PERFORM FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid
       WHERE a.attrelid = _old.source AND (a.attname = _old.names ->> 'key' OR _settings -> 'primary_key' @> jsonb_build_array(jsonb_build_array(a.attname)))
         AND (y.typoutput IN ('float4out'::regproc, 'float8out'::regproc)

@@ -27,8 +27,9 @@ CREATE UNLOGGED TABLE pgcursus_internal.staged_changes (
         toast.autovacuum_vacuum_cost_delay = 0);
 ALTER TABLE pgcursus_internal.staged_changes ALTER payload SET STORAGE EXTERNAL;
 
--- The result of lastval() in a session that has published; see restore_lastval().
-CREATE UNLOGGED SEQUENCE pgcursus_internal.restored_lastval MINVALUE -9223372036854775808 START 0 CYCLE;
+-- The result of lastval() in a session that has published; see restore_lastval(). An unlogged sequence would be
+-- unreadable on a standby that is promoted before its next restartpoint, as observed on PostgreSQL 15.18.
+CREATE SEQUENCE pgcursus_internal.restored_lastval MINVALUE -9223372036854775808 START 0 CYCLE;
 
 -- A table's outbox, with the current names of its columns; see inspect_outbox().
 CREATE TYPE pgcursus_internal.table_outbox AS (

@@ -94,7 +94,7 @@ SELECT alike(pg_temp.after('payload => ''body''', m), 'cannot % column%', 'Postg
 \set trigger pgcursus_outbox_e358efa4_
 SELECT alike(pg_temp.after(:'all', v.migration, ''), 'Changes can be missed because ' || v.message, 'the view names it: ' || left(v.migration, 40))
   FROM (VALUES
-    ('ALTER TABLE s DISABLE TRIGGER USER', 'trigger % on public.s is disabled. Run: ALTER TABLE public.s ENABLE TRIGGER %'),
+    ('ALTER TABLE s DISABLE TRIGGER USER', 'trigger % on public.s is disabled. Enable its triggers%'),
     (format('ALTER TABLE s ENABLE REPLICA TRIGGER %sinsert', :'trigger'), 'trigger %insert on public.s is disabled%'),
     (format('DROP TRIGGER %supdate ON s', :'trigger'), 'public.s has no trigger for UPDATE. Call %'),
     ($$CREATE TABLE shadow (LIKE s INCLUDING ALL);
@@ -104,12 +104,17 @@ SELECT alike(pg_temp.after(:'all', v.migration, ''), 'Changes can be missed beca
   ) v (migration, message);
 SELECT alike(pg_temp.after('NULL', $$CREATE ROLE nobody; ALTER TABLE s OWNER TO nobody$$, ''), 'Writes fail because %owner may not publish%',
              'the_view_names_an_owner_without_rights');
+SELECT is(pg_temp.after('payload => ''body''', format($$ALTER TABLE s ENABLE ALWAYS TRIGGER %sinsert; SELECT outbox('s', 't', payload => 'body');
+                                                        SET LOCAL session_replication_role = replica$$, :'trigger')),
+          '1=b', 'calling_outbox_again_keeps_triggers_that_always_fire');
 CREATE TABLE visits (id int PRIMARY KEY) PARTITION BY RANGE (id);
 SELECT outbox('visits', 't', :all) \g /dev/null
 SELECT is((SELECT count(*) FROM check_installation(1) c WHERE c."check" = 'outbox_unsound'), 0::bigint, 'doctor_accepts_a_sound_outbox');
 CREATE TABLE later PARTITION OF visits DEFAULT;
 SELECT alike((SELECT c.message FROM check_installation(1) c WHERE c."check" = 'outbox_unsound'), '%public.visits%public.later has no trigger for TRUNCATE%',
              'doctor_names_a_partition_without_the_trigger_for_truncate');
+SELECT throws_like($$SELECT outbox('later', 't')$$, 'partition public.later is published by the outbox of table public.visits',
+                   'a_partition_cannot_replace_the_outbox_of_its_table');
 INSERT INTO visits VALUES (1);
 TRUNCATE visits;
 SELECT is(pg_temp.published_records(), '1={"id": 1} 1-', 'truncating_the_table_covers_that_partition');

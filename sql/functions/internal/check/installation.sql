@@ -211,8 +211,9 @@ BEGIN
       WHEN 'access rules' THEN RETURN QUERY
         SELECT * FROM check_access();
       WHEN 'outboxes' THEN RETURN QUERY
-        -- Check outbox_unsound (warning): Writes to a table with an outbox fail, or some of its changes fire no trigger.
-        SELECT 'outbox_unsound', 'warning',
+        -- Check outbox_unsound (warning or error): Some changes of a table with an outbox fire no trigger. It is an error if
+        --   its writes fail.
+        SELECT 'outbox_unsound', CASE WHEN o.fails_writes THEN 'error' ELSE 'warning' END,
                format(CASE WHEN o.fails_writes THEN 'Writes to table %s fail, as it cannot be published to topic %s: %s.'
                            ELSE 'Changes of table %s can be missing from topic %s: %s.' END, o.source, o.topic, o.problem),
                o.remedy

@@ -147,20 +147,14 @@ BEGIN
 END
 $$;
 
--- outbox_trigger_name: the name of an outbox's trigger for an event of outbox_triggers().
-CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_trigger_name(_topic text, _event text)
-RETURNS text
-LANGUAGE sql STABLE
-AS $$
-  SELECT format('pgcursus_outbox_%s_%s', left(md5(_topic), 8), _event)
-$$;
-
 -- outbox_creation: the statements that create an outbox.
 --
 -- Arguments: _source, _topic; _settings  from outbox_settings();
---            _is_approved  it publishes with the rights of the table's owner alone; see outbox_roles().
+--            _is_approved  it publishes with the rights of the table's owner alone; see outbox_roles();
+--            _enabled  when the triggers fire, as pg_trigger.tgenabled.
 -- Errors:    undefined_column; invalid_parameter_value if the outbox would not be sound.
-CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_creation(_source regclass, _topic text, _settings jsonb, _is_approved boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_creation(
+  _source regclass, _topic text, _settings jsonb, _is_approved boolean, _enabled "char")
 RETURNS text[]
 LANGUAGE plpgsql STABLE
 AS $$
@@ -202,6 +196,12 @@ BEGIN
                   ' EXECUTE FUNCTION pgcursus_internal.publish_rows(%3$L)', outbox_trigger_name(_topic, 'truncate'), p.relid, _topic)
       FROM table_and_partitions(_source) p
      WHERE 'delete' = ANY (_outbox.events));
+  _statements := _statements || ARRAY(  -- PostgreSQL applies it to the partitions' copies of a row trigger
+    SELECT format('ALTER TABLE %s %s TRIGGER %I', p.relid,
+                  CASE _enabled WHEN 'D' THEN 'DISABLE' WHEN 'A' THEN 'ENABLE ALWAYS' ELSE 'ENABLE REPLICA' END,
+                  outbox_trigger_name(_topic, e.event))
+      FROM table_and_partitions(_source) p, unnest(_outbox.events || 'truncate'::text) AS e (event)
+     WHERE _enabled <> 'O' AND CASE e.event WHEN 'truncate' THEN 'delete' = ANY (_outbox.events) ELSE p.relid = _source END);
   IF _named <> '{}' THEN
     _statements := _statements || format(
       'CREATE TRIGGER %I AFTER UPDATE OF %s ON %s FOR EACH ROW WHEN (false) EXECUTE FUNCTION pgcursus_internal.publish_rows(%L)',
@@ -218,16 +218,34 @@ $$;
 -- outbox_removal: the statements that drop the triggers of a table's outboxes.
 --
 -- Arguments: _source; _topic  NULL: all topics.
+-- Errors:    invalid_parameter_value for a partition that has the outbox of its table.
 --
--- A partition keeps an outbox of its own. PostgreSQL refuses to drop a trigger that it has copied to _source, and names the
--- partitioned table.
+-- A partition keeps an outbox of its own.
 CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_removal(_source regclass, _topic text)
 RETURNS text[]
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 AS $$
-  SELECT ARRAY(
+DECLARE
+  _table CONSTANT regclass := (SELECT min(outbox_source(_source, t.topic)::oid) FILTER (WHERE outbox_source(_source, t.topic) <> _source)
+                                 FROM outbox_triggers(_source) t
+                                WHERE t.topic = coalesce(_topic, t.topic));
+BEGIN
+  IF _table IS NOT NULL THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', HINT = 'Change the outbox of that table, or name another topic.',
+      MESSAGE = format('partition %s is published by the outbox of table %s', _source, _table);
+  END IF;
+  RETURN ARRAY(
     SELECT format('DROP TRIGGER %I ON %s', t.name, p.relid)
       FROM table_and_partitions(_source) p, outbox_triggers(p.relid) t
      WHERE t.topic = coalesce(_topic, t.topic)
-       AND (p.relid = _source OR t.event = 'truncate' AND coalesce(outbox_source(p.relid, t.topic), _source) = _source))
+       AND (p.relid = _source OR t.event = 'truncate' AND coalesce(outbox_source(p.relid, t.topic), _source) = _source));
+END
+$$;
+
+-- outbox_trigger_name (private): the name of an outbox's trigger for an event of outbox_triggers().
+CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_trigger_name(_topic text, _event text)
+RETURNS text
+LANGUAGE sql STABLE
+AS $$
+  SELECT format('pgcursus_outbox_%s_%s', left(md5(_topic), 8), _event)
 $$;

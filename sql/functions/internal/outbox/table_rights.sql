@@ -30,7 +30,8 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 DECLARE
-  _settings pg_catalog.jsonb;
+  _settings  pg_catalog.jsonb;
+  _is_always boolean;
 BEGIN
   PERFORM verified_caller(_ticket);
   _settings := outbox_settings(_source, _key, _payload, _headers, _events, _columns);
@@ -39,7 +40,10 @@ BEGIN
   END IF;
   PERFORM FROM topic_definitions t WHERE t.name = _topic FOR KEY SHARE;
   PERFORM outbox_topic(_source, _topic, _is_approved => true);
-  RETURN outbox_creation(_source, _topic, _settings, _is_approved => true);
+  -- A subscription fires only the triggers that are enabled ALWAYS.
+  _is_always := EXISTS (SELECT FROM outbox_triggers(_source) t WHERE t.topic = _topic AND t.enabled = 'A')
+                OR EXISTS (SELECT FROM table_and_partitions(_source) p JOIN pg_subscription_rel r ON r.srrelid = p.relid);
+  RETURN outbox_creation(_source, _topic, _settings, _is_approved => true, _enabled => CASE WHEN _is_always THEN 'A' ELSE 'O' END::"char");
 END
 $$;
 

@@ -309,12 +309,12 @@ AS $$
     FROM needed n
    WHERE n.trigger_id IS NULL
    UNION ALL
-  SELECT format('trigger %I on %s is disabled', n.name, n.relid), format('Run: ALTER TABLE %s ENABLE TRIGGER %I;', n.relid, n.name)
+  SELECT format('trigger %I on %s is disabled', n.name, n.relid), 'Enable its triggers, and publish the rows that were changed meanwhile.'
     FROM needed n
    WHERE n.enabled NOT IN ('O', 'A')
    UNION ALL
-  SELECT format('the changes that a subscription applies to %s do not fire trigger %I', n.relid, n.name),
-         format('Run: ALTER TABLE %s ENABLE ALWAYS TRIGGER %I;', n.relid, n.name)
+  SELECT format('the changes that a subscription applies to %s do not fire its triggers', n.relid),
+         'Call pgcursus.outbox() for the table again, and publish the rows that were changed meanwhile.'
     FROM needed n
    WHERE n.enabled = 'O' AND n.relid IN (SELECT r.srrelid FROM pg_subscription_rel r)
    UNION ALL

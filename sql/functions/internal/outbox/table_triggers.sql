@@ -116,7 +116,7 @@ BEGIN
     PERFORM pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);  -- a cast can change it
   END LOOP;
 EXCEPTION WHEN insufficient_privilege THEN
-  RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege', DETAIL = SQLERRM, HINT = 'Truncate it as its owner, or use DELETE.',
+  RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege', DETAIL = SQLERRM, HINT = 'Use DELETE, or a role that no privilege or policy restricts.',
     MESSAGE = format('cannot truncate table %s because it has an outbox and role %s cannot read all its rows', _table, current_user);
 END
 $$;
