@@ -36,7 +36,7 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.read_as,
   pgcursus_internal.offset_at_as, pgcursus_internal.listen_as, pgcursus_internal.bytes_of,
-  pgcursus_internal.key_of, pgcursus_internal.outbox_states,
+  pgcursus_internal.key_of, pgcursus_internal.omitted, pgcursus_internal.outbox_states,
   pgcursus_internal.record_ranges_as, pgcursus_internal.next_batches_as, pgcursus_internal.batch_records_as,
   pgcursus_internal.read_stream_as, pgcursus_internal.decode_payload_as, pgcursus_internal.kv_changes_as,
   pgcursus_internal.kv_get_as, pgcursus_internal.kv_history_as, pgcursus_internal.kv_listen_as,
@@ -44,7 +44,7 @@ WITH administrative (names) AS (VALUES ('
 '),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.settle_receipts, pgcursus_internal.accept_deliveries,
-  pgcursus_internal.consume_as, pgcursus_internal.commit_offset_as, pgcursus_internal.take_as, pgcursus_internal.queues_with_work_as,
+  pgcursus_internal.consume_as, pgcursus_internal.end_batch, pgcursus_internal.commit_offset_as, pgcursus_internal.take_as, pgcursus_internal.queues_with_work_as,
   pgcursus_internal.settle_dead_letters_as, pgcursus_internal.configure_queue_as, pgcursus_internal.change_job_as,
   pgcursus_internal.cancel_jobs_as, pgcursus_internal.change_jobs_as,
   pgcursus_internal.cancel_delayed_as, pgcursus_internal.publish_status_as,

@@ -248,6 +248,8 @@ def populate(broker):
         "removed_logs",
         "outbox_records",
         "staged_changes",
+        "unfetched_batches",
+        "deferred_extensions",
         "delayed_count_changes",
         "skipped_outbox_records",
         "job_state_cleanups",

@@ -102,13 +102,13 @@ $$;
 --
 -- Arguments: topic;
 --            key           only the records with this key, of any type as in publish(). In a topic with event streams, it is
---              the aggregate, and must be the only selection;
+--              the aggregate, and must be the only selection. A key with a schema, or its JSON, stands for all its versions;
 --            partition, offsets  only these records;
 --            since, until  the range of append times, excluding until;
 --            preview       only count.
---            One of key, offsets, since and until is required. Passing NULL as key, since or until is an error.
--- Returns:   one row: records  those that the view records had, or was about to get from the outbox;
---            delayed  the delayed records of the key; dead_letters.
+--            One of key, offsets, since and until is required. Passing NULL as one of them is an error.
+-- Returns:   one row: records  those that the view records had, that were in the outbox, or that only a queue still had;
+--            delayed  the delayed records that were published and are due between since and until; dead_letters.
 -- Example:   SELECT * FROM pgcursus.erase('orders', key => 'customer-7', preview => true);
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege if an ACL denies deleting its records;
 --            invalid_parameter_value; invalid_transaction_state above READ COMMITTED;
@@ -116,11 +116,13 @@ $$;
 --            packed batch that SQL cannot read, or if a schedule has the key.
 -- Tables:    as erase_records().
 --
--- It also removes the records' jobs, dead letters and snapshots. Administrators can grant it to other roles. It waits for the
--- open transactions of the topic's workers, which then wait for the caller's. Producers do not wait, except in the partition of
--- an aggregate or of a selected record that was still in the outbox.
+-- It also removes the records' jobs, dead letters and snapshots, and a sink's error that names them. With a key, the tombstones
+-- in a compacted topic stay without their headers and metadata, and are not counted. Administrators can grant it to other roles.
+--
+-- It waits for the open transactions of the topic's workers, which then wait for the caller's, except to extend a lease.
+-- Producers do not wait, except in the partition of an aggregate or of a selected record that was still in the outbox.
 CREATE OR REPLACE FUNCTION pgcursus.erase(
-  topic text, key anycompatible DEFAULT NULL::tid, partition int DEFAULT NULL, offsets bigint[] DEFAULT NULL,
+  topic text, key anycompatible DEFAULT NULL::tid, partition int DEFAULT NULL, offsets bigint[] DEFAULT '{-1}',
   since timestamptz DEFAULT '-infinity', until timestamptz DEFAULT 'infinity', preview boolean DEFAULT false,
   OUT records bigint, OUT delayed bigint, OUT dead_letters bigint)
 LANGUAGE sql VOLATILE

@@ -15,6 +15,7 @@
 -- Invariants
 --   * A worker holds the advisory lock consumer_lock_key() of its partition until its transaction ends. consume() skips
 --     a partition that another worker holds.
+--   * consume() writes, but is declared STABLE so that PostgreSQL inlines it; see group/unfetched_batches.sql.
 --   * project() is SECURITY INVOKER, so the handler runs with the caller's privileges.
 
 -- consume: returns the next records of a topic and commits the group's offset in the caller's transaction.
@@ -38,7 +39,9 @@
 -- calls in the transaction read the same partition while it has records. Any other call chooses the partition that has
 -- waited longest.
 --
--- Every returned row counts as consumed, even if the statement discards it. Call the function in FROM, without LIMIT.
+-- Every returned row counts as consumed, even if WHERE discards it. If the statement stops before the last row, because of
+-- LIMIT, EXISTS or SELECT INTO, the commit fails. That is not noticed after ORDER BY, which fetches all rows, with WITH
+-- ORDINALITY, or if an argument contains a subquery or a volatile function.
 --
 -- A group never repeats or skips records unnoticed. Its offsets do not expire, and if they are deleted, or retention
 -- removes records that it has not consumed, the function fails until commit_offset() or reset_offset() has moved it.
@@ -49,13 +52,12 @@
 CREATE OR REPLACE FUNCTION pgcursus.consume(
   "group" text, topic text, max_records int DEFAULT 100, max_bytes bigint DEFAULT 16777216)
 RETURNS SETOF pgcursus.log_record
-LANGUAGE plpgsql VOLATILE
-SET debug_print_plan = off
+LANGUAGE sql STABLE
 AS $$
-BEGIN
-  RETURN QUERY SELECT * FROM pgcursus_internal.consume_as(
-    pgcursus_internal.caller_ticket(), "group", topic, max_records, max_bytes);
-END
+  SELECT (c.consumed).*
+    FROM pgcursus_internal.consume_as(pgcursus_internal.caller_ticket(), "group", topic, max_records, max_bytes) c
+   WHERE CASE WHEN c.batch_id IS NULL THEN true ELSE pgcursus_internal.end_batch(c.batch_id) END
+  OFFSET 0  -- the caller's conditions must not come first
 $$;
 
 -- project: calls a handler function for each of the next records of a topic.

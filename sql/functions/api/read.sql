@@ -115,7 +115,7 @@ $$;
 --              It counts rows, not offsets;
 --            max_records   only the first so many rows of each partition, among those that all other arguments select;
 --            raw           true: also transaction markers and the records of aborted and open transactions.
---            NULL means no restriction.
+--            NULL as key or contains selects no record. For the other arguments, it means no restriction.
 -- Returns:   the columns of the view except batch_offset, ordered by partition and offset, up to the high watermark.
 -- Example:   SELECT * FROM pgcursus.records('orders', since => now() - interval '10 minutes');
 --            SELECT * FROM pgcursus.records('orders', key => 'ann', last => 1);
@@ -127,9 +127,9 @@ $$;
 -- only if the query uses them. It cannot do that if an argument contains a subquery or a volatile function.
 CREATE OR REPLACE FUNCTION pgcursus.records(
   topic text, partition int DEFAULT NULL, from_offset bigint DEFAULT 0, since timestamptz DEFAULT NULL,
-  max_records int DEFAULT NULL, until timestamptz DEFAULT NULL, key anycompatible DEFAULT NULL::text,
+  max_records int DEFAULT NULL, until timestamptz DEFAULT NULL, key anycompatible DEFAULT pgcursus_internal.omitted(),
   last int DEFAULT NULL, timestamp_since timestamptz DEFAULT NULL, timestamp_until timestamptz DEFAULT NULL,
-  raw boolean DEFAULT false, contains jsonb DEFAULT NULL)
+  raw boolean DEFAULT false, contains jsonb DEFAULT to_jsonb(pgcursus_internal.omitted()))
 RETURNS TABLE (
   topic text, partition int, "offset" bigint, key bytea, payload bytea, "timestamp" timestamptz,
   appended_at timestamptz, producer_id text, producer_epoch bigint, sequence bigint, transaction_state text,
@@ -148,10 +148,15 @@ AS $$
                AND pg_catalog.octet_length(pg_catalog.encode(r.key, 'escape')) OPERATOR(pg_catalog.=) pg_catalog.octet_length(r.key)
               THEN pg_catalog.encode(r.key, 'escape')
               ELSE pgcursus.text_of(r.key) END
-    FROM pgcursus_internal.record_ranges_as(
+    FROM (SELECT CASE WHEN g.key OPERATOR(pg_catalog.<>) pg_catalog.convert_to(g.omitted, 'UTF8') THEN g.key END AS key,
+                 CASE WHEN g.contains OPERATOR(pg_catalog.<>) pg_catalog.to_jsonb(g.omitted) THEN g.contains END AS contains
+            FROM (SELECT pgcursus_internal.key_of(records.key) AS key, records.contains, pgcursus_internal.omitted() OFFSET 0) g
+           WHERE g.key IS NOT NULL AND g.contains IS NOT NULL
+          OFFSET 0) a
+   CROSS JOIN LATERAL pgcursus_internal.record_ranges_as(
            pgcursus_internal.caller_ticket(), records.topic, records.partition, from_offset, since, until,
-           pgcursus_internal.key_of(records.key), timestamp_since, timestamp_until, last, max_records, raw,
-           contains) p
+           a.key, timestamp_since, timestamp_until, last, max_records, raw,
+           a.contains) p
    CROSS JOIN LATERAL (
       -- A PL/pgSQL function computes all its rows at once, but a recursive query only those that are fetched. So each
       -- step reads a few batches, and more than the step before.
@@ -162,15 +167,15 @@ AS $$
           FROM steps s
          CROSS JOIN LATERAL pgcursus_internal.next_batches_as(
                  pgcursus_internal.caller_ticket(), records.topic, p.partition, s.next_offset, p.end_offset,
-                 pgcursus_internal.key_of(records.key), timestamp_since, timestamp_until, s.record_count,
+                 a.key, timestamp_since, timestamp_until, s.record_count,
                  _is_backward => false) n
          WHERE s.next_offset OPERATOR(pg_catalog.<) p.end_offset)
       SELECT b.*
         FROM steps s
        CROSS JOIN LATERAL pgcursus_internal.batch_records_as(
                pgcursus_internal.caller_ticket(), records.topic, p.partition, p.start_offset, p.end_offset,
-               pgcursus_internal.key_of(records.key), timestamp_since, timestamp_until, s.base_offsets, raw,
-               contains, p.patterns) b
+               a.key, timestamp_since, timestamp_until, s.base_offsets, raw,
+               a.contains, p.patterns) b
        WHERE s.base_offsets IS NOT NULL
          AND CASE WHEN b.unsupported_codec IS NULL THEN true
                   ELSE pgcursus_internal.fail_unsupported_codec(records.topic, p.partition, b."offset", b.unsupported_codec) END

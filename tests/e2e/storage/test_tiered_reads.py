@@ -241,15 +241,15 @@ def test_a_broker_without_the_store_reports_an_error(history, start_broker, data
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("call", ["take('q', 't')", "configure_queue('q', topic => 't')"])
-def test_a_new_queue_warns_that_it_skips_the_history(broker, database, call):
+def test_a_new_queue_asks_where_to_start_instead_of_skipping_the_history(broker, database):
     create_topic(database, "t")
     fill(database, "t", 3)
     wait_offloaded(database, "t")
-    command = ["psql", "-X", database, "-c", f"SELECT pgcursus.{call}"]
-    first, second = (subprocess.run(command, capture_output=True, text=True, check=True).stderr for _ in range(2))
-    assert 'queue "q" skips offsets 0 to 2 of partition 0 of topic "t", which are only in remote storage' in first
-    assert not second
+    status, reply, _ = Api(broker).request("POST", "/api/v1/queues/q/topics/t/take", {})
+    assert status == 409 and "offsets 0 to 2 are only in remote storage" in str(reply)
+    sql(database, "SELECT pgcursus.configure_queue('q', topic => 't'); SELECT pgcursus.reset_offset('q', 't', NULL, 'earliest')")
+    sql(database, "SELECT pgcursus.publish_now('t', payload => 'new')")
+    assert sql(database, """SELECT "offset" FROM pgcursus.take('q', 't')""") == [["3"]]
 
 
 def test_records_that_are_deleted_during_a_read_are_not_delivered(history, broker, database, bucket, kafka):

@@ -116,7 +116,7 @@ SELECT is(ARRAY(SELECT (job_status(q, 'twice', :job)).state FROM unnest('{first,
 -- Copies that have outlived their records.
 SELECT pg_temp.prepare('trimmed', false), pg_temp.delete_records('trimmed', -1) \g /dev/null
 DELETE FROM record_batches WHERE log_id = (SELECT log_id FROM topic_definition('trimmed'));
-SELECT is((erase('trimmed', 'a'))::text, '(0,0,4)', 'dead_letters_are_found_without_their_records');
+SELECT is((erase('trimmed', 'a'))::text, '(1,0,4)', 'dead_letters_and_a_redriven_job_are_found_without_their_records');
 SELECT is(pg_temp.tables_with('zzz'), '', 'and_so_are_the_copies_of_jobs');
 SELECT truncate_topic(name, revision) FROM topic_definitions WHERE name = 'by-key' \g /dev/null
 SELECT publish_now('by-key', 'k', 'v') FROM generate_series(0, 2) \g /dev/null

@@ -98,7 +98,11 @@ SELECT is(pg_temp.tiers('t'), '0 6 8 10', 'and_then_keeps_every_local_record');
 SELECT is((SELECT lag FROM group_lag WHERE "group" = 'g'), 10::bigint, 'which_counts_as_lag');
 SELECT cmp_ok((SELECT waits_seconds FROM group_lag_stats(10) WHERE "group" = 'g'), '>', 17000::float8, 'with_its_age');
 SELECT cmp_ok((SELECT oldest_unread_age FROM group_lag WHERE "group" = 'g'), '>', '17000 s'::interval, 'also_in_the_view');
+SELECT throws_like($$SELECT take('q', 't')$$, '%offsets 0 to 5 are only in remote storage', 'a_new_queue_does_not_pass_offloaded_jobs');
+SET client_min_messages = error;
 SELECT configure_queue('q', topic => 't') \g /dev/null
+SELECT throws_ok($$SELECT take('q', 't')$$, '55000', NULL, 'nor_does_one_that_was_configured');
+SELECT reset_offset('q', 't', NULL, 'earliest') \g /dev/null
 SELECT is((SELECT lag FROM group_lag WHERE "group" = 'q'), 4::bigint, 'a_queue_lags_only_behind_local_records');
 SELECT is((SELECT min("offset") FROM take('q', 't', 10)), 6::bigint, 'and_starts_there');
 SELECT throws_ok($$SELECT reset_offset('q', 't', 0, '5')$$, '0A000', NULL, 'it_cannot_be_reset_to_an_offset_in_the_history');

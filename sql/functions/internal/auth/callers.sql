@@ -76,6 +76,18 @@ BEGIN
 END
 $$;
 
+-- omitted: the default of an argument for which NULL does not mean that it was omitted.
+-- A fixed text could be the key that an application's user has chosen. A default of another type would need a new function,
+-- and so stop an upgrade at every view that calls the old one.
+CREATE OR REPLACE FUNCTION pgcursus_internal.omitted()
+RETURNS text
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN pgcursus_internal.caller_ticket();
+END
+$$;
+
 -- ticket_for: computes the ticket of a role for the current statement; see verified_caller().
 -- Returns:   64 hexadecimal digits, followed by the role's name.
 -- The body is parsed when the function is created, so the caller's search_path cannot intercept the secret.

@@ -62,11 +62,19 @@ RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+  WITH columns AS (  -- bytes_of() would reject a text that looks like escaped bytes
+    SELECT n.name, format(CASE y.typcategory WHEN 'S' THEN 'pg_catalog.convert_to(t.%I::pg_catalog.text, ''UTF8'')'
+                                             ELSE 'pgcursus_internal.bytes_of(t.%I)' END, n.name) AS bytes
+      FROM (SELECT _key UNION SELECT _payload) AS n (name)
+      LEFT JOIN pg_attribute a ON a.attrelid = _table AND a.attname = n.name
+      LEFT JOIN pg_type y ON y.oid = a.atttypid
+     WHERE n.name IS NOT NULL
+  )
   SELECT format(
     'WITH pgcursus_read AS MATERIALIZED (
        SELECT l.table_id, l.row_id, r.key, r.payload
          FROM (SELECT t.tableoid AS table_id, t.ctid AS row_id FROM %1$s t %2$s LIMIT $1 FOR UPDATE SKIP LOCKED) l,
-              LATERAL (SELECT %3$s AS key, pgcursus_internal.bytes_of(%4$s) AS payload FROM %1$s t
+              LATERAL (SELECT %3$s AS key, %4$s AS payload FROM %1$s t
                         WHERE t.tableoid OPERATOR(pg_catalog.=) l.table_id AND t.ctid OPERATOR(pg_catalog.=) l.row_id OFFSET 0) r
      ), pgcursus_sizes AS (
        SELECT pg_catalog.row_number() OVER w AS position,
@@ -88,8 +96,8 @@ AS $$
     _table,
     'ORDER BY ' || nullif(concat_ws(', ', 't.' || quote_ident(nullif(current_setting('pgcursus.order_column', true), '')),
                                     string_agg(format('t.%I', a.attname), ', ' ORDER BY n)), ''),
-    coalesce('pgcursus_internal.bytes_of(t.' || quote_ident(_key) || ')', 'NULL::pg_catalog.bytea'),
-    coalesce('t.' || quote_ident(_payload), 't.*'))
+    coalesce((SELECT c.bytes FROM columns c WHERE c.name = _key), 'NULL::pg_catalog.bytea'),
+    coalesce((SELECT c.bytes FROM columns c WHERE c.name = _payload), 'pgcursus_internal.bytes_of(t.*)'))
     FROM pg_index i
    CROSS JOIN generate_series(0, i.indnkeyatts - 1) n
     JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = i.indkey[n]

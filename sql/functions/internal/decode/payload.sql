@@ -37,9 +37,6 @@ DECLARE
   _auth_policy pg_catalog.text;
   _schema_type pg_catalog.text;
   _description pg_catalog.jsonb;
-  _data        pg_catalog.bytea;
-  _text        pg_catalog.text;
-  _max_bytes   int;
 BEGIN
   IF length(payload) < 5 OR get_byte(payload, 0) <> 0 THEN
     IF raise_errors THEN
@@ -78,32 +75,45 @@ BEGIN
     RETURN NULL;
   END IF;
 
-  _data := substr(payload, 6);
-  _max_bytes := least((16 << 20) + 64::bigint * length(_data), 128 << 20)::int;
-  BEGIN
-    IF _schema_type = 'AVRO' THEN
-      RETURN decode_avro(_description -> 'nodes', _data, least(200000 + 32::bigint * length(_data), 2000000)::int, _max_bytes)::jsonb;
-    ELSIF _schema_type = 'PROTOBUF' THEN
-      RETURN decode_protobuf(_description, _data, least(1000000 + 32::bigint * length(_data), 2000000)::int, _max_bytes)::jsonb;
-    ELSIF length(_data) > 16 * 2 ^ 20 THEN
-      RAISE program_limit_exceeded USING MESSAGE = 'the JSON text is longer than 16 MiB';
-    END IF;
-    _text := convert_from(rtrim(_data, E'\\x00'::bytea), 'UTF8');  -- padding, as in decode_avro()
-    IF strpos(_text, E'\\u0000') > 0 THEN
-      -- jsonb cannot store NUL. Escaped backslashes are respelled first, so that they do not start a match.
-      _text := replace(replace(_text, E'\\\\', E'\\u005c'), E'\\u0000', E'\\ufffd');
-    END IF;
-    RETURN _text::jsonb;
-  EXCEPTION WHEN data_exception OR program_limit_exceeded THEN
-    IF raise_errors THEN
-      RAISE USING
-        ERRCODE = CASE WHEN SQLSTATE LIKE '54%' THEN 'program_limit_exceeded' ELSE 'invalid_binary_representation' END,
-        MESSAGE = format('could not decode payload with %s schema %s: %s', _schema_type, _schema_id,
-                         -- The decoders leave it to get_byte() to detect the end of the data.
-                         CASE SQLSTATE WHEN '2202E' THEN 'unexpected end of data' ELSE SQLERRM END);
-    END IF;
-    RETURN NULL;
-  END;
+  RETURN decode_data(_schema_id, _schema_type, _description, substr(payload, 6), raise_errors);
+END
+$$;
+
+-- decode_data: converts the data that follows a schema ID to JSON, without authorizing the caller.
+--
+-- Arguments: _schema_id  for a message; _schema_type, _description  as in schema_texts; _data; _raises_errors.
+-- Returns:   NULL for data that does not fit the schema, unless _raises_errors is set.
+CREATE OR REPLACE FUNCTION pgcursus_internal.decode_data(
+  _schema_id int, _schema_type text, _description jsonb, _data bytea, _raises_errors boolean)
+RETURNS jsonb
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _max_bytes CONSTANT int := least((16 << 20) + 64::bigint * length(_data), 128 << 20)::int;
+  _text text;
+BEGIN
+  IF _schema_type = 'AVRO' THEN
+    RETURN decode_avro(_description -> 'nodes', _data, least(200000 + 32::bigint * length(_data), 2000000)::int, _max_bytes)::jsonb;
+  ELSIF _schema_type = 'PROTOBUF' THEN
+    RETURN decode_protobuf(_description, _data, least(1000000 + 32::bigint * length(_data), 2000000)::int, _max_bytes)::jsonb;
+  ELSIF length(_data) > 16 * 2 ^ 20 THEN
+    RAISE program_limit_exceeded USING MESSAGE = 'the JSON text is longer than 16 MiB';
+  END IF;
+  _text := convert_from(rtrim(_data, E'\\x00'::bytea), 'UTF8');  -- padding, as in decode_avro()
+  IF strpos(_text, E'\\u0000') > 0 THEN
+    -- jsonb cannot store NUL. Escaped backslashes are respelled first, so that they do not start a match.
+    _text := replace(replace(_text, E'\\\\', E'\\u005c'), E'\\u0000', E'\\ufffd');
+  END IF;
+  RETURN _text::jsonb;
+EXCEPTION WHEN data_exception OR program_limit_exceeded THEN
+  IF _raises_errors THEN
+    RAISE USING
+      ERRCODE = CASE WHEN SQLSTATE LIKE '54%' THEN 'program_limit_exceeded' ELSE 'invalid_binary_representation' END,
+      MESSAGE = format('could not decode payload with %s schema %s: %s', _schema_type, _schema_id,
+                       -- The decoders leave it to get_byte() to detect the end of the data.
+                       CASE SQLSTATE WHEN '2202E' THEN 'unexpected end of data' ELSE SQLERRM END);
+  END IF;
+  RETURN NULL;
 END
 $$;
 

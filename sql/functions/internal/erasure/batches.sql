@@ -80,6 +80,7 @@ DECLARE
   _is_indexed CONSTANT boolean := (_batch.base_offset < _cleaner.indexed_offset) IS TRUE;
   _row        record_batches;
   _split      record;
+  _stripped   record;
 BEGIN
   SELECT b.* INTO STRICT _row
     FROM record_batches b
@@ -114,6 +115,49 @@ BEGIN
     bytes := bytes - (_row.byte_count - _split.bytes);
     PERFORM keep_records(_cleaner.log_id, _cleaner.partition, _row.base_offset, _split.keep, _split.bytes);
   END IF;
+  IF NOT isempty(_batch.tombstones) THEN
+    _stripped := strip_tombstones(_cleaner.log_id, _cleaner.partition, _row.base_offset, _batch.tombstones);
+    bytes := bytes + _stripped.bytes;
+    keyed_bytes := keyed_bytes + _stripped.bytes * _is_indexed::int;
+    latest_bytes := latest_bytes + _stripped.latest_bytes;
+  END IF;
+END
+$$;
+
+-- strip_tombstones (private): removes the headers and the metadata of some records of a row of arrays.
+--
+-- Returns:   bytes  by which the row shrinks; latest_bytes  the part of them that the compaction index has counted.
+-- Tables:    record_batches, latest_keys (written).
+CREATE OR REPLACE FUNCTION pgcursus_internal.strip_tombstones(
+  _log_id bigint, _partition int, _base_offset bigint, _offsets int8multirange, OUT bytes bigint, OUT latest_bytes bigint)
+LANGUAGE plpgsql VOLATILE
+AS $$
+#print_strict_params off
+BEGIN
+  WITH records AS (
+    SELECT o.record_offset, e.key, CASE WHEN NOT s.is_stripped THEN e.headers END AS headers,
+           CASE WHEN NOT s.is_stripped THEN e.metadata END AS metadata,
+           CASE WHEN s.is_stripped THEN record_size(e.key, NULL, e.headers, NULL, e.metadata) - record_size(e.key, NULL, NULL) ELSE 0 END AS removed
+      FROM record_batches b
+     CROSS JOIN LATERAL (SELECT unnest(b.keys), unnest(b.headers), unnest(b.metadata), unnest(b.offset_deltas), generate_series(1, b.record_count))
+           AS e (key, headers, metadata, offset_delta, n)
+     CROSS JOIN LATERAL (SELECT b.base_offset + coalesce(e.offset_delta, e.n - 1)) AS o (record_offset)
+     CROSS JOIN LATERAL (SELECT _offsets @> o.record_offset) AS s (is_stripped)
+     WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset
+  ), rewritten AS (
+    UPDATE record_batches b
+       SET (headers, metadata, byte_count) = (
+             SELECT CASE WHEN count(r.headers) > 0 THEN array_agg(r.headers ORDER BY r.record_offset) END,
+                    CASE WHEN count(r.metadata) > 0 THEN array_agg(r.metadata ORDER BY r.record_offset) END, b.byte_count - sum(r.removed)
+               FROM records r)
+     WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset
+  ), indexed AS (
+    UPDATE latest_keys k SET byte_count = k.byte_count - r.removed
+      FROM records r
+     WHERE r.removed > 0 AND (k.log_id, k.partition, k.record_key, k.record_offset) = (_log_id, _partition, short_key(r.key), r.record_offset)
+    RETURNING r.removed
+  )
+  SELECT (SELECT sum(r.removed) FROM records r), (SELECT coalesce(sum(i.removed), 0) FROM indexed i) INTO bytes, latest_bytes;
 END
 $$;
 

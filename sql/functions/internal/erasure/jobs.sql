@@ -10,7 +10,7 @@
 --   lease_returned_jobs() if its lease expires.
 --
 -- Invariants
---   * The caller holds the queue's lock exclusively, so no row changes meanwhile.
+--   * The caller holds the queue's lock exclusively, so no row changes meanwhile. Workers still extend their leases.
 --   * A cancellation does not release the job's idempotency key, so a repeated publish() does not restore the record.
 
 -- erase_jobs: removes the selected records from one partition of a queue.
@@ -27,7 +27,8 @@ DECLARE
   _log_id    CONSTANT bigint := _erasure.log_id;
   _earliest  CONSTANT bigint := (SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition);
   _next      CONSTANT bigint := greatest(_earliest, (SELECT q.next_offset FROM queue_position(_group_id, _log_id, _partition) q));
-  _unsettled int8multirange := _offsets * int8multirange(int8range(_next, NULL));
+  _delivered bigint[];  -- the selected jobs that have a row
+  _in_log    bigint[];
   _copied    int8multirange;
   _erased    int8multirange;
   _row       queue_deliveries;
@@ -35,24 +36,25 @@ BEGIN
   WITH copies AS (
     DELETE FROM redriven_records r
      WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
-       AND is_erased_copy(_erasure, r.partition, r.record_offset, r.key, r.payload, record_timestamp(r.unix_ms))
+       AND r.record_offset = ANY (ARRAY(SELECT c.record_offset FROM find_erased_copies(_erasure, _partition) c WHERE c.group_id = _group_id))
     RETURNING r.record_offset, r.job_id
   ), cancelled AS (
     SELECT cancel_erased_jobs(_group_id, _log_id, _partition, array_agg(c.record_offset), array_agg(c.job_id)) FROM copies c
   )
   SELECT (SELECT coalesce(range_agg(int8range(c.record_offset, c.record_offset + 1)), '{}') FROM copies c) INTO _copied FROM cancelled;
 
+  -- The operators * and + would copy a whole set for each row. @> searches it.
   FOR _row IN SELECT d.* FROM current_deliveries(_group_id, _log_id, _partition) d LOOP
-    IF _row.is_redriven THEN
-      _erased := _row.offsets * _copied;
-    ELSE  -- the row of a trimmed job is due for clean_queues(), and may no longer show whose it is
-      _erased := _row.offsets * (_offsets + int8multirange(int8range(NULL, _earliest)));
-      _unsettled := _unsettled + _row.offsets * _offsets;
-    END IF;
-    IF NOT isempty(_erased) THEN
-      _row.last_error := NULL;
-      PERFORM drop_from_delivery(_row, _erased);
-    END IF;
+    CONTINUE WHEN NOT CASE WHEN _row.is_redriven THEN _copied && range_merge(_row.offsets)
+                           ELSE _offsets && range_merge(_row.offsets) OR lower(_row.offsets) < _earliest END;
+    -- The row of a trimmed job is due for clean_queues(), and may no longer show whose it is.
+    SELECT range_agg(int8range(n, n + 1)), array_agg(n) FILTER (WHERE NOT _row.is_redriven AND _offsets @> n) INTO _erased, _in_log
+      FROM unnest(_row.offsets) AS u (r), generate_series(lower(u.r), upper(u.r) - 1) n
+     WHERE CASE WHEN _row.is_redriven THEN _copied @> n ELSE _offsets @> n OR n < _earliest END;
+    CONTINUE WHEN _erased IS NULL;
+    _row.last_error := NULL;
+    PERFORM drop_from_delivery(_row, _erased);
+    _delivered := _delivered || _in_log;
   END LOOP;
 
   PERFORM erase_job_outcomes(_log_id, ARRAY(
@@ -61,7 +63,26 @@ BEGIN
      WHERE o.log_id = _log_id AND o.partition = _partition AND o.record_offset >= lower(u.r) AND o.record_offset < upper(u.r)
        AND o.group_id = _group_id));
   PERFORM cancel_erased_jobs(_group_id, _log_id, _partition, array_agg(n), array_agg(j.id))
-     FROM unnest(_unsettled) AS u (r), generate_series(lower(u.r), upper(u.r) - 1) n, job_id_at(_log_id, _partition, n) j;
+     FROM (SELECT generate_series(lower(u.r), upper(u.r) - 1) FROM unnest(_offsets * int8multirange(int8range(_next, NULL))) AS u (r)
+            UNION
+           SELECT unnest(_delivered)) AS o (n), job_id_at(_log_id, _partition, n) j;
+END
+$$;
+
+-- strip_tombstone_jobs: removes the headers and the metadata from the queues' copies of the tombstones that an erasure keeps.
+--
+-- Tables:    queue_deliveries, redriven_records (written).
+CREATE OR REPLACE FUNCTION pgcursus_internal.strip_tombstone_jobs(_partition int, _erasure pgcursus_internal.erasure)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _scope CONSTANT int8multirange := _erasure.scopes[_partition + 1];
+BEGIN
+  UPDATE redriven_records r SET (headers, metadata) = (NULL, NULL)
+   WHERE r.log_id = _erasure.log_id AND r.partition = _partition AND r.key = _erasure.key AND r.payload IS NULL AND _scope @> r.record_offset;
+  UPDATE queue_deliveries d SET (headers, metadata) = (NULL, NULL)
+   WHERE d.log_id = _erasure.log_id AND d.partition = _partition AND d.key = _erasure.key AND d.payload IS NULL AND _scope && d.offsets;
 END
 $$;
 

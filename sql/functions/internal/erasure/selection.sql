@@ -44,7 +44,8 @@ BEGIN
     END IF;
     _scopes[_n + 1] := _listed * int8multirange(int8range(_from, _to));
   END LOOP;
-  RETURN (_topic.log_id, _key, tstzrange(_since, _until), _scopes, num_nonnulls(_partition, _offsets) > 0);
+  RETURN (_topic.log_id, _key, tstzrange(_since, _until), _scopes, num_nonnulls(_partition, _offsets) > 0,
+          _key IS NOT NULL AND _topic.cleanup_policy LIKE '%compact');
 END
 $$;
 
@@ -54,6 +55,14 @@ RETURNS boolean
 LANGUAGE sql IMMUTABLE
 AS $$
   SELECT _erasure.key IS NOT NULL AND NOT _erasure.is_by_offset AND lower_inf(_erasure.period) AND upper_inf(_erasure.period)
+$$;
+
+-- is_kept_tombstone: tests whether a record that has the key of an erasure stays, so that consumers delete their copies.
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_kept_tombstone(_erasure pgcursus_internal.erasure, _payload bytea)
+RETURNS boolean
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT _erasure.keeps_tombstones AND _payload IS NULL
 $$;
 
 -- find_erased_batches: finds the rows of a partition that have selected records.
@@ -89,14 +98,18 @@ BEGIN
             OFFSET 0) b
      CROSS JOIN LATERAL (
         SELECT coalesce(range_agg(int8range(r."offset", r."offset" + 1)) FILTER (WHERE s.is_selected), '{}') AS offsets,
+               coalesce(range_agg(int8range(r."offset", r."offset" + 1))
+                          FILTER (WHERE s.is_kept AND (r.header_block IS NOT NULL OR r.metadata IS NOT NULL)), '{}') AS tombstones,
                count(*) FILTER (WHERE s.is_selected) AS match_count, bool_or(r.is_committed) AS is_committed,
                bool_or(r.transaction_state = 'open') AS is_open, min(r.unsupported_codec) AS unsupported_codec
           FROM record_rows r
          CROSS JOIN LATERAL (
             SELECT (_key IS NULL OR r.key = _key OR r.unsupported_codec IS NOT NULL) AND _scope @> r."offset"
-                   AND (r."offset" >= _earliest OR _period @> r.appended_at) AS is_selected) s
+                   AND (r."offset" >= _earliest OR _period @> r.appended_at) AS is_match,
+                   is_kept_tombstone(_erasure, r.payload) AND r."offset" >= _earliest AND r.is_committed IS NOT FALSE AS stays) t
+         CROSS JOIN LATERAL (SELECT t.is_match AND NOT t.stays AS is_selected, t.is_match AND t.stays AS is_kept) s
          WHERE r.log_id = _log_id AND r.partition = _partition AND r.base_offset = b.base_offset) m
-     WHERE m.match_count > 0 OR _scope && int8range(b.base_offset - coalesce(b.packed_skip, 0), b.base_offset)
+     WHERE m.match_count > 0 OR NOT isempty(m.tombstones) OR _scope && int8range(b.base_offset - coalesce(b.packed_skip, 0), b.base_offset)
   LOOP
     IF _batch.is_open THEN
       PERFORM refuse_erasure(_topic.name, format(
@@ -108,7 +121,7 @@ BEGIN
         'Erase all these offsets, without a key, or only other offsets', _batch.base_offset, _batch.last_offset, _partition));
     END IF;
     _batches := array_append(_batches, ROW(_batch.base_offset, _batch.offsets, _batch.is_whole, _batch.is_packed,
-                                           _batch.is_committed AND _batch.base_offset >= _earliest)::erased_batch);
+                                           _batch.is_committed AND _batch.base_offset >= _earliest, _batch.tombstones)::erased_batch);
   END LOOP;
   PERFORM check_not_uploaded(_topic, _partition, _scope, (SELECT coalesce(range_agg(b.offsets), '{}') FROM unnest(_batches) b));
   RETURN _batches;
@@ -118,9 +131,9 @@ $$;
 -- find_erased_letters: finds the dead letters of the selected records.
 --
 -- Arguments: _erasure  of the source topic; _log_id  of its dead-letter topic.
--- Returns:   offsets  in that topic; letter_count  without those that are no longer readable, and with those in the outbox;
---            job_ids.
--- Tables:    record_batches, partition_states, nack_retries (read), and as unrelayed_records() and is_erased_copy().
+-- Returns:   offsets  in that topic; letter_count  those that can be read, that are in the outbox, or that a queue of that topic
+--              has copied; job_ids.
+-- Tables:    record_batches, partition_states, redriven_records, nack_retries (read), and as unrelayed_records() and is_erased_copy().
 --
 -- A letter of nack_record() does not name its origin, which is therefore found by its content.
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_erased_letters(
@@ -138,15 +151,19 @@ DECLARE
      WHERE n.log_id = _erasure.log_id AND n.is_routed AND NOT is_whole_key(_erasure));
 BEGIN
   SELECT coalesce(array_agg(l."offset") FILTER (WHERE l."offset" IS NOT NULL), '{}'),
-         count(*) FILTER (WHERE (l."offset" < _earliest) IS NOT TRUE), array_agg(dead_letter_id(l.headers))
+         count(DISTINCT l."offset") FILTER (WHERE l.is_readable) + count(*) FILTER (WHERE l."offset" IS NULL), array_agg(dead_letter_id(l.headers))
     INTO offsets, letter_count, job_ids
-    FROM (SELECT r."offset", r.key, r.payload, r."timestamp", r.headers
+    FROM (SELECT r."offset", r.key, r.payload, r."timestamp", r.headers, r."offset" >= _earliest AS is_readable
             FROM record_rows r
            WHERE r.log_id = _log_id AND r.partition = 0 AND NOT r.is_control AND (_key IS NULL OR r.key = _key)
            UNION ALL
-          SELECT NULL, o.key, o.payload, record_timestamp(o.created_at), headers_of(o.headers)
+          SELECT NULL, o.key, o.payload, record_timestamp(o.created_at), headers_of(o.headers), true
             FROM unrelayed_records(_log_id, 0) o
            WHERE _key IS NULL OR o.key = _key
+           UNION ALL
+          SELECT c.record_offset, c.key, c.payload, record_timestamp(c.unix_ms), headers_of(c.headers), true
+            FROM redriven_records c
+           WHERE c.log_id = _log_id AND c.partition = 0 AND (_key IS NULL OR c.key = _key)
           OFFSET 0) l
    CROSS JOIN LATERAL (SELECT _origins -> content_digest(l.key, l.payload, l."timestamp") AS origin OFFSET 0) n
    WHERE is_erased_copy(
@@ -156,7 +173,20 @@ BEGIN
 END
 $$;
 
--- is_erased_copy: tests whether a job's copy or a dead letter is that of a selected record.
+-- find_erased_copies: the copies of the selected records in one partition of all queues.
+--
+-- Tables:    redriven_records (read), and as is_erased_copy().
+CREATE OR REPLACE FUNCTION pgcursus_internal.find_erased_copies(_erasure pgcursus_internal.erasure, _partition int)
+RETURNS TABLE (group_id bigint, record_offset bigint)
+LANGUAGE sql STABLE
+AS $$
+  SELECT r.group_id, r.record_offset
+    FROM redriven_records r
+   WHERE r.log_id = _erasure.log_id AND r.partition = _partition AND NOT is_kept_tombstone(_erasure, r.payload)
+     AND is_erased_copy(_erasure, r.partition, r.record_offset, r.key, r.payload, record_timestamp(r.unix_ms))
+$$;
+
+-- is_erased_copy (private): tests whether a job's copy or a dead letter is that of a selected record.
 --
 -- Arguments: _partition, _offset  of its record; NULL: unknown; _key, _payload, _timestamp  of the copy.
 -- Tables:    as stored_records().

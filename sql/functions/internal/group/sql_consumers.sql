@@ -22,9 +22,11 @@
 --   * check_standalone_commit() rejects a worker while the group has members.
 
 -- consume_as: implements consume() for the role that _ticket proves; see verified_caller().
+--
+-- Returns:   the records. The last of several has the batch_id from begin_batch().
 CREATE OR REPLACE FUNCTION pgcursus_internal.consume_as(
   _ticket text, "group" text, topic text, max_records int, max_bytes bigint)
-RETURNS SETOF pgcursus.log_record
+RETURNS TABLE (consumed pgcursus.log_record, batch_id uuid)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -121,8 +123,11 @@ BEGIN
       ELSIF _row.unsupported_codec IS NOT NULL THEN
         PERFORM fail_unsupported_codec(_topic.name, _partition, _record."offset", _row.unsupported_codec);
       END IF;
+      IF _count > 0 THEN  -- it is now known not to be the last
+        RETURN NEXT;
+      END IF;
+      consumed := _record;
       _count := _count + 1;
-      RETURN NEXT _record;
     END LOOP;
     -- Checked after reading, so that a concurrent removal is noticed too.
     SELECT p.log_start_offset, p.earliest_offset INTO _start, _earliest
@@ -142,6 +147,8 @@ BEGIN
     END IF;
     IF _count > 0 THEN
       PERFORM set_config(_setting_name, _partition::text, true);
+      batch_id := CASE WHEN _count > 1 THEN begin_batch(consume_as."group", _count) END;
+      RETURN NEXT;
       RETURN;
     END IF;
   END LOOP;

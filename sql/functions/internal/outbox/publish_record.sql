@@ -51,11 +51,24 @@ AS $$
 $$;
 
 -- bytes_of (overload): encodes text as UTF-8.
+--
+-- Errors:    invalid_parameter_value for the text of a bytea, which some drivers send for a parameter without a cast.
 CREATE OR REPLACE FUNCTION pgcursus_internal.bytes_of(_value text)
 RETURNS bytea
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 AS $$
-  SELECT pg_catalog.convert_to(_value, 'UTF8')
+DECLARE
+  _bytes CONSTANT pg_catalog.bytea := pg_catalog.convert_to(_value, 'UTF8');
+BEGIN
+  IF pg_catalog.substr(_bytes, 1, 2) OPERATOR(pg_catalog.=) pg_catalog.decode('5c78', 'hex') THEN  -- a backslash and an x
+    IF pg_catalog.btrim(pg_catalog.substr(_bytes, 3), '0123456789abcdefABCDEF') OPERATOR(pg_catalog.=) ''
+       AND pg_catalog.mod(pg_catalog.length(_bytes), 2) OPERATOR(pg_catalog.=) 0 THEN
+      RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+        MESSAGE = 'a key or payload of type text has the form of escaped bytes: write $1::bytea for bytes, or convert_to($1::text, ''UTF8'') for this text';
+    END IF;
+  END IF;
+  RETURN _bytes;
+END
 $$;
 
 -- bytes_of (overload): for "char", for which the first form and that for text would be ambiguous.

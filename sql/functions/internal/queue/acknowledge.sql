@@ -17,7 +17,8 @@
 --   * An expired lease stays valid until another worker has received the job, because the row keeps its holder until then.
 --   * A returned job is inserted with insert_delivery(), and a job of an ordered queue leaves a note when it is deleted. The
 --     bounds depend on both (queue/bounds.sql).
---   * The group's lock is held in shared mode, which excludes an offset reset.
+--   * The group's lock is held in shared mode, which excludes an offset reset. An extension does not wait for it
+--     (queue/lease_extensions.sql).
 
 -- accept_deliveries: the fast path of acknowledge(), for consecutive receipts that cover whole rows of one worker.
 --
@@ -156,8 +157,8 @@ DECLARE
   _group_id bigint;
   _log_id   bigint;
   _batch    pg_catalog.record;
+  _has_lock CONSTANT boolean := lock_queue_for_outcomes(_group, ARRAY[_outcome]);
 BEGIN
-  PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
   PERFORM set_config('pgcursus.ends_soon', 'on', true);
   SELECT g.group_id INTO _group_id
     FROM group_definitions g
@@ -169,7 +170,7 @@ BEGIN
                           jsonb_build_object('receipt', left(_batch.receipt, 100), 'group', _group, 'topic', _topic));
     END IF;
     IF NOT acknowledge_records(_group_id, _log_id, _batch.partition, _batch.holder, _batch.offsets, _batch.offsets,
-                               array_fill(_outcome, ARRAY[_batch.records]), _duration_ms, _error) THEN
+                               array_fill(_outcome, ARRAY[_batch.records]), _duration_ms, _error, _has_lock => _has_lock) THEN
       PERFORM raise_error('lease_lost', jsonb_build_object('partition', _batch.partition,
                                                            'offsets', array_to_string(_batch.offsets[:10], ', ')));
     END IF;
@@ -185,16 +186,17 @@ $$;
 -- Arguments: _firsts, _lasts, _outcomes  offset ranges, each with accept, reject (dead-letter), extend, isolate,
 --              end_isolation, skip (a gap), or one of the outcomes that return records, as in split_delivery();
 --            _duration_ms  the new lease for extend, counted from now, or the delay for retry and postpone;
---            _error  the worker's error text, or NULL; _max_attempts  replaces the queue's for retry, unless it is NULL.
+--            _error  the worker's error text, or NULL; _max_attempts  replaces the queue's for retry, unless it is NULL;
+--            _has_lock  the result of lock_queue_for_outcomes().
 -- Returns:   false, with nothing changed, if the worker no longer holds one of the records.
 -- Errors:    as dead_letter_records().
 -- Tables:    queue_deliveries (written).
 --
--- The caller holds the group's lock in shared mode, which prevents an offset reset. An expired lease stays valid until
--- another worker polls the partition, so slightly late work is not wasted.
+-- The group's lock prevents an offset reset. An expired lease stays valid until another worker polls the partition, so
+-- slightly late work is not wasted.
 CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_records(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _firsts bigint[], _lasts bigint[], _outcomes text[],
-  _duration_ms bigint, _error text, _max_attempts int DEFAULT NULL)
+  _duration_ms bigint, _error text, _max_attempts int DEFAULT NULL, _has_lock boolean DEFAULT true)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -208,6 +210,9 @@ DECLARE
   _row     queue_deliveries;
   _rest    int8multirange;
 BEGIN
+  IF NOT _has_lock THEN
+    RETURN defer_extension(_group_id, _log_id, _partition, _holder, _firsts, _lasts, _duration_ms);
+  END IF;
   SELECT coalesce(range_agg(s.r) FILTER (WHERE s.outcome <> 'skip'), '{}') AS held,
          coalesce(range_agg(s.r) FILTER (WHERE s.outcome IN ('accept', 'skip')), '{}') AS done,
          coalesce(range_agg(s.r) FILTER (WHERE s.outcome IN ('extend', 'isolate', 'end_isolation')), '{}') AS leased
@@ -287,9 +292,10 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _batch record;
-  _group text;
-  _topic text;
+  _batch    record;
+  _group    text;
+  _topic    text;
+  _has_lock boolean;
 BEGIN
   FOR _batch IN SELECT b.* FROM receipt_batches(_receipts) b LOOP
     IF _batch.holder IS NULL THEN
@@ -299,12 +305,12 @@ BEGIN
     END IF;
     SELECT g.name INTO _group FROM group_definitions g WHERE g.group_id = _batch.group_id;
     PERFORM authorize(_caller, 'consume', 'group', _group) WHERE FOUND;
-    PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
+    _has_lock := lock_queue_for_outcomes(_group, ARRAY[_outcome]);
     SELECT t.name INTO _topic FROM topic_definitions t WHERE t.log_id = _batch.log_id;
     IF _topic IS NOT NULL THEN
       PERFORM readable_topic(_caller, 'consume', _topic, NULL);
       IF acknowledge_records(_batch.group_id, _batch.log_id, _batch.partition, _batch.holder, _batch.offsets, _batch.offsets,
-                        array_fill(_outcome, ARRAY[_batch.records]), _duration_ms, _error, _max_attempts) THEN
+                        array_fill(_outcome, ARRAY[_batch.records]), _duration_ms, _error, _max_attempts, _has_lock) THEN
         IF _outcome IN ('release', 'postpone', 'retry') THEN  -- wake waiting share consumers
           PERFORM notify_brokers('control', 'group ' || _group);
         END IF;

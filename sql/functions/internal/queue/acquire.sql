@@ -329,7 +329,7 @@ DECLARE
   _withheld       bigint := 0::bigint;   -- the part of _max_count that exceeds the limit on leased records
 BEGIN
   SELECT q.* INTO _old FROM queue_position(_group_id, _work.log_id, _work.partition) q;
-  _new := CASE WHEN FOUND THEN _old ELSE start_queue_partition(_group_id, _work.log_id, _work.partition, _from_end, _policy) END;
+  _new := CASE WHEN FOUND THEN _old ELSE start_queue_partition(_group_id, _work.log_id, _work.partition, _from_end, _policy, _max_count) END;
   IF _new.version IS NULL THEN
     RETURN;
   END IF;
@@ -427,10 +427,11 @@ $$;
 -- start_queue_partition (private): returns the position with which a queue begins in a partition.
 --
 -- Arguments: as acquire_records().
--- Returns:   NULL if the queue or the topic has just been deleted. Otherwise the caller must store it.
+-- Returns:   NULL if the queue or the topic has just been deleted, or it cannot start yet. Otherwise the caller must store it.
+-- Errors:    object_not_in_prerequisite_state, or PC001 position_lost {reason} for a broker, if it would skip offloaded jobs.
 -- Tables:    group_definitions, topic_definitions (read), and as partition_tail() and apply_queue_changes().
 CREATE OR REPLACE FUNCTION pgcursus_internal.start_queue_partition(
-  _group_id bigint, _log_id bigint, _partition int, _from_end boolean, _policy pgcursus_internal.queue_settings)
+  _group_id bigint, _log_id bigint, _partition int, _from_end boolean, _policy pgcursus_internal.queue_settings, _max_count bigint)
 RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -438,6 +439,8 @@ AS $$
 DECLARE
   _log    record;
   _offset bigint;
+  _reason text;
+  _hint   text;
 BEGIN
   SELECT g.name AS queue, t.name AS topic, e.log_start_offset, e.earliest_offset,
          CASE WHEN _policy.reads_uncommitted THEN e.high_watermark ELSE e.committed_limit END AS end_offset
@@ -454,9 +457,17 @@ BEGIN
     WHEN _from_end THEN _log.end_offset
     ELSE _log.earliest_offset END;
   IF _log.log_start_offset < _log.earliest_offset AND _offset <= _log.earliest_offset AND NOT _from_end THEN
-    RAISE WARNING 'queue "%" skips offsets % to % of partition % of topic "%", which are only in remote storage',
-      _log.queue, _log.log_start_offset, _log.earliest_offset - 1, _partition, _log.topic
-      USING HINT = 'Jobs are kept in PostgreSQL for the queues in the topic config "pgcursus.declared.queues".';
+    _reason := format('queue "%s" cannot start in partition %s of topic "%s": offsets %s to %s are only in remote storage',
+                      _log.queue, _partition, _log.topic, _log.log_start_offset, _log.earliest_offset - 1);
+    _hint := format('To start without those jobs, call pgcursus.configure_queue(%1$L, topic => %2$L), and then'
+                    ' pgcursus.reset_offset(%1$L, %2$L, NULL, ''earliest'').', _log.queue, _log.topic);
+    IF _max_count = 0 THEN  -- the caller only creates the queue, which the reset needs
+      RAISE WARNING USING MESSAGE = _reason, HINT = _hint;
+      RETURN NULL;
+    ELSIF current_setting('pgcursus.log_epoch', true) <> '' THEN  -- a broker's connection
+      PERFORM raise_error('position_lost', jsonb_build_object('reason', _reason));
+    END IF;
+    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = _reason, HINT = _hint;
   END IF;
   RETURN apply_queue_changes(first_queue_position(_group_id, _log_id, _partition, _offset), false);  -- for redriven jobs
 END

@@ -103,7 +103,7 @@ BEGIN
   END IF;
 
   WITH expired AS (
-    UPDATE queue_deliveries d SET leased_until = NULL
+    UPDATE queue_deliveries d SET leased_until = nullif(greatest(lease_end(d), _now), _now)
      WHERE d.ctid = ANY (ARRAY(
              SELECT (SELECT o.ctid
                        FROM queue_deliveries o
@@ -111,11 +111,11 @@ BEGIN
                         AND o.first_offset = u.first_offset AND o.leased_until <= _now
                         FOR UPDATE SKIP LOCKED)
                FROM unnest(_expired) AS u (first_offset)))
-    RETURNING delivery_span(d.first_offset, d.offsets) AS span
+    RETURNING delivery_span(d.first_offset, d.offsets) AS span, d.leased_until
   )
-  SELECT coalesce(range_agg(e.span), '{}') AS offsets, count(*) AS row_count INTO _returned FROM expired e;
+  SELECT coalesce(range_agg(e.span), '{}') AS offsets, count(*) AS row_count INTO _returned FROM expired e WHERE e.leased_until IS NULL;
   _position.returned_offsets := _position.returned_offsets + _returned.offsets;
-  IF _returned.row_count < cardinality(_expired) THEN  -- the transaction that is acknowledging a row may roll back
+  IF _returned.row_count < cardinality(_expired) THEN  -- a row is extended, or the transaction that is acknowledging it may roll back
     _position.next_expiry := least(_position.next_expiry, _soon);
     _position.tighten_at := least(_position.tighten_at, _soon);
   END IF;

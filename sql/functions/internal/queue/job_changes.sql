@@ -230,7 +230,7 @@ BEGIN
     FROM queue_deliveries d
    WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
      AND d.first_offset = (SELECT a.first_offset FROM delivery_at(_group_id, _log_id, _partition, _offset) a)
-     AND d.offsets @> _offset AND (d.leased_until > clock_timestamp()) IS NOT TRUE
+     AND d.offsets @> _offset AND (lease_end(d) > clock_timestamp()) IS NOT TRUE
      FOR UPDATE;
   IF NOT FOUND THEN
     RETURN NULL;

@@ -173,8 +173,8 @@ BEGIN
          min(j.first_offset) FILTER (WHERE j.due_at = '-infinity' AND NOT j.is_deleted),
          min(j.due_at) FILTER (WHERE j.due_at > '-infinity' AND j.due_at <= _now)
     INTO unsettled, first_offset, taken, waiting, delayed, next_lease_expiry, retrying, postponed, first_waiting, retry_at
-    FROM (SELECT count_offsets(d.offsets) AS count, lower(d.offsets) AS first_offset, d.leased_until, d.available_at,
-                 greatest(d.leased_until, d.available_at) AS due_at, s.state,
+    FROM (SELECT count_offsets(d.offsets) AS count, lower(d.offsets) AS first_offset, greatest(d.leased_until, CASE s.state WHEN 'running' THEN s.until END) AS leased_until,
+                 d.available_at, greatest(d.leased_until, s.until, d.available_at) AS due_at, s.state,
                  d.is_prefetched AND d.first_offset < _earliest AS is_deleted
             FROM current_deliveries(_group_id, _log_id, _partition) d, delivery_state(d, _now) s
           OFFSET 0) j;

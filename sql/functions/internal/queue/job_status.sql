@@ -74,7 +74,7 @@ BEGIN
                               AND r.record_offset = _job."offset" AND r.job_id = _id) END;
 
   -- A job that was erased while it ran keeps its row until a worker drops it.
-  IF FOUND AND (_outcome.outcome IS DISTINCT FROM 'cancelled' OR _delivery.leased_until > _now) THEN
+  IF FOUND AND (_outcome.outcome IS DISTINCT FROM 'cancelled' OR lease_end(_delivery) > _now) THEN
     SELECT s.* INTO _job.state, _job.attempts, _job.error, _job.until FROM delivery_state(_delivery, _now) s;
   ELSIF _outcome.outcome = 'cancelled' THEN
     SELECT 'cancelled', _outcome.attempts, _outcome.error INTO _job.state, _job.attempts, _job.error;
@@ -239,13 +239,14 @@ $$;
 -- There is no SET clause, so that it can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus_internal.delivery_state(_row pgcursus_internal.queue_deliveries, _now timestamptz)
 RETURNS TABLE (state text, attempts int, error text, until timestamptz)
-LANGUAGE sql IMMUTABLE ROWS 1
+LANGUAGE sql STABLE ROWS 1
 AS $$
-  SELECT CASE WHEN _row.leased_until > _now THEN 'running'
+  SELECT CASE WHEN l.ends_at > _now THEN 'running'
               WHEN _row.is_postponed AND _row.available_at > _now THEN 'scheduled'
               WHEN _row.delivery_count > 0 THEN 'retrying'
               ELSE 'waiting' END,
          _row.delivery_count,
-         coalesce(_row.last_error, CASE WHEN _row.holder IS NOT NULL AND (_row.leased_until > _now) IS NOT TRUE THEN 'lease expired' END),
-         CASE WHEN _row.leased_until > _now THEN _row.leased_until WHEN _row.available_at > _now THEN _row.available_at END
+         coalesce(_row.last_error, CASE WHEN _row.holder IS NOT NULL AND (l.ends_at > _now) IS NOT TRUE THEN 'lease expired' END),
+         CASE WHEN l.ends_at > _now THEN l.ends_at WHEN _row.available_at > _now THEN _row.available_at END
+    FROM (SELECT CASE WHEN _row.leased_until <= _now THEN pgcursus_internal.lease_end(_row) ELSE _row.leased_until END) AS l (ends_at)
 $$;

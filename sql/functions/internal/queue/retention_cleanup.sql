@@ -68,7 +68,7 @@ $$;
 --
 -- Returns:   done  rows removed; more  whether there may be more to remove.
 -- Errors:    none.
--- Tables:    dropped_records, job_state_cleanups (written), partition_states, job_outcomes (read), and as
+-- Tables:    dropped_records, job_state_cleanups, deferred_extensions (written), partition_states, job_outcomes (read), and as
 --            forget_job_states().
 --
 -- A partition in which outcomes remain, for the sake of their dead letters, is checked again every hour. Their errors may
@@ -93,6 +93,7 @@ BEGIN
                               ORDER BY o.dropped_at LIMIT _limit));
   GET DIAGNOSTICS done = ROW_COUNT;
   PERFORM end_sweep('pgcursus.dropped_sweep', CASE WHEN done = _limit THEN _from ELSE _before END);
+  DELETE FROM deferred_extensions e WHERE e.log_id >= 0 AND e.leased_until < now();  -- log_id selects the index
 
   FOR _cleanup IN
     SELECT c.*
@@ -199,7 +200,7 @@ AS $$
 DECLARE
   _count CONSTANT bigint := count_offsets(_row.offsets * _offsets);
 BEGIN
-  IF _row.leased_until > clock_timestamp() THEN
+  IF lease_end(_row) > clock_timestamp() THEN
     UPDATE queue_deliveries d
        SET (key, payload, event_type, metadata, headers, last_error) = (NULL, NULL, NULL, NULL, NULL, NULL)
      WHERE d.log_id = _row.log_id AND d.partition = _row.partition AND d.group_id = _row.group_id AND d.first_offset = _row.first_offset;
@@ -229,7 +230,7 @@ AS $$
    WHERE d.log_id = _position.log_id AND d.partition = _position.partition AND d.group_id = _position.group_id
      AND d.first_offset >= _position.rows_from AND d.first_offset < least(_position.next_offset, _earliest)
      AND lower(d.offsets) < _earliest AND NOT d.is_redriven
-     AND ((d.leased_until > statement_timestamp()) IS NOT TRUE
+     AND ((pgcursus_internal.lease_end(d) > statement_timestamp()) IS NOT TRUE
           OR num_nonnulls(d.key, d.payload, d.event_type, d.metadata, d.headers, d.last_error) > 0)
    ORDER BY d.first_offset
 $$;

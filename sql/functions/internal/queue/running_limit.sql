@@ -228,8 +228,8 @@ DECLARE
   _now   CONSTANT timestamptz := clock_timestamp();
   _count bigint;
 BEGIN
-  WITH expired AS (
-    UPDATE queue_deliveries d SET leased_until = NULL
+  WITH checked AS (
+    UPDATE queue_deliveries d SET leased_until = nullif(greatest(lease_end(d), _now), _now)
      WHERE d.ctid = ANY (ARRAY(
              SELECT k.ctid
                FROM queue_leases(_group_id) l
@@ -241,7 +241,9 @@ BEGIN
                     FOR UPDATE SKIP LOCKED) k
               WHERE l.leased_until <= _now
               LIMIT _max_rows))
-    RETURNING d.log_id, d.partition, d.first_offset, d.offsets, d.available_at
+    RETURNING d.log_id, d.partition, d.first_offset, d.offsets, d.available_at, d.leased_until
+  ), expired AS (
+    SELECT c.* FROM checked c WHERE c.leased_until IS NULL
   ), notes AS (
     INSERT INTO queue_changes (log_id, partition, group_id, span, available_at)
     SELECT e.log_id, e.partition, _group_id, delivery_span(e.first_offset, e.offsets), e.available_at FROM expired e

@@ -170,13 +170,14 @@ DECLARE
   _group_id  bigint;
   _batch     pg_catalog.record;
   _may_renew boolean;
+  _has_lock  boolean;
 BEGIN
   SELECT p.lease_ms, p.may_renew INTO lease_ms, _may_renew FROM queue_policy(_group) p;
   IF cardinality(_log_ids) = 0 THEN
     RETURN NEXT;
     RETURN;
   END IF;
-  PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
+  _has_lock := lock_queue_for_outcomes(_group, _outcomes);
   SELECT g.group_id INTO _group_id
     FROM group_definitions g
    WHERE g.name = _group AND g.registered AND g.selector = 'queue';
@@ -196,7 +197,7 @@ BEGIN
     is_settled := _may_renew OR 'extend' <> ALL (_batch.outcomes);
     IF is_settled THEN
       is_settled := acknowledge_records(_group_id, log_id, partition, _member, _batch.firsts, _batch.lasts, _batch.outcomes,
-                                        lease_ms, NULL);
+                                        lease_ms, NULL, _has_lock => _has_lock);
     END IF;
     RETURN NEXT;
   END LOOP;
