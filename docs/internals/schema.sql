@@ -95,7 +95,8 @@ CREATE SEQUENCE outbox_relay_idle AS bigint MINVALUE 0 MAXVALUE 1;
 -- 1 if publishers notify a caller of maintain(), 0 if they notify the brokers.
 CREATE SEQUENCE outbox_relay_is_stand_in AS bigint MINVALUE 0 MAXVALUE 1;
 
--- The result of lastval() in a session that has published; see restore_lastval().
+-- The result of lastval() in a session that has published; see restore_lastval(). An unlogged sequence would be
+-- unreadable on a standby that is promoted before its next restartpoint, as observed on PostgreSQL 15.18.
 CREATE SEQUENCE restored_lastval AS bigint MINVALUE -9223372036854775808 START 0 CYCLE;
 
 -- The first value of storage_over_limit since usage last exceeded the limit; see is_exempt_from_storage_limit().
@@ -506,6 +507,25 @@ CREATE TABLE console_sessions (
   CONSTRAINT console_sessions_pkey PRIMARY KEY (verifier),
   CONSTRAINT console_sessions_verifier_check CHECK (octet_length(verifier) = 32)
 );
+
+-- The extensions that were made while an administrative operation had locked their queue; see defer_extension().
+CREATE TABLE deferred_extensions (
+  -- Log ID.
+  log_id bigint NOT NULL,
+  -- Partition number.
+  partition integer NOT NULL,
+  -- See group_definitions.
+  group_id bigint NOT NULL,
+  -- As in queue_deliveries.
+  holder text COLLATE "C" NOT NULL,
+  -- Keeps inserts from conflicting.
+  id uuid NOT NULL DEFAULT gen_random_uuid(),
+  -- The jobs.
+  offsets int8multirange NOT NULL,
+  -- The new end of their lease.
+  leased_until timestamp with time zone NOT NULL,
+  CONSTRAINT deferred_extensions_pkey PRIMARY KEY (log_id, partition, group_id, holder, id)
+) WITH (vacuum_truncate=off);
 
 -- The notifications of SQL clients while max_prepared_transactions is above 0, until a broker sends them; see
 -- notify_brokers().
@@ -2105,8 +2125,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_89 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_89)
+  version_93 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_93)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2879,6 +2899,18 @@ CREATE TABLE transactional_id_counts (
   CONSTRAINT transactional_id_counts_pkey PRIMARY KEY (principal, slot, version)
 );
 
+-- The results of consume() whose last record the statement has not fetched yet. No other transaction sees a row.
+CREATE UNLOGGED TABLE unfetched_batches (
+  -- See end_batch().
+  id uuid NOT NULL DEFAULT gen_random_uuid(),
+  -- For the message.
+  group_name text NOT NULL,
+  -- Likewise.
+  record_count integer NOT NULL,
+  CONSTRAINT unfetched_batches_pkey PRIMARY KEY (id)
+) WITH (vacuum_truncate=off);
+CREATE CONSTRAINT TRIGGER batch_was_fetched AFTER INSERT ON unfetched_batches DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION check_batch_was_fetched();
+
 -- The recent writes to logs and buckets that brokers may have to find by polling; see log/unnotified_writes.sql.
 CREATE UNLOGGED TABLE unnotified_writes (
   -- The writing transaction.
@@ -3119,7 +3151,9 @@ CREATE TYPE erased_batch AS (
   is_whole boolean,
   is_packed boolean,
   -- the view records shows them
-  is_visible boolean
+  is_visible boolean,
+  -- The tombstones that stay, but have headers or metadata.
+  tombstones int8multirange
 );
 
 -- The records that a call of erase() selects in one topic; see erasure_of().
@@ -3132,7 +3166,9 @@ CREATE TYPE erasure AS (
   -- for each partition, the offsets that the other arguments admit
   scopes int8multirange[],
   -- a partition or offsets were given
-  is_by_offset boolean
+  is_by_offset boolean,
+  -- The key's tombstones lose only their headers and metadata.
+  keeps_tombstones boolean
 );
 
 -- The lag of a group. The jobs are the sums of queue_backlog() for a queue, and 0 otherwise.

@@ -507,6 +507,8 @@ class Storage(stateful.RuleBasedStateMachine):
             with pytest.raises(psycopg.Error, match="open transaction"), self.connection.transaction():
                 self.row(*call)
             return
+        if key and log.topic == "compacted":  # consumers need the tombstones that they can read
+            selected = [r for r in selected if r.payload is not None or not r.is_committed]
         assert self.row(*call).records == sum(r.is_committed for r in selected)
         self.counts["erased"] += len(selected)
         log.records = [r for r in log.records if r not in selected]

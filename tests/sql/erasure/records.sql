@@ -40,8 +40,8 @@ BEGIN
       FROM records r WHERE topic = _topic;
     _ends := ARRAY[partition_end(_log_id, 0), partition_end(_log_id, 1)];
     EXECUTE format('SELECT array_agg(e.records) FROM unnest(''{t,f}''::boolean[]) p,'
-                   ' erase($1, %s partition => $3, offsets => $4, since => $5, until => $6, preview => p) e',
-                   CASE WHEN _key IS NOT NULL THEN '$2,' END)
+                   ' erase($1, %s %s partition => $3, since => $5, until => $6, preview => p) e',
+                   CASE WHEN _key IS NOT NULL THEN '$2,' END, CASE WHEN _offsets IS NOT NULL THEN 'offsets => $4,' END)
        INTO _counts USING _topic, _key, _partition, _offsets, coalesce(_since, '-infinity'), coalesce(_until, 'infinity');
     RETURN QUERY
     WITH after AS (SELECT to_jsonb(r) AS record FROM records r WHERE topic = _topic)
