@@ -7,13 +7,14 @@ import srwv_wire
 from combined_workloads import SOCKET_TIMEOUT, Sql, Srwv
 
 CUSTOMERS = "customers"  # the topic and its queue
-REQUIRED_COVERAGE = ["records erased", "dead letters erased"]
+REQUIRED_COVERAGE = ["records erased", "dead letters erased", "leases extended during an erasure"]
 STORED = """
     SELECT key_text, "offset" FROM pgcursus.raw_records WHERE topic IN (%s, %s) AND NOT is_control
      UNION ALL
     SELECT pgcursus.text_of(key), NULL FROM pgcursus_internal.queue_deliveries
      UNION ALL
     SELECT pgcursus.text_of(record_key), NULL FROM pgcursus_internal.latest_keys"""
+TAKE = "SELECT pgcursus.text_of(key), receipt, clock_timestamp() FROM pgcursus.take(%s, %s, 20)"
 DISCARD_ALL = "SELECT pgcursus.discard(%s, %s, ARRAY(SELECT id FROM pgcursus.dead_letters WHERE topic = %s))"
 
 
@@ -63,25 +64,38 @@ class Eraser(Sql):
 
 
 class Worker(Sql):
-    """Rejects the jobs of the customers who will be erased, so that they have dead letters."""
+    """Rejects the jobs of the customers who will be erased, so that they have dead letters. It abandons a few others."""
 
     role = None
     pause = 0.1
 
     def step(self):
         def request():
-            jobs = self.execute(
-                "SELECT pgcursus.text_of(key), receipt FROM pgcursus.take(%s, %s, 20)", CUSTOMERS, CUSTOMERS
-            )
-            for key, receipt in jobs:
-                self.execute(
-                    f"SELECT pgcursus.{'reject' if key.startswith('erased') else 'acknowledge'}(%s::text)", receipt
-                )
+            jobs = self.execute(TAKE, CUSTOMERS, CUSTOMERS)
+            for key, receipt, _ in jobs:
+                if key.startswith("erased"):
+                    self.execute("SELECT pgcursus.reject(%s::text)", receipt)
+                elif key.startswith("kept") and self.random.random() < 0.3:
+                    self.extend_during_erasure(key, receipt)
+                else:
+                    self.execute("SELECT pgcursus.acknowledge(%s::text)", receipt)
             if self.random.random() < 0.1:  # the round ends only without dead jobs
                 self.execute(DISCARD_ALL, CUSTOMERS, CUSTOMERS, CUSTOMERS)
-            return dict(keys=[key for key, _ in jobs])
+            return dict(keys=[key for key, _, _ in jobs], taken_at={key: moment for key, _, moment in jobs})
 
         self.perform(self.begin("SEE_CUSTOMERS", is_cached=False), request)
+
+    def extend_during_erasure(self, key, receipt):
+        """The lease is first shortened, so that only the extension keeps the job from being delivered again."""
+        self.execute("SELECT pgcursus.extend('0.3 s', %s::text)", receipt)
+        with self.connect() as administrator, administrator.transaction():
+            administrator.execute("SELECT pgcursus.erase(%s, 'nobody'::text)", [CUSTOMERS])
+            self.execute("SET lock_timeout = '1 s'")  # the erasure does not end before the extension
+            extension = self.begin("EXTEND", record_key=key)
+            [[lease_end, _]] = self.execute("SELECT now() + '3 s', pgcursus.extend('3 s', %s::text)", receipt)
+            self.record(extension, lease_end=lease_end)
+            self.execute("RESET lock_timeout")
+        self.round.coverage["leases extended during an erasure"] += 1
 
 
 class Replayer(Srwv):

@@ -1,4 +1,4 @@
-"""The invariants of combined.py (C1 to C52). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C53). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
@@ -52,7 +52,9 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
                 local_starts {(log ID, number): offset} when objects were destroyed, if the operator has not restored them yet
     TOTALS      counts {stage: objects, fault: the records that its copy of the database has read} of the whole run
     ERASE       record_key; the `traces` that the tables then had, and whether the record beside it stayed (keeps_neighbour)
-    SEE_CUSTOMERS  keys that a worker or a broker's consumer has received; the second may come from a cache (is_cached)
+    SEE_CUSTOMERS  keys that a worker or a broker's consumer has received; the second may come from a cache (is_cached),
+                and the first has taken_at {key: PostgreSQL's time}
+    EXTEND      record_key of a job whose lease was extended to lease_end, a time of PostgreSQL, while an erasure had locked its queue
     MODIFY      label, name, parameters: a statement on the mirrored table, which `returned` at that time (None: it did not).
                 OK: committed, failed: rolled back. An insert has serials (the row's serial value, lastval() afterwards)
     MIRROR      mirror: a Mirror
@@ -933,6 +935,15 @@ def check_lastval(history):
             assert lastval == serial, f"lastval() is {lastval} instead of {serial} after {o}"
 
 
+def check_extended_leases(history):
+    """C53: a lease that was extended during an erasure lasts until its new end"""
+    extensions = by("record_key", history.of("EXTEND"))
+    for take in (read for read in history.of("SEE_CUSTOMERS") if not read.is_cached):
+        for key, taken_at in take.taken_at.items():
+            for extension in extensions.get(key, []):
+                assert take.began < extension.ended or taken_at >= extension.lease_end, f"{take}\nfollows {extension}"
+
+
 ALWAYS = [
     check_last_copy_is_kept,
     check_intruders_are_denied,
@@ -949,6 +960,7 @@ ALWAYS = [
 ]
 AFTER_DRAIN = [
     check_erasures,
+    check_extended_leases,
     check_registers,
     check_nothing_is_lost,
     check_removal_is_justified,

@@ -323,6 +323,12 @@ DOCTORED = {
             story.tell("SEE_CUSTOMERS", at=story.now + 60, keys=["k"], is_cached=True),
         ],
     },
+    rules.check_extended_leases: {
+        "an early delivery": lambda story: [
+            story.tell("EXTEND", record_key="k", lease_end=30),
+            story.tell("SEE_CUSTOMERS", keys=["k"], taken_at={"k": 29}, is_cached=False),
+        ]
+    },
     rules.check_members_do_not_expire_early: {
         "a live member": lambda story: [
             story.tell("HEARTBEAT", member="m", timeout=6, outcome=outcome) for outcome in ("OK", "failed")
