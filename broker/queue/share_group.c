@@ -11,6 +11,7 @@
 #include "base/memory.h"
 #include "log/read/fetcher.h"
 #include "net/budget.h"
+#include "queue/share_delivery.h"
 #include "server/access.h"
 #include "server/request.h"
 
@@ -100,8 +101,10 @@ enum acknowledge_column {
 };
 
 static CONTROL_STATEMENT(
-    release_statement, .base.sql = "SELECT pgcursus_internal.share_member_release($1, $2, $3, $4)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
+    release_statement,
+    .base.sql = "SELECT pgcursus_internal.share_member_release($1, $2, $3, $4, $5, $6, $7)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY,
+                   DB_INT4_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
     .skips_standby = true);
 
@@ -609,15 +612,40 @@ void share_acknowledge(struct request *request, struct share_acks *acks,
                 on_done);
 }
 
-void share_release_all(struct request *request, struct slice group, struct slice worker,
-                       struct partition_list *list,
-                       void (*on_done)(struct request *request,
-                                       const struct control_result *result)) {
-  struct slice logs, partitions;
-  partition_list_keep(list, &request->arena, &logs, &partitions);
-  request_query(request, &release_statement,
-                DB_VALUES(db_text(group), db_text(worker), db_text(logs), db_text(partitions)),
-                on_done);
+/* The array arguments of release_statement. */
+struct release_arrays {
+  struct slice logs, partitions, firsts, lasts, attempts;
+};
+
+static struct release_arrays release_encode(const struct share_delivery *deliveries, size_t count,
+                                            struct arena *arena) {
+  struct db_array logs = {0}, partitions = {0}, firsts = {0}, lasts = {0}, attempts = {0};
+  db_array_begin(&logs, DB_INT8);
+  db_array_begin(&partitions, DB_INT4);
+  db_array_begin(&firsts, DB_INT8);
+  db_array_begin(&lasts, DB_INT8);
+  db_array_begin(&attempts, DB_INT4);
+  for (size_t i = 0; i < count; i++) {
+    db_array_add_int8(&logs, deliveries[i].log_id);
+    db_array_add_int4(&partitions, deliveries[i].partition);
+    db_array_add_int8(&firsts, deliveries[i].first_offset);
+    db_array_add_int8(&lasts, deliveries[i].last_offset);
+    db_array_add_int4(&attempts, deliveries[i].attempt);
+  }
+  return (struct release_arrays){db_array_keep(&logs, arena), db_array_keep(&partitions, arena),
+                                 db_array_keep(&firsts, arena), db_array_keep(&lasts, arena),
+                                 db_array_keep(&attempts, arena)};
+}
+
+void share_release(struct request *request, struct slice group, struct slice worker,
+                   const struct share_delivery *deliveries, size_t count,
+                   void (*on_done)(struct request *request, const struct control_result *result)) {
+  const struct release_arrays arrays = release_encode(deliveries, count, &request->arena);
+  request_query(
+      request, &release_statement,
+      DB_VALUES(db_text(group), db_text(worker), db_text(arrays.logs), db_text(arrays.partitions),
+                db_text(arrays.firsts), db_text(arrays.lasts), db_text(arrays.attempts)),
+      on_done);
 }
 
 struct abandoned {
@@ -633,22 +661,19 @@ static void abandoned_on_done(struct control_call *call, const struct control_re
 }
 
 void share_release_abandoned(struct front_end *front_end, struct slice group, struct slice worker,
-                             struct partition_list *list) {
+                             const struct share_delivery *deliveries, size_t count) {
+  if (count == 0 || front_end->is_draining) return;
   struct abandoned *abandoned = memory_allocate_zeroed(1, sizeof *abandoned);
   struct arena *arena = &abandoned->arena;
-  struct slice logs, partitions;
-  partition_list_keep(list, arena, &logs, &partitions);
-  if (front_end->is_draining) {
-    abandoned_on_done(&abandoned->call, NULL);
-    return;
-  }
+  const struct release_arrays arrays = release_encode(deliveries, count, arena);
   abandoned->call = (struct control_call){.statement = &release_statement,
                                           .deadline_us = clock_monotonic_us() + RELEASE_TIMEOUT_US,
                                           .on_done = abandoned_on_done};
   control_submit(front_end->services.control, &abandoned->call,
                  DB_VALUES(db_text(slice_text(arena_copy_text(arena, group))),
-                           db_text(slice_text(arena_copy_text(arena, worker))), db_text(logs),
-                           db_text(partitions)));
+                           db_text(slice_text(arena_copy_text(arena, worker))),
+                           db_text(arrays.logs), db_text(arrays.partitions), db_text(arrays.firsts),
+                           db_text(arrays.lasts), db_text(arrays.attempts)));
 }
 
 bool share_was_acknowledged(const struct control_result *result, int64_t log_id,

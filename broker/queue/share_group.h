@@ -19,6 +19,7 @@
 
 struct front_end;
 struct request;
+struct share_delivery;
 
 /* The acquisition lock duration that responses report if the group's could not be read. */
 #define SHARE_LOCK_DURATION_MS 30000
@@ -118,16 +119,15 @@ void share_acknowledge(struct request *request, struct share_acks *acks,
                        void (*on_done)(struct request *request,
                                        const struct control_result *result));
 
-/* Releases all records that the member holds in the given partitions. */
-void share_release_all(struct request *request, struct slice group, struct slice worker,
-                       struct partition_list *list,
-                       void (*on_done)(struct request *request,
-                                       const struct control_result *result));
+/* Releases those of the deliveries that the member still holds. */
+void share_release(struct request *request, struct slice group, struct slice worker,
+                   const struct share_delivery *deliveries, size_t count,
+                   void (*on_done)(struct request *request, const struct control_result *result));
 
-/* Like share_release_all(), for a member whose connection has closed. If it fails, or the broker is
+/* Like share_release(), for a member whose connection has closed. If it fails, or the broker is
  * shutting down, the acquisition locks just expire. */
 void share_release_abandoned(struct front_end *front_end, struct slice group, struct slice worker,
-                             struct partition_list *list);
+                             const struct share_delivery *deliveries, size_t count);
 
 /* False if the member no longer held one of the records that it acknowledged in this partition, or
  * may not renew it. In that case none of the partition's acknowledgements were applied. */

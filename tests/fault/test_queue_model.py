@@ -408,8 +408,11 @@ class Driver:
             self.heartbeat(transaction, member, -1)
             self.heartbeat(transaction, member, 0)
         else:
-            call = "SELECT pgcursus_internal.share_member_release('q', %s, %s::bigint[], %s::int[])"
-            self.call(transaction, call, member, [self.log_id] * len(PARTITIONS), PARTITIONS)
+            call = """
+                SELECT pgcursus_internal.share_member_release(
+                         'q', %s, array_agg(%s::bigint), array_agg(p), array_agg(0::bigint), array_agg(1::bigint << 60), array_agg(attempt))
+                  FROM unnest(%s::int[]) p, generate_series(1, 100) attempt"""
+            self.call(transaction, call, member, self.log_id, PARTITIONS)
         return [job.changed(State.READY) for job in self.queue.unsettled() if job.member == member]
 
     # ---- the administrator, the relay and the machine ---------------------------------------------

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/memory.h"
 #include "log/read/fetcher.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/fetch.h"
@@ -59,12 +60,8 @@ struct share_call {
 /* Ends a session whose connection has closed. */
 static void share_abandon(struct front_end *front_end, struct share_session *session) {
   if (session == NULL) return;
-  struct partition_list list = {0};
-  for (unsigned i = 0; i < session->partition_count; i++) {
-    partition_list_add(&list, session->partitions[i].log_id, session->partitions[i].partition);
-  }
   share_release_abandoned(front_end, slice_text(session->group), slice_text(session->member),
-                          &list);
+                          session->deliveries, session->delivery_count);
   share_session_free(session);
 }
 
@@ -135,16 +132,21 @@ static void share_on_released(struct request *request, const struct control_resu
   ((struct share_call *)call->request.state)->then(call);
 }
 
-/* Closing a share session releases its acquired records. */
-static void share_release(struct kafka_call *call) {
-  const struct share_call *share = call->request.state;
-  struct partition_list list = {0};
-  for (unsigned i = 0; i < share->part_count; i++) {
-    const struct share_part *part = &share->parts[i];
-    if (!part->error) partition_list_add(&list, part->topic->log_id, part->base.partition);
+/* Appends a struct share_delivery for each run of offsets that the batch does not renew. */
+static void acks_add_settled(struct buffer *settled, const struct share_part *part,
+                             const share_ack_batch *batch) {
+  const int8_t *types = batch->acknowledge_types.items;
+  int32_t count = batch->acknowledge_types.count;
+  struct share_delivery run = {.log_id = part->topic->log_id,
+                               .partition = part->base.partition,
+                               .first_offset = batch->first_offset};
+  for (int32_t i = 0; i < count; i++) {
+    bool is_renewed = types[i] == TYPE_RENEW;
+    if (i + 1 < count && (types[i + 1] == TYPE_RENEW) == is_renewed) continue;
+    run.last_offset = i + 1 < count ? batch->first_offset + i : batch->last_offset;
+    if (!is_renewed) buffer_append(settled, &run, sizeof run);
+    run.first_offset = run.last_offset + 1;
   }
-  share_release_all(&call->request, share->base.base.group, share->base.worker, &list,
-                    share_on_released);
 }
 
 static void share_on_acknowledged(struct request *request, const struct control_result *result) {
@@ -152,6 +154,7 @@ static void share_on_acknowledged(struct request *request, const struct control_
   struct share_call *share = call->request.state;
   if (result && result->status == CONTROL_OK)
     share->base.lock_duration_ms = share_lock_duration_ms(result);
+  struct buffer settled = {0};
   for (unsigned i = 0; i < share->part_count && result; i++) {
     struct share_part *part = &share->parts[i];
     if (part->acks == NULL || part->ack_error) continue;
@@ -159,10 +162,17 @@ static void share_on_acknowledged(struct request *request, const struct control_
       part->ack_error = kafka_group_failure(result);
     } else if (!share_was_acknowledged(result, part->topic->log_id, part->base.partition)) {
       part->ack_error = KAFKA_INVALID_RECORD_STATE;
+    } else {
+      for (int32_t k = 0; k < part->acks->acknowledgement_batches.count; k++)
+        acks_add_settled(&settled, part, &part->acks->acknowledgement_batches.items[k]);
     }
   }
-  if (share->epoch == SHARE_SESSION_ENDS) {
-    share_release(call);
+  share_session_track(share->session, (struct share_delivery *)(void *)settled.data,
+                      settled.length / sizeof(struct share_delivery));
+  buffer_release(&settled);
+  if (share->epoch == SHARE_SESSION_ENDS && share->session->delivery_count > 0) {
+    share_release(request, share->base.base.group, share->base.worker, share->session->deliveries,
+                  share->session->delivery_count, share_on_released);
   } else {
     share->then(call);
   }
@@ -348,15 +358,13 @@ void kafka_handle_share_acknowledge(struct kafka_call *call) {
     kafka_respond(call);
     return;
   }
-  share_begin(
-      call,
-      &(struct share_call){.base.base.group = request->group_id,
-                           .base.worker = request->member_id,
-                           .epoch = request->share_session_epoch,
-                           .may_renew = request->is_renew_ack,
-                           .then = acknowledge_respond},
-      request->share_session_epoch == SHARE_SESSION_ENDS ? client->share->partition_count : 0,
-      (const share_topic *)request->topics.items, request->topics.count);
+  share_begin(call,
+              &(struct share_call){.base.base.group = request->group_id,
+                                   .base.worker = request->member_id,
+                                   .epoch = request->share_session_epoch,
+                                   .may_renew = request->is_renew_ack,
+                                   .then = acknowledge_respond},
+              0, (const share_topic *)request->topics.items, request->topics.count);
 }
 
 /* ------------------------------------------------------------------ ShareFetch */
@@ -479,6 +487,21 @@ static const struct message_uuid *share_topic_id(const struct share_call *share,
   return item->id;
 }
 
+static void fetch_track_deliveries(struct share_call *share) {
+  unsigned count = share->base.range_count;
+  struct share_delivery *deliveries = memory_allocate_zeroed(count + 1, sizeof *deliveries);
+  for (unsigned i = 0; i < count; i++) {
+    const struct share_range *range = &share->base.ranges[i];
+    deliveries[i] = (struct share_delivery){.log_id = range->log_id,
+                                            .partition = range->partition,
+                                            .attempt = range->delivery_count,
+                                            .first_offset = range->first_offset,
+                                            .last_offset = range->last_offset};
+  }
+  share_session_track(share->session, deliveries, count);
+  free(deliveries);
+}
+
 static void fetch_on_acquired(struct request *request, const struct control_result *result) {
   struct kafka_call *call = kafka_call_of(request);
   struct share_call *share = call->request.state;
@@ -488,6 +511,7 @@ static void fetch_on_acquired(struct request *request, const struct control_resu
     fetch_rows(call);
     return;
   }
+  fetch_track_deliveries(share);
   for (unsigned i = 0; i < share->base.range_count; i++) {
     const struct share_range *range = &share->base.ranges[i];
     const struct share_session_partition key = {.topic_id = *share_topic_id(share, range->log_id),
@@ -580,8 +604,9 @@ static enum kafka_error fetch_change_session(struct kafka_call *call) {
     const struct share_fetch_request_forgotten_topics_data *topic =
         &request->forgotten_topics_data.items[i];
     for (int32_t k = 0; k < topic->partitions.count; k++) {
-      removed[removed_count++] = (struct share_session_partition){
-          .topic_id = topic->topic_id, .partition = topic->partitions.items[k]};
+      removed[removed_count++] =
+          (struct share_session_partition){topic->topic_id, topic->partitions.items[k],
+                                           brokers_log_of_id(&call->request, &topic->topic_id)};
     }
   }
   return share_session_change(client->share, added, added_count, removed, removed_count);

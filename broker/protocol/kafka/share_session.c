@@ -19,6 +19,7 @@ void share_session_free(struct share_session *session) {
   free(session->group);
   free(session->member);
   free(session->partitions);
+  free(session->deliveries);
   free(session);
 }
 
@@ -31,17 +32,78 @@ static struct share_session *session_create(struct slice group, struct slice mem
 
 enum kafka_error share_session_advance(struct share_session **session, struct slice group,
                                        struct slice member, int32_t epoch) {
+  struct share_session *old = *session;
+  bool is_same_member =
+      old && slice_equals_text(group, old->group) && slice_equals_text(member, old->member);
   if (epoch == SHARE_SESSION_BEGINS) {
-    share_session_free(*session);
     *session = session_create(group, member);
-  } else if (*session == NULL || !slice_equals_text(group, (*session)->group) ||
-             !slice_equals_text(member, (*session)->member)) {
+    if (is_same_member) share_session_track(*session, old->deliveries, old->delivery_count);
+    share_session_free(old);
+  } else if (!is_same_member) {
     return KAFKA_SHARE_SESSION_NOT_FOUND;
   } else if (epoch != SHARE_SESSION_ENDS && epoch != (*session)->next_epoch) {
     return KAFKA_INVALID_SHARE_SESSION_EPOCH;
   }
   (*session)->next_epoch = epoch == INT32_MAX ? 1 : epoch + 1;
   return KAFKA_NONE;
+}
+
+static int delivery_compare(const void *a, const void *b) {
+  const struct share_delivery *first = a, *second = b;
+  if (first->log_id != second->log_id) return first->log_id < second->log_id ? -1 : 1;
+  if (first->partition != second->partition) return first->partition < second->partition ? -1 : 1;
+  return (first->first_offset > second->first_offset) -
+         (first->first_offset < second->first_offset);
+}
+
+static bool deliveries_overlap(const struct share_delivery *a, const struct share_delivery *b) {
+  return a->log_id == b->log_id && a->partition == b->partition &&
+         a->first_offset <= b->last_offset && b->first_offset <= a->last_offset;
+}
+
+void share_session_track(struct share_session *session, struct share_delivery *changes,
+                         size_t count) {
+  if (count == 0) return;
+  qsort(changes, count, sizeof *changes, delivery_compare);
+  struct share_delivery *old = session->deliveries;
+  size_t old_count =
+      session->delivery_count > SHARE_SESSION_MAX_DELIVERIES ? 0 : session->delivery_count;
+  /* A change can split one delivery, and add another. */
+  struct share_delivery *merged = memory_allocate(array_bytes(old_count + 2 * count, sizeof *old));
+  size_t next = 0, length = 0;
+  for (const struct share_delivery *change = changes; change < changes + count; change++) {
+    for (; next < old_count; next++) {
+      bool begins_earlier = delivery_compare(&old[next], change) < 0;
+      if (begins_earlier) merged[length++] = old[next];
+      if (!deliveries_overlap(&old[next], change)) {
+        if (begins_earlier) continue;
+        break;
+      }
+      if (begins_earlier) merged[length - 1].last_offset = change->first_offset - 1;
+      if (old[next].last_offset > change->last_offset) {
+        old[next].first_offset = change->last_offset + 1;
+        break;
+      }
+    }
+    if (change->attempt > 0) merged[length++] = *change;
+  }
+  while (next < old_count) merged[length++] = old[next++];
+  free(old);
+  session->deliveries = memory_resize(merged, array_bytes(length + 1, sizeof *merged));
+  session->delivery_count = length;
+}
+
+static void session_forget_partitions(struct share_session *session,
+                                      const struct share_session_partition *partitions,
+                                      unsigned count) {
+  struct share_delivery *changes = memory_allocate_zeroed(count + 1, sizeof *changes);
+  for (unsigned i = 0; i < count; i++) {
+    changes[i] = (struct share_delivery){.log_id = partitions[i].log_id,
+                                         .partition = partitions[i].partition,
+                                         .last_offset = INT64_MAX};
+  }
+  share_session_track(session, changes, count);
+  free(changes);
 }
 
 enum kafka_error share_session_change(struct share_session *session,
@@ -78,5 +140,6 @@ enum kafka_error share_session_change(struct share_session *session,
   reservation_return(RESERVED_SHARE_SESSION_PARTITIONS, session->partition_count);
   reservation_take(RESERVED_SHARE_SESSION_PARTITIONS, count);
   session->partition_count = count;
+  session_forget_partitions(session, removed, removed_count);
   return KAFKA_NONE;
 }

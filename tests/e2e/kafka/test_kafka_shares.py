@@ -58,6 +58,41 @@ def test_a_record_is_acquired_by_one_member_until_it_is_acknowledged(admin, brok
     assert ann.fetch(wait_ms=MINUTES) == [(1, 0, 3, "f")], "closing the connection releases them"
 
 
+def reconnected(member, broker):
+    again = Member(broker, member.group, member.topic)
+    again.id = member.id
+    return again.heartbeat()
+
+
+@pytest.mark.parametrize("disconnects", [True, False], ids=["disconnect", "last_request"])
+def test_an_old_session_releases_only_its_own_deliveries(admin, broker, second_broker, topic, group, disconnects):
+    old, other = Member(broker, group, topic).heartbeat(), Member(broker, group, topic).heartbeat()
+    new = reconnected(old, second_broker)
+    produce(admin, topic, "a", "b", "c", "d")
+    assert old.fetch(max_records=1) == [(0, 0, 1, "a")]
+    assert new.fetch(max_records=1) == [(0, 1, 1, "b")]
+    assert old.fetch() == [(0, 2, 1, "c"), (0, 3, 1, "d")]
+    assert old.acknowledge((0, 3, 3, [RENEW]), is_renew_ack=True) == [0]
+    assert new.fetch(acknowledgements=[(0, 2, 2, [RELEASE])]) == [(0, 2, 2, "c")]
+    if disconnects:
+        old.connection.close()
+    else:
+        old.acknowledge(ends=True)
+    released = other.fetch(wait_ms=MINUTES)
+    assert released + other.fetch() == [(0, 0, 2, "a"), (0, 3, 2, "d")]
+    assert new.acknowledge((0, 1, 2, [ACCEPT])) == [0]
+
+
+def test_a_new_session_on_the_same_connection_inherits_the_deliveries(admin, broker, topic, group):
+    ann, bob = Member(broker, group, topic).heartbeat(), Member(broker, group, topic).heartbeat()
+    produce(admin, topic, "a")
+    assert ann.fetch() == [(0, 0, 1, "a")]
+    ann.session_epoch = 0
+    assert ann.fetch() == []
+    ann.acknowledge(ends=True)
+    assert bob.fetch() == [(0, 0, 2, "a")]
+
+
 def test_share_fetch_delivers_compressed_and_only_committed_records(admin, broker, topic, group):
     record = kafka_wire.encode_batch([[None, "packed"]])[61:]
     produce(admin, topic, records=[], body=gzip.compress(record), attributes=1, record_count=1, last_offset_delta=0)

@@ -204,7 +204,8 @@ SHARED = "'shared', 'member', ARRAY[:shared], '{0}'"
 SHARED_JOB, FINISH_SHARED = "CALL add_job('shared')", "CALL finish_jobs('shared')"
 ACQUIRE = f"share_member_acquire({SHARED}, 10, 1000000, false, 0) WHERE first_offset IS NOT NULL"
 ACQUIRED = f"{SHARED_JOB}; SELECT first_offset FROM {ACQUIRE}"
-RELEASE = f"SELECT share_member_release({SHARED}); {FINISH_SHARED}"
+FIRST_DELIVERIES = "'{0}', '{1000000000}', '{1}'"
+RELEASE = f"SELECT share_member_release({SHARED}, {FIRST_DELIVERIES}); {FINISH_SHARED}"
 PUBLISHED = "SELECT publish('records', payload => 'v'::text)"
 
 BROKER_CALLS = {
@@ -298,12 +299,12 @@ BROKER_CALLS = {
     "share_member_acknowledge": Call(
         f"* FROM share_member_acknowledge({SHARED}, '{{$1}}', '{{$1}}', '{{accept}}') WHERE is_settled", ACQUIRED
     ),
-    "share_member_release": Call(f"share_member_release({SHARED})", ACQUIRED, FINISH_SHARED),
+    "share_member_release": Call(f"share_member_release({SHARED}, {FIRST_DELIVERIES})", ACQUIRED, FINISH_SHARED),
     "queue_worker_acquire": Call(
         "* FROM queue_worker_acquire('plain', 'worker', ARRAY[:plain], '{0}', 10, 1000000, false, 0, 0)"
         " WHERE first_offset IS NOT NULL",
         "CALL add_job('plain')",
-        "SELECT share_member_release('plain', 'worker', ARRAY[:plain], '{0}'); CALL finish_jobs('plain')",
+        f"SELECT share_member_release('plain', 'worker', ARRAY[:plain], '{{0}}', {FIRST_DELIVERIES}); CALL finish_jobs('plain')",
     ),
     "queue_worker_settle": Call(
         "queue_worker_settle('plain', 'plain', '{$1}', 'accept', NULL, NULL)",

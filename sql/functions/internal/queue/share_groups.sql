@@ -9,7 +9,7 @@
 --   share_member_heartbeat() maintains the member's row under the lock of the group's row. Every member may acquire
 --   from all partitions of its topics, so there is no assignment. share_member_acquire() and share_member_acknowledge()
 --   call the functions that SQL workers use, with the member ID as the holder of the lease. share_member_release()
---   returns all records of a member in some partitions.
+--   returns the deliveries of one share session. The member may have newer ones through another connection.
 --
 -- Invariants
 --   * share_member_heartbeat() never waits for the advisory lock of an existing queue.
@@ -207,11 +207,12 @@ BEGIN
 END
 $$;
 
--- share_member_release: releases all records that a share consumer holds in the given partitions.
+-- share_member_release: releases those of the given deliveries that a share consumer still holds.
 --
+-- Arguments: _log_ids, _partitions, _firsts, _lasts, _delivery_counts  parallel arrays, as share_member_acquire() returned them.
 -- Tables:    group_definitions (read), and as release_member_jobs().
 CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_release(
-  _group text, _member text, _log_ids bigint[], _partitions int[])
+  _group text, _member text, _log_ids bigint[], _partitions int[], _firsts bigint[], _lasts bigint[], _delivery_counts int[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -221,9 +222,14 @@ AS $$
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);  -- if it is lost, the leases expire
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
-  IF (SELECT release_member_jobs(g.group_id, _member, _log_ids, _partitions)
-        FROM group_definitions g
-       WHERE g.name = _group AND g.registered) THEN
+  IF (SELECT release_member_jobs(g.group_id, _member, array_agg(d.log_id), array_agg(d.partition), array_agg(d.offsets),
+                                 array_agg(d.delivery_count))
+        FROM group_definitions g,
+             (SELECT a.log_id, a.partition, a.delivery_count, range_agg(int8range(a.first, a.last, '[]')) AS offsets
+                FROM unnest(_log_ids, _partitions, _firsts, _lasts, _delivery_counts) AS a (log_id, partition, first, last, delivery_count)
+               GROUP BY a.log_id, a.partition, a.delivery_count) d
+       WHERE g.name = _group AND g.registered
+       GROUP BY g.group_id) THEN
     PERFORM notify_brokers('control', 'group ' || _group);  -- wake waiting consumers
   END IF;
 END
@@ -247,12 +253,15 @@ AS $$
    ORDER BY g.name, m.member_id
 $$;
 
--- release_member_jobs (private): releases all records that a share consumer holds in some partitions.
+-- release_member_jobs (private): releases records that a share consumer holds in some partitions.
 --
--- Arguments: _log_ids, _partitions  parallel arrays.
+-- Arguments: _log_ids, _partitions  parallel arrays;
+--            _offsets, _delivery_counts  likewise, to release only those deliveries; omitted: all.
 -- Returns:   whether there were any.
 -- Tables:    queue_deliveries, queue_changes (written), queue_positions (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.release_member_jobs(_group_id bigint, _member text, _log_ids bigint[], _partitions int[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.release_member_jobs(
+  _group_id bigint, _member text, _log_ids bigint[], _partitions int[], _offsets int8multirange[] DEFAULT NULL,
+  _delivery_counts int[] DEFAULT NULL)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -261,7 +270,7 @@ BEGIN
     UPDATE queue_deliveries d SET (leased_until, holder) = (NULL, NULL)
      WHERE d.ctid = ANY (ARRAY(
              SELECT h.ctid
-               FROM unnest(_log_ids, _partitions) AS p (log_id, partition)
+               FROM unnest(_log_ids, _partitions, _offsets, _delivery_counts) AS p (log_id, partition, offsets, delivery_count)
               CROSS JOIN LATERAL queue_position(_group_id, p.log_id, p.partition) q
               CROSS JOIN LATERAL unnest(q.leased_offsets + q.returned_offsets) AS u (r)
               CROSS JOIN LATERAL (
@@ -269,6 +278,7 @@ BEGIN
                    FROM queue_deliveries o
                   WHERE o.log_id = p.log_id AND o.partition = p.partition AND o.group_id = _group_id
                     AND o.first_offset >= lower(u.r) AND o.first_offset < upper(u.r) AND o.holder = _member
+                    AND (_offsets IS NULL OR (o.offsets && p.offsets AND o.delivery_count = p.delivery_count))
                  OFFSET 0) h))
        AND d.holder = _member
     RETURNING d.log_id, d.partition, d.first_offset, d.offsets, d.available_at

@@ -1,4 +1,6 @@
 /* Share sessions (KIP-932): the partition set and the epoch. */
+#include <stdlib.h>
+
 #include "protocol/kafka/share_session.h"
 #include "unit.h"
 
@@ -62,11 +64,57 @@ static void the_epoch_wraps_to_one_after_int32_max(void **state) {
   share_session_free(session);
 }
 
+/* The model has the attempt of each offset, or 0. */
+static void a_session_tracks_exactly_the_latest_delivery_of_each_offset(void **state) {
+  (void)state;
+  enum { PARTITIONS = 3, OFFSETS = 40 };
+  struct share_session *session = open_session();
+  int32_t model[PARTITIONS][OFFSETS] = {0};
+  unsigned seed = 1;
+  for (int round = 0; round < 2000; round++) {
+    struct share_delivery changes[PARTITIONS * OFFSETS];
+    size_t count = 0;
+    for (int32_t p = PARTITIONS - 1; p >= 0; p--) {
+      for (int first = rand_r(&seed) % 60, last; first < OFFSETS;
+           first = last + 1 + rand_r(&seed) % 9) {
+        last = first + rand_r(&seed) % (OFFSETS - first);
+        int32_t attempt = rand_r(&seed) % 3;
+        changes[count++] = (struct share_delivery){7, p, attempt, first, last};
+        for (int offset = first; offset <= last; offset++) model[p][offset] = attempt;
+      }
+    }
+    share_session_track(session, changes, count);
+    int32_t tracked[PARTITIONS][OFFSETS] = {0};
+    for (size_t i = 0; i < session->delivery_count; i++) {
+      const struct share_delivery *each = &session->deliveries[i];
+      assert_true(each->attempt > 0 && each->first_offset <= each->last_offset);
+      for (int64_t offset = each->first_offset; offset <= each->last_offset; offset++)
+        tracked[each->partition][offset] += each->attempt;
+    }
+    assert_memory_equal(tracked, model, sizeof model);
+  }
+  share_session_free(session);
+}
+
+static void the_deliveries_of_a_session_are_bounded(void **state) {
+  (void)state;
+  struct share_session *session = open_session();
+  static struct share_delivery changes[SHARE_SESSION_MAX_DELIVERIES + 1];
+  for (int64_t i = 0; i <= (int64_t)SHARE_SESSION_MAX_DELIVERIES; i++)
+    changes[i] = (struct share_delivery){7, 0, 1, i, i};
+  share_session_track(session, changes, SHARE_SESSION_MAX_DELIVERIES + 1);
+  share_session_track(session, &(struct share_delivery){7, 1, 1, 0, 0}, 1);
+  assert_int_equal(session->delivery_count, 1);
+  share_session_free(session);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(partitions_are_deduplicated_and_removed),
       cmocka_unit_test(a_session_enforces_its_partition_limit),
       cmocka_unit_test(the_epoch_wraps_to_one_after_int32_max),
+      cmocka_unit_test(a_session_tracks_exactly_the_latest_delivery_of_each_offset),
+      cmocka_unit_test(the_deliveries_of_a_session_are_bounded),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
