@@ -72,6 +72,14 @@ static struct group_member_view member_decode(struct arena *arena, const PGresul
   return member;
 }
 
+/* A queue is a share group. A classic group may use any protocol type, even "share", but its
+ * members have a format. */
+static struct slice group_type_decode(const PGresult *rows, int row) {
+  bool is_queue = db_is_null(rows, row, VIEW_FORMAT) &&
+                  slice_equals_text(db_get_bytes(rows, row, VIEW_PROTOCOL_TYPE), "share");
+  return is_queue ? slice_text("share") : db_get_bytes(rows, row, VIEW_GROUP_TYPE);
+}
+
 struct group_views group_views_decode(struct request *request,
                                       const struct control_result *result) {
   const PGresult *rows = result->rows;
@@ -92,7 +100,7 @@ struct group_views group_views_decode(struct request *request,
                             .protocol_type = db_get_bytes(rows, row, VIEW_PROTOCOL_TYPE),
                             .protocol = db_get_bytes(rows, row, VIEW_PROTOCOL),
                             .member_format = db_get_bytes(rows, row, VIEW_FORMAT),
-                            .group_type = db_get_bytes(rows, row, VIEW_GROUP_TYPE),
+                            .group_type = group_type_decode(rows, row),
                             .generation = db_get_int8(rows, row, VIEW_GENERATION),
                             .members = members,
                             .member_count = count};

@@ -26,7 +26,7 @@ struct group_view {
   struct slice state; /* Kafka's name for it, such as "PreparingRebalance" */
   struct slice protocol_type, protocol;
   struct slice member_format; /* null: the broker assigns the partitions */
-  struct slice group_type;    /* "consumer" (KIP-848), "streams" (KIP-1071), or null */
+  struct slice group_type;    /* "consumer" (KIP-848), "streams", "share", or null: classic */
   int64_t generation;
   struct group_member_view *members;
   int32_t member_count;

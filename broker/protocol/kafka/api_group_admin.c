@@ -118,9 +118,10 @@ static enum kafka_error offset_delete_check_members(struct kafka_call *call,
                                                     struct group_views groups) {
   if (groups.count == 0) return KAFKA_GROUP_ID_NOT_FOUND;
   const struct group_view *group = groups.items;
-  bool has_subscriptions =
-      group->group_type.data || (slice_equals_text(group->member_format, "classic") &&
-                                 slice_equals_text(group->protocol_type, "consumer"));
+  bool has_subscriptions = group->group_type.data
+                               ? !slice_equals_text(group->group_type, "share")
+                               : slice_equals_text(group->member_format, "classic") &&
+                                     slice_equals_text(group->protocol_type, "consumer");
   if (group->member_count > 0 && !has_subscriptions) return KAFKA_NON_EMPTY_GROUP;
   for (int32_t i = 0; i < group->member_count; i++) {
     offset_delete_mark_subscribed(call->request.state, group->members[i].subscription);

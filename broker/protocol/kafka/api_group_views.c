@@ -38,11 +38,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     return;
   for (int32_t i = 0; i < groups.count; i++) {
     const struct group_view *view = &groups.items[i];
-    /* A classic group may use any protocol type, even "share". */
-    bool is_share =
-        view->member_format.data == NULL && slice_equals_text(view->protocol_type, "share");
-    struct slice type =
-        view->group_type.data ? view->group_type : slice_text(is_share ? "share" : "classic");
+    struct slice type = view->group_type.data ? view->group_type : slice_text("classic");
     if (!list_passes(request->states_filter.items, request->states_filter.count, view->state) ||
         !list_passes(request->types_filter.items, request->types_filter.count, type) ||
         !brokers_own_coordinates(brokers, view->name) ||

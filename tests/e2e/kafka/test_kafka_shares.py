@@ -166,6 +166,12 @@ def test_a_share_group_is_described_and_its_offsets_are_reset(admin, broker, sec
     assert (deleted["error_code"], deleted["responses"][0]["error_code"], start_offsets()) == (0, 0, [])
 
 
+def test_describe_groups_does_not_find_a_share_group(admin, broker, topic, group):
+    Member(broker, group, topic).heartbeat()
+    described = [admin.call("describe_groups", version, groups=[group])["groups"][0] for version in (5, 6)]
+    assert [(row["error_code"], row["group_state"]) for row in described] == [(0, "Dead"), (69, "Dead")]
+
+
 def test_a_rejected_heartbeat_says_why(admin, topic, group):
     def heartbeat(**fields):
         request = dict(group_id=group, member_id="ann", subscribed_topic_names=[topic])
