@@ -50,7 +50,7 @@ struct group_views group_views_decode(struct request *request, const struct cont
 /* NULL if the group does not exist. */
 const struct group_view *group_views_find(struct group_views groups, struct slice name);
 
-/* Deletes an empty group. Errors: group_not_found, group_in_use. */
+/* Deletes a group without members, workers or a sink. Errors: group_not_found, group_in_use. */
 void group_views_delete(struct request *request, struct slice name, request_callback on_done);
 
 /* Lag is the number of offsets from the committed offset to the last stable offset, at least 0. It

@@ -16,7 +16,7 @@ import share_consumer
 import srwv_wire
 import tiering
 from connectors import Application
-from harness import COST, SANITIZED, SLOWNESS, SqlSession, wait_until
+from harness import COST, SANITIZED, SLOWNESS, SqlSession, sql, wait_until
 from kafka_requests import Kafka
 from resource_usage import Usage, measured
 
@@ -153,10 +153,8 @@ class Readers:
         self._query(f"SELECT pgcursus.acknowledge(receipt) FROM {self.take}")
 
     def upload(self):
-        with contextlib.closing(Kafka(self.broker.listen)) as client:  # their jobs would stay in PostgreSQL
-            groups = self._query('SELECT DISTINCT "group" FROM pgcursus.groups')
-            results = client.call("delete_groups", 2, groups_names=groups)["results"]
-            assert not any(row["error_code"] for row in results), results
+        for group in self._query('SELECT DISTINCT "group" FROM pgcursus.groups'):  # their jobs would stay in PostgreSQL
+            sql(self.broker.dsn, f"SELECT pgcursus_internal.delete_group('{group}', _force => true)")
         tiering.configure(self.broker.dsn, "t", tiering.OFFLOAD_ALL)
         rows = "pgcursus.partitions WHERE topic = 't' AND local_start_offset = end_offset"
         wait_until(lambda: self._count(rows), 5 * SLOWNESS, 0.1, "the upload")

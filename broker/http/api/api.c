@@ -131,7 +131,7 @@ static const struct {
      "min_in_sync_replicas must be between 1 and {replication_factor}."},
     {DB_ERROR_PARTITION_NOT_FOUND, 404, "Partition {partition} does not exist."},
     {DB_ERROR_GROUP_NOT_FOUND, 404, "Group \"{group}\" does not exist."},
-    {DB_ERROR_GROUP_IN_USE, 409, "Group \"{group}\" has active members."},
+    {DB_ERROR_GROUP_IN_USE, 409, "{reason}."},
     {DB_ERROR_TOPIC_NOT_ASSIGNED_TO_GROUP, 404,
      "Group \"{group}\" does not consume topic \"{topic}\"."},
     {DB_ERROR_OFFSETS_REJECTED, 400, "{reason}."},

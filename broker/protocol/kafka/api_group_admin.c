@@ -33,7 +33,12 @@ static void remove_on_done(struct request *request, const struct control_result 
   struct kafka_call *call = kafka_call_of(request);
   struct delete_groups_response *response = call->response;
   struct changes *changes = call->request.state;
-  response->results.items[changes->next++].error_code = (int16_t)kafka_group_admin_error(result);
+  struct delete_groups_response_results *row = &response->results.items[changes->next++];
+  row->error_code = (int16_t)kafka_group_admin_error(result);
+  if (row->error_code == KAFKA_NON_EMPTY_GROUP) { /* Kafka's tools show only the members */
+    struct db_error error = db_error_parse(result->code, result->detail, &request->arena);
+    row->error_message = db_error_message(&error, &request->arena);
+  }
   changes_continue(&call->request);
 }
 
@@ -92,7 +97,7 @@ static void offset_delete_reject(struct kafka_call *call, enum kafka_error error
 static void offset_delete_on_done(struct request *request, const struct control_result *result) {
   struct kafka_call *call = kafka_call_of(request);
   if (result->status != CONTROL_OK) {
-    offset_delete_reject(call, kafka_group_failure(result));
+    offset_delete_reject(call, kafka_group_admin_error(result));
   } else if (!committed_offsets_were_deleted(result)) {
     offset_delete_reject(call, KAFKA_COORDINATOR_NOT_AVAILABLE);
   } else {

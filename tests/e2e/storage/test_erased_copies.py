@@ -143,7 +143,7 @@ def test_the_copies_of_removed_jobs_are_erased(db):
     db.run("SELECT truncate_topic(name, revision) FROM topic_definitions WHERE name = 'truncated'")
     delete_records(db, "deleted")
     db.run("SELECT publish_now('compacted', 'record-of-compacted' || n, NULL::text) FROM generate_series(0, 4) n")
-    db.run("SELECT remove_group('ungrouped-' || kind) FROM unnest(%s::text[]) kind", list(QUEUES))
+    db.run("SELECT remove_group('ungrouped-' || kind, true) FROM unnest(%s::text[]) kind", list(QUEUES))
     db.keep_house()
     for topic in "compacted", "too-large":  # each keeps its last record
         db.run("SELECT publish_now(%s, 'last'::text, 'last'::text)", topic)

@@ -7,7 +7,11 @@ SELECT publish_now('t', payload => n) FROM generate_series(1, 3) n \g /dev/null
 SELECT log_id AS log FROM topic_definition('t') \gset
 SELECT pg_temp.create_sink(name, 'NULL'), pg_temp.step(name) FROM unnest('{deleted,emptied,negative,ahead}'::text[]) name \g /dev/null
 
-SELECT remove_group('connect-deleted'), pg_temp.step('deleted'), remove_offsets('connect-emptied', ARRAY[:log], '{0}') \g /dev/null
+SELECT is(pg_temp.error_of($$SELECT remove_group('connect-deleted', _stops_workers => true)$$) ->> 'code', 'group_in_use',
+          'the_group_of_a_running_sink_is_not_deleted');
+SELECT pause_connector('deleted'), pause_connector('emptied') \g /dev/null
+SELECT remove_group('connect-deleted'), remove_offsets('connect-emptied', ARRAY[:log], '{0}') \g /dev/null
+SELECT resume_connector('deleted'), resume_connector('emptied'), pg_temp.step('deleted') \g /dev/null
 SELECT commit_group_offsets('connect-' || c.name, NULL, NULL, false, ARRAY[:log], '{0}', ARRAY[c.next_offset], NULL, NULL)
   FROM (VALUES ('negative', -1), ('ahead', 9)) AS c (name, next_offset) \g /dev/null
 SELECT alike(pg_temp.step(name), '%its committed offset 3 expired or was deleted%', 'a_sink_does_not_start_again_' || name)

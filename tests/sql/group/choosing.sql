@@ -75,7 +75,7 @@ SELECT is((SELECT (g.selector, g.protocol, g.leader_id, g.phase)::text FROM grou
 SELECT is(register_group('g', 'pattern', 'u*'), 'u', 'registering_takes_over_too');
 
 -- Deleting a group, explicitly or by expiry.
-SELECT is(pg_temp.error_of($$SELECT remove_group('h')$$), '{"code": "group_in_use", "group": "h"}',
+SELECT is(pg_temp.error_of($$SELECT remove_group('h')$$) - 'reason', '{"code": "group_in_use", "group": "h"}',
           'a_group_with_members_is_not_removed');
 SELECT is(pg_temp.error_of($$SELECT remove_group('nope')$$) ->> 'code', 'group_not_found', 'an_unknown_group_is_not_removed');
 SELECT remove_group('g') \g /dev/null

@@ -125,7 +125,7 @@ SELECT is((SELECT count(*) FROM outbox_records JOIN topic_definitions t USING (l
 SELECT pg_temp.got('ann', 1, 'many', 'other') \g /dev/null
 SELECT is((SELECT count(DISTINCT payload) FROM outbox_records JOIN topic_definitions t USING (log_id) WHERE t.name = 'other.dlq'),
           1506::bigint, 'all_dead_letters_are_copied');
-SELECT remove_group('many') \g /dev/null
+SELECT remove_group('many', _stops_workers => true) \g /dev/null
 
 -- Group types
 SELECT consume('c', 't', 1) \g /dev/null
@@ -155,7 +155,7 @@ SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 5))$$, '5
 SELECT delete_topic('t', false) \g /dev/null
 SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 5))$$, '55000', NULL, 'receipts_of_a_deleted_log_are_invalid');
 SELECT is((SELECT count(*) FROM groups WHERE "group" = 'g'), 0::bigint, 'a_share_group_is_removed_with_its_last_topic');
-SELECT remove_group('h'), remove_group('m') \g /dev/null
+SELECT remove_group('h', _stops_workers => true), remove_group('m', _stops_workers => true) \g /dev/null
 SELECT pg_temp.run_steps('remove_old_logs()') \g /dev/null
 SELECT is((SELECT count(*) FROM queue_positions) + (SELECT count(*) FROM queue_deliveries), 0::bigint, 'nothing_is_left_behind');
 SELECT * FROM finish();

@@ -153,6 +153,7 @@ $$;
 --
 -- Arguments: _group; _log_ids, _partitions  parallel arrays.
 -- Returns:   whether the offsets were deleted.
+-- Errors:    as check_no_running_sink().
 -- Tables:    as commit_group_offsets(); topic_definitions (read), audit_events (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_offsets(_group text, _log_ids bigint[], _partitions int[])
 RETURNS boolean
@@ -166,6 +167,7 @@ DECLARE
   _size    CONSTANT int[] := ARRAY[cardinality(_log_ids)];
   _is_done boolean;
 BEGIN
+  PERFORM check_no_running_sink(_group);
   SELECT c.status = 'committed' INTO _is_done
     FROM commit_group_offsets(_group, NULL, NULL, true, _log_ids, _partitions, array_fill(NULL::bigint, _size),
                               array_fill(NULL::int, _size), array_fill(NULL::text, _size)) c;

@@ -193,9 +193,13 @@ $$;
 
 -- remove_group: deletes an empty group and its offsets. A queue loses its unsettled and dead jobs.
 --
--- Errors:    PC001 group_not_found {group}, group_in_use {group}: it has members; serialization_failure.
--- Tables:    group_definitions, group_members (written), and as is_group_occupied() and abandon_dead_letters().
-CREATE OR REPLACE FUNCTION pgcursus_internal.remove_group(_group text)
+-- Arguments: _stops_workers  also delete a queue that has workers.
+-- Errors:    PC001 group_not_found {group}; as check_group_empty(), check_no_workers() and check_no_running_sink();
+--            serialization_failure.
+-- Tables:    group_definitions, group_members (written), and as those functions and abandon_dead_letters().
+--
+-- Every interface deletes a group through this function.
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_group(_group text, _stops_workers boolean DEFAULT false)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -210,9 +214,13 @@ BEGIN
   ELSIF _current.selector = 'members' AND _current.group_type IS NULL THEN
     -- Clients that have only received their member ID do not count, as in live_members().
     DELETE FROM group_members m WHERE m.group_id = _current.group_id AND m.protocols IS NULL;
+  ELSIF _current.selector = 'queue' AND _stops_workers THEN
+    DELETE FROM group_members m WHERE m.group_id = _current.group_id;
   END IF;
-  IF is_group_occupied(_current) THEN
-    PERFORM raise_error('group_in_use', jsonb_build_object('group', _group));
+  PERFORM check_group_empty(_current);
+  PERFORM check_no_running_sink(_group);
+  IF _current.selector = 'queue' AND _stops_workers IS NOT TRUE THEN
+    PERFORM check_no_workers(_current, _current.topics);
   END IF;
   PERFORM retire_group(_group);
   PERFORM abandon_dead_letters(_group, t.name) FROM unnest(_current.topics) AS t (name) WHERE _current.selector = 'queue';

@@ -123,11 +123,9 @@ $$;
 -- group_deletion_effects: returns what deleting a group destroys or interrupts, apart from its offsets. Only a queue has such effects.
 --
 -- Returns:   kind  workers, jobs or schedule; name  of the queue or schedule; count  of the workers or jobs.
--- Errors:    PC001 group_not_found {group}.
--- Tables:    group_definitions, topic_definitions, schedule_definitions, pg_locks (read), and as live_members() and job_effects().
---
--- A worker of the Python package shares an advisory lock for each of its queues; see presence_lock() in its _peers.py. Any other
--- SQL worker is visible only by the jobs that it is running.
+-- Errors:    PC001 group_not_found {group}; as check_no_running_sink().
+-- Tables:    group_definitions, topic_definitions, schedule_definitions (read), and as live_members(), count_python_workers()
+--            and job_effects().
 CREATE OR REPLACE FUNCTION pgcursus_internal.group_deletion_effects(_group text)
 RETURNS SETOF pgcursus_internal.effect
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -143,15 +141,12 @@ BEGIN
   SELECT g.* INTO _queue FROM group_definitions g WHERE g.name = _group AND g.registered;
   IF NOT FOUND THEN
     PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
-  ELSIF _queue.selector <> 'queue' THEN
+  END IF;
+  PERFORM check_no_running_sink(_group);
+  IF _queue.selector <> 'queue' THEN
     RETURN;
   END IF;
-  _workers := (SELECT count(*) FROM live_members(_queue.group_id))
-              + (SELECT count(DISTINCT l.pid)
-                   FROM pg_locks l, unnest(_queue.topics) AS t (name)
-                  WHERE l.locktype = 'advisory' AND l.classid = lock_class('python_worker') AND l.objsubid = 2
-                    AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())
-                    AND l.objid::bigint = int_at(sha256(convert_to(t.name || ' ' || _group, 'UTF8')), 1) & 2147483647);
+  _workers := (SELECT count(*) FROM live_members(_queue.group_id)) + count_python_workers(_group, _queue.topics);
   RETURN QUERY SELECT 'workers', _group, _workers, format('Queue "%s" has %s.', _group, counted(_workers, 'worker')), true WHERE _workers > 0;
   RETURN QUERY SELECT e.* FROM job_effects(_group, NULL) e;
   RETURN QUERY
@@ -168,7 +163,7 @@ $$;
 --
 -- Arguments: _force  also delete a queue that has workers or jobs.
 -- Errors:    PC001 needs_force {reason}; as remove_group().
--- Tables:    group_members (written), and as group_deletion_effects() and remove_group().
+-- Tables:    as group_deletion_effects() and remove_group().
 CREATE OR REPLACE FUNCTION pgcursus_internal.delete_group(_group text, _force boolean)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -176,18 +171,15 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
-DECLARE
-  _current CONSTANT pgcursus_internal.group_definitions := lock_group(_group);
 BEGIN
-  IF _force THEN
-    DELETE FROM group_members m WHERE m.group_id = _current.group_id AND _current.selector = 'queue';
-  ELSE
+  PERFORM lock_group(_group);
+  IF _force IS NOT TRUE THEN
     PERFORM raise_error('needs_force', jsonb_build_object('reason', rtrim(left(string_agg(e.message, ' '), 800), '.')))
        FROM group_deletion_effects(_group) e
       WHERE e.needs_force
      HAVING count(*) > 0;
   END IF;
-  PERFORM remove_group(_group);
+  PERFORM remove_group(_group, _stops_workers => _force);
 END
 $$;
 

@@ -101,8 +101,8 @@ $$;
 --            _may_create  whether to create the queue if there is no group of this name.
 -- Returns:   the 1-based index of each failed element, with topic_not_found, partition_not_found or
 --            offset_out_of_range.
--- Errors:    PC001 group_not_found {group}, group_in_use {group} while it has workers; serialization_failure: try
---            again.
+-- Errors:    PC001 group_not_found {group}, as check_group_empty(), and check_no_workers() for a removed topic;
+--            serialization_failure: try again.
 -- Tables:    group_definitions, queue_positions, queue_deliveries (written), group_members, partition_states (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.alter_queue_offsets(
   _group text, _topics text[], _partitions int[], _offsets bigint[], _may_create boolean)
@@ -123,9 +123,9 @@ BEGIN
   END IF;
   IF _g.registered IS NOT TRUE OR _g.selector <> 'queue' THEN
     PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
-  ELSIF is_group_occupied(_g) THEN
-    PERFORM raise_error('group_in_use', jsonb_build_object('group', _group));
   END IF;
+  PERFORM check_group_empty(_g);
+  PERFORM check_no_workers(_g, ARRAY(SELECT a.topic FROM unnest(_topics, _partitions) AS a (topic, partition) WHERE a.partition IS NULL));
   PERFORM  -- as in reset_offset()
      FROM unnest(_topics, _partitions) AS a (topic, partition)
      JOIN topic_definitions t ON t.name = a.topic
