@@ -131,6 +131,7 @@ WITH administrative (names) AS (VALUES ('
 -- Configs, ACLs, quotas, offsets and transactions for Kafka and SRWV.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.topic_configs, pgcursus_internal.broker_number, pgcursus_internal.cluster_id,
+  pgcursus_internal.report_durable_copies,
   pgcursus_internal.assign_replicas, pgcursus_internal.metadata_position, pgcursus_internal.groups_with_configs,
   pgcursus.list_acl_entries, pgcursus_internal.add_acl_entries, pgcursus_internal.remove_acl_entries,
   pgcursus_internal.list_metrics_subscriptions, pgcursus_internal.set_metrics_subscription,

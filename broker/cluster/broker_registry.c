@@ -40,7 +40,14 @@ static const char *const setup[] = {"SET statement_timeout = '5s'", "SET lock_ti
                                     "SET synchronous_commit = local", NULL};
 
 /* The columns that STATEMENT_LIST has after those of registration_list_read(). */
-enum { CONNECTIONS_COLUMN = 5, NUMBER_COLUMN, CLUSTER_COLUMN, LISTENER_COLUMN, IN_USE_COLUMN };
+enum {
+  CONNECTIONS_COLUMN = 5,
+  NUMBER_COLUMN,
+  CLUSTER_COLUMN,
+  LISTENER_COLUMN,
+  IN_USE_COLUMN,
+  COPIES_COLUMN
+};
 
 CONTROL_STATEMENT(
     broker_registry_query,
@@ -71,6 +78,7 @@ static const struct db_statement statements[] = {
                         ", pgcursus_internal.broker_number(l.value, l.key, listeners)"
                         ", pgcursus_internal.cluster_id(), l.key"
                         ", (SELECT sum(numbackends)::int FROM pg_stat_database WHERE datid <> 0)"
+                        ", (SELECT pgcursus_internal.report_durable_copies())"
                         " FROM pgcursus_internal.registered_brokers(), jsonb_each_text(listeners) l"
                         " ORDER BY broker_id COLLATE \"C\", l.value <> address, l.key",
                         {0}},
@@ -119,6 +127,7 @@ struct broker_registry {
   int64_t read_at_us;
   int32_t *own_numbers; /* by position in options.endpoints */
   struct cluster_identity cluster;
+  int32_t durable_copies;
   unsigned warned_count; /* the highest broker count warned about */
   bool has_warned_of_use;
 };
@@ -185,6 +194,10 @@ int32_t broker_registry_own_number(const struct broker_registry *registry,
 
 const struct cluster_identity *broker_registry_cluster(const struct broker_registry *registry) {
   return &registry->cluster;
+}
+
+int32_t broker_registry_durable_copies(const struct broker_registry *registry) {
+  return registry->durable_copies;
 }
 
 /* Stores the cluster id and its unpadded base64url form. */
@@ -288,6 +301,7 @@ static void take_list(struct broker_registry *registry, const PGresult *rows) {
   registry->read_at_us = clock_monotonic_us();
   if (registry->list.count) {
     int connections = db_get_int4(rows, 0, CONNECTIONS_COLUMN);
+    registry->durable_copies = db_get_int4(rows, 0, COPIES_COLUMN);
     warn_of_connection_limits(registry, connections);
     warn_of_connection_use(registry, db_get_int4(rows, 0, IN_USE_COLUMN), connections);
   }

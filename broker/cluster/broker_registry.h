@@ -60,6 +60,10 @@ struct cluster_identity {
 };
 const struct cluster_identity *broker_registry_cluster(const struct broker_registry *registry);
 
+/* The copies that count for min.insync.replicas, as of the last loaded list; 0 until it is known.
+ */
+int32_t broker_registry_durable_copies(const struct broker_registry *registry);
+
 /* True if another broker is alive, or if that is unknown. */
 bool broker_registry_has_others(const struct broker_registry *registry);
 

@@ -141,7 +141,8 @@ static const char *creation_begin(struct request *request,
   const struct topic_change wanted = {.name = topic->name,
                                       .partitions = topic->partitions,
                                       .replication_factor = topic->replication_factor,
-                                      .configs = topic_config_end(&configs, arena)};
+                                      .configs = topic_config_end(&configs, arena),
+                                      .needs_copies = true};
   if (!error) save_topic(request, &wanted, creation_on_result);
   return error;
 }

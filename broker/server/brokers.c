@@ -135,6 +135,14 @@ struct replica_list brokers_replicas(const struct broker_list *brokers, const st
   return list;
 }
 
+/* While the topic's minimum is not met, the number of copies that its writes have. Monitors compare
+ * the in-sync replicas with the minimum, and must agree with NOT_ENOUGH_REPLICAS. */
+static int32_t max_in_sync(const struct request *request, const struct topic *topic) {
+  int32_t copies = broker_registry_durable_copies(request->front_end->services.broker_registry);
+  int64_t minimum = topic_effective_min_in_sync(topic, request->config->min_insync_replicas);
+  return copies > 0 && copies < minimum ? copies : TOPIC_MAX_REPLICAS;
+}
+
 struct partition_placement brokers_place(struct request *request, const struct broker_list *brokers,
                                          const struct topic *topic, int32_t partition) {
   const struct replica_list list = brokers_replicas(brokers, topic, partition);
@@ -146,11 +154,14 @@ struct partition_placement brokers_place(struct request *request, const struct b
       .replicas = {ids, list.count},
       .in_sync = {ids + count, 0},
       .offline = {ids + 2 * count, 0}};
+  int32_t followers_left = max_in_sync(request, topic) - 1;
   for (size_t i = 0; i < count; i++) {
     ids[i] = list.ids[i];
-    bool is_in_sync = is_virtual(ids[i]) || brokers_find(brokers, ids[i]);
-    struct broker_ids *group = is_in_sync ? &placement.in_sync : &placement.offline;
-    group->items[group->count++] = ids[i];
+    if (!is_virtual(ids[i]) && !brokers_find(brokers, ids[i])) {
+      placement.offline.items[placement.offline.count++] = ids[i];
+    } else if (ids[i] == placement.leader || followers_left-- > 0) {
+      placement.in_sync.items[placement.in_sync.count++] = ids[i];
+    }
   }
   return placement;
 }

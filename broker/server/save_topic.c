@@ -9,9 +9,9 @@
       "pgcursus_internal.save_topic($1, $2,"                                                       \
       " _settings => jsonb_build_object('partitions', $3, 'replication_factor', $4) || $5::jsonb," \
       " _configs => $6::jsonb, _defaults => $7::jsonb, _assignments => $8::jsonb,"                 \
-      " _keeps_unknown => $9, _validate_only => $10, _force => $11)"),                             \
+      " _keeps_unknown => $9, _validate_only => $10, _force => $11, _needs_copies => $12)"),       \
   .base.types = {DB_TEXT, DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT,                             \
-                 DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL, DB_BOOL},                                     \
+                 DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL, DB_BOOL, DB_BOOL},                            \
   .audit = {operation, "topic", 1}
 
 static CONTROL_STATEMENT(topic_create, SAVE_TOPIC("create_topic"));
@@ -59,7 +59,7 @@ void save_topic(struct request *request, const struct topic_change *change,
                           object_or_empty(change->settings), object_or_empty(change->configs),
                           defaults_of(request, change), db_text(change->assignments),
                           db_number(change->keeps_unknown), db_number(change->validate_only),
-                          db_number(change->force)),
+                          db_number(change->force), db_number(change->needs_copies)),
                 on_done);
 }
 

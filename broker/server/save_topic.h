@@ -29,6 +29,8 @@ struct topic_change {
   const char *default_partitioner;
   bool keeps_unknown; /* store configs that Kafka does not define */
   bool validate_only;
+  /* Reject a new min.insync.replicas that is not met, because the client cannot be warned. */
+  bool needs_copies;
   /* Moving the keys of a compacted topic that has records fails with DB_ERROR_NEEDS_FORCE, except
    * with the first of these in save_topic(), or the second in add_partitions(). */
   bool force, forces_unless_mirrored;

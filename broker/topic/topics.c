@@ -68,7 +68,7 @@ CONTROL_STATEMENT(
     .base.sql =
         "SELECT topic, auth_policy, read_acl, log_id, partition_count, revision,"
         " write_acl, leader_epochs, replication_factor, preferred_leaders, replica_assignments,"
-        " salted_log_id, source_policy FROM pgcursus_internal.list_topics()",
+        " salted_log_id, source_policy, min_in_sync_replicas FROM pgcursus_internal.list_topics()",
     .is_read_only = true);
 static CONTROL_STATEMENT(
     topic_definitions,
@@ -162,6 +162,7 @@ struct topic *topic_from_list_row(const PGresult *rows, int row) {
   topic->revision = db_get_int8(rows, row, TOPIC_LIST_REVISION);
   buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LIST_LEADER_EPOCHS));
   topic->replication_factor = db_get_int4(rows, row, TOPIC_LIST_REPLICATION_FACTOR);
+  topic->min_in_sync_replicas = db_get_int4(rows, row, TOPIC_LIST_MIN_IN_SYNC_REPLICAS);
   buffer_append_slice(&topic->preferred, db_get_bytes(rows, row, TOPIC_LIST_PREFERRED_BROKERS));
   buffer_append_slice(&topic->assignments, db_get_bytes(rows, row, TOPIC_LIST_ASSIGNMENTS));
   return topic;

@@ -129,11 +129,8 @@ def statement_in(advice):
 
 def produce(broker, topic, minimum):
     """The error code for a record with acks=all, on a new topic with three replicas and this min.insync.replicas."""
-    configs = [{"name": "min.insync.replicas", "value": str(minimum)}]
+    sql(broker.dsn, f"""SELECT pgcursus.create_topic('{topic}', 1, '{{"min.insync.replicas": {minimum}}}')""")
     with contextlib.closing(Kafka(broker.listen)) as client:
-        client.call(
-            "create_topics", 7, topics=[dict(name=topic, num_partitions=1, replication_factor=3, configs=configs)]
-        )
         return client.produce(topic, "v")[0]
 
 

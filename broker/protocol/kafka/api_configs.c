@@ -583,7 +583,8 @@ static bool alter_begin(struct kafka_call *call, int32_t index) {
   const struct topic_change change = {.name = resource->resource_name,
                                       .mode = alter->replaces ? TOPIC_REPLACE : TOPIC_ALTER,
                                       .configs = topic_config_end(&members, &call->request.arena),
-                                      .validate_only = alter->request->validate_only};
+                                      .validate_only = alter->request->validate_only,
+                                      .needs_copies = true};
   if (error) {
     row->error_code = (int16_t)error;
     row->error_message = slice_text(reason);

@@ -211,7 +211,8 @@ static struct topic_change create_define(struct kafka_call *call,
   struct buffer assignments = {0};
   struct topic_change definition = {.name = topic->name,
                                     .partitions = topic->num_partitions,
-                                    .replication_factor = topic->replication_factor};
+                                    .replication_factor = topic->replication_factor,
+                                    .needs_copies = true};
   if (topic->assignments.count <= 0) return definition;
   for (int32_t i = 0; i < topic->assignments.count; i++) {
     const struct create_topics_request_topics_assignments *item = &topic->assignments.items[i];

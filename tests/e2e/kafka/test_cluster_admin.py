@@ -282,8 +282,31 @@ def test_the_quorum_the_config_resources_and_the_log_directory(admin, new_name):
 def test_a_topics_minimum_of_two_does_not_lift_that_of_the_broker(database, start_broker):
     with contextlib.closing(Admin(start_broker(database, min_insync_replicas=2))) as admin:
         for minimum, error in ("1", 0), ("2", NOT_ENOUGH_REPLICAS):
-            assert admin.create(minimum, 1, 3, configs=[("min.insync.replicas", minimum)]) == 0
+            sql(database, f"""SELECT pgcursus.create_topic('{minimum}', 1, '{{"min.insync.replicas": {minimum}}}')""")
             assert admin.produce(minimum) == error
+
+
+def test_metadata_has_as_many_in_sync_replicas_as_writes_count_while_a_minimum_is_not_met(database, start_broker):
+    with contextlib.closing(Admin(start_broker(database, storage_copies=2, min_insync_replicas=3))) as admin:
+        assert admin.create("inherited", 1, 4) == admin.create("met", 1, 4, configs=[("min.insync.replicas", "2")]) == 0
+        sql(
+            database,
+            """SELECT pgcursus.create_topic('own', 1, '{"min.insync.replicas": 4, "replication_factor": 4}')""",
+        )
+        wait_until(lambda: len(admin.partitions("own")[0]["isr_nodes"]) == 2, what="the broker's storage_copies")
+        for name, in_sync, error in (
+            ("inherited", 2, NOT_ENOUGH_REPLICAS),
+            ("own", 2, NOT_ENOUGH_REPLICAS),
+            ("met", 4, 0),
+        ):
+            [partition] = admin.partitions(name)
+            assert (len(partition["isr_nodes"]), admin.produce(name)) == (in_sync, error)
+            assert partition["leader_id"] in partition["isr_nodes"] and partition["offline_replicas"] == []
+
+
+def test_the_metadata_topic_cannot_be_created(broker):
+    with contextlib.closing(Admin(broker)) as admin:
+        assert admin.create("__cluster_metadata") == INVALID_REQUEST
 
 
 @pytest.mark.slow
@@ -296,3 +319,4 @@ def test_a_minimum_of_two_still_holds_after_the_standby_is_deconfigured(pair, st
         sql(dsn, "ALTER SYSTEM SET synchronous_standby_names = ''")
         sql(dsn, "SELECT pg_reload_conf()")
         wait_until(lambda: admin.produce("t") == NOT_ENOUGH_REPLICAS, 10 * harness.SLOWNESS, what="a rejection")
+        wait_until(lambda: len(admin.partitions("t")[0]["isr_nodes"]) == 1, 20 * harness.SLOWNESS, what="one replica")

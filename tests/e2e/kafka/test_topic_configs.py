@@ -19,20 +19,17 @@ INVALID_CONFIG, MESSAGE_TOO_LARGE, INVALID_TIMESTAMP, INVALID_RECORD, OFFSET_OUT
 SET_ON_TOPIC = 1
 
 # Each topic config of Kafka 4.4, and three of Kafka 3, with a value that Kafka accepts and that is not the default.
-KAFKA_CONFIGS = dict(
-    item.split("=")
-    for item in """
+KAFKA_CONFIGS = dict(item.split("=") for item in """
     cleanup.policy=compact compression.gzip.level=5 compression.lz4.level=5 compression.type=lz4 compression.zstd.level=-5
     delete.retention.ms=0 errors.deadletterqueue.group.enable=true file.delete.delay.ms=1 flush.messages=1 flush.ms=0
     follower.replication.throttled.replicas=* index.interval.bytes=1 leader.replication.throttled.replicas=0:1
     local.retention.bytes=5 local.retention.ms=6 max.compaction.lag.ms=700 max.decompressed.message.bytes=800
     max.message.bytes=900 message.timestamp.after.max.ms=10 message.timestamp.before.max.ms=11
-    message.timestamp.type=LogAppendTime min.cleanable.dirty.ratio=0.01 min.compaction.lag.ms=12 min.insync.replicas=2
+    message.timestamp.type=LogAppendTime min.cleanable.dirty.ratio=0.01 min.compaction.lag.ms=12 min.insync.replicas=1
     preallocate=true remote.copy.lag.bytes=13 remote.copy.lag.ms=14 remote.log.copy.disable=true
     remote.log.delete.on.disable=true remote.storage.enable=true retention.bytes=0 retention.ms=15 segment.bytes=1048576
     segment.index.bytes=16 segment.jitter.ms=17 segment.ms=18 unclean.leader.election.enable=true
-    message.downconversion.enable=false message.format.version=2.8 message.timestamp.difference.max.ms=19""".split()
-)
+    message.downconversion.enable=false message.format.version=2.8 message.timestamp.difference.max.ms=19""".split())
 
 
 class Kafka(kafka_wire.Client):
@@ -227,7 +224,7 @@ def test_error_messages_are_valid_utf8(kafka, name, ending):
         ("retention.bytes", "-1", "-1"),
         ("flush.ms", " +007 ", "7"),
         ("preallocate", "TRUE", "true"),
-        ("min.insync.replicas", "5", "5"),
+        ("min.insync.replicas", "01", "1"),
     ],
 )
 def test_a_config_reads_back_as_set_through_kafka_or_sql(kafka, broker, first, new_name, name, value, described):
@@ -238,6 +235,21 @@ def test_a_config_reads_back_as_set_through_kafka_or_sql(kafka, broker, first, n
     assert [row["key"] for row in first.call("describe_config", topic=topic)["configs"]] == [name]
     assert kafka.alter(topic, {name: None})[0] == 0
     assert kafka.describe(topic, SET_ON_TOPIC) == {}
+
+
+@pytest.mark.parametrize("api", ["alter_configs", "incremental_alter_configs"])
+def test_a_new_minimum_that_is_not_met_is_refused(kafka, broker, new_name, api):
+    topic, unmet = new_name(), {"min.insync.replicas": "2"}
+    refusals = [kafka.create(topic, unmet)]
+    assert kafka.create(topic, {})[0] == 0
+    refusals.append(kafka.alter(topic, unmet, api))
+    for code, message in refusals:
+        assert code == INVALID_CONFIG and "1 in sync, 2 required" in message and "storage_copies" in message
+    assert kafka.describe(topic, SET_ON_TOPIC) == {}
+
+    sql(broker.dsn, f"""SELECT pgcursus.alter_topic('{topic}', settings => '{{"min.insync.replicas": 2}}')""")
+    assert kafka.alter(topic, unmet | {"retention.ms": "5000"}, api)[0] == 0, "an unchanged minimum passes"
+    assert kafka.alter(topic, {"min.insync.replicas": "1"}, api)[0] == 0
 
 
 def test_a_cleanup_policy_from_crs2_replaces_the_one_from_kafka(kafka, client, new_name):

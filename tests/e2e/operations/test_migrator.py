@@ -107,8 +107,8 @@ def test_an_upgrade_replaces_functions_without_waiting_for_writers_or_a_dump(dat
         f"""{create_topic('t')}
             CREATE OR REPLACE FUNCTION pgcursus_internal.list_topics()
             RETURNS TABLE (topic text, auth_policy text, read_acl text, log_id bigint, partition_count int,
-                           revision bigint, write_acl text, replication_factor int, leader_epochs int[],
-                           preferred_leaders text[], replica_assignments int[], salted_log_id bigint,
+                           revision bigint, write_acl text, replication_factor int, min_in_sync_replicas int,
+                           leader_epochs int[], preferred_leaders text[], replica_assignments int[], salted_log_id bigint,
                            source_policy text[])
             LANGUAGE plpgsql AS 'BEGIN END';
             {OUTDATE_A_FUNCTION};

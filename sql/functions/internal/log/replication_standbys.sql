@@ -150,6 +150,21 @@ BEGIN
 END
 $$;
 
+-- report_durable_copies: durable_copies() for a broker, which reports no more in-sync replicas while a minimum is not met.
+--
+-- Tables:    as durable_copies().
+CREATE OR REPLACE FUNCTION pgcursus_internal.report_durable_copies()
+RETURNS int
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+BEGIN
+  RETURN durable_copies();
+END
+$$;
+
 -- describe_missing_copies: the message for a topic whose minimum is not met.
 --
 -- Arguments: _topic  its name; _minimum  its min.insync.replicas.

@@ -84,7 +84,7 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus_internal.list_topics()
 RETURNS TABLE (
   topic text, auth_policy text, read_acl text, log_id bigint, partition_count int,
-  revision bigint, write_acl text, replication_factor int,
+  revision bigint, write_acl text, replication_factor int, min_in_sync_replicas int,
   leader_epochs int[], preferred_leaders text[], replica_assignments int[], salted_log_id bigint, source_policy text[])
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -92,7 +92,7 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT t.name, t.auth_policy, array_to_string(t.read_acl, ','), t.log_id, t.partition_count,
-         t.revision, array_to_string(t.write_acl, ','), t.replication_factor,
+         t.revision, array_to_string(t.write_acl, ','), t.replication_factor, t.min_in_sync_replicas,
          coalesce(e.leader_epochs, array_fill((SELECT log_epoch()), ARRAY[t.partition_count])), e.preferred_leaders,
          CASE WHEN t.topic_id IN (SELECT r.topic_id FROM partition_replicas r) THEN replica_assignments(t.log_id) END,
          t.log_id | coalesce(t.log_salt::bigint << 32, 0),

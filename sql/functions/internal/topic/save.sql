@@ -35,18 +35,19 @@
 --            _assignments    as in assign_replicas(), or NULL;
 --            _keeps_unknown  store configs that topic_config_rules() does not have;
 --            _validate_only  check the request but change nothing;
---            _force     also make a change that check_keys_stay() rejects.
+--            _force     also make a change that check_keys_stay() rejects;
+--            _needs_copies  reject a new min.insync.replicas that is not met, for a client that cannot show topic_warning().
 -- Returns:   as topic_definition().
 -- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_rejected {topic, reason},
---            invalid_min_in_sync_replicas {value, replication_factor}; as parse_topic_settings(), check_topic_definition(),
---            check_topic_limits(), check_keys_stay() and store_topic().
+--            invalid_min_in_sync_replicas {value, replication_factor}; as parse_topic_settings(), reject_topic_setting(),
+--            check_topic_definition(), check_topic_limits(), check_keys_stay() and store_topic().
 -- Tables:    topic_defaults (read), topic_definitions (locked), and as store_topic().
 --
 -- A request that changes anything increments the revision. An advisory lock serializes those that can add partitions.
 CREATE OR REPLACE FUNCTION pgcursus_internal.save_topic(
   _topic text, _mode text, _settings jsonb DEFAULT '{}', _configs jsonb DEFAULT '{}', _defaults jsonb DEFAULT NULL,
   _assignments jsonb DEFAULT NULL, _keeps_unknown boolean DEFAULT false, _validate_only boolean DEFAULT false,
-  _force boolean DEFAULT false)
+  _force boolean DEFAULT false, _needs_copies boolean DEFAULT false)
 RETURNS SETOF pgcursus_internal.topic_description
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -59,6 +60,7 @@ DECLARE
   _current pgcursus_internal.topic_definitions;
   _wanted  pgcursus_internal.topic_definitions;
   _is_new  boolean;
+  _minimum int;
 BEGIN
   PERFORM check_initial_rows();
   _defaults := coalesce(_defaults, (SELECT to_jsonb(d) FROM topic_defaults d));
@@ -114,10 +116,16 @@ BEGIN
   IF _mode = 'ensure' AND NOT _is_new AND _wanted IS DISTINCT FROM _current THEN
     PERFORM raise_error('topic_exists', jsonb_build_object('topic', _topic));
   END IF;
+  _minimum := (_wanted.configs ->> 'min.insync.replicas')::int;
   -- Under its name in Kafka, the config may exceed the replication factor.
-  IF _settings ? 'min_in_sync_replicas' AND (_wanted.configs ->> 'min.insync.replicas')::int > _wanted.replication_factor THEN
+  IF _settings ? 'min_in_sync_replicas' AND _minimum > _wanted.replication_factor THEN
     PERFORM raise_error('invalid_min_in_sync_replicas', jsonb_build_object(
-      'value', (_wanted.configs ->> 'min.insync.replicas')::int, 'replication_factor', _wanted.replication_factor));
+      'value', _minimum, 'replication_factor', _wanted.replication_factor));
+  END IF;
+  -- An unchanged minimum passes, so that other configs can be changed while a standby is missing.
+  IF _needs_copies AND _minimum IS DISTINCT FROM _current.min_in_sync_replicas AND _minimum > durable_copies() THEN
+    PERFORM reject_topic_setting('min.insync.replicas', 'writes would be rejected: %s. %s', describe_missing_copies(_topic, _minimum),
+                                 missing_copies_hint());
   END IF;
   PERFORM check_topic_definition(_current, _wanted);
   IF _wanted.partition_count IS DISTINCT FROM _current.partition_count THEN
@@ -372,7 +380,7 @@ BEGIN
 END
 $$;
 
--- topic_warning: the warning for a client that has set a min.insync.replicas that is not met. As in Kafka, the config is accepted.
+-- topic_warning: the warning for a client that has set a min.insync.replicas that is not met.
 --
 -- Returns:   NULL if the topic accepts writes with acks=all.
 -- Tables:    topic_definitions (read), and as describe_missing_copies().
