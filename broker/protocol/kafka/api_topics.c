@@ -148,6 +148,10 @@ static enum kafka_error create_check(struct kafka_call *call, const struct wante
     *reason = kafka_invalid_topic_name(call, topic->name);
     return KAFKA_INVALID_TOPIC;
   }
+  if (slice_equals_text(topic->name, "__cluster_metadata")) {
+    *reason = "cannot create the internal topic \"__cluster_metadata\"";
+    return KAFKA_INVALID_REQUEST;
+  }
   if (kafka_topic_is_reserved(topic->name)) {
     *reason = arena_format(&call->request.arena, "cannot create the internal topic \"%.*s\"",
                            SLICE_PRINT(topic->name));

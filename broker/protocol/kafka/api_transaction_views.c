@@ -223,7 +223,8 @@ static void producers_fill(struct kafka_call *call, struct active_producers all,
         &out->active_producers.items[i - first];
     producer->producer_id = all.items[i].producer;
     producer->producer_epoch = (int32_t)all.items[i].epoch;
-    producer->coordinator_epoch = -1; /* there are no coordinators */
+    /* There are no coordinators, but Java's abortTransaction() requires an epoch. */
+    producer->coordinator_epoch = all.items[i].txn_start_offset >= 0 ? 0 : -1;
     producer->last_timestamp = all.items[i].appended_ms;
     producer->last_sequence = all.items[i].last_sequence;
     producer->current_txn_start_offset = all.items[i].txn_start_offset;

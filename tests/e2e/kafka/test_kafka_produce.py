@@ -188,6 +188,25 @@ def test_a_producers_sequence_outlives_its_deleted_records(kafka, topic):
     assert kafka.produce(topic, "c", base_sequence=2, **producer) == (0, 2)
 
 
+def test_describe_producers_has_a_coordinator_epoch_for_an_open_transaction(kafka, topic):
+    """Java's abortTransaction() requires one."""
+    session = kafka.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=600000)
+    batch = {name: session[name] for name in ("producer_id", "producer_epoch")}
+    partitions = [{"name": topic, "partitions": [0]}]
+    request = {
+        f"v3_and_below_{name}": value for name, value in dict(batch, transactional_id=topic, topics=partitions).items()
+    }
+    kafka.call("add_partitions_to_txn", 3, **request)
+    batch |= dict(records=[[None, "a"]], base_sequence=0, attributes=16)
+    assert kafka.produce_batch(topic, batch, transactional_id=topic)["error_code"] == 0
+    response = kafka.call("describe_producers", 0, topics=[{"name": topic, "partition_indexes": [0]}])
+    [row] = response["topics"][0]["partitions"][0]["active_producers"]
+    assert (row["current_txn_start_offset"], row["coordinator_epoch"]) == (0, 0)
+    kafka.call(
+        "end_txn", 3, transactional_id=topic, producer_id=row["producer_id"], producer_epoch=row["producer_epoch"]
+    )
+
+
 def test_describe_producers_has_the_last_sequence_of_each_idempotent_producer(kafka, topic):
     """KIP-664"""
     ann, bob = kafka.init_producer(), kafka.init_producer()
