@@ -79,7 +79,8 @@ def test_the_limit_rejects_new_data_and_nothing_else(database, start_broker):
         assert kafka.produce_batch("t", idempotent)["error_code"] == 0
         application.run("BEGIN; SELECT pgcursus.publish('t', payload => 'outbox')")
 
-        exceed_with_an_object(database, 105)  # with the empty tables; triggers may exceed the limit by a quarter
+        [[used]] = sql(database, "SELECT used_bytes FROM pgcursus_internal.storage_status()")
+        exceed_with_an_object(database, round((1.1 * LIMIT - int(used)) / 102400))  # triggers may use 1.25 times
 
         assert not publish(client, "t")
         response = kafka.produce_batch("t", kafka_wire.encode_batch(records))

@@ -247,7 +247,10 @@ def test_a_new_queue_asks_where_to_start_instead_of_skipping_the_history(broker,
     wait_offloaded(database, "t")
     refusal = Rest(broker).take("t", "q")
     assert refusal.status == 409 and "offsets 0 to 2 are only in remote storage" in str(refusal.body)
-    sql(database, "SELECT pgcursus.configure_queue('q', topic => 't'); SELECT pgcursus.reset_offset('q', 't', NULL, 'earliest')")
+    sql(
+        database,
+        "SELECT pgcursus.configure_queue('q', topic => 't'); SELECT pgcursus.reset_offset('q', 't', NULL, 'earliest')",
+    )
     sql(database, "SELECT pgcursus.publish_now('t', payload => 'new')")
     assert sql(database, """SELECT "offset" FROM pgcursus.take('q', 't')""") == [["3"]]
 

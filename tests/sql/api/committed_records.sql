@@ -59,7 +59,7 @@ BEGIN
 END
 $$;
 SELECT is(pg_temp.found_by(key), ARRAY[key, key], 'a reader finds the key ' || key)
-  FROM unnest(ARRAY[$$'CORP\ann'$$, $$'\x41'$$, $$'bob'::varchar$$, $$'é'::text$$, $$'c'::char(3)$$, $$'\x00ff'::bytea$$, '7',
+  FROM unnest(ARRAY[$$'CORP\ann'$$, $$'\101'$$, $$'bob'::varchar$$, $$'é'::text$$, $$'c'::char(3)$$, $$'\x00ff'::bytea$$, '7',
                     '8::bigint', '1.50', 'true', $$'{"a":  1}'::json$$, $$'{"b":  1}'::jsonb$$, $$'2026-01-31'::date$$,
                     $$'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11'::uuid$$, 'ARRAY[1, 2]', $$ROW(1, 'a')$$]) AS key;
 SELECT is((SELECT count(*) FROM records r JOIN streams s ON s.aggregate_text = r.key_text WHERE r.topic = 'keys'), 15::bigint,

@@ -26,7 +26,7 @@ SELECT is(pg_temp.stored(c.call), c.stored, c.call)
   FROM (VALUES
     -- An untyped literal is always text.
     ($$publish('t', 'order-7', '{"path":"C:\\temp"}')$$, $$order-7|{"path":"C:\\\\temp"}$$),
-    ($$publish('t', 'k', payload => '\x41')$$, $$k|\\x41$$),
+    ($$publish('t', 'k', payload => '\101')$$, $$k|\\101$$),
     ($$publish('t', 'k', '{"x":"a\u0041"}')$$, $$k|{"x":"a\\u0041"}$$),
     ($$publish(topic => 't', key => 'k', payload => 'p')$$, 'k|p'),
     ($$publish('t', NULL, 'p')$$, 'NULL|p'),

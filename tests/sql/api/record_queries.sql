@@ -26,19 +26,19 @@ SELECT *
        (VALUES (NULL::timestamptz, NULL::timestamptz), ('1970-01-01 00:20Z', '1970-01-01 01:35Z')) b (since, until),
        (VALUES (NULL::timestamptz, NULL::timestamptz), ('1970-01-01 01:39:00.0005Z', 'infinity'),
                ('-infinity', '1970-01-01 00:05Z'), ('1970-01-01 00:40Z', '1970-01-01 00:45Z')) c (timestamp_since, timestamp_until),
-       (VALUES (NULL::bytea), ('k1')) d (key),
+       (VALUES (NULL), ('k1')) d (key),
        (VALUES (NULL::int, NULL::int), (1, NULL), (30, 12), (NULL, 3)) e (last, max_records);
 SELECT is_empty($$
   SELECT c.*
     FROM cases c
-   WHERE ARRAY(SELECT to_jsonb(r) FROM records('t', c.partition, c.from_offset, c.since, c.max_records, c.until, c.key, c.last,
-                                               c.timestamp_since, c.timestamp_until) r)
+   WHERE ARRAY(SELECT to_jsonb(r) FROM records('t', c.partition, c.from_offset, c.since, c.max_records, c.until,
+                                               coalesce(c.key, omitted()), c.last, c.timestamp_since, c.timestamp_until) r)
       <> ARRAY(SELECT l.record
                  FROM generate_series(coalesce(c.partition, 0), coalesce(c.partition, 2)) p,
                       LATERAL (SELECT *
                                  FROM (SELECT r."offset", to_jsonb(r) - 'batch_offset' AS record
                                          FROM every_record r
-                                        WHERE r.partition = p AND r."offset" >= c.from_offset AND (c.key IS NULL OR r.key = c.key)
+                                        WHERE r.partition = p AND r."offset" >= c.from_offset AND (c.key IS NULL OR r.key_text = c.key)
                                           AND r.appended_at <@ tstzrange(c.since, c.until)
                                           AND r."timestamp" <@ tstzrange(c.timestamp_since, c.timestamp_until)
                                         ORDER BY 1 DESC LIMIT c.last) f

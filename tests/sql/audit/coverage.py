@@ -22,7 +22,7 @@ DATA_PLANE = set("""
     classic_group_sync_member clean_transactions commit_group_offsets commit_offset commit_offset_as
     commit_offsets commit_srwv_transaction compact_logs consume consume_as consumer_group_heartbeat delete_object
     deliver_due_records drain_outbox end_console_session end_producer_transaction end_transaction
-    end_transaction_and_bump enqueue_record enqueue_record_batch expire_audit_events expire_buckets
+    end_batch end_transaction_and_bump enqueue_record enqueue_record_batch expire_audit_events expire_buckets
     expire_dead_brokers expire_delegation_tokens expire_group_members expire_groups expire_producers
     expire_published_keys expire_srwv_transactions expire_transactional_ids extend fail_overdue_connector
     find_unreplicated finish_object hold_high_watermarks isolate join_group keep_group_offsets kv_delete kv_purge kv_put

@@ -89,7 +89,9 @@ SELECT set_eq($$SELECT proname::text FROM entry_points WHERE proargnames[1] IS D
   -- These act for the owner of a table or function.
   'publish_rows', 'check_connector_step',
   -- These serve the conditions of an outbox's triggers, and publish nothing.
-  'outbox_queries', 'stage_change'
+  'outbox_queries', 'stage_change',
+  -- This needs an ID that only consume_as() returns.
+  'end_batch'
 ], 'every_other_entry_point_takes_a_ticket');
 SELECT throws_ok(format('SELECT %s(%s)', p.proname,
                         (SELECT string_agg(CASE t::regtype::text WHEN 'text' THEN '''salaries''' WHEN 'boolean' THEN 'true'

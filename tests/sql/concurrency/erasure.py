@@ -52,7 +52,11 @@ with Session() as worker, Session() as admin, Session() as other:
 
     receipt = running_job(worker, "reset")
     admin.run("BEGIN; SELECT reset_offset('reset', 'reset', NULL, 'earliest')")
-    equal(worker.run(f"SELECT extend('2 hours', '{receipt}')"), "1", "an extension does not wait for a reset of its own job")
+    equal(
+        worker.run(f"SELECT extend('2 hours', '{receipt}')"),
+        "1",
+        "an extension does not wait for a reset of its own job",
+    )
     admin.run("COMMIT")
     equal(other.run("SELECT count(*) FROM take('reset', 'reset')"), "1", "and does not outlast it")
     other.run("UPDATE deferred_extensions SET leased_until = now() - interval '1 s'; SELECT expire_job_states()")
@@ -60,14 +64,20 @@ with Session() as worker, Session() as admin, Session() as other:
 
     # The worker has the partition and wants the queue. The erasure takes them in the other order.
     psql("SELECT pgcursus.create_topic('accounts', 1, '{\"event_sourcing\": true}')")
-    worker.run("RESET lock_timeout; SELECT append_stream('accounts', k, 1, 'Opened', 'x') FROM unnest('{bob,ann}'::text[]) k")
+    worker.run(
+        "RESET lock_timeout; SELECT append_stream('accounts', k, 1, 'Opened', 'x') FROM unnest('{bob,ann}'::text[]) k"
+    )
     receipt = worker.run("SELECT receipt FROM take('accounts', 'accounts', lease => '1 hour')")
     worker.run("BEGIN; SELECT append_stream('accounts', 'bob', 2, 'Checked', 'x')")
     admin.run("SET deadlock_timeout = '50 ms'; SET lock_timeout = '1 h'")
     admin.send("SELECT records FROM erase('accounts', 'ann'); SHOW lock_timeout")
     wait_until_waiting_twice(other, admin)
     worker.run(f"SET LOCAL deadlock_timeout = '{TIMEOUT} s'")
-    equal(worker.run(f"SELECT acknowledge('{receipt}'); COMMIT"), "1", "a worker that has appended can acknowledge beside an erasure")
+    equal(
+        worker.run(f"SELECT acknowledge('{receipt}'); COMMIT"),
+        "1",
+        "a worker that has appended can acknowledge beside an erasure",
+    )
     equal(admin.response(), "1\n1h", "which then succeeds, and keeps the session's lock_timeout")
 
     worker.run("BEGIN; SELECT append_stream('accounts', 'bob', 3, 'Checked', 'x')")

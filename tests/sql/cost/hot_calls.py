@@ -187,7 +187,7 @@ ADMINISTRATIVE = """
 """.split()
 FOR_TESTS = "pending_records relay_outbox reset_topics set_test_database".split()
 VIEWS_OF_CONTENTS = (
-    "audit_log connectors dead_letters help kv objects raw_records records schemas streams subjects".split()
+    "audit_log connectors dead_letters help kv objects outboxes raw_records records schemas streams subjects".split()
 )
 
 # ---- brokers ---------------------------------------------------------------------------------------------------------

@@ -226,9 +226,10 @@ RETURNS text[]
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
-  _table CONSTANT regclass := (SELECT min(outbox_source(_source, t.topic)::oid) FILTER (WHERE outbox_source(_source, t.topic) <> _source)
+  _table CONSTANT regclass := (SELECT outbox_source(_source, t.topic)
                                  FROM outbox_triggers(_source) t
-                                WHERE t.topic = coalesce(_topic, t.topic));
+                                WHERE t.topic = coalesce(_topic, t.topic) AND outbox_source(_source, t.topic) <> _source
+                                LIMIT 1);
 BEGIN
   IF _table IS NOT NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', HINT = 'Change the outbox of that table, or name another topic.',
