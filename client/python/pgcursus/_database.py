@@ -13,7 +13,7 @@ from datetime import timedelta
 from typing import Any, TypeAlias
 
 import psycopg
-from psycopg.pq import TransactionStatus
+from psycopg.pq import ExecStatus, PipelineStatus, TransactionStatus
 from psycopg.rows import tuple_row
 
 # A psycopg Connection, an SQLAlchemy Session or Connection, or django.db.connection.
@@ -82,6 +82,11 @@ def is_async(db: object) -> bool:
     return hasattr(db, "fetchrow") or inspect.iscoroutinefunction(getattr(db, "commit", None))
 
 
+def is_in_pipeline(connection: object) -> bool:
+    """For a connection of any driver. Only psycopg has a pipeline mode."""
+    return isinstance(connection, psycopg.BaseConnection) and connection.pgconn.pipeline_status != PipelineStatus.OFF
+
+
 def query(db: Database, statement: str, *parameters: object) -> list[Row]:
     """Executes a statement and returns its rows. It neither commits nor rolls back."""
     if is_async(db):
@@ -99,6 +104,8 @@ def query(db: Database, statement: str, *parameters: object) -> list[Row]:
 
 
 def query_sqlalchemy(connection: Any, statement: str, parameters: Sequence[object]) -> list[Row]:
+    if is_in_pipeline(connection.connection.driver_connection):
+        raise TypeError("SQLAlchemy cannot read results in a pipeline: pass the connection of psycopg instead")
     if parameters:
         text = importlib.import_module("sqlalchemy").text(numbered(statement, "(:p{})"))
         result = connection.execute(text, {f"p{number}": value for number, value in enumerate(parameters, 1)})
@@ -116,8 +123,20 @@ def query_cursor(connection: Any, statement: str, parameters: Sequence[object]) 
             cursor.execute(for_cursor(cursor, statement), parameters)
         else:
             cursor.execute(statement, None)
-        rows = cursor.fetchall() if cursor.description else []
+        rows = fetch_rows(cursor)
     return [tuple(row.values()) if isinstance(row, dict) else tuple(row) for row in rows]
+
+
+def fetch_rows(cursor: Any) -> Any:
+    """In a pipeline, only a fetch tells whether a statement returns rows. A sync would end an implicit transaction."""
+    if not is_in_pipeline(cursor.connection):
+        return cursor.fetchall() if cursor.description else []
+    try:
+        return cursor.fetchall()
+    except Exception:  # Django has its own classes for the errors of psycopg
+        if cursor.pgresult is None or cursor.pgresult.status != ExecStatus.COMMAND_OK:
+            raise
+        return []
 
 
 async def query_async(db: AsyncDatabase, statement: str, *parameters: object) -> list[Row]:

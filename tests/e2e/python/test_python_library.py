@@ -250,6 +250,26 @@ def test_a_wrong_call_fails_before_anything_is_enqueued(db, call, message):
     assert pending(db) == []
 
 
+@pytest.mark.parametrize("autocommit", [False, True])
+def test_calls_in_a_pipeline_return_their_results(dsn, autocommit):
+    with psycopg.connect(dsn, autocommit=autocommit) as db, db.pipeline():
+        queue.create(db)
+        job = send.using(delay=600).enqueue(db, "ann")
+        jobs = [job, *queue.enqueue_many(db, [send.using(delay=600).prepare("bob")] * 9)]
+        assert [job.status(db).state for job in jobs] == ["scheduled"] * 10
+        assert [job.cancel(db) for job in jobs] == [True] * 10
+        assert pgcursus._database.query(db, "SET application_name = 'has no rows'") == []
+
+
+def test_a_call_in_a_pipeline_raises_its_error_and_commits_nothing(dsn):
+    with psycopg.connect(dsn, autocommit=True) as db:
+        with db.pipeline():
+            job = send.using(delay=600).enqueue(db, "ann")
+            with pytest.raises(psycopg.errors.UndefinedObject):
+                pgcursus.Queue("missing").job(1).status(db)
+        assert job.status(db).state == "unknown"  # a pipeline is one implicit transaction
+
+
 def test_everything_can_be_awaited_on_an_asynchronous_connection(dsn):
     async def use(db):
         with pytest.raises(TypeError, match='ends in "_async"'):

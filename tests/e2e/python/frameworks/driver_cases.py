@@ -220,3 +220,16 @@ async def test_synchronous_calls_through_run_sync(driver, kind):
         job = await db.run_sync(note.using(delay=60, key="k").enqueue, TEXT)
         assert (await db.run_sync(job.status)).state == "scheduled"
         assert await db.run_sync(job.cancel)
+
+
+async def test_asynchronous_calls_in_a_pipeline():
+    async with psycopg_async() as db, db.pipeline():
+        job = await note_async.enqueue_async(db, TEXT)
+        assert await job.cancel_async(db) is True
+
+
+def test_sqlalchemy_in_a_pipeline_is_refused_before_anything_is_enqueued():
+    with sqlalchemy_sync("psycopg", "connection") as db:
+        with db.connection.driver_connection.pipeline(), pytest.raises(TypeError, match="pipeline"):
+            note.enqueue(db, TEXT)
+        assert db.exec_driver_sql("SELECT count(*) FROM pgcursus.pending_records()").scalar() == 0
