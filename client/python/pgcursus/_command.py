@@ -2,7 +2,6 @@
 
 import asyncio
 import faulthandler
-import importlib
 import importlib.metadata
 import logging
 import multiprocessing
@@ -17,6 +16,7 @@ from . import _runner
 from ._connection import Connector, Unavailable, connector, redacted, without_passwords
 from ._declaration import store_all
 from ._job import log
+from ._modules import import_declarations
 from ._options import WorkerOptions, add_worker_arguments
 from ._output import Output, printable_lines
 from ._process_list import hide_connection_strings
@@ -108,7 +108,7 @@ def load_queues(modules: list[str]) -> list[Queue]:
         if module.endswith(".py") and os.path.isfile(module):
             sys.exit(f'"{module}" is a file: specify the module, "{module[:-3].replace("/", ".")}"')
         try:
-            variables = vars(importlib.import_module(module))
+            variables = vars(import_declarations(module))
         except ModuleNotFoundError as error:
             if not f"{module}.".startswith(f"{error.name}."):
                 raise  # the module exists, and the traceback shows which of its imports has failed

@@ -11,6 +11,7 @@ import pytest
 from psycopg.rows import dict_row
 
 from harness import ROOT, sql
+from python_project import Project
 
 sys.path.insert(0, str(ROOT / "client/python"))
 import pgcursus  # noqa: E402
@@ -392,3 +393,20 @@ def test_a_task_of_a_script_has_the_name_that_the_worker_knows(tmp_path, command
     environment = {"PYTHONPATH": str(ROOT / "client/python"), "PYTHONDONTWRITEBYTECODE": "1"}
     done = subprocess.run([sys.executable, *command], cwd=tmp_path, env=environment, capture_output=True, text=True)
     assert done.stdout == f"{output}\n" or (done.returncode and output in done.stderr)
+
+
+@pytest.mark.parametrize(
+    "line, status, expected",
+    [
+        ("lazy from reports import reports", 0, 'queue "reports": created the topic'),
+        ("lazy import digest", 0, 'added schedule "python:letters:letters:digest.send"'),
+        ("lazy from reprots import reports", 1, 'lazy import "reports" of module "app"'),
+    ],
+)
+def test_a_lazy_import_declares_what_an_eager_one_would(tmp_path, database, line, status, expected):
+    project = Project(tmp_path).connect_to(database)
+    project.environment["PYTHONPATH"] = str(ROOT / "client/python")
+    project.append("app.py", f"import pgcursus\nletters = pgcursus.Queue('letters')\n{line}\n")
+    project.append("reports.py", "import pgcursus\nreports = pgcursus.Queue('reports')\n")
+    project.append("digest.py", "import app\n@app.letters.schedule('@yearly')\ndef send(): pass\n")
+    assert expected in project.run("-m", "pgcursus", "setup", "app", status=status)

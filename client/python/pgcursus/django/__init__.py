@@ -1,6 +1,5 @@
 """A Django application with a backend for django.tasks."""
 
-import importlib
 import pkgutil
 from collections.abc import Callable
 from typing import Any, TypeVar
@@ -10,6 +9,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.tasks import task_backends
 from django.utils.module_loading import module_has_submodule
 
+from .._modules import import_declarations
 from .._queue import Queue, distinct_queues
 from .._task import Policy, Task
 
@@ -22,10 +22,10 @@ def load_queues() -> list[Queue]:
 
     for app in registry.get_app_configs():
         if module_has_submodule(app.module, "tasks"):
-            module = importlib.import_module(f"{app.name}.tasks")
+            module = import_declarations(f"{app.name}.tasks")
             for part in pkgutil.iter_modules(getattr(module, "__path__", [])):
                 if not part.name.startswith(("test", "conftest", "__")):
-                    importlib.import_module(f"{module.__name__}.{part.name}")
+                    import_declarations(f"{module.__name__}.{part.name}")
     backends = [backend for backend in task_backends.all() if isinstance(backend, Backend)]
     try:
         return distinct_queues(queue for backend in backends for queue in backend._job_queues.values())
