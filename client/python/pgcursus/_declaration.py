@@ -27,7 +27,8 @@ STORED = """
            c.max_attempts, extract(epoch FROM c.backoff)::float8 AS backoff,
            extract(epoch FROM c.max_backoff)::float8 AS max_backoff, c.ordered, c.max_running, c.paused,
            (SELECT json_object_agg(s.name, json_build_object('cron', s.cron, 'time_zone', s.time_zone,
-                                                             'task', s.event_type, 'arguments', s.payload_text))::text
+                                                             'task', s.event_type, 'arguments', s.payload_text,
+                                                             'key', s.key_text, 'headers', s.headers))::text
               FROM pgcursus.schedules s
              WHERE starts_with(s.name, %s))
       FROM (SELECT) one
@@ -35,7 +36,8 @@ STORED = """
 CREATE_TOPIC = "SELECT pgcursus.create_topic(%s, settings => %s::text::jsonb, if_not_exists => true)"
 CONFIGURE = """SELECT pgcursus.configure_queue(%s, topic => %s, max_attempts => %s, backoff => %s, max_backoff => %s,
                                                ordered => %s, max_running => %s)"""
-SCHEDULE = "SELECT pgcursus.schedule(%s, %s, %s, %s, payload => %s::text, event_type => %s)"
+SCHEDULE = """SELECT pgcursus.schedule(%s, %s, %s, %s, payload => %s::text, event_type => %s, key => %s::text,
+                                       headers => %s::text::jsonb)"""
 PYTHON_SCHEDULES = "SELECT name FROM pgcursus.schedules WHERE starts_with(name, 'python:') ORDER BY name"
 UNSCHEDULE = "SELECT pgcursus.unschedule(name) FROM pgcursus.schedules WHERE name = %s"
 
@@ -46,9 +48,16 @@ class Schedule:
     time_zone: str
     task: str
     arguments: str  # JSON
+    key: str | None
+    headers: dict[str, object] | None  # as the JSON of schedule()
 
     def __str__(self) -> str:
-        return f'"{self.cron}" in {self.time_zone} with {self.arguments}'
+        text = f'"{self.cron}" in {self.time_zone} with {self.arguments}'
+        if self.key is not None:
+            text += f", key {json.dumps(self.key)}"
+        if self.headers is not None:
+            text += f", headers {json.dumps(self.headers, sort_keys=True)}"
+        return text
 
 
 @dataclasses.dataclass(frozen=True)
@@ -195,7 +204,9 @@ def store(db: Database, queue: Queue) -> list[str]:
     for name in stored.schedules.keys() - queue._schedules.keys():
         query(db, UNSCHEDULE, name)
     for name, schedule in queue._schedules.items():
-        query(db, SCHEDULE, name, queue.name, schedule.cron, schedule.time_zone, schedule.arguments, schedule.task)
+        headers = None if schedule.headers is None else json.dumps(schedule.headers)
+        record = [schedule.arguments, schedule.task, schedule.key, headers]
+        query(db, SCHEDULE, name, queue.name, schedule.cron, schedule.time_zone, *record)
     return [f'queue "{queue.name}": {each.change or each.finding}' for each in compare(queue, stored)]
 
 

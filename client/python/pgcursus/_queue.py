@@ -64,12 +64,27 @@ def encode_header(name: str, value: object) -> object:
     return value
 
 
+def encode_headers(headers: Headers) -> dict[str, object] | None:
+    """The argument `headers` of publish() and schedule()."""
+    return {name: encode_header(name, value) for name, value in headers.items()} or None
+
+
 def decode_headers(text: str | None) -> Headers:
     """Converts the column `headers` of take()."""
     headers = {}
     for name, value in json.loads(text or "{}").items():
         headers[name] = base64.b64decode(value["base64"]) if isinstance(value, dict) else value
     return headers
+
+
+def schedule_of(job: NewJob, cron: str, time_zone: str) -> Schedule:
+    for option in "delay", "at", "idempotency_key":
+        if getattr(job, option) is not None:
+            raise ValueError(
+                f'a schedule of task "{job.task}" cannot have the option "{option}", only a key and headers'
+            )
+    key = "" if job.key is None else text_of(job.key)
+    return Schedule(cron, time_zone, job.task, job.payload, key or None, encode_headers(job.headers))
 
 
 def first_duration(*durations: Duration | None) -> float:
@@ -167,7 +182,8 @@ class Queue:
     ) -> Callable[[Callable[P, R]], Task[P, R]]:
         """A decorator for a task or a function, which runs with `arguments` at the times of a cron expression.
 
-        `name` distinguishes several schedules of one task. They take effect with create().
+        The jobs have the key and the headers of Task.using(), whose other options raise ValueError. `name`
+        distinguishes several schedules of one task. They take effect with create().
         """
 
         def declare(function: Any) -> Any:
@@ -180,8 +196,7 @@ class Queue:
             if full_name in self._schedules:
                 raise ValueError(f'schedule "{full_name}" is declared twice: give each schedule of a task a name')
             if not task.name.startswith("__main__."):  # only a module that a worker can import declares schedules
-                job = task.prepare(**(arguments or {}))
-                self._schedules[full_name] = Schedule(cron, time_zone, job.task, job.payload)
+                self._schedules[full_name] = schedule_of(task.prepare(**(arguments or {})), cron, time_zone)
             return task
 
         return declare
@@ -214,9 +229,8 @@ class Queue:
         for job in jobs:
             if job.topic != self.name:
                 raise ValueError(f'task "{job.task}" belongs to queue "{job.topic}", not to "{self.name}"')
-            headers = {name: encode_header(name, value) for name, value in job.headers.items()}
             delay = job.delay.total_seconds() if job.delay else None
-            records.append(vars(job) | {"headers": headers or None, "delay": delay})
+            records.append(vars(job) | {"headers": encode_headers(job.headers), "delay": delay})
         return json.dumps(records, default=text_of)
 
     def _take(

@@ -407,7 +407,7 @@ def test_the_django_backend_and_the_tests_of_the_example(project, cluster):
     shutil.copy(CASES / "django_cases.py", project.directory / "test_backend.py")
     project.copy_example("django").connect_to(dsn_with(cluster.dsn, user="developer"))
     try:
-        assert "16 passed" in project.run("-m", "pytest", "-n", "2")
+        assert "18 passed" in project.run("-m", "pytest", "-n", "2")
     finally:
         sql(cluster.dsn, "DROP ROLE developer")
 

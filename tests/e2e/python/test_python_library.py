@@ -361,6 +361,36 @@ def test_create_stores_the_declared_schedules_and_removes_the_others(db):
     assert [row[0] for row in stored()] == ["by-hand"]
 
 
+def scheduled(**options):
+    declared = pgcursus.Queue("mails", group="mailers")
+    declared.schedule("@yearly")(declared.task(name="sync")(lambda: None).using(**options))
+    return declared
+
+
+def test_a_schedule_has_the_key_and_the_headers_of_its_task(db):
+    headers = {"text": "é", "bytes": b"\xff", "none": None}
+    stored_headers = headers | {"bytes": {"base64": "/w=="}}
+    for options, key, stored in [
+        ({"key": "stock"}, "stock", None),
+        ({"key": 7}, "7", None),
+        ({"key": b"stock", "headers": headers}, "stock", stored_headers),
+        ({"key": "stock"}, "stock", None),
+        ({"key": ""}, None, None),
+    ]:
+        assert any("schedule" in change for change in scheduled(**options).create(db))
+        assert not any("schedule" in change for change in scheduled(**options).create(db))
+        rows = db.execute("SELECT key_text, headers FROM pgcursus.schedules").fetchall()
+        assert rows == [{"key_text": key, "headers": stored}]
+
+
+@pytest.mark.parametrize(
+    "name, value", [("delay", 0), ("at", datetime.datetime.now(datetime.UTC)), ("idempotency_key", "once")]
+)
+def test_a_schedule_refuses_the_options_of_a_single_job(name, value):
+    with pytest.raises(ValueError, match=f'cannot have the option "{name}"'):
+        scheduled(**{name: value})
+
+
 def test_the_default_retries_of_a_new_queue_last_half_an_hour(db):
     pgcursus.Queue("new").create(db)
     row = db.execute("""SELECT max_attempts FROM pgcursus.queue_configs WHERE "group" = 'new'""").fetchone()

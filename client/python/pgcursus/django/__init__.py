@@ -55,6 +55,8 @@ def schedule(cron: str, **options: Any) -> Callable[[T], T]:
 
         if not hasattr(task, "get_backend"):
             raise TypeError(f"{task!r} is not a task: put @schedule above @task")
+        if task.run_after is not None:
+            raise ValueError(f'a schedule of task "{task.module_path}" cannot have the option "run_after"')
         backend = task.get_backend()
         if isinstance(backend, Backend):  # the settings of a test may have another
             queue = backend._job_queues[task.queue_name]

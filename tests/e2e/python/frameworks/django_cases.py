@@ -9,10 +9,11 @@ from django.core.management import call_command
 from django.db import connection, transaction
 from django.tasks import signals, task
 from django.tasks.exceptions import InvalidTask
+from django.utils import timezone
 
 import pgcursus
 from pgcursus._database import query
-from pgcursus.django import as_task, options
+from pgcursus.django import as_task, options, schedule
 
 calls = []
 
@@ -155,3 +156,15 @@ def test_a_test_that_commits_leaves_no_job_behind(transactional_db, run_jobs, re
     run_jobs()
     assert calls == [1]
     coroutine.enqueue()
+
+
+def test_a_task_can_be_enqueued_in_a_pipeline(db):
+    connection.ensure_connection()
+    with connection.connection.pipeline():
+        query(connection, "SET LOCAL application_name = 'has no rows'")
+        assert as_task(fragile).queue.job(int(fragile.enqueue().id)).status(connection).state == "waiting"
+
+
+def test_a_schedule_refuses_run_after():
+    with pytest.raises(ValueError, match="run_after"):
+        schedule("@yearly")(fragile.using(run_after=timezone.now()))
