@@ -8,6 +8,7 @@
 
 #include "api_client.h"
 #include "base/buffer.h"
+#include "base/memory.h"
 #include "cli.h"
 #include "groups.h"
 
@@ -132,16 +133,25 @@ static int compare_names(const void *left, const void *right) {
                 json_object_get_string(*(struct json_object *const *)right));
 }
 
-static void report_unknown_task(const struct visit *visit) {
+/* An empty list is a result, but a change that has matched no job fails, as for an unknown ID.
+ * Returns the exit status. */
+static int report_unknown_task(const struct visit *visit) {
   struct buffer names = {0};
   json_object_array_sort(visit->other_tasks, compare_names);
   for (size_t i = 0; i < api_length(visit->other_tasks); i++) {
     buffer_append_format(&names, "%s%s", i ? ", " : ". There are jobs of ",
                          json_object_get_string(json_object_array_get_idx(visit->other_tasks, i)));
   }
-  cli_notice(visit->cli, "no job of task \"%s\" was found%.*s", visit->task,
-             SLICE_PRINT(buffer_slice(&names)));
+  char *message = memory_format("no job of task \"%s\" was found%.*s", visit->task,
+                                SLICE_PRINT(buffer_slice(&names)));
+  if (visit->action) {
+    (void)cli_error("%s", message);
+  } else {
+    cli_notice(visit->cli, "%s", message);
+  }
+  free(message);
   buffer_release(&names);
+  return visit->action ? EXIT_REJECTED : EXIT_DONE;
 }
 
 static bool is_number(const char *word) {
@@ -198,7 +208,7 @@ static int visit_topics(struct visit *visit, struct json_object *topics, visit_t
     int printed = api_print_list(visit->cli, visit->rows, columns, count);
     if (status == EXIT_DONE) status = printed;
   }
-  if (status == EXIT_DONE && visit->task && visit->found == 0) report_unknown_task(visit);
+  if (status == EXIT_DONE && visit->task && visit->found == 0) status = report_unknown_task(visit);
   json_object_put(visit->other_tasks);
   json_object_put(visit->rows);
   return status;
@@ -499,7 +509,8 @@ static int change_jobs(struct cli *cli, int argc, char **argv, struct option_usa
 
 #define SELECTION                                                                                 \
   " Specify either job IDs, --task or --all. TOPIC may be omitted, unless there are IDs and the " \
-  "queue has several topics. The exit status is 1 if a job with a given ID is in another state."
+  "queue has several topics. The exit status is 1 if a job with a given ID is in another state, " \
+  "or if --task matches no job."
 
 int cmd_queue_retry(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {

@@ -246,16 +246,16 @@ class QueueCommand:
             if page.next_page is not None:
                 self.output.notice(f"{queue.topic} may have more jobs; see --limit")
         if wanted.task is not None and found == 0:
-            self._report_unknown_task(queues, [wanted.state])
+            self.output.notice(self._explain_unknown_task(queues, [wanted.state]))
 
-    def _report_unknown_task(self, queues: list[Subscription], states: list[str | None]) -> None:
+    def _explain_unknown_task(self, queues: list[Subscription], states: list[str | None]) -> str:
         tasks: set[str] = set()
         for queue in queues:
             for state in states:
                 page = operations.read_page(self.db, queue, JobFilter(state), TASK_SAMPLE, None)
                 tasks.update(job.event_type for job in page.jobs if job.event_type)
         others = f". There are jobs of {', '.join(sorted(tasks))}" if tasks else ""
-        self.output.notice(f'no job of task "{self.options.task}" was found{others}')
+        return f'no job of task "{self.options.task}" was found{others}'
 
     def _show_job(self) -> None:
         selection = self._select(topic_may_be_id=False)
@@ -311,7 +311,7 @@ class QueueCommand:
             if rows:
                 self.output.table({"TOPIC": "topic", name.upper(): name, "SKIPPED": "skipped"}, rows)
         if self.options.task is not None and all(total.changed + total.skipped == 0 for total in totals.values()):
-            self._report_unknown_task(selection.queues, SEARCHED_STATES[action])
+            raise Failure(EXIT_REJECTED, self._explain_unknown_task(selection.queues, SEARCHED_STATES[action]))
         return sum(total.skipped for total in totals.values())
 
     def _steps(self, action: Action, queue: Subscription, ids: list[int]) -> Iterator[Progress]:

@@ -185,7 +185,10 @@ def test_wrong_selections_change_nothing(broker, topic, queue):
         (["cancel", queue, topic, waiting, 2**63], 2, f'invalid job ID "{2**63}"'),
         (["retry", queue], 2, "job IDs, --task or --all"),
         (["cancel", queue, "--task", ""], 2, 'invalid task ""'),
-        (["cancel", queue, "--task", "other"], 0, 'no job of task "other" was found\n'),  # these jobs have no task
+        (["cancel", queue, "--task", "other"], 1, 'no job of task "other" was found\n'),  # these jobs have no task
+        (["retry", queue, "--task", "other"], 1, 'no job of task "other" was found'),
+        (["discard", queue, "--task", "other"], 1, 'no job of task "other" was found'),
+        (["jobs", queue, "--task", "other"], 0, 'no job of task "other" was found'),
         (["retry", queue, 2**63], 2, f'invalid job ID "{2**63}"'),
         (["cancel", queue, "--task", "a", "--all"], 2, "job IDs, --task or --all"),
         (["retry", queue, waiting], 1, "1 of 1 jobs could not be retried"),
