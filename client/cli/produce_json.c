@@ -206,7 +206,6 @@ static bool has_too_many_tokens(struct slice line) {
 
 const char *produce_json_parse(struct slice line, struct arena *arena, struct buffer *headers,
                                struct input_record *record) {
-  if (text_trim(line).length == 0) return "expected a JSON object, but the line is empty";
   if (has_too_many_tokens(line)) return "the line has more than 100000 JSON tokens";
   struct parser parser = {.arena = arena};
   struct json_object *object;

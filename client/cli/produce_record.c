@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/text.h"
 #include "log/record_headers.h"
 #include "produce_json.h"
 
@@ -78,6 +79,13 @@ static void split_line(const struct record_maker *maker, struct slice line, stru
     *payload = slice_of(cut + separator.length, line.length - key->length - separator.length);
   }
   if (payload->length == 0) *payload = slice_text(maker->makes_tombstones ? NULL : "");
+}
+
+bool record_maker_skips(const struct record_maker *maker, struct slice line) {
+  bool is_json =
+      maker->reads_json || (maker->payload_serializer.name && maker->mode != LINES_WHOLE);
+  bool is_tombstone = maker->makes_tombstones && !maker->separator && line.length == 0;
+  return is_json && !is_tombstone && text_trim(line).length == 0;
 }
 
 bool record_maker_make(struct record_maker *maker, uint64_t number, struct slice line,

@@ -47,6 +47,9 @@ int record_maker_check(struct record_maker *maker) __attribute__((warn_unused_re
 int record_maker_open(struct record_maker *maker, struct cli *cli)
     __attribute__((warn_unused_result));
 
+/* Whether the line is blank where JSON is expected, and so is no record. */
+bool record_maker_skips(const struct record_maker *maker, struct slice line);
+
 /* The record is valid until the next call, and as long as `line`. Reports invalid input, and
  * returns false. */
 bool record_maker_make(struct record_maker *maker, uint64_t number, struct slice line,

@@ -34,12 +34,14 @@ struct run {
   struct pgcursus_producer *producer;
   struct event_target events;
   int64_t started_at, progress_at;
+  bool has_skipped_lines; /* so that there are fewer records than lines */
 
   /* From the delivery reports. The tag of a record is the number of its line. */
-  uint64_t stored;     /* with acks 0: sent */
-  uint64_t unknown;    /* records that may be stored */
-  uint64_t first_left; /* the first line that was read and is not known to be stored, or 0 */
-  int status;          /* of the first failure, which has been reported */
+  uint64_t stored;      /* with acks 0: sent */
+  uint64_t last_stored; /* the highest such line */
+  uint64_t unknown;     /* records that may be stored */
+  uint64_t first_left;  /* the first line that was read and is not known to be stored, or 0 */
+  int status;           /* of the first failure, which has been reported */
 };
 
 static bool has_weak_acks(const struct produce_options *options) {
@@ -78,6 +80,7 @@ static void note_delivery(void *context, const struct pgcursus_delivery *deliver
   uint64_t line = (uintptr_t)delivery->tag;
   if (delivery->error == NULL) {
     run->stored++;
+    if (line > run->last_stored) run->last_stored = line;
     return;
   }
   leave_line(run, line);
@@ -103,7 +106,9 @@ static void report_stop(const struct run *run) {
   const char *unit = run->options.records.unit;
   uint64_t before = run->first_left > 0 ? run->first_left - 1 : run->input.line;
   char later[120] = "", unknown[120] = "";
-  if (run->stored > before) {
+  if (run->has_skipped_lines && run->last_stored > before) {
+    snprintf(later, sizeof later, ", and some later %ss in other partitions or batches", unit);
+  } else if (run->stored > before) {
     snprintf(later, sizeof later, ", and %" PRIu64 " later %ss in other partitions or batches",
              run->stored - before, unit);
   }
@@ -187,6 +192,10 @@ static int produce_lines(struct run *run) {
   const char *problem = NULL;
   while (run->status == EXIT_DONE && !cli_is_stopping() &&
          lines_next(&run->input, &line, &problem)) {
+    if (record_maker_skips(&run->options.records, line)) {
+      run->has_skipped_lines = true;
+      continue;
+    }
     if (!record_maker_make(&run->options.records, run->input.line, line, &input)) {
       run->input.line--;
       return EXIT_REJECTED;
@@ -387,7 +396,8 @@ int cmd_produce(struct cli *cli, int argc, char **argv) {
        "standard input, is one "
        "payload with every byte. json: each line is a record as printed by consume --json, with "
        "its key, headers "
-       "and timestamp. Default: lines, or json with --json."},
+       "and timestamp. With json or --schema, blank lines are skipped. Default: lines, or json "
+       "with --json."},
       {'k', "key", "KEY", OPTION_TEXT, &values.records.key, 0, 0, "The key of every record."},
       {'K', "key-separator", "SEP", OPTION_TEXT, &values.records.separator, 0, 0,
        "Split each line into key and payload at the first SEP (\\t is a tab). A line without SEP "

@@ -120,7 +120,7 @@ def test_records_are_copied_exactly(output, broker, make_topic, in_transaction):
 @pytest.mark.parametrize(
     ("line", "message"),
     [
-        ("", "expected a JSON object"),
+        ("1", "expected a JSON object"),
         ('{"payload": "a"} {}', "expected a JSON object"),
         ('{"key": "k"}', 'member "payload" is missing'),
         ('{"payload": {"a": 1}}', 'member "payload" must be a string or null'),

@@ -123,6 +123,30 @@ def test_values_that_do_not_match_a_schema_are_reported(cli, topic):
     assert [record.get("payload_error") for record in records] == [None, None, "schema 2139062143 does not exist", None]
 
 
+@pytest.mark.parametrize(
+    "options, data, expected",
+    [
+        (["--schema"], b"\n1\n \t\r\n2\n\n", ["1", "2"]),
+        (["-f", "binary", "--schema"], b"1\r\n\r\n", ["1"]),
+        (["-Z", "-K:", "--schema"], b"a:1\n\na:\n", ["1", None]),
+        (["-Z", "-k", "a", "--schema"], b"1\n\n", ["1", None]),
+        (["--json"], b'{"payload": "1"}\n\n \n{"payload": "2"}\n\n', ["1", "2"]),
+        ([], b"1\n\n \n", ["1", "", " "]),
+    ],
+)
+def test_blank_lines_are_skipped_where_lines_are_json(cli, topic, options, data, expected):
+    assert cli("schema", "register", topic, "-", data=b'"int"')[0] == 0
+    assert cli("produce", topic, *options, *([topic] if "--schema" in options else []), data=data)[0] == 0
+    is_null = [record["payload"] is None for record in lines_of(cli("consume", topic, "-e", "-d", "--json"))]
+    assert is_null == [payload is None for payload in expected]
+    assert cli("consume", topic, "-e", "-d")[1].decode().splitlines() == [payload or "" for payload in expected]
+
+
+def test_an_error_after_blank_lines_has_the_number_of_its_line(cli, topic):
+    status, _, errors = cli("produce", topic, "--json", data=b'\n{"payload": "1"}\n\n{\n')
+    assert status == 1 and errors.endswith("stopped before line 4: 3 lines before it are stored\n"), errors
+
+
 def test_a_subject_from_registration_to_deletion(cli, broker, new_name, tmp_path):
     money = new_name() + "/money"
     subject, file = money + " value", tmp_path / "order.proto"
