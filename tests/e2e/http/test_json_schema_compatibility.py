@@ -9,6 +9,7 @@ import random
 import jsonschema
 import pytest
 
+from api_client import Api
 from registry_client import Registry
 
 DRAFTS = {
@@ -164,3 +165,23 @@ def test_a_compatible_reader_accepts_every_value_of_the_writer(broker, new_name,
             rejected = select(reader, written, False) if verdicts[-1] else []
             assert not rejected, f"{json.dumps(writer)}\n{json.dumps(reader)}\n{rejected[0]}"
     assert 0.25 < sum(verdicts) / len(verdicts) < 0.75
+
+
+@pytest.mark.slow
+def test_validation_of_unevaluated_members_agrees_with_the_python_library(broker, new_name):
+    api, rng = Api(broker), random.Random(2020)
+    generator, verdicts = Generator(rng, 2020), []
+    for _ in range(60):
+        kind, keyword = rng.choice([(dict, "unevaluatedProperties"), (list, "unevaluatedItems")])
+        schema = generator.document() | {keyword: rng.choice([False, {"type": "integer"}])}
+        schema[rng.choice(["allOf", "anyOf", "oneOf"])] = [generator.schema(1), generator.schema(0)]
+        registered = Registry(broker).register(new_name(), json.dumps(schema), schemaType="JSON")[1]
+        values = rng.sample([value for value in VALUES if isinstance(value, kind)], 15)
+        valid = [json.dumps(value) for value in select(schema, values, True)]
+        for text in map(json.dumps, values):
+            status, response = api.post(f"/schemas/{registered['id']}/encode", {"json": text})
+            if "cannot validate" in response.get("message", ""):
+                break
+            verdicts.append(status == 200)
+            assert verdicts[-1] == (text in valid), f"{json.dumps(schema)}\n{text}\n{response}"
+    assert verdicts.count(True) > 20 and verdicts.count(False) > 20

@@ -175,6 +175,9 @@ MONEY = {"type": "bytes", "logicalType": "decimal", "precision": 3, "scale": 1}
 MILLIS = {"type": "long", "logicalType": "timestamp-millis"}
 DEFAULTS = [{"name": "b", "type": "bytes", "default": "\xff"}, {"name": "u", "type": ["null", "int"], "default": None}]
 MESSAGE = "message M { required int64 my_id = 1; oneof o { bool a = 2; E b = 3; } } enum E { X = 1; }"
+MODERN = {"$schema": "https://json-schema.org/draft/2020-12/schema"}
+DYNAMIC_LIST = {"$id": "list", "$dynamicAnchor": "a", "items": {"$dynamicRef": "#a"}}
+UNSUPPORTED = "cannot validate with a schema that has "
 
 # Values, each with the bytes after the prefix or the reason for rejecting it.
 ENCODINGS = [
@@ -208,6 +211,24 @@ ENCODINGS = [
         "{}": 'the property "a" is missing',
     }),
     ("JSON", '{"not": {"$ref": "#"}}', {"1": "the value is nested more than 100 levels deep"}),
+    ("JSON", json.dumps(MODERN | {"allOf": [{"properties": {"id": {}}}], "unevaluatedProperties": False}), {
+        '{"id": 1}': b'{"id": 1}',
+        '{"id": 1, "idd": 2}': "idd: the schema allows no value here",
+    }),
+    ("JSON", json.dumps(MODERN | {"$dynamicAnchor": "a", "type": "array", "items": {"$dynamicRef": "#a"}}), {
+        "[[]]": b"[[]]",
+        "[[1]]": "[0][0]: expected an array, but found a number",
+    }),
+    ("JSON", json.dumps(MODERN | {"$dynamicAnchor": "a", "$ref": "list", "$defs": {"list": DYNAMIC_LIST}}), {
+        "[]": UNSUPPORTED + 'a dynamic reference and several dynamic anchors. Use "$ref"',
+    }),
+    ("JSON", json.dumps(MODERN | {"if": {"properties": {"a": {}}}, "unevaluatedProperties": False}), {
+        "{}": UNSUPPORTED + '"unevaluatedProperties" or "unevaluatedItems", and an "if" without "then" or "else"',
+    }),
+    ("JSON", json.dumps({"$ref": MODERN["$schema"]}), {"{}": UNSUPPORTED + "a reference to a meta-schema"}),
+    ("JSON", '{"unevaluatedProperties": false}', {
+        "{}": UNSUPPORTED + '"unevaluatedProperties", which the default draft 7 lacks. Add "$schema"',
+    }),
 ]  # fmt: skip
 
 
@@ -232,6 +253,24 @@ KEYWORDS = [
     {"oneOf": [{"type": "number"}, {"type": "integer"}, {"type": "object", "required": ["b"]}]},
     {"if": {"type": "string"}, "then": {"minLength": 2}, "else": {"not": {"type": "array"}}},
     {"anyOf": [{"type": "integer"}, {"type": "array", "items": {"$ref": "#"}}]},
+    {"contains": True, "maxContains": 1},
+    {"$ref": "#/$defs/a", "$defs": {"a": {"properties": {"a": True}}}, "unevaluatedProperties": False},
+    {
+        "allOf": [{"additionalProperties": True}, {"items": True}],
+        "unevaluatedProperties": False,
+        "unevaluatedItems": False,
+    },
+    {"allOf": [{"properties": {"a": True}}, {"unevaluatedProperties": False}]},
+    {"allOf": [{"unevaluatedProperties": True}], "unevaluatedProperties": False},
+    {"anyOf": [{"properties": {"a": {"const": 1}}}, {"properties": {"b": True}}], "unevaluatedProperties": False},
+    {"if": {"properties": {"a": {"const": 1}}}, "else": {"properties": {"b": True}}, "unevaluatedProperties": False},
+    {
+        "properties": {"b": True},
+        "dependentSchemas": {"b": {"patternProperties": {"^a": True}}},
+        "unevaluatedProperties": False,
+    },
+    {"type": ["array", "null"], "oneOf": [{"prefixItems": [True]}], "unevaluatedItems": {"type": "string"}},
+    {"contains": {"type": "integer"}, "unevaluatedItems": False},
 ]
 VALUES = [None, True, 0, 1, 2, 2.5, BIG, "é", "ab", [], [1, 1], [1, "a"], {}, {"a": 1}, {"a": "x", "b": 1}, {"ab": 1}]
 
@@ -239,7 +278,7 @@ VALUES = [None, True, 0, 1, 2, 2.5, BIG, "é", "ab", [], [1, 1], [1, "a"], {}, {
 @pytest.mark.slow
 def test_json_schema_validation_agrees_with_the_python_library(api, new_name):
     for keywords in KEYWORDS:
-        schema = keywords | {"$schema": "https://json-schema.org/draft/2020-12/schema"}
+        schema = keywords | MODERN
         _, response = api.post(f"/subjects/{new_name()}/versions", {"schema": json.dumps(schema), "schemaType": "JSON"})
         for value in VALUES:
             is_accepted = isinstance(encode(api, response["id"], json.dumps(value)), bytes)

@@ -66,7 +66,8 @@ struct json_schema_text {
   struct schema base;
   struct json_object *value;
   const struct json_schema *top;
-  bool has_dynamic_scope; /* the target of a dynamic reference depends on the path to it */
+  bool has_dynamic_scope;  /* the target of a dynamic reference depends on the path to it */
+  const char *unsupported; /* a feature that validation would ignore, as a phrase; or NULL */
 };
 
 /* Follows references to their target. */

@@ -27,8 +27,11 @@ struct parser {
   struct arena *arena;
   struct parsed *parsed;
   struct pending *pending;
-  bool has_dynamic_reference;
-  struct buffer path; /* from the document or $ref root, for messages */
+  struct json_object *top;
+  bool has_dynamic_reference, has_unevaluated;
+  bool has_lone_if;        /* without `then` and `else`. It has no node, but evaluates members */
+  const char *unsupported; /* see struct json_schema_text */
+  struct buffer path;      /* from the document or $ref root, for messages */
 };
 
 static const struct json_schema anything = {.kind = JSON_ANYTHING},
@@ -167,8 +170,11 @@ static bool parse_rest(struct parser *parser, struct json_location location, con
                        const char *unevaluated, struct json_schema *node) {
   if (json_object_object_get_ex(location.value, additional, NULL) || node->draft < JSON_DRAFT_2019)
     return parse_one(parser, location, additional, &node->additional);
-  return parse_one(parser, location, unevaluated,
-                   has_applicator(location.value) ? &node->unevaluated : &node->additional);
+  bool is_parsed =
+      parse_one(parser, location, unevaluated,
+                has_applicator(location.value) ? &node->unevaluated : &node->additional);
+  parser->has_unevaluated |= node->unevaluated != NULL;
+  return is_parsed;
 }
 
 static bool parse_object(struct parser *parser, struct json_location location,
@@ -385,6 +391,8 @@ static bool add_logic(struct parser *parser, struct json_location location,
         !parse_one(parser, location, "else", &node->parts.items[1].schema))
       return false;
     (void)add(statements, node);
+  } else if (json_member(location.value, "if")) {
+    parser->has_lone_if = true;
   }
   struct json_object *excluded = NULL;
   if (!json_object_object_get_ex(location.value, "not", &excluded)) return true;
@@ -407,6 +415,7 @@ static bool add_reference(struct parser *parser, struct json_location location,
     struct slice reference = json_string_of(text);
     if (!reference.data) continue;
     if (is_meta_schema(reference)) {
+      parser->unsupported = "a reference to a meta-schema";
       (void)add(statements, new_node(parser, JSON_META_SCHEMA, location));
       continue;
     }
@@ -421,9 +430,23 @@ static bool add_reference(struct parser *parser, struct json_location location,
   return true;
 }
 
+/* Without $schema, the draft is 7, although the author of a later keyword has meant it to apply. */
+static void note_later_keywords(struct parser *parser, struct json_location location) {
+  if (json_member(parser->top, "$schema") || json_member(location.resource->root, "$schema"))
+    return;
+  for (const struct json_keyword *keyword = json_keywords; keyword->name && !parser->unsupported;
+       keyword++) {
+    if (keyword->since > location.resource->draft && json_member(location.value, keyword->name)) {
+      parser->unsupported = arena_format(
+          parser->arena, "\"%s\", which the default draft 7 lacks. Add \"$schema\"", keyword->name);
+    }
+  }
+}
+
 static const struct json_schema *parse_statements(struct parser *parser,
                                                   struct json_location location) {
   struct statements statements = {0};
+  note_later_keywords(parser, location);
   if (!add_reference(parser, location, &statements)) return NULL;
   /* Up to draft 7, keywords beside $ref are ignored. */
   if (statements.count && location.resource->draft < JSON_DRAFT_2019)
@@ -466,16 +489,27 @@ static bool parse_references(struct parser *parser) {
   return true;
 }
 
+static const char *find_unsupported(const struct parser *parser,
+                                    const struct json_schema_text *text) {
+  if (text->has_dynamic_scope)
+    return "a dynamic reference and several dynamic anchors. Use \"$ref\"";
+  if (parser->has_unevaluated && parser->has_lone_if)
+    return "\"unevaluatedProperties\" or \"unevaluatedItems\", and an \"if\" without \"then\" or "
+           "\"else\"";
+  return parser->unsupported;
+}
+
 static bool parse_text(struct schema *schema, const struct schema_source *source) {
   struct json_schema_text *text = container_of(schema, struct json_schema_text, base);
   struct parser parser = {.arena = &schema->arena};
   struct json_location top;
   bool is_parsed = false;
   if (json_library_open(&parser.library, schema, source, &top)) {
-    text->value = top.value;
+    text->value = parser.top = top.value;
     text->top = parse_location(&parser, top);
     is_parsed = text->top && parse_references(&parser);
     text->has_dynamic_scope = parser.has_dynamic_reference && parser.library.dynamic_anchors > 1;
+    text->unsupported = find_unsupported(&parser, text);
   }
   HASH_CLEAR(hh, parser.parsed);
   json_library_close(&parser.library);

@@ -1,9 +1,11 @@
 /* Payloads of a JSON Schema are JSON text. Decoding checks only the syntax. Encoding also validates
- * the value, except for `format`, and for `unevaluated...` beside keywords such as allOf. */
+ * the value, except for `format`, and refuses a schema that it could apply only in part. */
 #include <float.h>
 #include <math.h>
+#include <stdlib.h>
 
 #include "base/json_scan.h"
+#include "base/memory.h"
 #include "base/text.h"
 #include "registry/format/json_number.h"
 #include "registry/format/json_schema/json_schema.h"
@@ -13,6 +15,8 @@
 
 static bool check(struct conversion *conversion, const struct json_schema *schema,
                   struct json_object *value);
+static bool check_constraint(struct conversion *conversion, const struct json_schema *schema,
+                             struct json_object *value);
 
 /* Returns the normalized text, which the arena owns. */
 static struct slice text_of(struct conversion *conversion, struct json_object *value) {
@@ -126,26 +130,31 @@ static bool has_duplicates(struct conversion *conversion, struct json_object *ar
   return name_index_build(&index, &conversion->arena, texts, count, sizeof *texts) != NULL;
 }
 
+/* `inner` does not tell, because it is NULL for `true`. */
+static bool has_contains(const struct json_schema *schema) {
+  return schema->draft >= JSON_DRAFT_6 && json_member(schema->source, "contains");
+}
+
 static bool check_array(struct conversion *conversion, const struct json_schema *schema,
                         struct json_object *array) {
   size_t count = json_object_array_length(array), contained = 0;
+  bool counts = has_contains(schema);
   for (size_t i = 0; i < count; i++) {
     struct json_object *item = json_object_array_get_idx(array, i);
     size_t mark = conversion_push_index(conversion, i);
-    contained += schema->inner && check(conversion, schema->inner, item);
+    contained += counts && check(conversion, schema->inner, item);
     bool is_valid =
         check(conversion,
               i < schema->parts.count ? schema->parts.items[i].schema : schema->additional, item);
     buffer_cut(&conversion->path, mark);
     if (!is_valid) return false;
   }
-  if (schema->inner && contained == 0 && !json_member(schema->source, "minContains"))
+  if (counts && contained == 0 && !json_member(schema->source, "minContains"))
     return violates(conversion, "contains");
   if (is_true(schema, "uniqueItems") && has_duplicates(conversion, array))
     return violates(conversion, "uniqueItems");
   return check_count(conversion, schema, "minItems", "maxItems", count) &&
-         (!schema->inner ||
-          check_count(conversion, schema, "minContains", "maxContains", contained));
+         (!counts || check_count(conversion, schema, "minContains", "maxContains", contained));
 }
 
 static bool check_property(struct conversion *conversion, const struct json_schema *schema,
@@ -226,7 +235,9 @@ static bool check_combination(struct conversion *conversion, const struct json_s
                               struct json_object *value) {
   size_t valid = 0;
   for (size_t i = 0; i < schema->parts.count && !conversion->is_over_limit; i++) {
-    bool is_valid = check(conversion, schema->parts.items[i].schema, value);
+    const struct json_schema *part = schema->parts.items[i].schema;
+    bool is_valid = schema->is_implied ? check_constraint(conversion, part, value)
+                                       : check(conversion, part, value);
     if (schema->kind == (is_valid ? JSON_ANY_OF : JSON_ALL_OF)) return is_valid;
     valid += is_valid;
   }
@@ -264,14 +275,170 @@ static bool check_node(struct conversion *conversion, const struct json_schema *
   }
 }
 
-/* A NULL schema allows anything. */
-static bool check(struct conversion *conversion, const struct json_schema *schema,
-                  struct json_object *value) {
+/* Checks a node, except for its own `unevaluated`, which depends on its siblings. */
+static bool check_constraint(struct conversion *conversion, const struct json_schema *schema,
+                             struct json_object *value) {
   conversion->depth++;
   bool is_valid =
       conversion_step(conversion, 8) && (!schema || check_node(conversion, schema, value));
   conversion->depth--;
   return is_valid;
+}
+
+/* ------------------------------------------------------------------ unevaluated members */
+
+/* unevaluatedProperties and unevaluatedItems apply to the members of a value that no successful
+ * subschema of the same value has evaluated (JSON Schema Core 2020-12, section 11). A second pass
+ * finds those, so that other schemas pay nothing for it. */
+struct evaluation {
+  struct conversion *conversion;
+  struct json_object *value;
+  enum json_kind kind;             /* JSON_OBJECT or JSON_ARRAY */
+  const struct json_schema *owner; /* the node whose `unevaluated` is being applied */
+  bool *is_evaluated;              /* for each member, in the order of the value */
+};
+
+static void mark_evaluated(struct evaluation *evaluation, const struct json_schema *schema);
+
+/* Whether the node has a keyword for all remaining members. The graph omits one that is `true`. */
+static bool evaluates_rest(const struct evaluation *evaluation, const struct json_schema *schema,
+                           const char *additional, const char *unevaluated) {
+  return json_member(schema->source, additional) ||
+         (schema != evaluation->owner && schema->draft >= JSON_DRAFT_2019 &&
+          json_member(schema->source, unevaluated));
+}
+
+static void mark_properties(struct evaluation *evaluation, const struct json_schema *schema) {
+  bool marks_all =
+      evaluates_rest(evaluation, schema, "additionalProperties", "unevaluatedProperties");
+  size_t index = 0;
+  json_object_object_foreach(evaluation->value, key, member) {
+    (void)member;
+    struct slice name = slice_text(key);
+    if (!conversion_step(evaluation->conversion, 1 + name.length / SCANNED_BYTES_PER_STEP)) return;
+    bool is_evaluated = marks_all || name_index_find(&schema->parts.index, name);
+    for (size_t i = 0;
+         i < schema->patterns.count && !is_evaluated && !evaluation->conversion->is_over_limit; i++)
+      is_evaluated = matches(evaluation->conversion, schema->patterns.items[i].pattern, name);
+    evaluation->is_evaluated[index++] |= is_evaluated;
+    const struct json_part *dependent = name_index_find(&schema->dependencies.index, name);
+    if (dependent) mark_evaluated(evaluation, dependent->schema);
+  }
+}
+
+static void mark_items(struct evaluation *evaluation, const struct json_schema *schema) {
+  bool is_old_tuple = json_object_is_type(json_member(schema->source, "items"), json_type_array);
+  bool marks_all = evaluates_rest(evaluation, schema, is_old_tuple ? "additionalItems" : "items",
+                                  "unevaluatedItems");
+  bool marks_contained = schema->draft >= JSON_DRAFT_2020 && has_contains(schema);
+  size_t count = json_object_array_length(evaluation->value);
+  for (size_t i = 0; i < count && conversion_step(evaluation->conversion, 1); i++) {
+    struct json_object *item = json_object_array_get_idx(evaluation->value, i);
+    evaluation->is_evaluated[i] |=
+        marks_all || i < schema->parts.count ||
+        (marks_contained && check(evaluation->conversion, schema->inner, item));
+  }
+}
+
+static void mark_node(struct evaluation *evaluation, const struct json_schema *schema) {
+  struct conversion *conversion = evaluation->conversion;
+  switch (schema->kind) {
+    case JSON_OBJECT:
+      if (evaluation->kind == JSON_OBJECT) mark_properties(evaluation, schema);
+      break;
+    case JSON_ARRAY:
+      if (evaluation->kind == JSON_ARRAY) mark_items(evaluation, schema);
+      break;
+    case JSON_REFERENCE:
+      mark_evaluated(evaluation, schema->inner);
+      break;
+    case JSON_CONDITION: {
+      bool is_met = check(conversion, schema->inner, evaluation->value);
+      if (is_met) mark_evaluated(evaluation, schema->inner);
+      mark_evaluated(evaluation, schema->parts.items[!is_met].schema);
+      break;
+    }
+    case JSON_ALL_OF:
+    case JSON_ANY_OF:
+    case JSON_ONE_OF:
+      for (size_t i = 0; i < schema->parts.count && !conversion->is_over_limit; i++) {
+        const struct json_schema *part = schema->parts.items[i].schema;
+        if (schema->kind == JSON_ALL_OF || schema->is_implied ||
+            check(conversion, part, evaluation->value))
+          mark_evaluated(evaluation, part);
+      }
+      break;
+    default:
+      break;
+  }
+}
+
+/* The value must be valid under the schema. */
+static void mark_evaluated(struct evaluation *evaluation, const struct json_schema *schema) {
+  evaluation->conversion->depth++;
+  if (conversion_step(evaluation->conversion, 8) && schema) mark_node(evaluation, schema);
+  evaluation->conversion->depth--;
+}
+
+/* Among the nodes of one schema, finds that with `unevaluated` for this kind of value, or NULL. */
+static const struct json_schema *find_owner(const struct json_schema *schema, enum json_kind kind) {
+  const struct json_schema *owner = schema->kind == kind && schema->unevaluated ? schema : nullptr;
+  for (size_t i = 0; !owner && schema->is_implied && i < schema->parts.count; i++)
+    owner = find_owner(schema->parts.items[i].schema, kind);
+  return owner;
+}
+
+/* Checks a member after its name or index has been pushed to the path at `mark`. */
+static bool check_member(const struct evaluation *evaluation, size_t mark,
+                         struct json_object *member) {
+  bool is_valid = check(evaluation->conversion, evaluation->owner->unevaluated, member);
+  buffer_cut(&evaluation->conversion->path, mark);
+  return is_valid;
+}
+
+static bool check_unmarked(const struct evaluation *evaluation, size_t count) {
+  struct conversion *conversion = evaluation->conversion;
+  size_t index = 0;
+  if (evaluation->kind == JSON_OBJECT) {
+    json_object_object_foreach(evaluation->value, name, member) {
+      if (evaluation->is_evaluated[index++]) continue;
+      if (!check_member(evaluation, conversion_push_name(conversion, slice_text(name)), member))
+        return false;
+    }
+    return true;
+  }
+  for (; index < count; index++) {
+    if (evaluation->is_evaluated[index]) continue;
+    struct json_object *item = json_object_array_get_idx(evaluation->value, index);
+    if (!check_member(evaluation, conversion_push_index(conversion, index), item)) return false;
+  }
+  return true;
+}
+
+static bool check_unevaluated(struct conversion *conversion, const struct json_schema *schema,
+                              struct json_object *value) {
+  bool is_object = json_object_is_type(value, json_type_object);
+  if (!schema || (!is_object && !json_object_is_type(value, json_type_array))) return true;
+  struct evaluation evaluation = {
+      .conversion = conversion, .value = value, .kind = is_object ? JSON_OBJECT : JSON_ARRAY};
+  evaluation.owner = find_owner(schema, evaluation.kind);
+  if (!evaluation.owner) return true;
+  size_t count =
+      is_object ? (size_t)json_object_object_length(value) : json_object_array_length(value);
+  evaluation.is_evaluated = memory_allocate_zeroed(count + 1, sizeof(bool));
+  mark_evaluated(&evaluation, schema);
+  conversion->depth++;
+  bool is_valid = check_unmarked(&evaluation, count);
+  conversion->depth--;
+  free(evaluation.is_evaluated);
+  return is_valid;
+}
+
+/* Checks a whole schema or subschema. A NULL schema allows anything. */
+static bool check(struct conversion *conversion, const struct json_schema *schema,
+                  struct json_object *value) {
+  return check_constraint(conversion, schema, value) &&
+         check_unevaluated(conversion, schema, value);
 }
 
 /* NOLINTEND(misc-no-recursion) */
@@ -292,15 +459,18 @@ bool json_schema_decode(struct conversion *conversion, const struct payload *pay
 bool json_schema_encode(struct conversion *conversion, struct slice message, struct slice json) {
   const struct schema_source source = {.problem = conversion->problem,
                                        .problem_size = PAYLOAD_PROBLEM_SIZE};
+  const struct json_schema_text *text =
+      container_of(conversion->schema, struct json_schema_text, base);
   struct schema owner = {0}; /* of the parsed value */
   (void)message;
+  if (text->unsupported)
+    return conversion_fail(conversion, "cannot validate with a schema that has %s",
+                           text->unsupported);
   struct json_object *value =
       json_scan_is_null(json) ? NULL : json_parse_exact(&owner, &source, json);
-  bool is_valid =
-      value || json_scan_is_null(json)
-          ? check(conversion, container_of(conversion->schema, struct json_schema_text, base)->top,
-                  value)
-          : conversion_fail(conversion, "the value or one of its numbers is too large");
+  bool is_valid = value || json_scan_is_null(json)
+                      ? check(conversion, text->top, value)
+                      : conversion_fail(conversion, "the value or one of its numbers is too large");
   buffer_append_slice(&conversion->out, json);
   json_free(&owner);
   arena_release(&owner.arena);
