@@ -3289,7 +3289,9 @@ CREATE TYPE pgcursus.job_state AS (
   until timestamp with time zone,
   partition integer,
   -- NULL until the record is in the log.
-  "offset" bigint
+  "offset" bigint,
+  -- The job that has its idempotency key, as in publish_status(); otherwise NULL.
+  duplicate_of bigint
 );
 
 -- The LIKE patterns that tell which payloads may contain a JSON value; see json_patterns_of().

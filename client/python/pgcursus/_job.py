@@ -65,9 +65,10 @@ class JobStatus:
     attempts: int | None
     error: str | None  # of the last failed attempt
     until: datetime | None  # when the delay, lease or backoff ends
+    duplicate_of: int | None = None  # the job that has used its idempotency key
 
 
-STATUS = "SELECT state, attempts, error, until FROM pgcursus.job_status(%s, %s, %s)"
+STATUS = "SELECT state, attempts, error, until, duplicate_of FROM pgcursus.job_status(%s, %s, %s)"
 ACKNOWLEDGE = "SELECT pgcursus.acknowledge(%s::text)"
 
 

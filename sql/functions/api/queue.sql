@@ -292,7 +292,7 @@ $$;
 --
 -- A job is known until retention or compaction removes its record and its dead letter. A job that the queue has
 -- skipped, because it started at or was reset to a later offset, is unknown. A discarded dead letter counts as cancelled,
--- and so does a record that was dropped as a duplicate.
+-- and so does a record that was dropped as a duplicate. Its column duplicate_of has the ID of the original.
 CREATE OR REPLACE FUNCTION pgcursus.job_status("group" text, topic text, id bigint)
 RETURNS pgcursus.job_state
 LANGUAGE plpgsql VOLATILE

@@ -318,6 +318,16 @@ def test_an_idempotency_key_drops_the_second_job(db, run_jobs):
     assert second.status(db).state != "completed"
 
 
+def test_the_status_of_a_duplicate_has_the_id_of_its_original(db, run_jobs):
+    first = send.using(idempotency_key="order-8").enqueue(db, "ann")
+    run_jobs()
+    second = send.using(idempotency_key="order-8").enqueue(db, "bob")
+    assert [job.status(db).duplicate_of for job in (first, second)] == [None, first.id]
+    run_jobs()
+    assert [job.status(db).duplicate_of for job in (first, second)] == [None, first.id]
+    assert second.status(db).state == "cancelled"
+
+
 def test_the_hook_around_enqueueing_can_add_headers_and_sees_errors(db, run_jobs, monkeypatch):
     seen = []
 

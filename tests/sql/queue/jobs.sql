@@ -14,7 +14,8 @@ SELECT is(pg_temp.take('g', 't', 2), 'a b', 'take_returns_the_ids_of_publish');
 SELECT retry(pg_temp.receipt('g', 'b'), '1 h', 'oops') \g /dev/null
 SELECT is(pg_temp.status('g', 't', 'a b c d late'), 'running/1 retrying/1/oops waiting/0 waiting/0 scheduled/0', 'each_state_is_reported');
 SELECT results_eq($$SELECT id, state, attempts, error, until, partition, "offset" FROM jobs WHERE "group" = 'g' ORDER BY id$$,
-                  $$SELECT s.* FROM published p, job_status('g', 't', p.id) s ORDER BY 1$$, 'the_view_agrees_with_job_status');
+                  $$SELECT s.id, s.state, s.attempts, s.error, s.until, s.partition, s."offset"
+                      FROM published p, job_status('g', 't', p.id) s ORDER BY 1$$, 'the_view_agrees_with_job_status');
 SELECT is((SELECT string_agg(text_of(payload), ' ' ORDER BY id) FROM jobs), 'late a b c d', 'the_view_has_the_payloads');
 SELECT is(ARRAY(SELECT run_job_now('g', 't', i) FROM unnest(pg_temp.ids('a c late b b')) i), '{f,f,f,t,f}', 'only_a_backoff_can_be_ended');
 SELECT is(pg_temp.take('g', 't', 1), 'b', 'the_job_is_then_delivered');

@@ -61,6 +61,7 @@ BEGIN
     FROM job_outcomes o
    WHERE o.log_id = _log_id AND o.job_id = _id AND o.group_id = _group_id AND o.outcome <> 'rewound';
   _job.id := _id;
+  _job.duplicate_of := _record.duplicate_of;
   _job.partition := coalesce(_record.partition, _outcome.partition);
   _job."offset" := coalesce(_record."offset", _outcome.record_offset);
   SELECT q.* INTO _position FROM queue_position(_group_id, _log_id, _job.partition) q;
