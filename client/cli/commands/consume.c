@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "delivery.h"
 #include "format.h"
+#include "last_records.h"
 #include "position.h"
 #include "schema_cache.h"
 #include "when.h"
@@ -21,9 +22,10 @@
 #define MAX_SKIPPED 10000
 
 struct consume_options {
-  const char *format, *isolation, *offset, *until, *group, *command, *key;
+  const char *format, *isolation, *offset, *until, *group, *command;
+  struct record_selection selection;
   struct option_list partition_lists;
-  int64_t count, attempts;
+  int64_t count, last, attempts; /* the first two: -1 if not given */
   bool stop_at_end, stream, acknowledges, decodes;
 
   /* Parsed from the above and from the arguments. The lists have no duplicates. */
@@ -63,6 +65,19 @@ static int find_end(const struct run *run, struct pgcursus_partition *partition)
   return status;
 }
 
+/* Applies --last. It fixes the end, so that later records do not add to the count. */
+static int narrow_to_last(const struct run *run, const struct cli_offsets *offsets,
+                          struct pgcursus_partition *partition) {
+  const struct consume_options *options = &run->options;
+  if (options->last < 0) return EXIT_DONE;
+  if (!options->until || partition->end_offset > (int64_t)offsets->latest)
+    partition->end_offset = (int64_t)offsets->latest;
+  if (partition->offset < (int64_t)offsets->earliest)
+    partition->offset = (int64_t)offsets->earliest;
+  return report(
+      run, last_records_find(run->cli, &options->selection, (uint64_t)options->last, partition));
+}
+
 /* Assigns one partition of a topic, or each (-1). */
 static int assign_partitions(struct run *run, const char *topic, int32_t number) {
   size_t count;
@@ -74,6 +89,7 @@ static int assign_partitions(struct run *run, const char *topic, int32_t number)
         topic, offsets[i].partition, (int64_t)position_offset(run->options.start, &offsets[i]),
         PGCURSUS_NO_OFFSET};
     status = find_end(run, &partition);
+    if (status == EXIT_DONE) status = narrow_to_last(run, &offsets[i], &partition);
     if (status == EXIT_DONE)
       status = report(run, pgcursus_consumer_assign(run->consumer, &partition));
   }
@@ -215,11 +231,6 @@ static size_t wanted_records(const struct run *run) {
   return run->left >= 0 && (uint64_t)run->left < room ? (size_t)run->left : room;
 }
 
-static bool is_selected(const struct run *run, const struct pgcursus_record *record) {
-  return !run->options.key ||
-         slice_equals_text(slice_of(record->key.data, record->key.length), run->options.key);
-}
-
 static int deliver_record(struct run *run, const char *topic, int32_t partition,
                           const struct pgcursus_record *record) {
   int status = note_event(run, topic, record);
@@ -245,7 +256,7 @@ static int deliver_batch(struct run *run) {
     int status = EXIT_DONE;
     size_t skipped = 0;
     for (size_t i = 0; i < batch.record_count && status == EXIT_DONE; i++) {
-      if (is_selected(run, &batch.records[i])) {
+      if (record_is_selected(&run->options.selection, &batch.records[i])) {
         status = deliver_record(run, topic, batch.partition, &batch.records[i]);
       } else {
         delivery_skip(&run->delivery, topic, batch.partition, &batch.records[i]);
@@ -311,7 +322,7 @@ static int open_consumer(struct run *run) {
       .topics = options->group ? (const char *)topics.data : NULL,
       .client_id = "pgcursus-cli",
       .auto_offset_reset = PGCURSUS_RESET_ERROR,
-      .reads_uncommitted = strcmp(options->isolation, "read_uncommitted") == 0,
+      .reads_uncommitted = options->selection.reads_uncommitted,
       .streams = options->stream,
       .stops_at_end = options->stop_at_end,
       .stores_manually = true,
@@ -422,6 +433,9 @@ static int check_options(const struct consume_options *options) {
     return cli_error(
         "consume: -p cannot be used with -g, because the group assigns the partitions");
   }
+  if (options->last >= 0 && (options->group || options->stream)) {
+    return cli_error("consume: --last cannot be used with -g or --stream");
+  }
   if (options->stream && options->stop_at_end) {
     return cli_error("consume: --stream cannot be used with -e or --until");
   }
@@ -442,6 +456,7 @@ static int check_options(const struct consume_options *options) {
 
 int cmd_consume(struct cli *cli, int argc, char **argv) {
   struct consume_options values = {.count = -1,
+                                   .last = -1,
                                    .attempts = 3,
                                    .format = "%s\\n",
                                    .offset = "earliest",
@@ -461,16 +476,19 @@ int cmd_consume(struct cli *cli, int argc, char **argv) {
        "the next record."},
       {'p', "partition", "N,...", OPTION_LIST, &values.partition_lists, 0, 0,
        "Read only these partitions of each topic. May be repeated. Default: all."},
-      {'k', "key", "KEY", OPTION_TEXT, &values.key, 0, 0,
+      {'k', "key", "KEY", OPTION_TEXT, &values.selection.key, 0, 0,
        "Deliver only the records whose key has exactly these bytes, before any --decode. An empty "
        "KEY selects those without a key. With -g, the other records are committed too."},
       {'o', "offset", "OFFSET", OPTION_TEXT, &values.offset, 0, 0,
        "Start position: earliest (or beginning), latest (or end), an offset, -N for the last N "
-       "records of each partition, or a time, for the records appended at or after it: " WHEN_FORMS
+       "offsets of each partition, or a time, for the records appended at or after it: " WHEN_FORMS
        ". A group reads a partition that was added later from its start. Default: earliest."},
       {0, "until", "OFFSET", OPTION_TEXT, &values.until, 0, 0,
        "Stop before this position in each partition, in the forms of -o. Implies -e. latest, and a "
        "time in the future, mean the partition's end when reading begins."},
+      {0, "last", "N", OPTION_INTEGER, &values.last, 0, INT64_MAX,
+       "Deliver only the last N records of each partition, among those that --key, -o and --until "
+       "select. Implies -e."},
       {'n', "count", "COUNT", OPTION_INTEGER, &values.count, 0, INT64_MAX,
        "Stop after COUNT records. Those that --key skips do not count."},
       {'e', "exit-at-end", NULL, OPTION_FLAG, &values.stop_at_end, 0, 0,
@@ -505,6 +523,7 @@ int cmd_consume(struct cli *cli, int argc, char **argv) {
           "  pgcursus consume orders -e\n"
           "  pgcursus consume orders -o @10m -f '%D %k: %s\\n'\n"
           "  pgcursus consume orders --key customer-7 -e\n"
+          "  pgcursus consume orders --key customer-7 --last 1\n"
           "  pgcursus consume orders -p 0,2 -o 100 --until 200\n"
           "  pgcursus consume orders 'audit.*' -o @14:00 --until @15:00 -f '%t %s\\n'\n"
           "  pgcursus consume orders -p 0 -o -10 -n 10 --decode --json\n"
@@ -520,7 +539,8 @@ int cmd_consume(struct cli *cli, int argc, char **argv) {
   if (options_given_value(&cli->given, &values.format) && cli->json) {
     return cli_error("consume: -f cannot be used with --json");
   }
-  if (values.until) values.stop_at_end = true;
+  if (values.until || values.last >= 0) values.stop_at_end = true;
+  values.selection.reads_uncommitted = strcmp(values.isolation, "read_uncommitted") == 0;
   if (cli->json) values.format = "json";
   status = check_options(&values);
   if (status == EXIT_DONE) status = parse_selection(cli, &values, words, argv);

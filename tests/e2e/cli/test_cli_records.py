@@ -395,3 +395,24 @@ def test_an_object_larger_than_the_available_memory_is_transferred(output, broke
 
     limited("put", store, "-", "--name", "large", data=data)
     assert same(limited("get", store, "large"), data)
+
+
+def test_last_selects_the_last_matching_records_of_each_partition(make_topic, output, fails):
+    topic = make_topic(3)
+    keys = {0: "ann", 5: "ann", 1500: "ann", 2998: "ann"}  # in several windows of the search
+    lines = "".join(f"{keys.get(n, 'bob')}:{n}\n" for n in range(3000))
+    output("produce", topic, "-p", 0, "-K:", data=lines.encode())
+    output("produce", topic, "-p", 1, "-K:", "--transactional-id", topic, data=b"ann:x\nbob:y\n")  # and its marker
+
+    def last(*arguments):
+        return set(output("consume", topic, "--last", *arguments).decode().split())
+
+    assert last(1) == {"2999", "y"}
+    assert last(1, "-k", "ann") == {"2998", "x"}
+    assert last(3, "-k", "ann", "-p", 0) == {"5", "1500", "2998"}
+    assert last(9, "-k", "ann") == {"0", "5", "1500", "2998", "x"}
+    assert last(9, "-k", "ann", "-p", 0, "-o", 1, "--until", 2998) == {"5", "1500"}
+    assert last(2, "-p", 0, "-n", 1) == {"2998"}
+    assert last(1, "-k", "eve") == last(0) == set()
+    fails(2, "--last cannot be used with", "consume", topic, "--last", 1, "-g", topic)
+    fails(2, "--last cannot be used with", "consume", topic, "--last", 1, "--stream")
