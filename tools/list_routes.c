@@ -8,6 +8,17 @@
 #include "http/registry_api/schemas.h"
 #include "print_operations.h"
 
+/* Omits the values that mean "none": 0, false and the limits of the type. */
+static void print_default(const struct api_parameter *parameter, Oid type) {
+  int64_t value = parameter->otherwise;
+  if (!parameter->has_default || value == 0 || value == INT64_MIN || value == INT64_MAX) return;
+  if (type == DB_BOOL) {
+    printf("; default `true`");
+  } else {
+    printf("; default %lld", (long long)value);
+  }
+}
+
 static void print_parameters(const struct api_route *route) {
   const char *head = "\n| parameter | |\n|---|---|\n";
   for (unsigned i = 0; i < API_MAX_PARAMETERS && route->parameters[i].name; i++) {
@@ -17,13 +28,7 @@ static void print_parameters(const struct api_route *route) {
     if (parameter->maximum) {
       printf(", %lld to %lld", (long long)parameter->minimum, (long long)parameter->maximum);
     }
-    if (parameter->has_default && parameter->otherwise) {
-      if (parameter->maximum) {
-        printf("; default %lld", (long long)parameter->otherwise);
-      } else {
-        printf("; default `true`");
-      }
-    }
+    print_default(parameter, route->statement ? route->statement->base.types[i] : parameter->type);
     puts(" |");
     head = "";
   }

@@ -155,8 +155,11 @@ static const struct api_route api_routes[] = {
           "Only records whose JSON or decoded payload meets these "
           "[conditions](../operations/monitoring.md#browse-and-search-records), such as `a.b=x "
           "and c>5`"),
-      OPTIONAL("since", "Only records with at least this timestamp, in Unix milliseconds",
-               .type = DB_INT8, .otherwise = INT64_MIN, .has_default = true),
+      OPTIONAL(
+          "since",
+          "Only records with at least this timestamp, in Unix milliseconds. It is a filter, so "
+          "older records are searched too: to read from a time, use `at=@TIME&backwards=false`",
+          .type = DB_INT8, .otherwise = INT64_MIN, .has_default = true),
       OPTIONAL("characters", "Truncate keys and payloads to this length, at most 16777216 / limit",
                .type = DB_INT4, .minimum = 1, .maximum = 1 << 24, .otherwise = 4096,
                .has_default = true)},
