@@ -387,8 +387,8 @@ static bool check_log_epoch(struct db_connect *connect, PGconn *pg,
   connect->is_schema_newer = state && strcmp(state, "55PC1") == 0;
   if (state && db_fault_of(state) == DB_FAULT_READ_ONLY) {
     connect->error = memory_format(
-        "%s, and after a crash, failover or restore a broker needs one write before it can serve "
-        "reads",
+        "%s, and after a restart, failover or restore a broker needs one write before it can "
+        "serve reads",
         db_server_is_read_only);
   }
   *is_disk_full = state && strcmp(state, DB_DISK_FULL) == 0;

@@ -4,10 +4,10 @@
  * then fetches its assignment, and the committed offset of each partition. In a partition that it
  * keeps, it continues at its position, so that no record is delivered twice.
  *
- * A crash, failover or restore of PostgreSQL may have lost records, and commits with the output of
- * their transactions. Every fetch and every commit therefore names the history that came with the
- * committed offsets, and the broker rejects it in another. The member then returns to those that
- * are committed now. */
+ * A restart, failover or restore of PostgreSQL may have lost records, and commits with the output
+ * of their transactions. Every fetch and every commit therefore names the history that came with
+ * the committed offsets, and the broker rejects it in another. The member then returns to those
+ * that are committed now. */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -209,7 +209,7 @@ CREATE TABLE pgcursus_internal.producer_states (
   PRIMARY KEY (log_id, partition, producer_id)
 );
 
--- Log epochs: periods without a crash, failover or restore, in which no log lost records. The
+-- Log epochs: periods without a restart, failover or restore, in which no log lost records. The
 -- leader epoch of a partition (KIP-101) is the current log epoch plus
 -- partition_states.leader_epoch. See begin_log_epoch().
 CREATE TABLE pgcursus_internal.log_epochs (

@@ -8,7 +8,7 @@
 --   stable_offset        last stable offset, where read_committed consumers stop
 --   records_upper_bound  end_offset - earliest_offset, an upper bound on the number of records
 --   last_appended_at     time of the last append
---   leader_epoch         incremented by each leader election, crash, failover and restore
+--   leader_epoch         incremented by each leader election, and by each restart, failover and restore of PostgreSQL
 --   preferred_broker     the broker that clients are directed to; NULL: any
 --   log_id               internal ID of the topic's log
 --   high_watermark       where consumers stop: end_offset, unless a synchronous standby may lack the last records

@@ -36,10 +36,11 @@ SELECT setval(c.oid, least(2 ^ 32 + 1e8 * row_number() OVER (ORDER BY c.relname)
  WHERE c.relnamespace = 'pgcursus_internal'::regnamespace AND c.relname ~ '_(ids|seq)$';
 VACUUM ANALYZE;
 """
-# The values that an installation of the schema chooses at random.
+# The values that an installation of the schema chooses at random, or takes from its server.
 NEW_IDENTITY = """
 UPDATE pgcursus_internal.cluster_identity SET id = DEFAULT;
 UPDATE pgcursus_internal.cluster_settings SET channel = DEFAULT, salt_secret = DEFAULT, dead_letter_secret = DEFAULT;
+UPDATE pgcursus_internal.log_epoch_marker SET written_by = DEFAULT, server_started_at = DEFAULT;
 """
 # Lets a database use the plain role names, although others do. See docs/operations/installing.md#several-installations-in-one-cluster.
 SHARE_ROLES = r"""

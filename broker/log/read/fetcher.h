@@ -54,7 +54,7 @@ enum fetcher_status {
 
 #define FETCHER_FROM_LATEST (-1)
 
-/* How a source reacts when a crash, failover or restore has begun a new leader epoch (KIP-320). */
+/* How a source reacts when a restart, failover or restore begins a new leader epoch (KIP-320). */
 enum fetcher_epoch_rule {
   EPOCH_IGNORE,   /* continues: the client specified no epoch */
   EPOCH_FENCE,    /* fails with FETCHER_FENCED: the client validates its offset itself */

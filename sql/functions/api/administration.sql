@@ -144,7 +144,7 @@ $$;
 -- For administrators. Run it once after the restore, before brokers and callers of maintain() start.
 --
 -- Offsets beyond the restored log end will be reused, and the new epoch lets clients detect the truncation (KIP-320).
--- Brokers detect most restores themselves, but not a copy of a cleanly stopped server. All delegation tokens and
+-- Brokers also begin one by themselves, after a dump is restored or the server is started. All delegation tokens and
 -- console sessions are revoked, because some may have been revoked since the backup. Schema IDs skip 10,000 numbers,
 -- because serializers have cached the lost ones. The brokers that were running during the backup are unregistered, so
 -- that they are not reported as crashed. A queue's max_hold starts again, so that its workers have time to catch up. The

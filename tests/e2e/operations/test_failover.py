@@ -1,5 +1,6 @@
 """Leader epochs and the high watermark across a crash, a failover or a restore. See docs/operations/high-availability.md."""
 
+import shutil
 import subprocess
 
 import pytest
@@ -482,7 +483,12 @@ def test_a_consumer_of_a_truncated_topic_learns_that_its_epoch_ended_at_offset_0
     assert [partition.end_of_epoch(epoch) for epoch in (0, 1)] == [(0, 0), (1, 4)]
 
 
-def test_a_postgresql_crash_bumps_the_leader_epoch_and_a_clean_restart_does_not(make_cluster, start_broker):
+def wait_for_the_next_epoch(dsn):
+    query = "SELECT clock_timestamp() - max(began_at) > '1 s' FROM pgcursus_internal.log_epochs"
+    wait_until(lambda: sql(dsn, query) == [["t"]], what="the next second, which is the unit of epochs")
+
+
+def test_every_start_of_postgresql_bumps_the_leader_epoch(make_cluster, start_broker):
     cluster = make_cluster()
     broker = start_broker(cluster.create_database())
     partition = create(broker)
@@ -497,11 +503,38 @@ def test_a_postgresql_crash_bumps_the_leader_epoch_and_a_clean_restart_does_not(
             partition.produce("b")
             assert stream.payloads(1) == [b"b"], "a stream that has lost nothing continues"
             epochs.append(partition.epoch())
-    assert 0 == epochs[0] < epochs[1] < epochs[2]
+    assert 0 < epochs[0] < epochs[1] < epochs[2]
     assert [partition.end_of_epoch(epoch) for epoch in epochs] == list(zip(epochs, (2, 3, 4)))
     later = create(broker, "later")
     later.produce("c")
     assert (later.epoch(), later.end_of_epoch(0)) == (epochs[2], (0, 0)), "a topic of the same name may have been lost"
+
+
+def test_a_restored_copy_of_a_stopped_server_gets_a_higher_leader_epoch(make_cluster, start_broker, tmp_path):
+    cluster = make_cluster()
+    dsn = cluster.create_database()
+    [[data]] = sql(dsn, "SHOW data_directory")
+    broker = start_broker(dsn)
+    partition = create(broker)
+    partition.produce("in the copy")
+    cluster.stop()
+    subprocess.run(["cp", "-a", data, tmp_path / "copy"], check=True)
+    cluster.start()
+    wait_for_database(broker)
+    partition.produce("lost")
+    lost_epoch = partition.epoch()
+    wait_for_the_next_epoch(dsn)
+
+    broker.stop()
+    cluster.stop()
+    shutil.rmtree(data)
+    subprocess.run(["cp", "-a", tmp_path / "copy", data], check=True)
+    cluster.start()
+    sql(dsn, "SELECT pgcursus.publish_now('t', payload => 'before any broker has connected')")
+    partition = Partition(start_broker(dsn))
+    partition.produce("new")
+    assert partition.epoch() > lost_epoch
+    assert partition.end_of_epoch(lost_epoch) == (0, 1)
 
 
 def test_a_restored_dump_gets_a_higher_leader_epoch_than_the_source_database(cluster, database, start_broker, tmp_path):
@@ -517,11 +550,7 @@ def test_a_restored_dump_gets_a_higher_leader_epoch_than_the_source_database(clu
     partition.produce("lost")
     lost_epoch = partition.epoch()
     assert [batch["leader_epoch"] for batch in partition.fetch()["records"]] == [0, lost_epoch]
-    wait_until(
-        lambda: sql(database, "SELECT clock_timestamp() - max(began_at) > '1 s' FROM pgcursus_internal.log_epochs")
-        == [["t"]],
-        what="the next second, which is the unit of epochs",
-    )
+    wait_for_the_next_epoch(database)
 
     restored = cluster.create_database(template=None)
     subprocess.run(

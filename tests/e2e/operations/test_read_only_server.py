@@ -135,14 +135,13 @@ def test_a_broker_serves_reads_and_resumes_writes(make_cluster, start_broker, wa
     wait_until(lambda: count_records(dsn) >= 3, what="the relay")
 
 
-def test_a_broker_serves_reads_after_restarts_but_not_after_a_crash(make_cluster, start_broker):
+def test_reads_survive_a_restart_of_the_broker_but_not_of_postgresql(make_cluster, start_broker):
     cluster = make_cluster()
     dsn = cluster.create_database()
     broker, switch = start_with_topic(start_broker, dsn), Switch(cluster, dsn)
     restarted = start_broker(dsn, broker_id="restarted")
     switch.on()
-    cluster.stop()
-    cluster.start()
+    switch.end_sessions()
     wait_for_read_only(broker)
     assert_serves_reads(broker)
     restarted.stop()
@@ -151,7 +150,7 @@ def test_a_broker_serves_reads_after_restarts_but_not_after_a_crash(make_cluster
     new = start_broker(dsn, wait=False)
     wait_until(lambda: count_events(new, "the registration of this broker"), what="the reason for waiting")
 
-    cluster.crash()
+    cluster.stop()
     cluster.start()
     wait_until(lambda: count_events(broker, "needs one write"), what="the reason")
     assert metric_of(broker, "pgcursus_database_ready") == 0

@@ -7,9 +7,12 @@
 --
 -- Design
 --   The row of the unlogged table log_epoch_marker disappears in recovery, and no longer matches its own OID and xmin
---   after a restore (log_epoch_is_over()). Every broker connection first calls check_log_epoch(). If the epoch is over,
---   begin_log_epoch() stores the end of every partition in log_epoch_ends and starts the next epoch. If an SQL client
---   appends before that, record_epoch_end() stores the end of its partition.
+--   after a dump is restored (log_epoch_is_over()). A copy of a stopped server's files needs no recovery, and cannot be
+--   told from the original. Every start of the server therefore ends the epoch too.
+--
+--   Every broker connection first calls check_log_epoch(). If the epoch is over, begin_log_epoch() stores the end of
+--   every partition in log_epoch_ends and starts the next epoch. If an SQL client appends before that,
+--   record_epoch_end() stores the end of its partition.
 --
 --   A partition's leader epoch is log_epoch() plus partition_states.leader_epoch. epoch_of_offset(), end_of_epoch() and
 --   offsets_for_leader_epochs() answer the clients, and log_version() tells a broker whether a standby has the same
@@ -66,7 +69,7 @@ BEGIN
 END
 $$;
 
--- log_epoch_is_over: whether the database was recovered, promoted or restored since the current log epoch began.
+-- log_epoch_is_over: whether the database was restarted, promoted or restored since the current log epoch began.
 --
 -- Arguments: none.
 -- Returns:   true when records may have been lost, until begin_log_epoch() has run.
@@ -77,7 +80,8 @@ RETURNS boolean
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-  RETURN NOT EXISTS (SELECT FROM pgcursus_internal.log_epoch_marker m WHERE m.table_oid = m.tableoid AND m.written_by = m.xmin);
+  RETURN NOT EXISTS (SELECT FROM pgcursus_internal.log_epoch_marker m
+                      WHERE m.table_oid = m.tableoid AND m.written_by = m.xmin AND m.server_started_at = pg_postmaster_start_time());
 END
 $$;
 
@@ -114,19 +118,19 @@ BEGIN
                      OFFSET 0)  -- an index lookup, even if the table was empty
       ON CONFLICT DO NOTHING;
   INSERT INTO log_epochs (epoch) VALUES (_new) ON CONFLICT DO NOTHING;
-  DELETE FROM log_epoch_marker;
-  -- If recovery has emptied the table, no session has survived and no notification is needed. Sending one could block
-  -- all brokers: NOTIFY takes a global lock, which another commit holds while it waits for a standby.
-  IF FOUND THEN
+  -- After a restart or recovery, no session has survived and no notification is needed. Sending one could block all
+  -- brokers: NOTIFY takes a global lock, which another commit holds while it waits for a standby.
+  IF EXISTS (SELECT FROM log_epoch_marker m WHERE m.server_started_at = pg_postmaster_start_time()) THEN
     PERFORM notify_brokers('control', 'epoch');
   END IF;
+  DELETE FROM log_epoch_marker;
   INSERT INTO log_epoch_marker DEFAULT VALUES ON CONFLICT DO NOTHING;
   RETURN _new;
 END
 $$;
 
 -- record_epoch_end: records where a log epoch ended in a partition. This is needed when an SQL client appends after a
--- crash, failover or restore, before any broker has connected and begun the next epoch.
+-- restart, failover or restore, before any broker has connected and begun the next epoch.
 --
 -- Arguments: _log_id, _partition  a partition that the caller has locked; _end_offset  its end before the append.
 -- Returns:   nothing.
@@ -151,7 +155,7 @@ $$;
 -- log_epoch: the current log epoch.
 --
 -- Arguments: none.
--- Returns:   0 until the first crash, failover or restore.
+-- Returns:   0 until the first restart, failover or restore.
 -- Errors:    none.
 -- Tables:    log_epochs (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.log_epoch()

@@ -57,7 +57,7 @@ BEGIN
   END IF;
   IF _result.state IS NULL THEN
     IF _transaction.state = 'open' AND _commit THEN
-      _failure := CASE WHEN _log_epoch <> log_epoch() THEN 'history_changed: PostgreSQL has crashed, failed over or been restored'
+      _failure := CASE WHEN _log_epoch <> log_epoch() THEN 'history_changed: PostgreSQL has restarted, failed over or been restored'
                        ELSE check_commit(_transaction, _principal) END;
       IF _failure IS NOT NULL THEN
         PERFORM raise_error('commit_rejected',
