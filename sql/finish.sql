@@ -75,7 +75,7 @@ BEGIN
 END
 $$;
 
--- A migration or a schema-only dump leaves the reserve empty. If housekeeping replaced it, a pg_dump at that moment would fail.
+-- A migration or a schema-only dump leaves the reserve empty.
 DO $$
 BEGIN
   IF coalesce(pg_relation_size(to_regclass('pgcursus_internal.disk_reserve')) = 0,

@@ -1,4 +1,4 @@
-"""Restores physical and logical backups taken under load. See docs/operations/backup.md."""
+"""Takes and restores physical and logical backups. See docs/operations/backup.md."""
 
 import os
 import subprocess
@@ -7,7 +7,7 @@ import pytest
 
 import disposable
 import populated
-from harness import ROOT, SLOWNESS, Load, migrate, sql, wait_until
+from harness import ROOT, SLOWNESS, Load, SqlSession, migrate, sql, wait_until, wait_until_blocking
 from programs import output_of
 
 pytestmark = pytest.mark.slow
@@ -115,3 +115,37 @@ def test_a_scan_starts_again_in_a_restored_table_that_has_its_old_file_number(ma
     assert sql(second, file_number) == sql(first, file_number)
     sql(second, release_step)
     assert sql(second, producers) == [["p"]]
+
+
+RESERVE_MIB = "SELECT pg_relation_size('pgcursus_internal.disk_reserve') >> 20"
+
+
+def test_a_dump_survives_the_growth_of_the_reserve(database, empty_database, tmp_path):
+    sql(database, "CREATE TABLE slow_to_lock ()")
+    with SqlSession(database) as holder:
+        holder.run("BEGIN; LOCK slow_to_lock")
+        with subprocess.Popen(["pg_dump", "-Fc", "-f", tmp_path / "dump", database]) as dump:
+            try:
+                wait_until_blocking(holder)
+                sql(database, "SELECT pgcursus_internal.create_disk_reserve(4 << 20)")
+            finally:
+                holder.run("COMMIT")
+    assert dump.returncode == 0 and sql(database, RESERVE_MIB) == [["4"]]
+    output_of("pg_restore", "-j", 2, "-d", empty_database, tmp_path / "dump")
+    assert sql(empty_database, RESERVE_MIB) == [["2"]]
+
+
+def test_a_schema_dump_does_not_depend_on_the_history_of_the_reserve(database):
+    def schema():
+        lines = output_of("pg_dump", "--schema-only", "--no-comments", database).splitlines()
+        return [line for line in lines if "restrict " not in line]  # \restrict has a random key
+
+    installed = schema()
+    sql(database, "SELECT pgcursus_internal.create_disk_reserve(4 << 20)")
+    assert schema() == installed
+    sql(
+        database,
+        """SET ROLE pgcursus_owner;
+           SELECT pgcursus_internal.release_disk_reserve(), pgcursus_internal.create_disk_reserve(8 << 20)""",
+    )
+    assert schema() == installed and sql(database, RESERVE_MIB) == [["8"]]

@@ -54,7 +54,7 @@ def test_an_upgraded_release_has_the_schema_of_a_new_installation(database, empt
     assert upgrade(empty_database).returncode == 0
     newest = "CREATE OR REPLACE VIEW pgcursus_internal.newest_batches AS TABLE pgcursus_internal.record_batches_1"
     sql(empty_database, newest)
-    options = ["--schema-only", "--no-comments", "--schema=pgcursus*", "--exclude-table=*.disk_reserve"]
+    options = ["--schema-only", "--no-comments", "--schema=pgcursus*"]
     options.append("--exclude-table=*.applied_migrations")  # a restore rewords its VALUES list
     assert normalized(dump_of(empty_database, *options)) == normalized(dump_of(database, *options))
 

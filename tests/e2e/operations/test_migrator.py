@@ -356,7 +356,7 @@ def test_new_objects_do_not_inherit_default_privileges(cluster, outsider, instal
     install(dsn)
     assert granted_objects(dsn, outsider) == set()
     assert sql(dsn, f"SELECT has_type_privilege('{outsider}', 'pgcursus.log_record', 'USAGE')") == [["t"]]
-    sql(dsn, "SELECT pgcursus_internal.create_disk_reserve(8192)")
+    sql(dsn, "SELECT pgcursus_internal.release_disk_reserve(), pgcursus_internal.create_disk_reserve(8192)")
     assert granted_objects(dsn, outsider) == set()
 
     sql(

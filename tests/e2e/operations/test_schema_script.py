@@ -72,8 +72,7 @@ DAMAGES = {
 
 
 def definitions(dsn):
-    """The reserve has no comment after it was replaced."""
-    dump = subprocess.check_output(["pg_dump", "--schema-only", "--exclude-table=*.disk_reserve", dsn], text=True)
+    dump = subprocess.check_output(["pg_dump", "--schema-only", dsn], text=True)
     return sorted(line for line in dump.splitlines() if "restrict " not in line)  # \restrict has a random key
 
 

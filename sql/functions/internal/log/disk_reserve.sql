@@ -116,13 +116,16 @@ BEGIN
 END
 $$;
 
--- create_disk_reserve: creates disk_reserve, or replaces it with one of another size.
+-- create_disk_reserve: creates disk_reserve, or gives it another size.
 --
--- Errors:    none. Nothing is changed if the old one is locked. If others have taken the space, it is no longer spare.
--- Tables:    disk_reserve (created), disk_budget (written).
+-- Errors:    none. Nothing is changed if it is locked. If others have taken the space, it is no longer spare.
+-- Tables:    disk_reserve (created or refreshed), disk_budget (written).
 --
 -- It is a materialized view because pg_dump and logical replication do not copy its contents, and because dropping it needs
 -- no free space, which TRUNCATE does. Four rows fill a page, with bytes that no file system can compress.
+--
+-- Its query reads the size from disk_budget. With the size in the definition, growth would have to replace the view. That fails a
+-- running pg_dump, which cannot lock a materialized view, and makes the schema dumps of one release differ.
 CREATE OR REPLACE FUNCTION pgcursus_internal.create_disk_reserve(_bytes bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -132,12 +135,14 @@ AS $$
 DECLARE
   _role text;
 BEGIN
+  UPDATE disk_budget SET reserve_bytes = _bytes;
   IF NOT is_reserve_released() THEN
-    DROP MATERIALIZED VIEW disk_reserve CASCADE;  -- any role can make an object depend on its row type
+    REFRESH MATERIALIZED VIEW disk_reserve;
+    RETURN;
   END IF;
-  EXECUTE format('CREATE MATERIALIZED VIEW disk_reserve WITH (autovacuum_enabled = off) AS'
-                 ' SELECT (SELECT string_agg(sha512(int4send(r) || int4send(n)), NULL) FROM generate_series(1, 31) n) AS filler'
-                 '   FROM generate_series(1, %s) r', _bytes / 8192 * 4);
+  CREATE MATERIALIZED VIEW disk_reserve WITH (autovacuum_enabled = off) AS
+  SELECT (SELECT string_agg(sha512(int4send(r) || int4send(n)), NULL) FROM generate_series(1, 31) n) AS filler
+    FROM generate_series(1, (SELECT b.reserve_bytes / 8192 * 4 FROM disk_budget b)::int) r;
   FOR _role IN  -- undo ALTER DEFAULT PRIVILEGES
     SELECT CASE a.grantee WHEN 0 THEN 'public' ELSE pg_get_userbyid(a.grantee)::text END
       FROM pg_class c, aclexplode(c.relacl) a
