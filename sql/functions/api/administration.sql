@@ -133,13 +133,15 @@ AS $$
     partition, offsets, since, until, preview)
 $$;
 
--- after_restore: starts a new leader epoch on every partition after a restore from backup.
+-- after_restore: verifies a restore from backup, and starts a new leader epoch on every partition.
 --
 -- Arguments: none.
 -- Returns:   the number of partitions.
 -- Example:   SELECT pgcursus.after_restore();
+-- Errors:    data_corrupted if a topic lacks records to which other tables refer, as after a dump that excluded some tables' data;
+--            object_not_in_prerequisite_state if the restore has not finished.
 -- Tables:    delegation_tokens, console_sessions, subject_settings, broker_registrations, queue_holds (written), and as
---            begin_log_epoch(), rebuild_relay_state() and rebuild_queue_bounds().
+--            check_restored_records(), begin_log_epoch(), rebuild_relay_state() and rebuild_queue_bounds().
 --
 -- For administrators. Run it once after the restore, before brokers and callers of maintain() start.
 --

@@ -4,10 +4,12 @@ import os
 import subprocess
 
 import pytest
+from psycopg.conninfo import conninfo_to_dict
 
 import disposable
 import populated
-from harness import ROOT, SLOWNESS, Load, SqlSession, migrate, sql, wait_until, wait_until_blocking
+from harness import BUILD, ROOT, SLOWNESS, Load, SqlSession, dsn_with, migrate, sql, wait_until, wait_until_blocking
+from manual import indented
 from programs import output_of
 
 pytestmark = pytest.mark.slow
@@ -149,3 +151,59 @@ def test_a_schema_dump_does_not_depend_on_the_history_of_the_reserve(database):
            SELECT pgcursus_internal.release_disk_reserve(), pgcursus_internal.create_disk_reserve(8 << 20)""",
     )
     assert schema() == installed and sql(database, RESERVE_MIB) == [["8"]]
+
+
+@pytest.fixture
+def shop(make_cluster):
+    """A database `shop` with an outbox, and with a finished, a running, a waiting, a pending and a delayed job."""
+    cluster = make_cluster()
+    sql(cluster.dsn, "CREATE DATABASE shop")
+    dsn = dsn_with(cluster.dsn, dbname="shop")
+    migrate(dsn)
+    sql(
+        dsn,
+        """CREATE TABLE orders (id int PRIMARY KEY);
+           SELECT pgcursus.create_topic('orders'), pgcursus.outbox('orders', 'orders');
+           INSERT INTO orders VALUES (1), (2), (3);
+           CALL pgcursus.drain_outbox();
+           SELECT pgcursus.acknowledge(receipt) FROM pgcursus.take('shipping', 'orders');
+           SELECT pgcursus.take('shipping', 'orders');
+           INSERT INTO orders VALUES (4);
+           SELECT pgcursus.publish('orders', payload => 'later', deliver_at => now() + interval '1 day')""",
+    )
+    return dsn
+
+
+def follow_guide(heading, dsn, directory):
+    """Runs the commands of a section on the server of `dsn`."""
+    server = {f"PG{name.upper()}": value for name, value in conninfo_to_dict(dsn).items() if name != "dbname"}
+    environment = os.environ | server | {"PATH": f"{BUILD}:{os.environ['PATH']}"}
+    script = "\n".join(indented("docs/operations/backup.md", heading))
+    assert script
+    return subprocess.run(["sh", "-ec", script], env=environment, cwd=directory, capture_output=True, text=True)
+
+
+def assert_delivers_only_new_jobs(dsn):
+    assert sql(dsn, "SELECT count(*) FROM orders") == [["4"]]
+    sql(dsn, "INSERT INTO orders VALUES (5); CALL pgcursus.drain_outbox()")
+    jobs = "SELECT convert_from(key, 'UTF8') FROM pgcursus.take('shipping', 'orders', 10)"
+    assert sql(dsn, jobs) == [["5"]]
+    assert sql(dsn, "SELECT count(*) FROM pgcursus.delayed") == [["0"]]
+    assert sql(dsn, "SELECT * FROM pgcursus_internal.invariant_violations()") == []
+
+
+def test_a_dump_without_the_tables_of_records_is_refused(shop, tmp_path):
+    copy = dsn_with(shop, dbname="copy")
+    sql(shop, "CREATE DATABASE copy")
+    output_of("pg_dump", "-Fc", "--exclude-table-data=pgcursus_internal.record_batches*", "-f", tmp_path / "dump", shop)
+    output_of("pg_restore", "-d", copy, tmp_path / "dump")
+    migrate(copy)
+    with pytest.raises(RuntimeError, match=r"""(?s)1 topic: "orders".*--exclude-table-data='pgcursus_internal\.\*'"""):
+        sql(copy, "SELECT pgcursus.after_restore()")
+    sql(copy, "SELECT pgcursus.drop_outbox('orders'), pgcursus.drop_topic('orders'); SELECT pgcursus.after_restore()")
+
+
+def test_the_documented_dump_without_the_topics_data(shop, tmp_path):
+    done = follow_guide("A dump without the topics' data", shop, tmp_path)
+    assert done.returncode == 0, done.stderr
+    assert_delivers_only_new_jobs(dsn_with(shop, dbname="shop_copy"))

@@ -146,6 +146,8 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.after_restore');
+  PERFORM check_restore_is_complete();
+  PERFORM check_restored_records();
   LOCK TABLE log_epoch_marker IN EXCLUSIVE MODE;
   PERFORM begin_log_epoch();
   UPDATE subject_settings s SET last_number = s.last_number + 10000 WHERE s.subject = '' AND s.last_number < 2000000000;
