@@ -207,3 +207,55 @@ def test_the_documented_dump_without_the_topics_data(shop, tmp_path):
     done = follow_guide("A dump without the topics' data", shop, tmp_path)
     assert done.returncode == 0, done.stderr
     assert_delivers_only_new_jobs(dsn_with(shop, dbname="shop_copy"))
+
+
+def restore_as_staging(source, directory):
+    staging = dsn_with(source, dbname="staging")
+    sql(source, "CREATE DATABASE staging")
+    output_of("pg_dump", "-Fc", "-f", directory / "dump", source)
+    output_of("pg_restore", "-d", staging, directory / "dump")
+    migrate(staging)
+    sql(staging, "SELECT pgcursus.after_restore()")
+    return staging
+
+
+def test_the_documented_staging_copy_runs_nothing_of_production(shop, tmp_path):
+    sql(
+        shop,
+        """SELECT pgcursus.create_topic('mails'), pgcursus.configure_queue('mailers', topic => 'mails');
+           SELECT pgcursus.schedule('digest', 'mails', '* * * * *');
+           SELECT pgcursus.publish_now('mails', 'k', n) FROM generate_series(1, 2) n;
+           SELECT pgcursus.reject(receipt) FROM pgcursus.take('mailers', 'mails');
+           SELECT pgcursus.alter_topic('mails', settings => '{"auth_policy": "deny_write"}');
+           CREATE TABLE changes (id serial PRIMARY KEY);
+           SELECT pgcursus.grant_connector_source('changes');
+           SELECT pgcursus.create_connector(
+             'changes', '{"connector.class": "pgcursus.OutboxSource", "table": "changes", "topic": "orders"}')""",
+    )
+    staging = restore_as_staging(shop, tmp_path)
+    done = follow_guide("A staging copy", shop, tmp_path)
+    assert done.returncode == 0, done.stderr
+    for view in "records", "schedules", "dead_letters", "take('mailers', 'mails')":
+        assert sql(staging, f"SELECT * FROM pgcursus.{view}") == [], view
+    assert sql(staging, "SELECT state FROM pgcursus.connectors") == [["paused"]]
+    policies = "SELECT topic, auth_policy FROM pgcursus.topics ORDER BY topic"
+    assert sql(staging, policies) == sql(shop, policies)
+    assert_delivers_only_new_jobs(staging)
+    with pytest.raises(RuntimeError, match="not a test database"):
+        sql(staging, "SELECT pgcursus.reset_topics()")
+
+
+def test_the_documented_staging_copy_of_a_database_with_active_clients(shop, start_broker, tmp_path):
+    populated.populate(start_broker(shop, **populated.SETTINGS))
+    staging = restore_as_staging(shop, tmp_path)
+    assert "cannot reset topic" in follow_guide("A staging copy", shop, tmp_path).stderr
+
+    sql(
+        staging,
+        """UPDATE pgcursus_internal.group_members SET session_timeout_ms = 1;
+           UPDATE pgcursus_internal.transaction_states SET deadline = now() WHERE state = 'open'""",
+    )
+    start_broker(staging)
+    wait_until(lambda: follow_guide("A staging copy", shop, tmp_path).returncode == 0, 60 * SLOWNESS, 1, "the reset")
+    assert sql(staging, "SELECT count(*) FROM pgcursus.records") == [["0"]]
+    assert sql(staging, "SELECT count(*) FROM pgcursus.schedules") == [["0"]]
