@@ -275,7 +275,8 @@ static const struct {
     /* Check disk_full (error): A write has found PostgreSQL's disk full. */
     {"disk_full", disk_is_full, SEVERITY_ERROR, "Storage: {}.",
      "Writes fail, including those of applications. Enlarge the volume, or delete topics or "
-     "records unless PostgreSQL is read-only."},
+     "records unless PostgreSQL is read-only. Deleting writes WAL, so first lower max_wal_size "
+     "below the free space of the WAL's volume."},
     /* Check storage_over_limit (error): Publishes are rejected, because `max_storage_bytes` is
      * exceeded. */
     {"storage_over_limit", storage_is_over_limit, SEVERITY_ERROR, "Storage: {}.",

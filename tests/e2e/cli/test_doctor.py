@@ -118,6 +118,7 @@ def test_bad_settings_are_reported_by_severity_and_the_advice_fixes_them(patient
     for name, (value, severity) in bad.items():
         assert findings[name]["severity"] == severity and f"{name} is {value}:" in findings[name]["message"]
         follow(patient.dsn, findings[name])
+    assert "8GB of disk space free" in findings["max_wal_size"]["advice"]
     wait_until_resolved(patient, *bad)
 
 

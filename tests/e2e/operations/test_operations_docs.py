@@ -253,6 +253,7 @@ OPERATOR_COMMANDS = [
     ("ss -tnH", None, " 127.0.0.1"),
     ("--auth-policy", None, "updated"),
     ("user remove", None, ""),
+    ("max_wal_size", "postgres", "ALTER SYSTEM"),
     ("FROM pg_replication_slots", "operator", "unused"),
     ("pg_drop_replication_slot", "replicator", "(1 row)"),
     ("topic_size_stats", "operator", "orders"),

@@ -285,6 +285,9 @@ AS $$
    WHERE f.major = _version / 10000 AND _version % 10000 < f.minor
    UNION ALL
   SELECT s.name, r.severity, format('%s is %s: %s.', s.name, coalesce(r.bad_value, current_setting(s.name)), r.consequence),
+         CASE s.name WHEN 'max_wal_size'
+           THEN format('Raise it only if the WAL''s volume has %s of disk space free, or a large deletion can stop PostgreSQL. ', r.recommended)
+           ELSE '' END ||
          CASE WHEN p.is_overridden AND p.may_set  -- this form overrides all others
               THEN format('ALTER ROLE %I IN DATABASE %I SET %s = %L; Brokers notice it when they reconnect.',
                           session_user, current_database(), s.name, r.recommended)

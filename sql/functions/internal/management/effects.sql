@@ -16,9 +16,10 @@
 -- topic_deletion_effects: returns what deleting a topic destroys.
 --
 -- Arguments: _truncates  the topic is truncated instead, which keeps its schedules.
--- Returns:   kind  records, delayed, schedule, jobs or offsets; name  of the schedule or group; count  of the records or jobs.
+-- Returns:   kind  records, delayed, schedule, jobs, offsets or wal; name  of the schedule or group; count  of the records or jobs.
 -- Errors:    PC001 topic_not_found {topic}.
--- Tables:    topic_definitions, partition_states, delayed_records, schedule_definitions, group_definitions (read), and as job_effects().
+-- Tables:    topic_definitions, partition_states, delayed_records, schedule_definitions, group_definitions (read), and as job_effects() and
+--            the view current_log_ends.
 CREATE OR REPLACE FUNCTION pgcursus_internal.topic_deletion_effects(_topic text, _truncates boolean)
 RETURNS SETOF pgcursus_internal.effect
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -57,12 +58,13 @@ BEGIN
     FROM group_definitions g
    WHERE g.registered AND g.selector <> 'queue' AND _topic = ANY (g.topics)
    ORDER BY g.name;
+  RETURN QUERY SELECT e.* FROM wal_effects((SELECT sum(p.local_bytes)::bigint FROM current_log_ends p WHERE p.log_id = _found.log_id)) e;
 END
 $$;
 
 -- bucket_deletion_effects: returns what deleting a bucket destroys.
 --
--- Returns:   kind  keys; count  of those that have a value.
+-- Returns:   kind  keys or wal; count  of those that have a value.
 -- Errors:    PC001 bucket_not_found {bucket}.
 -- Tables:    kv_buckets, kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.bucket_deletion_effects(_bucket text)
@@ -82,15 +84,18 @@ BEGIN
            WHERE e.bucket_id = _found.bucket_id
            ORDER BY e.key DESC, e.revision DESC) l
    WHERE l.operation = kv_operation('put') AND (_found.ttl IS NULL OR l.created_at > statement_timestamp() - _found.ttl);
+  RETURN QUERY
+  SELECT w.*
+    FROM wal_effects((SELECT sum(length(e.key) + coalesce(length(e.value), 0)) FROM kv_entries e WHERE e.bucket_id = _found.bucket_id)) w;
 END
 $$;
 
 -- trim_effects: returns what trimming a partition destroys, apart from its records.
 --
 -- Arguments: _before  the first offset to keep.
--- Returns:   kind  jobs or aggregates; name  of the queue; count  of either.
+-- Returns:   kind  jobs, aggregates or wal; name  of the queue; count  of the jobs or aggregates.
 -- Errors:    PC001 topic_not_found {topic}.
--- Tables:    topic_definitions, partition_states, record_batches (read), and as count_unsettled_jobs().
+-- Tables:    topic_definitions, partition_states, record_batches (read), and as count_unsettled_jobs() and the view current_log_ends.
 CREATE OR REPLACE FUNCTION pgcursus_internal.trim_effects(_topic text, _partition int, _before bigint)
 RETURNS SETOF pgcursus_internal.effect
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -117,6 +122,11 @@ BEGIN
    WHERE _found.event_sourcing AND p.log_id = _found.log_id AND p.partition = _partition AND e.version IS NOT NULL
      AND b.base_offset + coalesce(e.offset_delta, e.n - 1) < _end
   HAVING count(e.key) > 0;
+  RETURN QUERY  -- assumes records of equal size, which saves reading them
+  SELECT e.*
+    FROM current_log_ends p,
+         wal_effects((p.local_bytes::numeric * (_end - p.earliest_offset) / nullif(p.end_offset - p.earliest_offset, 0))::bigint) e
+   WHERE p.log_id = _found.log_id AND p.partition = _partition;
 END
 $$;
 
@@ -239,4 +249,18 @@ BEGIN
    WHERE g.registered AND g.selector = 'queue' AND _topic.dead_letters_of = ANY (g.topics) AND NOT isempty(l.offsets)
    ORDER BY g.name;
 END
+$$;
+
+-- wal_effects (private): returns a reminder that deleting _bytes needs disk space for WAL, unless that is less than a WAL segment.
+--
+-- Deleting rows and vacuuming them write whole pages to the WAL, which is not paced. A quiet server may never have used its
+-- max_wal_size before, and cannot restart if the WAL's volume is full.
+CREATE OR REPLACE FUNCTION pgcursus_internal.wal_effects(_bytes bigint)
+RETURNS SETOF pgcursus_internal.effect
+LANGUAGE sql STABLE
+AS $$
+  SELECT 'wal', NULL::text, NULL::bigint,
+         format('Removing about %s can write three times as much WAL. If its volume has less disk space free than max_wal_size (%s), '
+                'lower that setting first, or PostgreSQL may stop.', pg_size_pretty(_bytes), current_setting('max_wal_size')), false
+   WHERE _bytes >= pg_size_bytes(current_setting('wal_segment_size'))
 $$;
